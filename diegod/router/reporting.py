@@ -11,7 +11,7 @@ import structlog
 import diegod
 from diegod.contracts.routes import ALL_OPTIONS
 from diegod.internal.v1.ring_pb2 import ReportRouterReply, ReportRouterRequest, RouterReport
-from diegod.models.definitions.features import ROUTER_FEATURES
+from diegod.models.definitions.features import DASHBOARD_ROUTE, ROUTER_FEATURES
 from diegod.models.errors import DomainError
 from diegod.router.emitter_support import options_of_emitter, unsupported_route_fields
 from diegod.router.https.served import ServedCertificates
@@ -56,7 +56,9 @@ def report_of(
 ) -> RouterReport:
     """`problems`: by part; an empty text means none. `of_hosts`: by part and host name."""
     router = IngressRouter(
-        version=diegod.__version__, features=sorted(ROUTER_FEATURES), domain=https.domain
+        version=diegod.__version__,
+        features=sorted({*ROUTER_FEATURES, DASHBOARD_ROUTE}),
+        domain=https.domain,
     )
     if https.acme is not None:
         router.acme_server = urlsplit(https.acme.policy.server).hostname or ""

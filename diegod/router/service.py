@@ -22,6 +22,7 @@ from diegod.contracts.routes import (
 from diegod.internal.v1.ring_pb2 import RouterReport
 from diegod.models.network.traffic import RequestCounts
 from diegod.router.access_log.serving import access_log_of
+from diegod.router.dashboard_relay import RouterDashboardRelay
 from diegod.router.emitter_support import options_of_emitter, restricted
 from diegod.router.entrances import BindsPorts, RouterEntrances
 from diegod.router.floating.supervision import FloatingAddresses
@@ -104,6 +105,7 @@ class Router:
         self.registration = registration_of(domain, emitters.values())
         self.floating: FloatingAddresses | None = None
         self.entrances: RouterEntrances | None = None
+        self.dashboard: RouterDashboardRelay | None = None
         self.access_log = access_log_of(emitters.values())
 
     def status(self) -> RouterStatus:
@@ -161,7 +163,9 @@ class Router:
     def _host_names(self) -> HostNames:
         directory = self._feed.directory
         naming = self._tables.naming(directory)
-        return host_names(directory.services.values(), self._https.domain, naming)
+        names = host_names(directory.services.values(), self._https.domain, naming)
+        own = {directory.dashboard_host} - {""}
+        return HostNames(names.routed | own, names.automatic - own)
 
     async def run(self) -> None:
         """Run until cancelled. Emitters wait until services and certificates are known."""
@@ -187,6 +191,8 @@ class Router:
                 if await self._feed.find_hosts():
                     self._tables.forget()
                 await self._users.read_new()
+                if self.dashboard is not None and self._feed.directory.dashboard_host:
+                    self._tables.relay_port = await self.dashboard.port()
                 await run_in_slices(self._tables.update_in_steps(self._feed.directory))
                 self._table = self._whole_table()
                 for emitting in self._emitting.values():
@@ -231,6 +237,8 @@ class Router:
         return found
 
     async def close(self) -> None:
+        if self.dashboard is not None:
+            self.dashboard.close()
         for each in self._emitting.values():
             with suppress(Exception):
                 await each.emitter.close()

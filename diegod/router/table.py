@@ -24,6 +24,7 @@ from diegod.models.network.maintenance import entry_for
 from diegod.models.network.service_directory import ChangeReader, ServiceDirectory
 from diegod.models.network.services import automatic_names
 from diegod.models.network.traffic_split import weights
+from diegod.router.dashboard_routes import DASHBOARD, dashboard_port, dashboard_routes
 from diegod.router.host_routes import HostClaims, HostRoutes
 from diegod.router.protection import maintenance_mode
 from diegod.router.route_options import options_of
@@ -69,6 +70,8 @@ class RouteTables:
         self._ips: dict[str, str] = {}  # the results of `ip_of` that are in use
         self._moved_hosts: set[str] = set()
         self._auths: dict[tuple[str, str], BasicAuth] = {}  # the same for `auth_of`
+        self._dashboard = ("", 0)  # the host name and the relay's port in `latest`
+        self.relay_port = 0
         self.latest = RouteTable()
 
     def forget(self) -> None:
@@ -96,7 +99,7 @@ class RouteTables:
         guids = sorted(self._outdated(directory), key=service_order)
         rows = [(g, directory.services.get(g), [*directory.instances(g)]) for g in guids]
         maintenance, has_tcp_changes = dict(directory.maintenance), False
-        naming = self.naming(directory)
+        naming, dashboard = self.naming(directory), (directory.dashboard_host, self.relay_port)
         for guid, service, instances in rows:
             ports = self._service_ports(service, instances) if service else {}
             _replace_run(self._ports, _port_order, service_order(guid), [*ports.values()])
@@ -108,8 +111,15 @@ class RouteTables:
                     self._tcp[guid], has_tcp_changes = tcp, True
             self._hosts.replace(guid, claims)
             yield
-        for hostname in sorted(self._hosts.take_affected()):
+        affected, to_dashboard = self._hosts.take_affected(), dashboard_port(self.relay_port)
+        if dashboard != self._dashboard:
+            affected |= {self._dashboard[0], dashboard[0]} - {""}
+            self._dashboard, served = dashboard, [to_dashboard] if dashboard[0] else []
+            _replace_run(self._ports, _port_order, service_order(DASHBOARD), served)
+        for hostname in sorted(affected):
             routes = self._hosts.routes_of(hostname)
+            if hostname == dashboard[0]:
+                routes = dashboard_routes(hostname, to_dashboard)
             _replace_run(self._http, lambda each: each.hostname, hostname, routes)
             yield
         all_tcp = self._winning_tcp_routes() if has_tcp_changes else self.latest.tcp

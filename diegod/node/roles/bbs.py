@@ -11,6 +11,7 @@ import structlog
 from diegod.config.schema import Settings
 from diegod.models.network.host_port import join_host_port
 from diegod.node.member_parts import failures
+from diegod.node.member_parts.dashboard import DashboardProcess
 from diegod.node.member_parts.host import keep_members_saved, member_host, probe_dialer
 from diegod.node.metrics.health import Ready, of_member
 from diegod.node.roles.quotas import default_quota
@@ -188,7 +189,10 @@ async def _serve(
         renewing = keep_certificate(who.source, cluster, clock, ids)
         cells = CellChecks(MemberHandle(member), dialer, clock).keep_checking()
         on_host = keep_members_saved(settings, member), failures.require_writable_disk(settings)
-        await until_one_fails(*assembled.loops(), *on_host, cells, alarms, renewing)
+        dashboard = DashboardProcess(
+            MemberHandle(member), assembled.dashboard, clock
+        ).keep_running()
+        await until_one_fails(*assembled.loops(), *on_host, cells, alarms, renewing, dashboard)
     finally:
         await asyncio.gather(api.stop(0.5), raft.stop(0.0))
         await dialer.close()

@@ -31,6 +31,7 @@ from diegod.process.renewal import keep_in_touch, kept_in_touch
 from diegod.process.statuses import HOST_FAULT, NOT_CURABLE, StartError
 from diegod.router.access_log.serving import serve_access_log
 from diegod.router.acme import AcmeCertificates, SharedCertificates
+from diegod.router.dashboard_relay import RouterDashboardRelay
 from diegod.router.dns_provider import DnsProvider
 from diegod.router.entrances import RouterEntrances
 from diegod.router.https.plan import AcmePolicy
@@ -209,6 +210,7 @@ def make_router(settings: Settings, feed: ServiceFeed, sharing: RingClient, cloc
     certificates = _served_certificates(settings, sharing, clock)
     router = Router(feed, emitters, settings.router.domain, certificates, users=sharing)
     router.entrances = RouterEntrances(folder)
+    router.dashboard = RouterDashboardRelay(sharing.cluster)
     return router
 
 

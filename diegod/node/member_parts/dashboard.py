@@ -1,0 +1,142 @@
+"""Runs the dashboard in a child process of the member, while `dashboard.host` is set.
+
+A separate process cannot delay Raft, and needs neither root nor the member's keys.
+"""
+
+import asyncio
+import json
+import os
+import socket
+import sys
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field
+
+import structlog
+
+from diegod.config.dashboard_launch import DashboardLaunch
+from diegod.models.backoff import backoff_s
+from diegod.models.settings.keys import DASHBOARD_HOST, OIDC_CLIENT_ID, OIDC_ISSUER
+from diegod.models.timestamps import NS_PER_S
+from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.api.relays.dashboard import DashboardRelay
+from diegod.raftbbs.core.cluster.machines import authorities
+from diegod.raftbbs.core.resources.settings import setting_value
+from diegod.security.authority import DAY_S, parse_authority, sign
+from diegod.security.errors import SecurityError
+from diegod.security.identity import Role
+from diegod.security.request import new_request
+from diegod.v1.cluster_pb2 import Alarm
+from diegod.world import Clock
+
+_CHECK_S = 1.0
+_BACKOFF_S_MAX = 30.0
+_START_S = 120.0
+#: The process is restarted with a new certificate after half of this time.
+_CERTIFICATE_DAYS = 60
+_FAILURES_BEFORE_ALARM = 2
+
+_log = structlog.get_logger("bbs")
+
+
+@dataclass(frozen=True)
+class _Wanted:
+    """The process is restarted when one of these changes."""
+
+    host: str
+    provider: str
+    trusted: bytes
+    ca_certificate: bytes
+    ca_key: bytes = field(repr=False)
+
+
+class DashboardProcess:
+    def __init__(self, handle: MemberHandle, relay: DashboardRelay, clock: Clock) -> None:
+        self._handle, self._relay, self._clock = handle, relay, clock
+        self._failures = 0
+        handle.member.alarm_sources.append(self._alarms)
+
+    async def keep_running(self) -> None:
+        """A failure of the dashboard never stops the member."""
+        while True:
+            await asyncio.sleep(backoff_s(self._failures, _CHECK_S, _BACKOFF_S_MAX))
+            if (wanted := self._wanted()) is None:
+                self._failures = 0
+                continue
+            try:
+                await self._run(wanted)
+            except (OSError, SecurityError) as error:
+                self._failures += 1
+                _log.error("dashboard.failed", why=str(error) or repr(error))
+
+    def _alarms(self) -> list[Alarm]:
+        member_id = self._handle.member.identity.member_id
+        alarm = Alarm(
+            kind="dashboard",
+            what=f"the dashboard of BBS member {member_id} does not start",
+            fix="read `journalctl -u diegod-control` on its machine",
+            is_warning=True,
+        )
+        return [alarm] if self._failures >= _FAILURES_BEFORE_ALARM else []
+
+    def _wanted(self) -> _Wanted | None:
+        with self._handle.state() as state:
+            host = setting_value(state, DASHBOARD_HOST)
+            if not host or not state.has_users() or (stored := state.authority()) is None:
+                return None
+            provider = setting_value(state, OIDC_CLIENT_ID) and setting_value(state, OIDC_ISSUER)
+        current = authorities(stored, int(self._clock.wall() * NS_PER_S))
+        return _Wanted(host, provider, b"".join(current.trusted), current.certificate, current.key)
+
+    async def _run(self, wanted: _Wanted) -> None:
+        """Return when the process needs other parameters. It exits when its stdin is closed."""
+        with socket.socket(socket.AF_UNIX) as listener:
+            listener.bind("")  # Linux chooses an abstract name
+            listener.listen(socket.SOMAXCONN)
+            launch = self._launch(wanted, listener.fileno())
+            process = await asyncio.create_subprocess_exec(
+                *(sys.executable, "-P", "-m", "diegod.dashboard.hosted"),
+                stdin=asyncio.subprocess.PIPE,
+                stdout=asyncio.subprocess.PIPE,
+                pass_fds=[listener.fileno()],
+                start_new_session=True,  # Ctrl-C is for the member
+            )
+            assert process.stdin is not None
+            assert process.stdout is not None
+            try:
+                process.stdin.write(json.dumps(asdict(launch)).encode() + b"\n")
+                if await asyncio.wait_for(process.stdout.readline(), _START_S):
+                    self._relay.socket_name = os.fsdecode(listener.getsockname())
+                    self._failures = 0
+                    _log.info("dashboard.started", host=wanted.host, pid=process.pid)
+                await self._wait_for_change(wanted, process)
+            finally:
+                self._relay.socket_name = ""
+                with suppress(ProcessLookupError):
+                    process.kill()
+                await process.wait()
+
+    async def _wait_for_change(self, wanted: _Wanted, process: asyncio.subprocess.Process) -> None:
+        renew_at = self._clock.wall() + _CERTIFICATE_DAYS * DAY_S / 2
+        while self._wanted() == wanted and self._clock.wall() < renew_at:
+            with suppress(TimeoutError):
+                status = await asyncio.wait_for(process.wait(), _CHECK_S)
+                raise ChildProcessError(f"its process exited with status {status}")
+
+    def _launch(self, wanted: _Wanted, socket_fd: int) -> DashboardLaunch:
+        from diegod.security.cookies import cookie_key  # only a member with a dashboard needs it
+
+        member = self._handle.member
+        own_id = member.identity.member_id
+        authority = parse_authority(wanted.ca_certificate, wanted.ca_key)
+        key, csr = new_request(Role.DASHBOARD, own_id, ())
+        members = sorted(member.members.members, key=lambda each: each.member_id != own_id)
+        return DashboardLaunch(
+            wanted.host,
+            wanted.provider,
+            [each.address for each in members],
+            socket_fd,
+            wanted.trusted.decode(),
+            sign(authority, csr, self._clock.wall(), _CERTIFICATE_DAYS).decode(),
+            key.decode(),
+            cookie_key(authority),
+        )
