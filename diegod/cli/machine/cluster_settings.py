@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from diegod.cli.machine.settings_rollout import offer_mesh_first, wait_until_applied
+from diegod.cli.record.dashboard_address import dashboard_url
 from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import print_rows
@@ -19,7 +20,7 @@ from diegod.config.cluster_keys import MESH, cluster_key, is_file_key
 from diegod.models.errors import Problem
 from diegod.models.limits import SETTING_BYTES_MAX
 from diegod.models.network.workload_names import name_of
-from diegod.models.settings.keys import GRANTS
+from diegod.models.settings.keys import DASHBOARD_HOST, GRANTS
 from diegod.models.settings.needed_grants import missing_grants, needed_grants
 from diegod.models.settings.table import SettingsTable, setting_key
 from diegod.specs.json_form import json_form
@@ -108,6 +109,10 @@ async def set_setting(
     The key `base-image.NAME` replaces the official image NAME (such as python or buildah) in
     the builds of `diegod push`. {version} in its value is the version that the app needs.
 
+    The key `dashboard.host` makes the routers serve the dashboard at that host name, with HTTPS.
+    Users sign in with `diegod user link`, or with the OpenID Connect provider in
+    `dashboard.oidc.issuer`, `dashboard.oidc.client_id` and `dashboard.oidc.client_secret`.
+
     The keys `backup.every_h` (default: 6), `backup.keep` (28) and `backup.keep_weekly` (8) are the
     schedule and the retention of `diegod backup`.
 
@@ -139,6 +144,9 @@ async def set_setting(
         if not is_file_key(key) or session.output is not Output.TABLE:
             print_rows(session, _VIEW, list(reply.settings))
         await wait_until_applied(session, client, key, wait_s)
+        if key == DASHBOARD_HOST:
+            url = await dashboard_url(session, client)
+            session.say(f"the dashboard's address is {url}. To sign in: diegod user link")
 
 
 async def get_settings(
@@ -149,7 +157,7 @@ async def get_settings(
 ) -> None:
     """Show cluster-wide settings, such as grants.
 
-    Alert addresses can contain passwords, so only an admin sees them, and only if KEY is specified.
+    Only an admin sees alert addresses and the OpenID Connect secret, and only if KEY is specified.
     To show the settings of this machine, use `config show`.
     """
     async with session.client() as client:

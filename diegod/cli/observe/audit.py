@@ -77,7 +77,8 @@ def _print(session: Session, entry: AuditEntry) -> None:
 
 def _user(entry: AuditEntry) -> str:
     name = entry.by.partition("/")[2]
-    return f"{name} ({entry.credential_id})" if entry.credential_id else name
+    details = ", ".join(filter(None, (entry.person, entry.credential_id)))
+    return f"{name} ({details})" if details else name
 
 
 def _what(entry: AuditEntry) -> str:

@@ -1,4 +1,4 @@
-"""`diegod user credentials, revoke`: manages the credentials that pipelines connect with."""
+"""`diegod user credentials, link, revoke`: manages the credentials of pipelines and sign-ins."""
 
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -108,6 +108,32 @@ async def credentials(
         )
     _print_value(session, created)
     _print_notes(session, created)
+
+
+@verb(app, "link")
+async def link(
+    session: Session,
+    name: Annotated[
+        str, typer.Argument(metavar="[NAME]", help="User name (default: your own).")
+    ] = "",
+) -> None:
+    """Print a one-time link that signs a user in.
+
+    The link works once, within 15 minutes: in a browser for the cluster's dashboard, or as the
+    argument of `diegod login`. Only an admin can create a link for another user.
+
+    Examples:
+        diegod user link
+        # Let alice sign in without a certificate or an identity provider
+        diegod user link alice
+    """
+    from diegod.cli.record.dashboard_address import dashboard_url
+
+    async with session.client() as client:
+        url, name = await dashboard_url(session, client), name or client.connection.user
+        token = await client.credentials.create_link(name, "diegod user link")
+    print(f"{url}/#/sign-in/{token}", flush=True)
+    session.say(f"this link signs in as {name} once, within {limits.SIGN_IN_LINK_S // 60} minutes")
 
 
 @verb(app, "revoke")

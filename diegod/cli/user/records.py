@@ -5,6 +5,7 @@ from typing import Annotated
 
 import typer
 
+from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.render import print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
@@ -25,12 +26,19 @@ class RoleName(StrEnum):
     ADMIN = "admin"
 
 
+def _sign_ins(user: User) -> str:
+    return ", ".join([*user.emails, *(f"group {each}" for each in user.groups)])
+
+
 def _view(now: float) -> RecordView[User]:
     return RecordView(
         columns=[
             Column("USER", lambda user: user.name),
             Column("ROLE", lambda user: User.Role.Name(user.role).lower()),
             Column("DOMAINS", lambda user: ", ".join(user.domains) or "all"),
+            Column(
+                "SIGN-IN", _sign_ins, needed_by=lambda u: bool(_sign_ins(u)), only_if_needed=True
+            ),
             Column("SINCE", lambda user: since(user.since, now)),
             Column("BY", lambda user: user.by, wide=True),
         ],
@@ -56,8 +64,24 @@ async def add(
             help="Restrict the user to this domain (repeatable; default: all domains).",
         ),
     ] = None,
+    emails: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--email",
+            metavar="ADDRESS",
+            help="Let this verified address sign in as the user with OpenID Connect (repeatable).",
+        ),
+    ] = None,
+    groups: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--group",
+            metavar="GROUP",
+            help="Let all members of this group of the provider sign in as the user (repeatable).",
+        ),
+    ] = None,
 ) -> None:
-    """Add a user, or replace a user's role and domains.
+    """Add a user, or replace a user's role, domains and sign-ins.
 
     A reader has read-only access. An operator can also run and change tasks and LRPs. An admin can
     also change the cluster.
@@ -71,11 +95,21 @@ async def add(
         diegod ca issue user alice
         # Give bob read-only access to all domains
         diegod user add bob --role reader
+        # Let a group of your identity provider sign in to the dashboard
+        diegod user add shop-team --role operator --domain shop --group shop-developers
     """
     async with session.client() as client:
-        reply = await client.users.set(name, role, domains or [], "diegod user add")
+        reply = await client.users.set(
+            name, role, domains or [], "diegod user add", emails=emails or (), groups=groups or ()
+        )
     where = f" in {', '.join(reply.user.domains)}" if reply.user.domains else ""
     session.say(f"{name} now has the role {User.Role.Name(reply.user.role).lower()}{where}")
+    if sign_ins := _sign_ins(reply.user):
+        session.say(f"{sign_ins} can sign in as {name}")
+    elif emails or groups:
+        raise CliError("--email and --group were ignored: upgrade every BBS member first", FAILED)
+    if reply.unmapped:
+        session.say(f"removed and signed out: {', '.join(reply.unmapped)}")
     if reply.caller_became_admin:
         session.say("you are now an admin. Other users are denied access until you add them")
     if session.output not in (Output.TABLE, Output.WIDE):
@@ -95,7 +129,7 @@ async def rm(session: Session, name: NameArgument) -> None:
     """Remove a user and revoke their access.
 
     The user is denied even with a valid certificate, and their credentials are revoked
-    permanently. Their tasks and LRPs keep running.
+    permanently, which signs them out. Their tasks and LRPs keep running.
     """
     async with session.client() as client:
         await client.users.remove(name, "diegod user rm")
