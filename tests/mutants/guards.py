@@ -88,6 +88,9 @@ def _seeing(**instead: Callable[[Any], Any]) -> Any:
     return lambda rule, view, command, context, kind: rule(Seen(view, **instead), command, context)
 
 
+_without_credentials = _seeing(get=lambda found: None if isinstance(found, Credential) else found)
+
+
 def _definition(rule: Any, view: Any, command: Any, context: Any, kind: str) -> Any:
     return rule(Seen(view, task_definition=lambda _: command.definition), command, context)
 
@@ -360,8 +363,19 @@ _BLIND_OF_WHOLE_LIVES: dict[str, tuple[tuple[str, ...], Any, str]] = {
     ),
     "not_revoked": (
         ("create_credential",),
-        _seeing(get=lambda record: None if isinstance(record, Credential) else record),
+        _without_credentials,
         "a revoked credential becomes valid again",
+    ),
+    "new_token": (("sign_in",), _without_credentials, "a replayed ID token is accepted"),
+    "unused_link": (
+        ("sign_in",),
+        _seeing(get=having(link_sha256=b"digest")),
+        "a sign-in link works twice",
+    ),
+    "mapped": (
+        ("sign_in",),
+        _seeing(get=lambda user: user and User(name=user.name, emails=["bob@example.com"])),
+        "a person signs in after the mapping was removed",
     ),
     "taken": (
         ("create_volume",),

@@ -25,6 +25,7 @@ from tests.sim import (
     bbs_maintenance,
     bbs_port_forwards,
     bbs_route_moves,
+    bbs_sign_ins,
     bbs_teams,
     checkers,
 )
@@ -68,6 +69,7 @@ COUNTS = (
     "leader changes",
     "ticks lost",
     "credentials revoked",
+    "links used",
     "conflicts truncated",
     "snapshots",
     "transfers resumed",
@@ -224,6 +226,8 @@ class Bbs(SimulatedSystem):
         self.clients["admin"].spawn(bbs_isolation.administer(self, admin))
         self.clients["admin"].spawn(bbs_route_moves.move_routes(self, admin))
         self.clients["admin"].spawn(bbs_credentials.create_and_revoke(self, admin))
+        dashboard = self._client("dashboard", Role.DASHBOARD)
+        self.clients["admin"].spawn(bbs_sign_ins.use_links(self, admin, dashboard))
         relay = self._client("relay", Role.BBS)
         self.clients["relay"].spawn(bbs_port_forwards.audit(self, relay, self.audited_forwards))
         for team in bbs_teams.TEAMS:

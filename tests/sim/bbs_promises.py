@@ -23,6 +23,7 @@ from tests.sim.history import History, digest
 RowKey = tuple[str, str]
 _KEY_OF = {
     "task": "task_guid",
+    "setting": "key",
     "desired_lrp": "process_guid",
     "actual_lrp": "instance_guid",
     "cell": "cell_id",
@@ -215,7 +216,7 @@ class BbsHistory(History):
                 row = found[1] if isinstance(found, tuple) else found
                 key = kind, getattr(row, _KEY_OF[kind])
                 rows[key] = digest(row.SerializeToString(deterministic=True))
-        expected = self.rows_at(revision, WatchRequest())
+        expected = self.rows_at(revision, WatchRequest(kinds=[*_KEY_OF]))
         if rows != expected:
             wrong = sorted(
                 key for key in rows.keys() | expected.keys() if rows.get(key) != expected.get(key)
@@ -232,7 +233,7 @@ def row_of(change: Change) -> tuple[RowKey, Any]:
 def concerns(request: WatchRequest, change: Change, is_row: bool = False) -> bool:
     """Whether a watcher is to hear of a change, or to see its row; not in the product's words."""
     (kind, key), row = row_of(change)
-    if request.kinds and kind not in request.kinds:
+    if (request.kinds or kind == "setting") and kind not in request.kinds:
         return False
     if request.domain and getattr(row, "domain", request.domain) != request.domain:
         return False

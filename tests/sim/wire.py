@@ -283,7 +283,8 @@ class Call:
         source, target = wire.client.name, wire.address
 
         def arrive() -> None:
-            network.note(f"{source} {target} {there} {self.method.name} {kind}", data)
+            traced = b"" if self.method.name.endswith("/SignIn") else data  # its keys are random
+            network.note(f"{source} {target} {there} {self.method.name} {kind}", traced)
             deliver()
 
         if not wire.is_broken:

@@ -172,6 +172,16 @@ def _after(*kinds: str) -> Callable[[Scene], None]:
     return bring
 
 
+_PERSON = "bob@example.com"
+#: The fields of a sign-in by link.
+BY_LINK = {"link_sha256": b"digest", "person": ""}
+
+
+def _link(scene: Scene) -> None:
+    scene.carried_out("save_user")
+    scene.carried_out("create_credential", **BY_LINK)
+
+
 def _suspect(scene: Scene) -> None:
     _running_instance(scene)
     scene.lose_cell()
@@ -388,6 +398,8 @@ SCENES |= {
     "a token": _after("save_token"),
     "a user": _after("save_user"),
     "a credential": _after("save_user", "create_credential"),
+    "a link": _link,
+    "a mapped user": lambda scene: scene.carried_out("save_user", emails=[_PERSON]),
     "a revoked credential": _after("save_user", "create_credential", "revoke_credential"),
     "an image": _after("keep_image"),
     "a volume": _after("create_volume"),
@@ -432,6 +444,7 @@ GOOD |= {
         ANN,
         {"credential_id": "1f", "user": "bob", "expires_at_ns": 2**62},
     ),
+    "sign_in": ("a mapped user", "user/bob", {"credential_id": "1f", "person": _PERSON}),
     "revoke_credential": ("a credential", ANN, {"credential_id": "1f"}),
     "keep_image": ("pending", ANN, {"image": _IMAGE}),
     "hold_image": ("an image", C1, {"digest": "sha256:1", "held": True}),

@@ -20,6 +20,7 @@ from tests.unit.raftbbs.core.replication.replicated_volume import OF_REPLICATION
 from tests.unit.raftbbs.core.resources.test_volume_refills import OF_REFILLS
 from tests.unit.raftbbs.core.scenes import (
     ANN,
+    BY_LINK,
     GOOD,
     OF_CALLBACKS,
     OF_ROLLOUTS,
@@ -171,6 +172,16 @@ CASES = [
     Case("admin", "save_user", CONFLICT, "a user", fields=lambda s: {"name": "ann", "role": 0}),
     Case("admin", "remove_user", CONFLICT, fields=lambda s: {"name": "ann"}),
     Case("not_revoked", "create_credential", CONFLICT, "a revoked credential"),
+    Case("new_token", "sign_in", "Unauthenticated", before=lambda s: s.carried_out("sign_in")),
+    Case("mapped", "sign_in", "PermissionDenied", "a user"),
+    Case(
+        "unused_link",
+        "sign_in",
+        "Unauthenticated",
+        "a link",
+        fields=lambda s: BY_LINK,
+        before=lambda s: s.carried_out("sign_in", **BY_LINK),
+    ),
     # A cell names the attempt, and speaks of what is on it.
     *map(_attempt, ("start_task", "reject_task", "complete_task")),
     _cell("start_task", "WrongAttempt"),
