@@ -166,7 +166,8 @@ async def attach(
         guest.shutdown(socket.SHUT_RD)  # its output is in the log
     except OSError as error:
         guest.close()
-        raise BackendError(f"cannot connect to the container's stdin: {error.strerror}") from None
+        why = error.strerror or error
+        raise BackendError(f"cannot connect to the container's stdin: {why}") from None
     attached = Attached(conmon, bundle, process, guest)
     attached.begin(streams)
     return attached
