@@ -33,7 +33,7 @@ def principal_folder(site: Site, role: str, id_: str) -> Path:
 def add_principal(site: Site, role: str, id_: str, ago_s: float = 0.0) -> Path:
     """A certificate of the site's CA, for a day, issued so long ago."""
     folder = principal_folder(site, role, id_)
-    hosts = [] if role in ("user", "router") else [HOST]
+    hosts = [] if role in ("user", "router", "dashboard") else [HOST]
     now = time.time() - ago_s
     issue(load_authority(site.ca), Role(role), id_, hosts, folder, now, validity_days=1)
     return folder

@@ -36,9 +36,25 @@ from tests.cluster.certified_clients import (
 from tests.cluster.roles import Node, Processes, Site, new_site
 from tests.cluster.terminal import new_terminal
 
-PEOPLE = ("user/alice", "brain/one", "brain/two", "cell/a", "cell/b", "bbs/bbs-2", "router/r")
+PEOPLE = (
+    "user/alice",
+    "brain/one",
+    "brain/two",
+    "cell/a",
+    "cell/b",
+    "bbs/bbs-2",
+    "router/r",
+    "dashboard/bbs-2",
+)
 #: One of each role, for the table.
-ROLES = {"user": "alice", "brain": "one", "cell": "a", "bbs": "bbs-2", "router": "r"}
+ROLES = {
+    "user": "alice",
+    "brain": "one",
+    "cell": "a",
+    "bbs": "bbs-2",
+    "router": "r",
+    "dashboard": "bbs-2",
+}
 WATCH = "diegod.v1.EventService/Watch"
 DESIRE = "diegod.v1.TaskService/Desire"
 RENEW = "diegod.internal.v1.RingService/Renew"

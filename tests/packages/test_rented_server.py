@@ -81,6 +81,24 @@ def test_two_commands_give_a_safe_https_site_on_debian_13(site, laptop, tmp_path
     assert doctor_list(server) == (USUAL_PORTS | {443}, {name, "hello.default.apps.example.com"})
     laptop.run("diegod status --check")
     assert "diegod" not in server.run("ls /var/cache").stdout
+    check_dashboard(site, laptop, server)
+
+
+def check_dashboard(site, laptop, server):
+    laptop.run(f"echo '{PUBLIC} dashboard.apps.example.com' >> /etc/hosts")
+    follow(site, "docs/howto/sign-in.md", "## Serve the dashboard", on="laptop")
+    trusting = "SSL_CERT_FILE=/mnt/shared/pebble/root.pem"
+    session = f"{trusting} curl -s https://dashboard.apps.example.com/session"
+    until("it has a certificate", lambda: "error" in laptop.run(f"{session} || true").stdout, 90)
+    assert (
+        "dashboard.hosted"
+        in server.run(
+            'cat $(ls -ld /proc/[0-9]* | awk \'$3 == "nobody" {print $NF "/cmdline"}\')'
+        ).stdout
+    )
+    laptop.run(f"{trusting} diegod login $(diegod user link ann -q) --address {PUBLIC}:8889")
+    assert "hello" in laptop.run("diegod app ls").stdout
+    assert open_ports(site, PUBLIC) == USUAL_PORTS | {443}
 
 
 def test_an_interrupted_setup_continues_on_debian_12_and_debian_13_joins(

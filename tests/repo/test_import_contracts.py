@@ -40,6 +40,7 @@ VIOLATIONS = (
     ("diegod/cellruntime/__init__.py", "import grpc", "One door: gRPC"),
     ("diegod/node/__init__.py", "import prometheus_client", "One door: prometheus"),
     ("diegod/node/__init__.py", "import apprise", "One door: apprise"),
+    ("diegod/node/__init__.py", "import authlib", "Only diegod.security.oidc"),
 )
 
 

@@ -14,12 +14,12 @@ LOCK = Path(__file__).resolve().parents[2] / "requirements.lock"
 #: The outside packages that diegod and its backends need, directly or indirectly.
 RUNTIME = frozenset(
     """
-    aiohappyeyeballs aiohttp aiosignal annotated-doc apprise attrs certifi cffi
+    aiohappyeyeballs aiohttp aiosignal annotated-doc apprise attrs authlib certifi cffi
     charset-normalizer click cronsim cryptography frozenlist googleapis-common-protos grpcio
-    grpcio-health-checking grpcio-reflection idna lmdb markdown markdown-it-py mdurl multidict
-    numpy oauthlib packaging pluggy prometheus-client propcache protobuf pycparser pygments
-    pysyncobj pyyaml requests requests-oauthlib rich ruamel-yaml shellingham structlog typer
-    typing-extensions tzdata urllib3 yarl
+    grpcio-health-checking grpcio-reflection idna joserfc lmdb markdown markdown-it-py mdurl
+    multidict numpy oauthlib packaging pluggy prometheus-client propcache protobuf pycparser
+    pygments pysyncobj pyyaml requests requests-oauthlib rich ruamel-yaml shellingham structlog
+    typer typing-extensions tzdata urllib3 yarl
     """.split()
 )
 BUILD = frozenset(

@@ -92,7 +92,7 @@ def _normal_issuer(text: str) -> str:
     issuer = text.strip()
     if not _ISSUER.fullmatch(issuer) or not issuer.isprintable():
         raise ValueError(
-            f'"{rules.shortened(text)}" is not an HTTPS URL, like https://accounts.google.com'
+            f'"{rules.shortened(text)}" is not an HTTPS URL, like https://login.example.com'
         )
     if "/.well-known/" in issuer:
         raise ValueError('specify the "issuer" in this document, and not the document\'s URL')

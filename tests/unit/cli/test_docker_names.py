@@ -175,7 +175,7 @@ def test_a_near_miss_gets_a_hint(words: list[str], hint: str, run: Run) -> None:
     [
         ("serv", ["service"]),
         ("no", ["node"]),
-        ("lo", ["logs"]),
+        ("lo", ["logs", "login"]),
         ("ps", ["ps"]),
         ("node dr", ["drain"]),
         ("service update --rep", ["--replicas"]),

@@ -33,6 +33,7 @@ TRANSFERS = {
 }
 #: Streams whose callers resume them on a new connection.
 RESUMED = {
+    "diegod.internal.v1.DashboardService/Connect",
     "diegod.v1.EventService/Watch",
     "diegod.v1.LogService/Read",
     "diegod.v1.ContainerService/Exec",

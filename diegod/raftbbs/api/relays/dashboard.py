@@ -32,7 +32,9 @@ class DashboardRelay:
         if not self._member.leadership.leader_id:
             raise self._member.no_leader()
         if not self.socket_name:
-            raise DomainError(Reason.UNAVAILABLE, "this member's dashboard is not running")
+            raise DomainError(
+                Reason.INVALID_STATE_TRANSITION, "this member's dashboard is not running"
+            )
         try:
             reader, writer = await asyncio.open_unix_connection(self.socket_name)
         except OSError as error:

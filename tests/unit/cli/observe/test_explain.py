@@ -262,7 +262,10 @@ def test_a_paused_rollout_waits_for_a_person(plant: Plant, run: Run) -> None:
     plant.lrps["web"].desired_lrp.rollout.CopyFrom(paused)
     text = run("explain", "web").text
     assert text.splitlines()[0] == "web: 2 of 3 running and routable, rollout PAUSED"
-    assert "diegod lrp resume web" in text
+    assert "To find the cause: diegod logs web" in text
+    assert "resume" not in text  # the instance would crash again
+    del plant.lrps["web"].instances[1]
+    assert "diegod lrp resume web" in run("explain", "web").text
 
 
 def test_an_instance_and_the_one_that_takes_its_place_are_not_two(plant: Plant, run: Run) -> None:

@@ -239,6 +239,7 @@ async def test_routers_and_earlier_cells_receive_only_running_instances_with_por
             "rows_end",
             "revision",
             "is_private_by_default",
+            "dashboard_host",
         ]
         assert [(each.process_guid, each.name) for each in reply.services] == [("web", "")]
         await cluster.desire("web", "shop", name="www")
