@@ -30,9 +30,9 @@ class OffsiteBackups:
         """Stop the scheduled backups. The existing backups remain."""
         await self._call("TurnOff", api.TurnOffBackupsRequest(cause=cause))
 
-    def run(self) -> AsyncIterator[api.BackupProgress]:
+    def run(self, cause: str = "") -> AsyncIterator[api.BackupProgress]:
         """Back up the volumes, the images and the store now. Yield the result of each step."""
-        return self._progress("Run", api.RunBackupRequest())
+        return self._progress("Run", api.RunBackupRequest(cause=cause))
 
     def verify(self, backup_id: str = "") -> AsyncIterator[api.BackupProgress]:
         """Rehearse a restore of a backup, by default the newest. Yield the result of each step."""

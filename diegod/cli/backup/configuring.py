@@ -55,7 +55,7 @@ async def setup(
         backups = (await client.status()).backups
         session.say(f"scheduled a backup to {backups.repository} every {backups.every_h:g} h")
         await _save_recovery(session, client, path, "diegod backup setup")
-        await print_progress(session, client.backups.run())
+        await print_progress(session, client.backups.run("diegod backup setup"))
         await print_not_covered(session, client)
 
 

@@ -40,7 +40,7 @@ _OVERVIEW: RecordView[BackupOverview] = RecordView(
 async def now(session: Session) -> None:
     """Back up the volumes, the images and the cluster state now."""
     async with session.client() as client:
-        await print_progress(session, client.backups.run())
+        await print_progress(session, client.backups.run("diegod backup now"))
         await print_not_covered(session, client)
 
 

@@ -156,7 +156,7 @@ async def _cancel(call: ActionCall) -> None:
 
 async def _back_up(call: ActionCall) -> None:
     failures = []
-    async for step in call.client.backups.run():
+    async for step in call.client.backups.run("diegod backup now"):
         if step.severity == BackupProgress.FAILED:
             failures.append(step.text)
         else:

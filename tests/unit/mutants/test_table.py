@@ -44,6 +44,7 @@ WITHOUT_GUARD = {
     "unset_setting",
     *("set_up_backups", "turn_off_backups", "export_recovery_file", "confirm_recovery_file"),
     "remove_backups",
+    "run_backup",
     "save_login",
     "remove_login",
     "save_secret",

@@ -56,7 +56,7 @@ def turn_off(view: View, command: c.TurnOffBackups, context: CommandContext) -> 
     return RecordsKept((stored,), context.revision)
 
 
-def audit_removal(view: View, command: c.RemoveBackups, context: CommandContext) -> Decision:
+def audit(view: View, command: c.RemoveBackups | c.RunBackup, context: CommandContext) -> Decision:
     return RecordsKept((), context.revision)
 
 
@@ -120,7 +120,8 @@ KIND = RecordKind(
     commands={
         "set_up_backups": CommandRule(USER, set_up),
         "turn_off_backups": CommandRule(USER, turn_off),
-        "remove_backups": CommandRule(USER, audit_removal, deduplicated=False),
+        "remove_backups": CommandRule(USER, audit, deduplicated=False),
+        "run_backup": CommandRule(USER, audit, from_format=FORMAT_5, deduplicated=False),
         "export_recovery_file": CommandRule(USER, export_file, deduplicated=False),
         "confirm_recovery_file": CommandRule(USER, confirm_file),
         "report_backup": CommandRule(BBS, report),
