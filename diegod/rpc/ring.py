@@ -39,7 +39,7 @@ from diegod.internal.v1.ring_pb2 import (
     WatchServicesRequest,
 )
 from diegod.models.cluster.size import RECONNECT_SPREAD_S
-from diegod.models.definitions.features import CLUSTER_NETWORK, ROUTER_FEATURES
+from diegod.models.definitions.features import CLUSTER_NETWORK, DASHBOARD_ROUTE, ROUTER_FEATURES
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.network_position import complete_updates
@@ -124,6 +124,7 @@ class RingClient:
         """
         features = ROUTER_FEATURES | {CLUSTER_NETWORK} if for_cell else ROUTER_FEATURES
         request = WatchServicesRequest(from_revision=from_revision, features=sorted(features))
+        request.features.append(DASHBOARD_ROUTE)
         request.variable_progress = for_cell
         return self._client.follow(_WATCH_SERVICES, request, complete_updates if for_cell else None)
 

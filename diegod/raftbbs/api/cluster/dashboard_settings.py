@@ -24,13 +24,14 @@ async def require_servable(
     )
     if not why and key == DASHBOARD_HOST:
         ingress = await get_ingress(GetIngressRequest(), caller) if get_ingress else None
+        ingress = ingress or GetIngressReply()
         with handle.state() as state:
-            why = _obstacle(state, value) or _earlier_router(ingress or GetIngressReply())
+            why = _obstacle(state, value, ingress) or _earlier_router(ingress)
     if why:
         raise DomainError(Reason.INVALID_STATE_TRANSITION, f"cannot set {key}: {why}")
 
 
-def _obstacle(state: StateView, host: str) -> str:
+def _obstacle(state: StateView, host: str, ingress: GetIngressReply) -> str:
     if not state.has_users():
         return "the cluster has no users. Add one: diegod user add NAME --role ROLE"
     if state.authority() is None:
@@ -41,11 +42,14 @@ def _obstacle(state: StateView, host: str) -> str:
     for holder in state.holders(claims.host(host)):
         if holder.process_guid:
             return f"LRP {holder.process_guid} has a route for {host}. Choose another host name"
+    names = {host.removesuffix(f".{each.domain}") for each in ingress.routers} - {host}
+    for holder in (each for name in sorted(names) for each in state.holders(claims.service(name))):
+        return f"{host} is the automatic host name of LRP {holder.process_guid}. Choose another one"
     return ""
 
 
 def _earlier_router(ingress: GetIngressReply) -> str:
-    """Such a router would pass the dashboard's requests to a workload with a wildcard route."""
+    """Such a router would respond to the dashboard's requests with status 503."""
     reporting = (each for each in ingress.routers if each.is_reporting)
     earlier = [each.node_id for each in reporting if DASHBOARD_ROUTE not in each.features]
     for node_id in (*earlier, *ingress.earlier_router_ids):

@@ -20,7 +20,11 @@ from diegod.raftbbs.api.service_feed.network_stream import (
     snapshot_required,
 )
 from diegod.raftbbs.api.service_feed.rows import ROWS_PER_REPLY, add_proxy_rows
-from diegod.raftbbs.api.service_feed.withheld_routes import adapt, resend_for_maintenance
+from diegod.raftbbs.api.service_feed.withheld_routes import (
+    adapt,
+    resend_for_maintenance,
+    withheld_dashboard,
+)
 from diegod.raftbbs.core.formats import FORMAT_4, is_private_by_default
 from diegod.raftbbs.core.resources.settings import setting_value
 from diegod.raftbbs.feed import FeedWatcher, Interest
@@ -56,6 +60,9 @@ class ServiceWatch:
                 async for encoded in stream:
                     yield encoded
             return
+        is_router = caller.role is Role.ROUTER or (bool(request.features) and not wants_network)
+        is_earlier = is_router and features.DASHBOARD_ROUTE not in request.features
+        withheld = None if request.from_revision else ""  # None: unknown
         async with aclosing(self._for_proxies(request, caller, wants_network)) as replies:
             async for reply in replies:
                 if wants_network and self._has_network():
@@ -69,6 +76,9 @@ class ServiceWatch:
                 with self._handle.state() as state:  # raising the format changes it, too
                     reply.is_private_by_default = is_private_by_default(state)
                     reply.dashboard_host = setting_value(state, DASHBOARD_HOST)
+                if is_earlier and reply.dashboard_host != withheld:
+                    withheld = reply.dashboard_host
+                    reply.services.append(withheld_dashboard(withheld))
                 yield reply
 
     def _adapted(

@@ -50,6 +50,16 @@ def adapt(
             instance.ports.add(name=_WITHHELD.name, container_port=0, host_port=0)
 
 
+def withheld_dashboard(host: str) -> Service:
+    """For a router that cannot serve the dashboard. Without `host`, the row removes the service."""
+    service = Service(process_guid="diegod.dashboard")
+    if host:
+        service.virtual_address = "192.0.2.0"  # a router only checks that there is one
+        service.ports.append(_WITHHELD)
+        service.routes.http.add(hostname=host, path="/", port=0)
+    return service
+
+
 def resend_for_maintenance(
     reply: WatchServicesReply, sent: dict[str, list[RouteMaintenance]], state: StateView
 ) -> None:

@@ -248,7 +248,7 @@ async def test_a_moved_route_can_be_removed_and_then_added_to_its_first_lrp(team
 async def test_a_router_that_resumes_receives_both_changes_in_one_reply(teams, monkeypatch):
     monkeypatch.setattr(watch, "ROWS_PER_REPLY", 1)
     revision = (await move(teams, "green", SITE)).desired_lrp.provenance.revision
-    request = WatchServicesRequest(from_revision=revision - 1)
+    request = WatchServicesRequest(from_revision=revision - 1, features=["dashboard"])
     replies = watch.ServiceWatch(teams.bbs.handle).watch(request, ROUTER)
     try:
         assert [each.process_guid for each in (await anext(replies)).services] == ["blue", "green"]
