@@ -42,7 +42,11 @@ async def read_logs(
     """Return when the search is complete, or no container can log any more. Raises DomainError."""
     source, is_search = await _source(client, kind, ref), bool(buffer.search)
     depth = None if is_search else 1
-    current, previous = await logged_instances(client, source.lrps, source.label_of, depth=depth)
+    every = range(limits.DASHBOARD_LOG_INDEXES_MAX) if is_search else ()
+    indexes = every if source.index is None else [source.index]
+    current, previous = await logged_instances(
+        client, source.lrps, source.label_of, depth=depth, indexes=indexes
+    )
     wanted = [e for e in (*previous, *current) if source.index in (None, e[1].index)]
     if source.index is None and len(current) > limits.DASHBOARD_LOG_INSTANCES_MAX:
         why = f"it has more than {limits.DASHBOARD_LOG_INSTANCES_MAX} instances. Open one of them"

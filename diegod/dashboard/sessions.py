@@ -91,6 +91,9 @@ class Sessions:
         assert task is not None
         if session.is_over:
             raise DomainError(Reason.UNAVAILABLE, "the cluster did not respond. Try again")
+        if len(session.requests) >= limits.DASHBOARD_SESSION_REQUESTS_MAX:
+            message = "you have too many open requests. Close some tabs of the dashboard"
+            raise DomainError(Reason.RESOURCE_EXHAUSTED, message)
         session.requests.add(task)
         try:
             await session.viewer.follower.is_filled.wait()

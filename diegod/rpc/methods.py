@@ -96,6 +96,7 @@ class Method:
     `served_by`: the roles whose servers implement it.
     `is_transfer`: a stream that moves a finite amount of data, however long that takes
     (`stream_age.py`).
+    `is_relay`: a stream that carries another party's connection, which cannot be resumed.
     """
 
     name: str  # diegod.v1.TaskService/Desire
@@ -113,6 +114,7 @@ class Method:
     request_bytes_max: int = REQUEST_BYTES_MAX
     served_by: str = "bbs"
     is_transfer: bool = False
+    is_relay: bool = False
 
     def __post_init__(self) -> None:
         if (self.permission is not None) != (self.roles >= CLIENTS):
@@ -450,6 +452,7 @@ _ROWS: Iterable[Method] = (
     Method(
         f"{_DASHBOARD}/Connect", dashboard_pb2.DashboardData, dashboard_pb2.DashboardData,
         ROUTERS | {"cell"}, None, repeatable=False, request_stream=True, reply_stream=True,
+        is_relay=True,
     ),
     Method(
         f"{_DASHBOARD}/BeginSignIn", dashboard_pb2.BeginSignInRequest,

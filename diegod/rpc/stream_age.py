@@ -2,7 +2,7 @@
 
 A caller's certificate is verified only when it connects. So a server closes each stream after some
 minutes, and the caller resumes it on a new connection. Not every caller can resume a transfer, so a
-transfer runs until it is complete or the caller's certificate expires.
+transfer or a relay runs until it is complete or the caller's certificate expires.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ class StreamTooOldError(Exception):
 
 def max_age_s(method: Method, connection_age_s: float, expires_in_s: float, peer: str) -> float:
     """`expires_in_s`: the caller's certificate. `peer`: its address and port."""
-    if method.is_transfer:
+    if method.is_transfer or method.is_relay:
         return expires_in_s
     share = crc32(peer.encode()) / (1 << 32)
     return min(expires_in_s, connection_age_s * (1 + _SPREAD * share))

@@ -16,6 +16,7 @@ from aiohttp import web
 
 from diegod.client import Client
 from diegod.client.connect import connect
+from diegod.client.interfaces import Cluster
 from diegod.config.contexts import ClusterTarget
 from diegod.config.credentials_variable import InlineTls
 from diegod.config.dashboard_launch import DashboardLaunch
@@ -50,7 +51,7 @@ class ClusterGate:
         self._launch, self._ids = launch, ids
         own = to_der_parts(*map(str.encode, (launch.key, launch.certificate, launch.authority)))
         self._authorities = own[2:]
-        self._bbs = self._connect(own[:2]).connection.cluster
+        self._connection = self._connect(own[:2]).connection
         self._sessions = Sessions(self._connect, clock)
         self._host = re.compile(
             rf"{re.escape(launch.host)}(:[0-9]{{1,5}})?", re.IGNORECASE | re.ASCII
@@ -82,13 +83,21 @@ class ClusterGate:
         """A cookie parser may give up at a malformed cookie, which a sibling host name can set."""
         for pair in ";".join(request.headers.getall("Cookie", ())).split(";"):
             name, _, value = pair.strip(" ").partition("=")
-            if name == COOKIE and (key := decrypt_cookie(self._launch.cookie_key, value)):
-                return key
+            if name == COOKIE:
+                if key := decrypt_cookie(self._launch.cookie_key, value):
+                    return key
+                break  # a browser has only one, and each attempt costs time
         raise DomainError(Reason.UNAUTHENTICATED, SIGNED_OUT)
 
     def _connect(self, key: SessionKey) -> Client:
         tls = InlineTls((*key, *self._authorities))
         return Client.over(connect(ClusterTarget(tuple(self._launch.addresses), tls, "", "", "")))
+
+    def _bbs(self) -> Cluster:
+        """A sign-in cannot be retried, so it must not go to a former leader that is unresponsive.
+        The local member knows the current one."""
+        assert self._connection.at is not None
+        return self._connection.at(self._launch.addresses[0])
 
     async def _begin(self, request: web.Request) -> web.StreamResponse:
         port, new_id = _field(await json_body(request), "port"), self._ids.new_id
@@ -97,7 +106,7 @@ class ClusterGate:
             verifier=new_id() + new_id(),
             state=f"{new_id()}.{port}" if port else new_id(),
         )
-        reply = await self._bbs.call(f"{_SERVICE}/BeginSignIn", begin)
+        reply = await self._bbs().call(f"{_SERVICE}/BeginSignIn", begin)
         return as_json({"url": reply.url, "verifier": begin.verifier, "state": begin.state})
 
     async def _callback(self, request: web.Request) -> web.StreamResponse:
@@ -122,7 +131,7 @@ class ClusterGate:
             redirect_uri=_redirect_uri(request),
             cause="diegod login" if csr else "dashboard",
         )
-        reply: SignInReply = await self._bbs.call(f"{_SERVICE}/SignIn", sign_in)
+        reply: SignInReply = await self._bbs().call(f"{_SERVICE}/SignIn", sign_in)
         if csr:
             pems = {
                 "certificate": reply.certificate.decode(),

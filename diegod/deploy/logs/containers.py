@@ -35,17 +35,19 @@ async def logged_instances(
     label_of: Callable[[DesiredLrp], str],
     *,
     depth: int | None = 1,
+    indexes: Sequence[int] = (),
 ) -> tuple[Labelled, Labelled]:
     """Return the instances that have a log, and those that they replaced.
 
     `depth`: how many replaced instances of each index. None: all that its story has.
+    `indexes`: those whose replaced instances are returned. Empty: the first of the desired ones.
     """
     current, previous = [], []
     for lrp in lrps:
         rows, name = await client.lrps.instances(process_guid=lrp.process_guid), label_of(lrp)
         current += [(f"{name}/{row.index}", row) for row in rows if row.cell_id or row.last_cell_id]
         known = {row.instance_guid for row in rows}
-        for index in range(min(max(lrp.instances, 1), _PREVIOUS_INDEXES_MAX)):
+        for index in indexes or range(min(max(lrp.instances, 1), _PREVIOUS_INDEXES_MAX)):
             story = await or_none(client.stories.of_instance(lrp.process_guid, index)) or []
             for row in [e for e in earlier_of(story) if e.instance_guid not in known][:depth]:
                 row.process_guid, row.index = lrp.process_guid, index

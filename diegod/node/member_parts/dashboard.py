@@ -1,6 +1,6 @@
 """Runs the dashboard in a child process of the member, while `dashboard.host` is set.
 
-A separate process cannot delay Raft, and needs neither root nor the member's keys.
+A separate process cannot delay Raft, and needs no root.
 """
 
 import asyncio

@@ -31,9 +31,9 @@ TRANSFERS = {
     "diegod.v1.ImageService/Pull",
     "diegod.v1.ClusterService/SaveSnapshot",
 }
+RELAY = "diegod.internal.v1.DashboardService/Connect"
 #: Streams whose callers resume them on a new connection.
 RESUMED = {
-    "diegod.internal.v1.DashboardService/Connect",
     "diegod.v1.EventService/Watch",
     "diegod.v1.LogService/Read",
     "diegod.v1.ContainerService/Exec",
@@ -130,17 +130,18 @@ async def test_a_stream_that_the_server_ends_stops_waiting_for_requests(place: P
 
 def test_each_stream_without_a_deadline_is_a_transfer_or_is_resumed() -> None:
     endless = {name for name, row in METHODS.items() if row.deadline_s is None}
-    assert endless == TRANSFERS | RESUMED
+    assert endless == TRANSFERS | RESUMED | {RELAY}
     assert {name for name, row in METHODS.items() if row.is_transfer} == TRANSFERS
 
 
 @pytest.mark.usefixtures("short_age")
-async def test_transfers_outlive_their_connections_age(place: Place) -> None:
+async def test_transfers_and_relays_outlive_their_connections_age(place: Place) -> None:
     async def transfer(name: str) -> int:
         async with serving(place, METHODS[name], Source(20)) as (dialer, port):
             return await counted(replies(dialer, port, METHODS[name]))
 
-    assert await asyncio.gather(*map(transfer, TRANSFERS)) == [20] * len(TRANSFERS)
+    names = [*TRANSFERS, RELAY]
+    assert await asyncio.gather(*map(transfer, names)) == [20] * len(names)
 
 
 @pytest.mark.usefixtures("short_age")

@@ -6,6 +6,7 @@ The dashboard only relays these requests. It never has the provider's client sec
 import asyncio
 import re
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from hashlib import sha256
 from importlib import import_module
@@ -31,7 +32,7 @@ if TYPE_CHECKING:
 
 _SERVICE = "diegod.internal.v1.DashboardService"
 _VERIFIER = re.compile(r"[0-9a-f]{64}")
-#: Each request to the provider occupies one of the member's threads.
+#: Requests to the provider have their own threads, so that a slow one delays nothing else.
 _PROVIDER_REQUESTS_MAX = 2
 _NO_PROVIDER = (
     f"the cluster has no OpenID Connect provider. An admin can set {keys.OIDC_ISSUER} and "
@@ -45,7 +46,7 @@ class SignInService:
     def __init__(self, handle: MemberHandle, wall: Callable[[], float]) -> None:
         self._handle = handle
         self._wall = wall
-        self._threads = asyncio.Semaphore(_PROVIDER_REQUESTS_MAX)
+        self._threads = ThreadPoolExecutor(_PROVIDER_REQUESTS_MAX, "oidc")
 
     def handlers(self) -> Handlers:
         return {f"{_SERVICE}/BeginSignIn": self.begin, f"{_SERVICE}/SignIn": self.sign_in}
@@ -56,10 +57,14 @@ class SignInService:
         provider = await self._provider(request.verifier)
         from diegod.security.oidc import authorization_url
 
-        async with self._threads:
-            url = await asyncio.to_thread(
-                authorization_url, provider, request.redirect_uri, request.verifier, request.state
-            )
+        url = await asyncio.get_running_loop().run_in_executor(
+            self._threads,
+            authorization_url,
+            provider,
+            request.redirect_uri,
+            request.verifier,
+            request.state,
+        )
         return api.BeginSignInReply(url=url)
 
     async def sign_in(self, request: api.SignInRequest, caller: Principal) -> api.SignInReply:
@@ -109,10 +114,14 @@ class SignInService:
         provider = await self._provider(request.verifier)
         from diegod.security.oidc import verified_identity
 
-        async with self._threads:
-            found = await asyncio.to_thread(
-                verified_identity, provider, request.redirect_uri, request.verifier, request.code
-            )
+        found = await asyncio.get_running_loop().run_in_executor(
+            self._threads,
+            verified_identity,
+            provider,
+            request.redirect_uri,
+            request.verifier,
+            request.code,
+        )
         with self._handle.state() as state:
             name, group = mapped_user(state.users(), found.email, found.groups)
         if not name:
