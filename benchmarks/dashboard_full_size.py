@@ -36,7 +36,7 @@ async def measure(tab: Tab, site: Site) -> list[str]:
         _since("loading the rows", started),
     ]
     started = time.monotonic()
-    await tab.open(f"{site.url}/?token={site.admission.new_token()}")
+    await tab.open(f"{site.url}/?token={site.admission.new_token()}#/cluster")
     await _wait_for(tab, ".zones .totals:not([hidden])", _CELLS)
     lines.append(_since("then the first view", started))
     for name, address, selector, count in _PAGES:

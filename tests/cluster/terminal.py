@@ -93,13 +93,13 @@ class Terminal:
         """One line as a person would type it."""
         return self._done(["sh", "-c", line], b"", timeout_s)
 
-    def start(self, *arguments: str) -> "subprocess.Popen[bytes]":
+    def start(self, *arguments: str, stdin: int = subprocess.DEVNULL) -> "subprocess.Popen[bytes]":
         """A command that goes on, with pipes for its output; end it with `ended`."""
         return subprocess.Popen(
             [str(PROGRAM), *arguments],
             cwd=self.home,
             env=self.environ,
-            stdin=subprocess.DEVNULL,
+            stdin=stdin,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
         )

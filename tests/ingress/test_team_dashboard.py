@@ -5,14 +5,19 @@ import json
 import os
 import signal
 import time
-from contextlib import closing
+from contextlib import ExitStack, closing, suppress
+from dataclasses import replace
 from pathlib import Path
+from subprocess import PIPE
 
 import pytest
 
 from diegod.cli.terminal.errors import REFUSED
 from diegod.models import limits
+from diegod.process.ports import free_ports
 from tests.cluster.browser import chromium
+from tests.cluster.mixed import unpack_release
+from tests.cluster.router_process import router
 from tests.cluster.terminal import ended, new_terminal
 from tests.cluster.waiting import until
 from tests.ingress.site import IMAGE
@@ -273,6 +278,17 @@ def test_no_workload_gets_the_requests_for_the_dashboard(team):
     assert "LRP wildcard has a route" in done.err
 
 
+def test_one_session_cannot_occupy_all_connections(team):
+    cookie, other = team.cookie(team.proof_of("rita")), team.cookie(team.proof_of("ann"))
+    with ExitStack() as stack:
+        for _ in range(limits.DASHBOARD_SESSION_REQUESTS_MAX):
+            connection = stack.enter_context(closing(team.site.connect(HOST, tls=True)))
+            connection.request("GET", "/board", headers={"Cookie": cookie})
+            assert stack.enter_context(connection.getresponse()).status == 200
+        assert "too many open requests" in rejection(team.request("/session", cookie), 502)
+        assert team.request("/session", other).status == 200
+
+
 def test_sign_ins_are_rate_limited_for_each_client(team):
     allowed = limits.SIGN_IN_REQUESTS_PER_MINUTE_MAX
     statuses = [
@@ -301,7 +317,7 @@ def test_signing_out_or_losing_the_mapping_ends_a_session(team):
     assert team.request("/session", second).status == 401
 
 
-def test_the_actions_of_a_service_a_task_and_a_cell(team):
+def test_the_actions_of_a_service_a_task_and_a_cell(team, tmp_path):
     run_service(team, "acted", "shop", "--canaries", "1")
     cookie = team.cookie({"link": team.link_token("dev")})
 
@@ -328,6 +344,8 @@ def test_the_actions_of_a_service_a_task_and_a_cell(team):
         "second",
     }
     assert act("lrp/scale", instances="0")["instances"] == 0
+    until("the instances are gone", lambda: not records(team, "ps"))
+    assert b"acted/1 (previous)" in team.request("/logs/lrp/acted?q=second", cookie).body
     act("lrp/scale", instances="2")
     assert act("lrp/stop")["stopped"]
     assert act("lrp/start")["counts"]["running"] == 2
@@ -345,6 +363,12 @@ def test_the_actions_of_a_service_a_task_and_a_cell(team):
     )
     act("schedule/run", "nightly")
     assert "diegod backup setup" in team.act(cookie, "cluster/backup", "")[-1]["error"]
+    team.site.run("backup", "setup", str(tmp_path), "--recovery-file", "recovery")
+    before = len(records(team, "backup", "ls"))
+    act("cluster/backup", "", "")
+    assert len(records(team, "backup", "ls")) > before
+    assert "run backup" in team.site.run("audit", "--user", "dev").out
+    team.site.run("backup", "off")
 
 
 def test_the_actions_of_an_app_and_a_project(team, tmp_path):
@@ -422,6 +446,46 @@ async def test_login_gives_the_cli_a_context_that_cannot_create_further_access(t
     assert "diegod login" in terminal.run("ps").err
 
 
+def test_login_accepts_a_pasted_address_if_the_browser_is_on_another_machine(team, tmp_path):
+    terminal = cli_of(team, tmp_path)
+    with team.served_at("localhost"):
+        process = terminal.start("login", f"localhost:{team.site.https_port}", stdin=PIPE)
+        try:
+            callback = team.callback_of(process.stdout.readline().decode(), "ann")
+            process.stdin.write(f"something else\n {callback}\r\n".encode())
+        finally:
+            done = ended(process, 20)
+    assert "signed in as ann until" in done.succeeded().err
+
+
+def test_the_router_of_a_cell_serves_the_dashboard(team):
+    dev, (http_port, https_port) = team.site.dev, free_ports(2)
+    config = dev.directory / "parts" / "cell-2" / "diegod.toml"
+    original = config.read_text()
+    of_router = f"""
+        [router]
+        certificates = {json.dumps(str(team.site.certificates))}
+        emitters.haproxy = {{ address = "127.0.0.1", http_port = {http_port}, https_port = {https_port} }}
+    """  # noqa: E501
+
+    def restart_with(settings):
+        dev.run("dev", "kill", "cell-2").succeeded()
+        config.write_text(settings)
+        dev.run("dev", "start", "cell-2").succeeded()
+
+    def responds():
+        with suppress(OSError):
+            return through_cell.request("/view/apps", cookie).status == 200
+
+    cookie = team.cookie(team.proof_of("ann"))
+    through_cell = replace(team, site=replace(team.site, https_port=https_port))
+    try:
+        restart_with(original.replace("[cell]", "[cell]\nrouter = true") + of_router)
+        until("the cell's router responds", responds, WAIT_S)
+    finally:
+        restart_with(original)
+
+
 def test_a_session_survives_the_loss_of_each_member(team):
     cookie, dev = team.cookie(team.proof_of("ann")), team.site.dev
 
@@ -459,3 +523,16 @@ def test_the_dashboard_runs_without_root_and_only_while_it_is_enabled(team):
     assert "does not serve the dashboard" in team.site.dev.run("user", "link").err
     team.site.run("config", "set", "dashboard.host", HOST)
     team.await_dashboard()
+
+
+def test_an_earlier_router_withholds_the_host_name(team, tmp_path):
+    """This test is the last, because the cluster remembers such a router for ten minutes."""
+    [port], release = free_ports(1), tmp_path / "release"
+    release.mkdir()
+    unpack_release(3, release)
+    run_service(team, "greedy", "shop", "--route", f"*.{ZONE}")
+    with router(team.site.dev, tmp_path, port, node_id="old", release=release) as process:
+        earlier = replace(team.site, router=process)
+        until("the earlier router is ready", process.is_ready)
+        until("it serves the wildcard", lambda: earlier.request(f"other.{ZONE}").status == 200)
+        assert earlier.request(HOST).status == 503

@@ -41,6 +41,12 @@ def laptop(site):
         yield site.boot("laptop", 100)
 
 
+@pytest.fixture
+def stack(laptop):
+    with ExitStack() as stack:
+        yield stack
+
+
 def replace_internet(stack, site, server, directory):
     """The server's own settings name local stand-ins for Docker Hub and Let's Encrypt."""
     nginx = image_source("nginx:stable")
@@ -56,7 +62,7 @@ def replace_internet(stack, site, server, directory):
 
 
 @pytest.mark.ci
-def test_two_commands_give_a_safe_https_site_on_debian_13(site, laptop, tmp_path):
+def test_two_commands_give_a_safe_https_site_on_debian_13(site, laptop, stack, tmp_path):
     server = boot_rented(site, "server", 1, DEBIAN_13)
     site.allow_ssh(laptop, server)
     server.network.run(f"ip address add {PUBLIC} dev eth0")
@@ -64,9 +70,8 @@ def test_two_commands_give_a_safe_https_site_on_debian_13(site, laptop, tmp_path
         client.run(f"ip route add {PUBLIC} via {server.address}")
     laptop.run(f"sed -i 's/^/{PUBLIC},/' .ssh/known_hosts")
     laptop.run("mkdir hello; echo '<h1>Hello</h1>' > hello/index.html")
-    with ExitStack() as stack:
-        replace_internet(stack, site, server, tmp_path)
-        print(*follow(site, "README.md", "## Run it on a server", on="laptop"))
+    replace_internet(stack, site, server, tmp_path)
+    print(*follow(site, "README.md", "## Run it on a server", on="laptop"))
     name = "hello.apps.example.com"
     request = f"curl -sS --cacert /mnt/shared/pebble/root.pem --resolve {name}:443:{PUBLIC}"
     assert laptop.run(f"{request} https://{name}").stdout == "<h1>Hello</h1>\n"
@@ -90,12 +95,8 @@ def check_dashboard(site, laptop, server):
     trusting = "SSL_CERT_FILE=/mnt/shared/pebble/root.pem"
     session = f"{trusting} curl -s https://dashboard.apps.example.com/session"
     until("it has a certificate", lambda: "error" in laptop.run(f"{session} || true").stdout, 90)
-    assert (
-        "dashboard.hosted"
-        in server.run(
-            'cat $(ls -ld /proc/[0-9]* | awk \'$3 == "nobody" {print $NF "/cmdline"}\')'
-        ).stdout
-    )
+    commands = "find /proc -maxdepth 1 -user diegod -exec cat {}/cmdline ';' || true"
+    assert "dashboard.hosted" in server.run(commands).stdout
     laptop.run(f"{trusting} diegod login $(diegod user link ann -q) --address {PUBLIC}:8889")
     assert "hello" in laptop.run("diegod app ls").stdout
     assert open_ports(site, PUBLIC) == USUAL_PORTS | {443}
