@@ -34,8 +34,8 @@ PARTITION = (
     Suite("apps", 18, "the examples of etcd, Redis and PostgreSQL", 2, "tests/apps/"),
     Suite(
         "ingress",
-        15,
-        "Django, Express and gRPC behind a router",
+        18,
+        "Django, Express, gRPC and the dashboard behind a router",
         0,
         "tests/ingress/",
         needs_browser=True,
