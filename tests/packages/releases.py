@@ -4,6 +4,7 @@ import re
 import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 from diegod import __version__
@@ -21,11 +22,20 @@ def package_of(commit: str, directory: Path) -> Path:
         assert archive.returncode == 0, f"this test needs {commit}: run git fetch --unshallow"
         subprocess.run(["tar", "-x"], input=archive.stdout, cwd=directory, check=True)
         (directory / "tools/__init__.py").touch()  # or the checkout's tools would be imported
+        _write_metadata(directory)
         subprocess.run([sys.executable, "-m", "tools.packages"], cwd=directory, check=True)
         cached.parent.mkdir(exist_ok=True)
         shutil.copy(next(directory.glob("dist/*.deb")), cached.with_suffix(".new"))
         cached.with_suffix(".new").rename(cached)
     return cached
+
+
+def _write_metadata(source: Path) -> None:
+    """Those tools read the dependencies of the installed diegod, which is the checkout's."""
+    needed = tomllib.loads((source / "pyproject.toml").read_text())["project"]["dependencies"]
+    lines = ["Name: diegod", "Version: 0", *(f"Requires-Dist: {each}" for each in needed)]
+    (source / "diegod-0.dist-info").mkdir()
+    (source / "diegod-0.dist-info/METADATA").write_text("\n".join(lines))
 
 
 def with_version(package: Path, version: str, directory: Path) -> Path:
