@@ -37,7 +37,7 @@ class LogExcerpts:
 
     async def of_lrp(self, guid: str) -> Sequence[str]:
         """An instance that is restarting has no log yet, so the earlier lines remain."""
-        rows = sorted(self._board.instances_of(guid), key=_suspicion, reverse=True)[:1]
+        rows = sorted(self._board.instances_of(guid), key=_failure_rank, reverse=True)[:1]
         version, lines = self._known.get(guid, (0, ()))
         for row in rows:
             if row.provenance.revision != version or not lines:
@@ -77,5 +77,5 @@ class LogExcerpts:
         return exception, lines[-_SHOWN_LINES:]
 
 
-def _suspicion(row: ActualLrp) -> tuple[bool, bool, bool]:
+def _failure_rank(row: ActualLrp) -> tuple[bool, bool, bool]:
     return has_crashed(row), bool(instance_note(row)), bool(row.cell_id)

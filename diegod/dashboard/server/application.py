@@ -90,8 +90,8 @@ def _same_origin(scheme: str, handler: Handler) -> Handler:
 
     async def handle(request: web.Request) -> web.StreamResponse:
         own = f"{scheme}://{request.headers.get('Host', '')}".lower()
-        is_refused = request.method == "POST" and request.headers.get("Origin", "").lower() != own
-        if is_refused and request.match_info.http_exception is None:
+        is_foreign = request.method == "POST" and request.headers.get("Origin", "").lower() != own
+        if is_foreign and request.match_info.http_exception is None:
             return plain(_CROSS_SITE, 403)
         return await handler(request)
 
