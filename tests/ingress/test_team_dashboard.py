@@ -349,6 +349,9 @@ def test_the_actions_of_a_service_a_task_and_a_cell(team, tmp_path):
     act("lrp/scale", instances="2")
     assert act("lrp/stop")["stopped"]
     assert act("lrp/start")["counts"]["running"] == 2
+    restarted = act("lrp/restart")["version"]
+    assert restarted > version
+    assert act("lrp/rollback", version=str(restarted))["version"] == restarted + 1
     act("cell/drain", "cell-1", "")
     assert {each["cell_id"] for each in records(team, "ps")} == {"cell-2"}
     act("cell/uncordon", "cell-1", "")
@@ -362,6 +365,7 @@ def test_the_actions_of_a_service_a_task_and_a_cell(team, tmp_path):
         "task", "schedule", "nightly", "--cron", "0 3 1 1 *", "-", given=json.dumps(spec).encode()
     )
     act("schedule/run", "nightly")
+    act("schedule/backup", "nightly")
     assert "diegod backup setup" in team.act(cookie, "cluster/backup", "")[-1]["error"]
     team.site.run("backup", "setup", str(tmp_path), "--recovery-file", "recovery")
     before = len(records(team, "backup", "ls"))
