@@ -50,7 +50,7 @@ class Http2:
             head = await self.reader.readexactly(9)
             payload = await self.reader.readexactly(int.from_bytes(head[:3]))
             if int.from_bytes(head[5:]) == self._stream:
-                assert head[3] != _RST_STREAM
+                assert head[3] != _RST_STREAM, f"reset with error {int.from_bytes(payload)}"
                 body += payload if head[3] == _DATA else b""
                 if head[3] in (_DATA, _HEADERS) and head[4] & _END_STREAM:
                     return body.decode()

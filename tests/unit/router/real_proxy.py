@@ -14,15 +14,24 @@ from diegod.world import background
 needs_haproxy = pytest.mark.skipif(background.find_program(PROGRAM) is None, reason="needs haproxy")
 
 
+def last_response(body: bytes = b"", status: int = 200, headers: bytes = b"") -> bytes:
+    """A response after which the application closes the connection.
+
+    Without `Connection: close`, HAProxy may reuse the connection before it notices the close. It
+    then asks the client to repeat the request, which the clients of these tests do not do.
+    """
+    head = b"HTTP/1.1 %d Test\r\nConnection: close\r\nContent-Length: %d\r\n" % (status, len(body))
+    return head + headers + b"\r\n" + body
+
+
 @asynccontextmanager
 async def program(name: str) -> AsyncIterator[ServicePort]:
-    """Says its name, and all that it was told but for the request line."""
+    """An application that responds with its name and the request's headers."""
 
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         head = await reader.readuntil(b"\r\n\r\n")
-        told = sorted(head.lower().split(b"\r\n")[1:])
-        body = b"\n".join([name.encode(), *told])
-        writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+        headers = sorted(head.lower().split(b"\r\n")[1:])
+        writer.write(last_response(b"\n".join([name.encode(), *headers])))
         await writer.drain()
         writer.close()
 

@@ -17,7 +17,7 @@ from diegod.router import haproxy_emitter
 from diegod.router.access_log import pipe
 from diegod.router.haproxy_emitter import HaproxyEmitter
 from diegod.v1.access_log_pb2 import AccessLogFilter, AccessLogLine
-from tests.unit.router.real_proxy import asked, needs_haproxy, program
+from tests.unit.router.real_proxy import asked, last_response, needs_haproxy, program
 
 pytestmark = needs_haproxy
 
@@ -117,8 +117,8 @@ async def test_each_response_of_the_router_has_its_reason(folder: Path) -> None:
     async with (
         scripted(b"") as closes,
         scripted(large) as oversized,
-        scripted(b"HTTP/1.1 503 Busy\r\nContent-Length: 0\r\n\r\n") as busy,
-        scripted(b"HTTP/1.1 404 None\r\nContent-Length: 0\r\n\r\n") as missing,
+        scripted(last_response(status=503)) as busy,
+        scripted(last_response(status=404)) as missing,
         proxy_in(folder) as proxy,
     ):
         routes = [route_to("empty"), route_to("closes", closes), route_to("large", oversized)]
@@ -172,7 +172,7 @@ async def test_a_line_belongs_to_the_domain_that_owned_the_route_then(folder: Pa
 
 async def test_an_old_process_and_a_stopped_router_lose_no_line(folder: Path) -> None:
     gate = asyncio.Barrier(2)
-    async with scripted(b"HTTP/1.1 204 OK\r\n\r\n", gate) as slow, program("web") as web:
+    async with scripted(last_response(status=204), gate) as slow, program("web") as web:
         table = table_of(route_to("slow", slow), HttpRoute("web.test", "/", web))
         async with proxy_in(folder) as first:
             await first.emitter.emit(table)

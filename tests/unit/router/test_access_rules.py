@@ -22,7 +22,7 @@ from diegod.router.haproxy_emitter import HaproxyEmitter
 from diegod.router.protection import with_protected_paths
 from diegod.testing.backend_bench import free_port
 from tests.unit.models.network.password_hashes import BCRYPT_10, HTPASSWD, PASSWORD
-from tests.unit.router.real_proxy import needs_haproxy, program
+from tests.unit.router.real_proxy import last_response, needs_haproxy, program
 
 pytestmark = needs_haproxy
 
@@ -228,7 +228,7 @@ async def test_error_pages_replace_only_the_routers_own_responses(folder: Path) 
     async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         head = await reader.readuntil(b"\r\n\r\n")
         if b"/own" in head:
-            writer.write(b"HTTP/1.1 503 Busy\r\nContent-Length: 3\r\n\r\nown")
+            writer.write(last_response(b"own", 503))
         writer.close()
 
     site = Site(folder, max_header_kb=16)

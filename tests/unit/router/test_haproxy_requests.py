@@ -20,7 +20,7 @@ from diegod.router import haproxy_ports
 from diegod.router.haproxy_emitter import HaproxyEmitter
 from diegod.testing.backend_bench import free_port
 from tests.unit.router.open_connections import Http1, connected
-from tests.unit.router.real_proxy import asked, needs_haproxy, program
+from tests.unit.router.real_proxy import asked, last_response, needs_haproxy, program
 
 pytestmark = needs_haproxy
 
@@ -130,7 +130,7 @@ async def mirror(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> 
     """Returns the request's own headers as response headers."""
     lines = (await reader.readuntil(b"\r\n\r\n")).splitlines(keepends=True)
     own = b"".join(line for line in lines if line.startswith(b"big"))
-    writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n%s\r\n" % own)
+    writer.write(last_response(headers=own))
     await writer.drain()
     writer.close()
 

@@ -12,7 +12,7 @@ from diegod.haproxy import proxy
 from diegod.process.ports import free_ports
 from diegod.router.haproxy_emitter import HaproxyEmitter
 from diegod.world import background
-from tests.unit.router.real_proxy import asked, needs_haproxy, program
+from tests.unit.router.real_proxy import asked, last_response, needs_haproxy, program
 
 pytestmark = needs_haproxy
 HOST = "web.example.com"
@@ -56,7 +56,7 @@ async def test_a_request_in_progress_finishes_after_its_route_has_moved(
         await reader.readuntil(b"\r\n\r\n")
         arrived.set()
         await may_finish.wait()
-        writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nblue")
+        writer.write(last_response(b"blue"))
         writer.close()
 
     server = await asyncio.start_server(slow, "127.0.0.1", 0)
