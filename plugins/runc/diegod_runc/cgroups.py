@@ -144,7 +144,7 @@ class Cgroups:
         kills = 0
         for root in self.roots:
             with suppress(FileNotFoundError):  # version 1: only the memory controller has it
-                lines = (root / path.lstrip("/") / file).read_text().splitlines()
+                lines = read_file(root / path.lstrip("/") / file).splitlines()
                 kills += int(dict(line.split() for line in lines).get("oom_kill", 0))
         return kills
 
@@ -163,6 +163,16 @@ class Cgroups:
         """The group in every hierarchy, and those below; parents first."""
         tops = [root / path.lstrip("/") for root in self.roots]
         return [Path(folder) for top in tops for folder, _, _ in os.walk(top)]
+
+
+def read_file(file: Path) -> str:
+    """Raises FileNotFoundError also if the cgroup is removed during the read (ENODEV)."""
+    try:
+        return file.read_text()
+    except OSError as error:
+        if error.errno == errno.ENODEV:
+            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), str(file)) from None
+        raise
 
 
 def _folders(path: Path) -> list[Path]:

@@ -7,7 +7,7 @@ from pathlib import Path
 from diegod.contracts.exec import Usage
 
 from diegod_runc import host, processes
-from diegod_runc.cgroups import Cgroups
+from diegod_runc.cgroups import Cgroups, read_file
 
 
 def of_container(cgroups: Cgroups, path: str) -> Usage | None:
@@ -21,16 +21,16 @@ def of_container(cgroups: Cgroups, path: str) -> Usage | None:
 
 def _of_version_2(group: Path) -> Usage:
     memory = _table(group / "memory.stat")
-    used = int((group / "memory.current").read_text())
+    used = int(read_file(group / "memory.current"))
     read = written = None
     with suppress(FileNotFoundError):  # the controller of disks is not given to everybody
-        devices = [dict(_pairs(line)) for line in (group / "io.stat").read_text().splitlines()]
+        devices = [dict(_pairs(line)) for line in read_file(group / "io.stat").splitlines()]
         read = sum(int(device.get("rbytes", 0)) for device in devices)
         written = sum(int(device.get("wbytes", 0)) for device in devices)
     return Usage(
         memory_bytes=max(0, used - memory["inactive_file"]),
         cpu_ns=_table(group / "cpu.stat")["usage_usec"] * 1000,
-        processes=int((group / "pids.current").read_text()),
+        processes=int(read_file(group / "pids.current")),
         read_bytes=read,
         written_bytes=written,
     )
@@ -42,7 +42,7 @@ def _of_version_1(groups: list[Path]) -> Usage:
     def text(name: str) -> str:
         for group in groups:
             with suppress(FileNotFoundError):
-                return (group / name).read_text()
+                return read_file(group / name)
         raise FileNotFoundError(name)
 
     memory = _numbers(text("memory.stat"))
@@ -74,7 +74,7 @@ async def written_mb(bundle: Path) -> int:
 
 
 def _table(file: Path) -> Mapping[str, int]:
-    return _numbers(file.read_text())
+    return _numbers(read_file(file))
 
 
 def _numbers(text: str) -> dict[str, int]:

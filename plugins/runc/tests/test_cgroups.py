@@ -1,10 +1,12 @@
 """Control groups, in a folder that looks like them."""
 
+import os
 from pathlib import Path
 
 import pytest
 
 from diegod_runc.cgroups import Cgroups
+from diegod_runc.usage import of_container
 
 
 @pytest.fixture
@@ -51,6 +53,26 @@ def test_oom_kills_of_version_2(tmp_path: Path) -> None:
     (tmp_path / "diegod/ab/h").mkdir(parents=True)
     (tmp_path / "diegod/ab/h/memory.events").write_text("low 0\noom 1\noom_kill 1\n")
     assert Cgroups.detect(tmp_path).oom_kills("/diegod/ab/h") == 1
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("version", [1, 2])
+def test_a_cgroup_that_is_removed_during_a_read_is_absent(version: int, tmp_path: Path) -> None:
+    """The links lead to an open file of a real cgroup that has been removed."""
+    group = Cgroups.detect().roots[-1] / f"diegod-test-{os.getpid()}"
+    group.mkdir()
+    try:
+        file = (group / "cgroup.procs").open()
+    finally:
+        group.rmdir()
+    with file:
+        for name in ("memory.oom_control", "memory.events", "memory.stat"):
+            (tmp_path / name).symlink_to(f"/proc/self/fd/{file.fileno()}")
+        with pytest.raises(OSError, match="No such device"):
+            (tmp_path / "memory.stat").read_text()
+        cgroups = Cgroups(version, (tmp_path,), True)
+        assert cgroups.oom_kills("/") == 0
+        assert of_container(cgroups, "/") is None
 
 
 def test_a_missing_controller_is_named(version_1: Path) -> None:
