@@ -1,6 +1,7 @@
 """Keeps the board up to date: watches the cluster's rows, and polls for everything else."""
 
 import asyncio
+from collections import deque
 from collections.abc import AsyncIterator, Awaitable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
@@ -28,7 +29,9 @@ _KINDS = ("cell", "actual_lrp", "desired_lrp", "task")
 _AGAIN_S = 1.0
 _ASK_S = 2.0
 _EXCERPTS_MAX = 10
-_REST = 10  # times as long as an answer took: looking must not be what a large cluster does
+#: To spare a large cluster, the pause between polls is this multiple of a poll's duration. The
+#: shortest of the latest polls applies, so that a single stall does not freeze the alarms.
+_REST, _POLLS_COMPARED = 10, 3
 
 
 @dataclass
@@ -73,15 +76,14 @@ class ClusterFollower:
 
     async def _ask_again(self) -> None:
         """Poll for alarms and schedules, which no watch reports, while a browser is connected."""
-        time = asyncio.get_running_loop().time
+        durations = deque([0.0], _POLLS_COMPARED)
         while True:
             await self.board.wait_for_reader()
-            began_at = time()
             try:
-                await self._ask()
+                durations.append(await self._ask())
             except DomainError as error:
                 self.board.set_silence(error.message)
-            await asyncio.sleep(max(_ASK_S, _REST * (time() - began_at)))
+            await asyncio.sleep(max(_ASK_S, _REST * min(durations)))
 
     async def _follow_once(self) -> None:
         self.board.begin()
@@ -97,8 +99,9 @@ class ClusterFollower:
                 self.board.complete()
                 self.is_filled.set()
 
-    async def _ask(self) -> None:
-        client, board = self.client, self.board
+    async def _ask(self) -> float:
+        """Return the poll's duration without the logs, which an unreachable cell can delay."""
+        client, board, began_at = self.client, self.board, self.clock.monotonic()
         reading = read_health(client, list(self._cells.values()))
         health, schedules = await asyncio.gather(reading, client.schedules.list())
         reply = health.status
@@ -110,9 +113,12 @@ class ClusterFollower:
         own = {guid: row for guid, row in board.lrps.items() if has_domain(user, row.domain)}
         short = self._short.settled(reply, board.why_short, now, board.failing())
         found = alarms(health, (e for e in short if e.about in own), domains, own.values(), now)
-        found = await self._with_logs(found, await self._apps.read(user))
+        apps = await self._apps.read(user)
+        duration = self.clock.monotonic() - began_at
+        found = await self._with_logs(found, apps)
         board.set_schedules(schedules, now)
         board.set_cluster(_summary(reply) | {"alarms": [each.form(self.context) for each in found]})
+        return duration
 
     async def _with_logs(
         self, found: list[DashboardAlarm], apps: list[ShownApp]

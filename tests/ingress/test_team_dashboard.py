@@ -107,6 +107,7 @@ async def test_a_user_signs_in_finds_a_crashing_release_and_rolls_it_back(team, 
     await tab.click("Roll back to release 1", "dialog")
     await tab.shows("dialog", "Release 3 of store is deployed", "Done.", within_s=WAIT_S)
     await tab.click("Close")
+    await tab.click("Overview")
     await tab.shows("#alarms", "Nothing needs attention", within_s=WAIT_S)
     assert team.site.request(host, "/cart", tls=True).body == b"0"
     entries = [e for e in records(team, "audit") if e["cause"] == "diegod app rollback"]

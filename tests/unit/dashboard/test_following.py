@@ -3,6 +3,7 @@
 import asyncio
 import gc
 from collections.abc import Callable
+from types import SimpleNamespace
 
 import pytest
 
@@ -83,6 +84,25 @@ async def test_alarms_name_the_context_and_a_silence_passes() -> None:
         assert told("alarms") == alarms
         cluster.calls["ClusterService/GetStatus"] = overview
         await until(lambda: told("silence") == "")
+
+
+@pytest.mark.parametrize("slow_polls", [[3], [3, 4]])
+async def test_a_stall_does_not_delay_the_next_polls(slow_polls) -> None:
+    cluster, polls, now = a_cluster(), [], [0.0]
+    cluster.watched = [rows("cell-1")]
+    status = cluster.calls["ClusterService/GetStatus"]
+
+    def get_status(request):
+        polls.append(request)
+        now[0] += 30 * (len(polls) in slow_polls)
+        return status
+
+    cluster.calls["ClusterService/GetStatus"] = get_status
+    follower = a_follower(cluster)
+    follower.clock = SimpleNamespace(wall=follower.clock.wall, monotonic=lambda: now[0])
+    async with follower.following():
+        await until(lambda: len(polls) > 6)
+    assert now == [30 * len(slow_polls)]
 
 
 async def test_the_status_is_polled_only_for_a_browser() -> None:
