@@ -51,7 +51,7 @@ class RuncBackend(RuncPreparation, RuncLifecycle, RuncAccess, RuncNetworking):
 
     async def open(self) -> None:
         found = host.tools(self._settings.runtime)
-        resolv_conf = host.resolver(self._settings.name_servers)
+        resolv_conf = self._host_resolv_conf = host.resolver(self._settings.name_servers)
         ready = opening.ready(found, self._names, self._settings, resolv_conf)
         self._make_folders()
         given = self._settings.preloaded

@@ -66,13 +66,17 @@ class RuncNetworking(RuncState):
 
     def _resolver(self) -> str:
         """The resolv.conf of containers."""
-        found = host.resolver(self._settings.name_servers)
+        found = self._host_resolv_conf
         if not (self._asks_here or self._network.routing.resolves_names):
             return found
         return etc.with_search(etc.with_servers(found, [self._network.gateway]), _SERVICES)
 
     async def _renew_name_servers(self) -> str:
-        """The host has moved to another network, say. A file that a program has changed stays."""
+        """Apply a change of the host's resolv.conf, except where a container has edited its own."""
+        found = host.resolver(self._settings.name_servers)
+        if found == self._host_resolv_conf:
+            return ""
+        self._host_resolv_conf = found
         before, now = self._ready.resolv_conf, self._resolver()
         if now == before:
             return ""

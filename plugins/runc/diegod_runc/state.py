@@ -43,6 +43,7 @@ class RuncState:
         self._deleting: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._opened: opening.Ready | None = None
         self._asks_here = False  # containers ask this host for names
+        self._host_resolv_conf = ""  # as last read
 
     @property
     def _ready(self) -> opening.Ready:

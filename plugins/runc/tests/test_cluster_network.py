@@ -10,6 +10,7 @@ import subprocess
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network, IPv6Address
 from itertools import count
 from pathlib import Path
@@ -455,3 +456,29 @@ async def test_ipv6_traffic_is_filtered_like_ipv4_traffic(
                 sender.sendall(b"request")
                 with listener.accept()[0] as accepted:
                     assert accepted.recv(16) == b"request"
+
+
+async def test_only_a_change_on_the_host_is_reported_as_new_dns_servers(
+    cell: Cell, bench: Bench, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    resolv_conf = tmp_path / "resolv.conf"
+    resolv_conf.write_text("nameserver 192.0.2.1\n")
+    monkeypatch.setattr("diegod_runc.host._RESOLV_CONF", resolv_conf)
+    monkeypatch.setattr("diegod_runc.guard._LOOK_EVERY_S", 0.001)
+    monkeypatch.setattr("diegod_runc.guard._SETTLE_S", 0)
+    backend = await cell.open()
+    reports: asyncio.Queue[str] = asyncio.Queue()
+    repairing = asyncio.create_task(backend.repair_host(reports.put_nowait))
+    try:
+        for resolves_names in (True, False) * 15:
+            await backend.join_cluster_network(replace(CLUSTER, resolves_names=resolves_names))
+        assert reports.empty()
+
+        spec = bench.spec("sh", "-c", "until grep 192.0.2.2 /etc/resolv.conf; do sleep 0.1; done")
+        await bench.start(backend, spec)
+        resolv_conf.write_text("nameserver 192.0.2.2\n")
+        await bench.wait_for_output(spec, b"nameserver 192.0.2.2")
+        assert "DNS servers changed" in reports.get_nowait()
+    finally:
+        repairing.cancel()
+        await asyncio.wait([repairing])
