@@ -23,7 +23,7 @@ from diegod.v1.record_pb2 import Alert
 from diegod.world import Clock, Ids
 
 LOOK_EVERY_S = 10.0
-#: Between two messages to one address, so that a bad day is no storm.
+#: The minimum interval between two messages to one address, to prevent alert storms.
 GATHERED_S = 60.0
 _RETRY_S, _RETRY_S_MAX = 15.0, 900.0
 _SEEN_WITHIN_S = 60.0
@@ -33,7 +33,7 @@ log = structlog.get_logger("diegod.scheduler")
 
 @dataclass
 class _Turn:
-    """When an address may be told something next, by the brain's own clock."""
+    """When an address may be notified next, by the brain's monotonic clock."""
 
     at: float = 0.0
     failures: int = 0
@@ -62,7 +62,9 @@ class AlertWatch:
         self._over_since: dict[AlertKey, float] = {}
 
     async def keep(self, seen: SnapshotWatch, lease: LockLease) -> None:
-        """For as long as the brain holds the lock. It begins with what the one before has told."""
+        """Run while the brain holds the lock, starting from the alerts that the last brain
+        recorded.
+        """
         await seen.catch_up(lease.token, _SEEN_WITHIN_S)
         self._known, self._over_since = list(seen.snapshot.told), {}
         while True:
@@ -71,7 +73,7 @@ class AlertWatch:
                     await self._look(seen, lease)
             except DomainError as error:
                 log.warning("alerts.check_failed", reason=error.message)
-            except Exception:  # whoever tells people must not keep the brain from its work
+            except Exception:  # a failure in alerting must not stop the brain
                 log.exception("alerts.failed")
             await asyncio.sleep(self._look_every_s)
 
@@ -84,7 +86,7 @@ class AlertWatch:
         self._over_since = {sign: self._over_since.get(sign, now) for sign in over}
         alerts = reviewed(self._known, found, self._over_since, now)
         await asyncio.gather(*(self._tell(each, alerts) for each in self._sender.addresses))
-        # Also when it can't be recorded: whoever was told is not told again for that.
+        # Update this even if recording fails, so that no address is notified twice because of that.
         self._known = kept(alerts, self._sender.addresses)
         if self._known != list(seen.snapshot.told):
             await self._record(lease)

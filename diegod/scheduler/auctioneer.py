@@ -35,7 +35,7 @@ class Auctioneer:
     def reviewing(
         self, snapshot: ClusterSnapshot, keys: Iterable[Key], *, everything: bool, room_grew: bool
     ) -> Steps[None]:
-        """Brings the queue up to date; these keys were touched since."""
+        """Update the queue for these changed keys, or rebuild it if `everything` is set."""
         if everything:
             yield from self._queue.beginning_anew(snapshot)
             return
@@ -52,7 +52,7 @@ class Auctioneer:
     def run_in_steps(
         self, snapshot: ClusterSnapshot, in_flight: InFlight, now: float, *, hold_replacements: bool
     ) -> Steps[PlacementPlan]:
-        """On the cells as they are with all that is on its way to them."""
+        """Run one auction on the current cells, with the in-flight placements already booked."""
         cells = CellTable.of(snapshot, now)
         yield
         yield from in_flight.booking_into(cells)
@@ -65,7 +65,11 @@ class Auctioneer:
 
 
 def refusals_to_write(plan: PlacementPlan, *, with_figures: bool) -> list[Decision]:
-    """Figures alone are written only now and then: they change with every placement anywhere."""
+    """Return the placement errors to store.
+
+    Unless `with_figures` is set, skip errors in which only numbers changed, because those change
+    with every placement in the cluster.
+    """
     return [
         refusal.decision()
         for refusal in plan.refusals

@@ -42,21 +42,21 @@ log = structlog.get_logger("diegod.scheduler")
 
 @dataclass(frozen=True)
 class BrainStatus:
-    """For the health endpoint: is it the active one, and does it keep up?"""
+    """The brain's state for the health endpoint: whether it is active, and whether it keeps up."""
 
     name: str
     active: bool
-    why: str  # of a brain that stands by: why it has not got the lock; of an active one: its alarm
+    why: str  # on standby: why it does not hold the lock; when active: its mass loss alarm
     lock_token: int = 0
     lease_left_s: float = 0.0
-    revision: int = 0  # of what it has seen
+    revision: int = 0  # the revision of its snapshot
     in_flight: int = 0
     waiting: int = 0  # tasks and instances without a placement
     present_cells: int = 0
     missing_cells: int = 0
     posting: int = 0  # callbacks that are being posted
     schedules: int = 0
-    placements: int = 0  # since the process began
+    placements: int = 0  # since the process started
     mass_loss: bool = False
 
 
@@ -80,13 +80,17 @@ class Brain:
         alerts: AlertWatch | None = None,
         rebalance_moves_max: int = 0,
     ) -> None:
-        """Without a `sender` no callback is claimed: they wait for a brain that has one.
-        `on_settled` is called whenever many rows have come that will stay. `address`: where others
-        reach this brain. `starting_max`: so many containers start at a time; 0: any number.
-        `ignored_filters`: those that were left out, for others who ask. `quota`: of domains without
-        one of their own.
-        `alerts`: tells people what goes wrong; None: nobody is to be told. `rebalance_moves_max`:
-        so many instances are moved after a cell has joined."""
+        """Create a brain.
+
+        - `sender`: without one, no callback is claimed; they wait for a brain that has one.
+        - `on_settled`: called after many long-lived rows have been loaded.
+        - `address`: where other nodes reach this brain.
+        - `starting_max`: the limit on containers that start at a time, or 0 for no limit.
+        - `ignored_filters`: the names of the disabled filters, published with the lock.
+        - `quota`: the default for domains without their own.
+        - `alerts`: sends alert notifications; None disables them.
+        - `rebalance_moves_max`: the most instances to move after a cell has joined.
+        """
         if default_strategy not in strategies:
             known = ", ".join(strategies) or "none"
             raise ValueError(f'unknown placement strategy "{default_strategy}"; available: {known}')
@@ -112,17 +116,17 @@ class Brain:
         self._lease: LockLease | None = None
         self._term: Term | None = None
         self._snapshot_watch = SnapshotWatch(bbs, clock, on_settled, bool(starting_max))
-        self._placements = 0  # of the terms that are over
+        self._placements = 0  # the total of earlier terms
         self._stopping = asyncio.Event()
         self.explaining = ExplainService(self._snapshot_watch, self._rules, limits)
         self.failover_checks = FailoverCheckService(self._snapshot_watch)
 
     async def run(self) -> None:
-        """Until `stop`. Cancelling it instead is like killing it: the lock is not given back."""
+        """Run until `stop` is called. Cancellation acts like a crash: the lock is not released."""
         await _first_of(self._serve_terms(), self._snapshot_watch.follow())
 
     def stop(self) -> None:
-        """`run` gives the lock back and returns."""
+        """Make `run` release the lock and return."""
         self._stopping.set()
 
     def status(self) -> BrainStatus:
@@ -148,7 +152,7 @@ class Brain:
         )
 
     def view(self) -> tuple[ClusterSnapshot, float] | None:
-        """The cluster as it is seen now, and the time there; None while another brain works."""
+        """Return the snapshot and the cluster's time, or None unless this brain is active."""
         watch = self._snapshot_watch
         return (watch.snapshot, watch.now()) if self._term is not None else None
 
@@ -159,7 +163,7 @@ class Brain:
                 await self._lead(lease)
 
     async def _stand_by(self) -> LockLease:
-        """A brain that can't see the cluster does not ask for the lock."""
+        """Acquire the lock, but only after the snapshot is complete."""
         await self._snapshot_watch.until_seen(0)
         return await self._lock.acquire()
 
@@ -205,7 +209,7 @@ class Brain:
 def settings_of(
     default_strategy: str, limits: ConvergenceLimits, address: str = "", starting_max: int = 0
 ) -> BrainSettings:
-    """What a brain goes by, as it is written beside its lock."""
+    """Return the settings that a brain publishes with its lock."""
     return BrainSettings(
         features=[WAITING_VERSIONS, STANDBYS, AUTOSCALING, APP_EXPIRY, TASK_ARRAYS, VOLUME_MOVES],
         strategy=default_strategy,
@@ -221,7 +225,7 @@ def settings_of(
 
 
 async def _first_of(*coroutines: Coroutine[Any, Any, Any]) -> Any:
-    """What the first of them that ends returns or raises; the others are cancelled, and over."""
+    """Run all until one finishes, cancel and await the others, and return or raise its result."""
     tasks = [asyncio.create_task(each) for each in coroutines]
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

@@ -57,7 +57,7 @@ def _make_random() -> "PlacementStrategy":
 def with_weights(
     strategies: "Mapping[str, PlacementStrategy]", starting_weight: float, binpack_weight: float
 ) -> "dict[str, PlacementStrategy]":
-    """Spread as the settings have it; another plugin of that name has its own."""
+    """Apply the weights to the built-in `Spread`, but not to another plugin of that name."""
     from diegod.scheduler.strategies.spread import Spread
 
     return {

@@ -13,43 +13,46 @@ from diegod.v1.ingress_pb2 import GetIngressReply
 
 
 class BrainBbs(Protocol):
-    """The BBS, whichever member leads it at the moment."""
+    """A client of the current BBS leader."""
 
     async def submit(self, commands: Sequence[Command]) -> Sequence[Outcome]:
-        """One outcome each, in order. Raises DomainError for the whole call: UNKNOWN_OUTCOME when
-        nobody can tell, any other reason when certainly nothing was applied."""
+        """Apply the commands, and return one outcome for each, in order.
+
+        Raise DomainError if the whole call fails. UNKNOWN_OUTCOME means that the commands may have
+        been applied; any other reason means that none was.
+        """
 
     def watch(self, request: WatchRequest) -> AsyncIterator[WatchReply]:
-        """The rows, then what changes. Ends, or raises DomainError, when the connection goes."""
+        """Stream the rows, then their changes. End or raise DomainError on disconnection."""
 
     async def renew(self, request: RenewRequest) -> RenewReply:
-        """Raises DomainError when the renewal was not answered."""
+        """Renew the lease. Raise DomainError if there is no response."""
 
     async def read_load(self, request: ReadLoadRequest) -> ReadLoadReply:
         """Return the metrics of autoscaled LRPs. Raises DomainError."""
 
 
 class AlertSender(Protocol):
-    """Whom `[alerts]` names, and how they are told."""
+    """Sends notifications to the addresses that `[alerts]` configures."""
 
     @property
     def addresses(self) -> Sequence[str]:
-        """Digests: they go into the state of the cluster, and have no secret in them."""
+        """Digests of the addresses, which hold no secret because the cluster stores them."""
 
     async def send(self, address: str, title: str, text: str) -> str:
-        """Why it was not told, without any secret; "" when it was."""
+        """Send one message. Return "" on success, or else an error that contains no secret."""
 
 
 class MembersOfBbs(Protocol):
     async def alarms(self) -> Sequence[MemberReport]:
-        """What each member of the BBS says of itself. Raises DomainError: nobody answers."""
+        """Return the report of each BBS member. Raise DomainError if none responds."""
 
     async def ingress(self) -> GetIngressReply | None:
         """The routers' reports, or None if the leader does not return them."""
 
 
 class CallbackSender(Protocol):
-    """How the end of a task is told to its callback URL."""
+    """Posts the result of a task to its callback URL."""
 
     async def post(
         self,
@@ -59,7 +62,7 @@ class CallbackSender(Protocol):
         idempotency_key: str,
         domain_egress: Sequence[EgressRule] = (),
     ) -> CallbackResponse:
-        """One POST of a JSON document. Whatever goes wrong is an answer, never an exception.
+        """POST a JSON document once. Return any failure as a response; never raise.
 
-        `domain_egress`: the egress rules of the task's domain.
+        `domain_egress` holds the egress rules of the task's domain.
         """

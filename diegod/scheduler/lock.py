@@ -17,13 +17,13 @@ from diegod.scheduler.interfaces import BrainBbs
 from diegod.v1.record_pb2 import BrainSettings
 from diegod.world import Clock, Ids
 
-TTL_S = 10.0  # a brain that is silent for so long loses the lock to another one
+TTL_S = 10.0  # a brain that does not renew for this long loses the lock
 RETRY_S = 1.0
 
 
 @dataclass
 class LockLease:
-    """The lock under one token, for as long as it is renewed."""
+    """The lease on the lock under one token. It lasts as long as it is renewed."""
 
     token: int
     sent_at: float
@@ -35,12 +35,12 @@ class LockLease:
 
 @dataclass(frozen=True)
 class _Claim:
-    """One request for the lock. Its lease may run from the moment it was first sent."""
+    """One request for the lock. Its lease may have started when it was first sent."""
 
     request_id: str
     sent_at: float
     may_be_granted: bool = (
-        False  # an answer is missing: another claim would be refused for this one
+        False  # a response was lost; if it was granted, a new claim would be rejected
     )
 
 
@@ -48,15 +48,15 @@ class BrainLock:
     def __init__(
         self, bbs: BrainBbs, clock: Clock, ids: Ids, settings: BrainSettings | None = None
     ) -> None:
-        """`settings` stand beside the lock for all who explain what its holder does."""
+        """`settings` are published with the lock, for tools that explain its holder's decisions."""
         self._bbs = bbs
         self._clock = clock
         self._ids = ids
         self._settings = settings
-        self.why_not = ""  # why the last try did not get the lock
+        self.why_not = ""  # why the last attempt did not get the lock
 
     async def acquire(self) -> LockLease:
-        """Stands by until the lock is ours."""
+        """Retry until this brain holds the lock."""
         claim: _Claim | None = None
         while True:
             if claim is None or self._clock.boottime() - claim.sent_at > TTL_S:
@@ -67,7 +67,7 @@ class BrainLock:
             await asyncio.sleep(self._ids.uniform(0.5, 1.0) * RETRY_S)
 
     async def keep(self, lease: LockLease) -> str:
-        """Renews the lease until it is lost; returns why."""
+        """Renew the lease until it is lost, and return the reason."""
         while (left_s := lease.left_s(self._clock.boottime())) > 0:
             sent_at = self._clock.boottime()
             pause_s = RETRY_S
@@ -77,7 +77,7 @@ class BrainLock:
                         RenewRequest(lock_name=BRAIN_LOCK, sequence=lease.token)
                     )
             except (DomainError, TimeoutError):
-                pass  # not answered: the lease runs on from the last renewal that was
+                pass  # no response: the lease still counts from the last acknowledged renewal
             else:
                 if not reply.held:
                     return "the BBS reports that this brain no longer holds the lock"
@@ -91,7 +91,7 @@ class BrainLock:
         return lease.left_s(self._clock.boottime()) > 0
 
     async def release(self, lease: LockLease) -> None:
-        """So that another brain need not wait for the lease to run out; it may fail."""
+        """Try to release the lock, so that the next brain need not wait for the lease to expire."""
         command = Command(
             cause="the brain is shutting down",
             request_id=self._ids.new_id(),
@@ -101,10 +101,10 @@ class BrainLock:
             async with asyncio.timeout(RETRY_S):
                 await self._bbs.submit([command])
         except (DomainError, TimeoutError):
-            pass  # then it runs out
+            pass  # the lease will expire instead
 
     async def _try(self, claim: _Claim) -> tuple[LockLease | None, _Claim | None]:
-        """The lease, or the claim to ask again with; neither when it was refused."""
+        """Request the lock once. Return the lease, or a claim to resend, or neither if rejected."""
         command = Command(
             cause="a standby brain is becoming active",
             request_id=claim.request_id,

@@ -8,24 +8,24 @@ from diegod.world import Clock
 
 T = TypeVar("T")
 
-#: How long the loop is held in one go: less than half of what others must be able to wait, since
-#: a step that has begun is finished first.
+#: How long to hold the event loop without a pause. It is less than half the acceptable delay for
+#: other tasks, because a started step always runs to its end.
 HELD_S = 0.008
 _ROWS_MIN, _ROWS_MAX = 50, 5_000
 
 
 class Pace:
-    """Rows a slice, by how long the slices before took."""
+    """Adapts the number of rows per slice to the duration of earlier slices."""
 
     def __init__(self, slice_s: float = HELD_S) -> None:
-        self._slice_s = slice_s  # what is aimed at
+        self._slice_s = slice_s  # the target duration
         self._rows = 500
 
     def rows(self) -> int:
         return self._rows
 
     def took(self, elapsed_s: float) -> None:
-        """Slower at once, faster by and by: a slice that is too long holds everybody up."""
+        """Shrink slices at once, but grow them gradually: a long one blocks the event loop."""
         if elapsed_s > self._slice_s:
             self._rows = max(_ROWS_MIN, int(self._rows * self._slice_s / elapsed_s))
         elif elapsed_s < self._slice_s / 2:
@@ -33,12 +33,12 @@ class Pace:
 
 
 class StepRunner:
-    """Does work in steps, and lets others have the loop whenever it has held it for long enough."""
+    """Runs interruptible computations, and yields to the event loop every `held_s` seconds."""
 
     def __init__(self, clock: Clock, held_s: float = HELD_S) -> None:
         self._clock = clock
         self._held_s = held_s
-        self.worked_s = 0.0  # for the work before, without its breaks
+        self.worked_s = 0.0  # the duration of the last computation, without its pauses
 
     async def over(self, steps: Steps[T]) -> T:
         self.worked_s, began = 0.0, self._clock.monotonic()

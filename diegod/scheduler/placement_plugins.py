@@ -27,9 +27,10 @@ from diegod.plugins import FilterPlugin, Plugins, StrategyPlugin
 from diegod.plugins.call_guard import HungError, PluginCallGuard
 from diegod.world import Clock
 
-#: A brain looks at many cells in a millisecond; it must renew its lease every few seconds.
+#: Scoring many cells takes about a millisecond, and the brain must renew its lease every few
+#: seconds.
 PLUGIN_TIMEOUT_S = 1.0
-#: So long it is not asked again after it has hung.
+#: A plugin that has hung is not called again for this long.
 PAUSE_S = 60.0
 _HANGS = f"the plugin did not return within {PLUGIN_TIMEOUT_S:g} s; retrying after {PAUSE_S:g} s"
 _REASON_CHARS_MAX = 200
@@ -39,7 +40,7 @@ log = structlog.get_logger("diegod.scheduler")
 
 
 class PluginAnswerError(Exception):
-    """What it gave is not what its contract says."""
+    """A plugin's result violates its contract."""
 
 
 def strategies_of(plugins: Plugins, clock: Clock) -> dict[str, PlacementStrategy]:
@@ -53,7 +54,7 @@ def strategies_of(plugins: Plugins, clock: Clock) -> dict[str, PlacementStrategy
 def filters_of(
     plugins: Plugins, clock: Clock, ignored: Collection[str] = ()
 ) -> dict[str, PlacementFilter]:
-    """`ignored`: those that an operator leaves out. Our own stay, whatever it says."""
+    """Return the filters, without those in `ignored`. Built-in filters cannot be ignored."""
     ours = _built_in(plugins, "filter")
     return {
         name: record.factory() if name in ours else guarded_filter(record, clock)
@@ -68,7 +69,7 @@ def guarded_filter(record: FilterPlugin, clock: Clock) -> "GuardedFilter":
 
 
 class _Guard:
-    """One plugin that is made when it is first needed, and asked in a thread of its own."""
+    """Creates one plugin on first use, and calls it in a separate thread."""
 
     def __init__(self, make: Callable[[], object], clock: Clock) -> None:
         self._make = make
@@ -78,14 +79,14 @@ class _Guard:
         self._paused_until = 0.0
 
     def has(self, method: str) -> bool:
-        """Whether it can do more than it must; False also where it can't be made."""
+        """Return whether the plugin has this optional method. False if it cannot be created."""
         try:
             return self.ask(lambda plugin: hasattr(plugin, method))
-        except Exception:  # told when it is asked for what it must do
+        except Exception:  # reported later, when a required method is called
             return False
 
     def ask(self, question: Callable[[object], T]) -> T:
-        """Raises whatever it raises, as an `Exception`."""
+        """Call `question` with the plugin. Anything that it raises is raised as an `Exception`."""
         if self._clock.monotonic() < self._paused_until:
             raise TimeoutError(_HANGS)
         try:
@@ -95,7 +96,7 @@ class _Guard:
             raise TimeoutError(_HANGS) from None
         except Exception:
             raise
-        except BaseException as fault:  # SystemExit, say: it must not end the brain
+        except BaseException as fault:  # SystemExit, for example, must not stop the brain
             raise PluginAnswerError(f"the plugin raised {fault!r}") from fault
 
     def _made(self) -> object:
@@ -139,7 +140,7 @@ class GuardedFilter:
             return np.ones(len(cells), dtype=np.bool_)
 
     def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:
-        """What it refuses it refuses, also where it can't say why."""
+        """Return the plugin's reason. If `explain` fails, the rejection still applies."""
 
         def words(plugin: object) -> str:
             said = _method(plugin, "explain")(cells, work, refused)
@@ -161,7 +162,7 @@ class GuardedFilter:
 
 
 class GuardedFixedFilter(GuardedFilter):
-    """One that says for which work its answer is the same."""
+    """A guarded filter whose plugin implements `fixed_for`."""
 
     def fixed_for(self, work: Work) -> Hashable:
         def fields(plugin: object) -> Hashable:
@@ -171,7 +172,7 @@ class GuardedFixedFilter(GuardedFilter):
 
         try:
             return self._guard.ask(fields)
-        except Exception:  # then no work is like any other; `admits` says what is wrong
+        except Exception:  # give each workload its own key; `admits` reports the error
             return work.kind, work.guid, work.index
 
 
@@ -181,7 +182,7 @@ def _mask(answer: object, count: int) -> Mask:
         raise PluginAnswerError(
             f"admits() returned {_shown(found)}, expected one boolean for each of {count} cells"
         )
-    admitted: Mask = found.astype(np.bool_)  # a copy: the plugin may keep its own and change it
+    admitted: Mask = found.astype(np.bool_)  # a copy, because the plugin may modify its array later
     return admitted
 
 

@@ -19,9 +19,9 @@ from diegod.v1.record_pb2 import Change
 from diegod.world import Clock
 
 _PAUSE_S = 0.2
-#: Changes that are taken up without a break: some milliseconds.
+#: The number of changes that are applied without a pause, which takes a few milliseconds.
 _PORTION = 250
-#: After so many the process is told that rows are here to stay.
+#: `on_settled` is called after this many changes.
 _SETTLED = 5_000
 
 log = structlog.get_logger("diegod.scheduler")
@@ -35,29 +35,31 @@ class SnapshotWatch:
         on_settled: Callable[[], None] = lambda: None,
         starts_are_limited: bool = False,
     ) -> None:
-        """`on_settled`: many rows have come that will stay. `starts_are_limited`: where a container
-        has started, there is room for another start."""
+        """`on_settled` is called after many long-lived rows have been loaded.
+
+        With `starts_are_limited`, a container that has finished starting counts as freed capacity.
+        """
         self._starts_are_limited = starts_are_limited
         self._bbs = bbs
         self._clock = clock
         self._on_settled = on_settled
         self.snapshot = ClusterSnapshot()
         self.is_complete = False
-        self.woken = asyncio.Event()  # for the one who acts on this
-        self._news = asyncio.Event()  # for all others: each reply has one of its own
+        self.woken = asyncio.Event()  # wakes the active term
+        self._news = asyncio.Event()  # wakes `catch_up`; replaced for each reply
         self._incoming = ClusterSnapshot()
         self._seen_at = 0.0  # monotonic, when `snapshot.at` was seen
-        self._is_read = False  # whether anybody will ask what was touched
+        self._is_read = False  # whether a term consumes the changed keys
         self._touched: dict[Key, None] = {}
         self._room_grew = False
         self._began = False
-        self._free = asyncio.Event()  # whether the snapshot may change
+        self._free = asyncio.Event()  # set while the snapshot may change
         self._free.set()
-        self._unsettled = 0  # changes since it was told
+        self._unsettled = 0  # changes since the last `on_settled`
 
     @contextmanager
     def held(self) -> Iterator[None]:
-        """The snapshot stays as it is, also while others have the loop; changes wait."""
+        """Freeze the snapshot, even across awaits. Incoming changes wait."""
         self._free.clear()
         try:
             yield
@@ -65,21 +67,24 @@ class SnapshotWatch:
             self._free.set()
 
     def now(self) -> float:
-        """The last replicated stamp plus our own time since; 0, when nothing is late, before."""
+        """Return the latest replicated timestamp plus the local time since then.
+
+        Before the first timestamp, return 0, so that no deadline is due.
+        """
         at = self.snapshot.at
         return at + self._clock.monotonic() - self._seen_at if at else 0.0
 
     def open(self) -> None:
-        """From now on somebody acts on this, and begins with everything."""
+        """Start tracking changed keys for a new term, and request a full pass."""
         self._is_read = self._began = True
         self._touched, self._room_grew = {}, False
 
     def close(self) -> None:
-        """A brain that stands by keeps its view up to date, and no list of what has changed."""
+        """Stop tracking changed keys. A standby brain only keeps its snapshot up to date."""
         self._is_read, self._touched = False, {}
 
     def take_touched(self) -> list[Key]:
-        """What changes have touched since this was last asked."""
+        """Return the keys that have changed since the last call."""
         keys, self._touched = list(self._touched), {}
         return keys
 
@@ -88,18 +93,18 @@ class SnapshotWatch:
         return grew
 
     def take_began(self) -> bool:
-        """Whether everything is to be looked at: opened, or begun anew, since last asked."""
+        """Return whether a full pass is needed, after `open` or a reload since the last call."""
         began, self._began = self._began, False
         return began
 
     async def until_seen(self, revision: int) -> None:
-        """Until the view is whole and at least as new as that."""
+        """Wait until the snapshot is complete and has reached this revision."""
         while not self.is_complete or self.snapshot.revision < revision:
             self.woken.clear()
             await self.woken.wait()
 
     async def catch_up(self, revision: int, within_s: float) -> bool:
-        """The same for those who only ask; whether the view is whole by then."""
+        """Like `until_seen`, for other readers and with a timeout. Return `is_complete`."""
         with suppress(TimeoutError):
             async with asyncio.timeout(within_s):
                 while not self.is_complete or self.snapshot.revision < revision:
@@ -107,7 +112,7 @@ class SnapshotWatch:
         return self.is_complete
 
     async def follow(self) -> None:
-        """Watches for ever: goes on from the last revision, or from the beginning if it must."""
+        """Watch forever. Resume from the last revision, or reload all rows if it was compacted."""
         while True:
             revision = self.snapshot.revision if self.is_complete else 0
             self._incoming = ClusterSnapshot()
@@ -121,7 +126,7 @@ class SnapshotWatch:
             await asyncio.sleep(_PAUSE_S)
 
     async def _take(self, reply: WatchReply) -> None:
-        # Before what came after them; a reply without any says nothing.
+        # Record outages before the changes that follow them. An empty list means no update.
         if standstills := heard(reply.standstills):
             await self._free.wait()
             self.snapshot.standstills = self._incoming.standstills = standstills
@@ -173,7 +178,7 @@ class SnapshotWatch:
             self._on_settled()
 
     def _begin(self, incoming: ClusterSnapshot) -> None:
-        """Rows need not carry a stamp: then time goes on from the last one seen."""
+        """Switch to the new snapshot. Keep the previous time if its rows have no newer one."""
         if incoming.at > self.snapshot.at:
             self._seen_at = self._clock.monotonic()
         else:
@@ -183,7 +188,7 @@ class SnapshotWatch:
 
 
 def _portions(changes: Sequence[Change]) -> Iterator[list[Change]]:
-    """All of one revision together: what is between two of its changes never was."""
+    """Split the changes only between revisions, because a partial revision is not a valid state."""
     portion: list[Change] = []
     for _, same in groupby(changes, key=lambda change: change.revision):
         portion += same

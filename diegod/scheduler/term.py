@@ -53,7 +53,7 @@ log = structlog.get_logger("diegod.scheduler")
 
 
 class LockLostError(Exception):
-    """The lock is somebody else's, or may be."""
+    """Another brain holds the lock, or may hold it."""
 
 
 class Term:
@@ -71,7 +71,7 @@ class Term:
     ) -> None:
         self.in_flight = InFlight()
         self.mass_loss: MassLoss | None = None
-        self.placements = 0  # that were made
+        self.placements = 0  # the number that the BBS accepted
         self.callbacks = Callbacks(sender, snapshot_watch.woken.set)
         self._bbs = bbs
         self._snapshot_watch = snapshot_watch
@@ -80,7 +80,7 @@ class Term:
         self._lease = lease
         self._limits = limits
         self._agenda = DeadlineQueue()
-        self._troubles: set[str] = set()  # those that have been logged
+        self._troubles: set[str] = set()  # the problems that have been logged
         self._pace = Pace()
         self._breaks = StepRunner(clock)
         self._rules = rules
@@ -92,19 +92,19 @@ class Term:
         self._has_more_turns = self._owes_figures = False
         self._written_revision = 0
         self._full_pass_at = 0.0
-        self._began_at: float | None = None  # in replicated time, which the first round knows
+        self._began_at: float | None = None  # in replicated time; set by the first round
         self._dependencies = DependencyWatch()
         self._joined_cells = JoinedCells(rebalance_moves_max)
-        self._room_grew = False  # since what was refused had its last turn
+        self._room_grew = False  # since the rejected workloads were last retried
         self._reopens_at = 0.0
         self._room_held_until: float | None = None
-        self._overdue: list[Key] = []  # decided, and neither refused nor seen for too long
+        self._overdue: list[Key] = []  # keys whose decisions timed out in flight
 
     async def work(self) -> str:
-        """Rounds without end; returns why it had to stop.
+        """Run rounds until the lock is lost, and return the reason.
 
-        The first begins when the watch has shown that the lock is ours: then everything that
-        the brain before us did is seen too, and the present time is known.
+        The first round starts once the watch has shown that this brain holds the lock. By then the
+        snapshot includes all writes of the previous brain, and the current time is known.
         """
         self._snapshot_watch.open()
         try:
@@ -124,7 +124,7 @@ class Term:
             async with asyncio.timeout(self._idle_s()):
                 await woken.wait()
         except TimeoutError:
-            pass  # time alone made something due
+            pass  # a deadline has passed
         woken.clear()
 
     def _idle_s(self) -> float:
@@ -147,7 +147,7 @@ class Term:
         return max(0.0, idle_s)
 
     async def _round(self) -> None:
-        """Everything that has arrived and become due meanwhile, at once."""
+        """Handle all changes and deadlines since the last round."""
         snapshot_watch, elapsed = self._snapshot_watch, self._clock.monotonic()
         await self._land()
         overdue, self._overdue = self._overdue, []
@@ -189,7 +189,7 @@ class Term:
         await self._carry_out([(each, None) for each in self._batch.take()])
 
     async def _repairs(self, keys: Iterable[Key]) -> Repairs:
-        """With breaks, during which the snapshot stays as it is."""
+        """Converge these keys. The snapshot stays frozen while this yields to the event loop."""
         now = self._snapshot_watch.now()
         if self._began_at is None:
             self._began_at = now
@@ -222,10 +222,10 @@ class Term:
             log.error("mass_loss.started", reason=repairs.mass_loss.reason)
         if before is not None and repairs.mass_loss is None:
             log.warning("mass_loss.ended")
-            self._full_pass_at = 0.0  # what was held back is due now
+            self._full_pass_at = 0.0  # the paused repairs are due now
 
     async def _admit_new_lrps(self) -> list[Key]:
-        """Their instances are created no faster than the auctions can place them."""
+        """Converge new LRPs, but create their instances no faster than auctions can place them."""
         watch = self._snapshot_watch
         room = 0 if self._held else batch_size(watch.snapshot) - self._auctioneer.backlog()
         if admitted := self._new_lrps.admit(watch.snapshot, room, watch.now()):
@@ -235,13 +235,13 @@ class Term:
         return admitted
 
     async def _hold_auction(self, keys: Sequence[Key], is_full: bool) -> None:
-        """One batch. The next round makes its repairs before it continues."""
+        """Auction one batch. The next round makes its repairs before it auctions another."""
         await self._review(keys, is_full)
         self._has_more_turns = self._auctioneer.has_turns()
         self._owes_figures |= is_full
         has_room = len(self._held) <= batch_size(self._snapshot_watch.snapshot)
         if self._has_more_turns and has_room:
-            await self._land()  # what need not be booked any more
+            await self._land()  # drop the placements that the snapshot already shows
             with self._snapshot_watch.held():
                 auction = self._auctioneer.run_in_steps(
                     self._snapshot_watch.snapshot,
@@ -256,7 +256,7 @@ class Term:
         self._owes_figures &= self._has_more_turns
 
     async def _write(self, plan: PlacementPlan) -> bool:
-        """Return whether all of it reached the BBS."""
+        """Submit the plan's decisions, and return whether all of them reached the BBS."""
         self._note_faults(plan)
         placements = () if self._held.hold_if_many(plan.placements) else plan.placements
         planned: list[PlannedDecision] = [(each.decision(), each) for each in placements]
@@ -273,7 +273,7 @@ class Term:
                 return
 
     def _preemption(self, plan: PlacementPlan) -> list[Decision]:
-        """What was just placed takes its room already. Never while many cells are away."""
+        """Return the preemption moves, counting in-flight placements. A mass loss allows none."""
         asking = [each for each in plan.refusals if each.work_item.preempt]
         if not asking or self._is_mass_loss():
             return []
@@ -286,7 +286,7 @@ class Term:
         return preemption(self._snapshot_watch.snapshot, asking, self._rules, cells)
 
     async def _share_with_joined_cells(self, keys: Iterable[Key]) -> None:
-        """One move at a time; never while many cells are away."""
+        """Move instances to newly joined cells, one at a time, and never during a mass loss."""
         snapshot, now, joined = (
             self._snapshot_watch.snapshot,
             self._snapshot_watch.now(),
@@ -303,8 +303,11 @@ class Term:
             await self._carry_out([(move, None)])
 
     async def _review(self, keys: Sequence[Key], is_full: bool) -> None:
-        """Brings the queue up to date. What was refused has another turn when there is more room,
-        though not so often that little else would be done."""
+        """Update the auction's queue.
+
+        Rejected workloads are retried when capacity has become free, but at a limited rate, so that
+        retries do not crowd out other work.
+        """
         snapshot, now = self._snapshot_watch.snapshot, self._snapshot_watch.now()
         elapsed = self._clock.monotonic()
         self._room_grew |= self._room_held_until is not None and now >= self._room_held_until
@@ -320,22 +323,25 @@ class Term:
         self._room_held_until = snapshot.held_room.next_at(now)
 
     def _note_faults(self, plan: PlacementPlan) -> None:
-        """Once each: the same plugin fails in the same way for all that waits."""
+        """Log each distinct plugin failure once, because it repeats for every waiting workload."""
         for fault in (each.fault for each in plan.refusals if each.fault is not None):
             if fault.place not in self._troubles:
                 self._troubles.add(fault.place)
                 log.error("placement.plugin_failed", plugin=fault.plugin, exc_info=fault.error)
 
     def _is_mass_loss(self) -> bool:
-        """At this moment, whatever the slice of convergence before has seen."""
+        """Check for a mass loss now, because `self.mass_loss` may be out of date."""
         snapshot, now = self._snapshot_watch.snapshot, self._snapshot_watch.now()
         missing, present_count = snapshot.missing, snapshot.present_count
         found = mass_loss(missing, present_count, now, self._limits, snapshot.standstills)
         return found is not None
 
     async def _carry_out(self, planned_decisions: Sequence[PlannedDecision]) -> bool:
-        """In bulk and in order, without what is under way already. After a failure the rest waits:
-        it may build on what failed. Whether all of it reached the BBS."""
+        """Submit the decisions in order and in batches, skipping those already in flight.
+
+        After a failure the rest are retried later, because they may depend on what failed. Return
+        whether all of them reached the BBS.
+        """
         reached = True
         for chunk in _slices(planned_decisions, _COMMANDS_MAX):
             await asyncio.sleep(0)

@@ -27,7 +27,7 @@ from diegod.security.identity import Principal
 from diegod.v1 import brain_pb2 as b
 
 EXPLAIN = "diegod.v1.BrainService/Explain"
-#: How long is waited for what the caller has seen already.
+#: How long to wait for the snapshot to reach the revision that the caller has seen.
 _CATCH_UP_S = 3.0
 _CROWDED_MAX = 100
 #: The auctions of one request for crowded LRPs score at most this many cells in total.
@@ -86,7 +86,7 @@ def explained(
     now: float,
     limits: ConvergenceLimits,
 ) -> b.ExplainReply:
-    """What a brain that sees this says of one task, LRP or instance."""
+    """Build the reply for one task, LRP or instance from this snapshot."""
     if request.task_guid:
         return _reply(snapshot, explain_task(snapshot, request.task_guid, rules, now, limits))
     guid = request.process_guid

@@ -25,17 +25,16 @@ from diegod.scheduler.interfaces import CallbackSender
 from diegod.v1.definition_pb2 import EgressRule
 from diegod.v1.record_pb2 import Task
 
-#: Callbacks that are posted at a time: a slow receiver must not take up the brain's sockets.
+#: The limit on concurrent callbacks, so that a slow receiver cannot exhaust the brain's sockets.
 POSTS_MAX = 64
-#: One try of a callback, redirects and all: it is over before the task counts as left by its
-#: caller.
+#: The timeout of one attempt, including redirects. It expires before the task is reopened.
 TIMEOUT_S = RESOLVING_S * 2 / 3
 
 log = structlog.get_logger("diegod.scheduler")
 
 
 class Callbacks:
-    """Those of one term."""
+    """The callbacks that one term is sending."""
 
     def __init__(
         self, sender: CallbackSender | None, wake: Callable[[], None], posts_max: int = POSTS_MAX
@@ -51,7 +50,9 @@ class Callbacks:
         return len(self._posts)
 
     def admitted(self, decisions: Sequence[Decision]) -> list[Decision]:
-        """All but the claims that there is no room to post for now; those come up again."""
+        """Return the decisions without the claims that exceed the concurrency limit. Postpone
+        those.
+        """
         room = self._posts_max - len(self._posts) if self._sender else 0
         kept = []
         for decision in decisions:
@@ -64,7 +65,7 @@ class Callbacks:
         return kept
 
     def take_postponed(self) -> list[Key]:
-        """What there is room for now."""
+        """Remove and return as many postponed keys as can be posted now."""
         room = self._posts_max - len(self._posts) if self._sender else 0
         keys = list(islice(self._postponed, max(room, 0)))
         for key in keys:
@@ -72,7 +73,7 @@ class Callbacks:
         return keys
 
     def answered(self, decision: Decision, outcome: Outcome, snapshot: ClusterSnapshot) -> None:
-        """A claim that was granted is posted; the row that it made says all there is to say."""
+        """Start the POST if the decision is a granted claim. The outcome holds the row to send."""
         action = decision.action
         if isinstance(action, ClaimCallback) and not outcome.reason:
             # An admin's task has no restricted domain, so no rules limit its callback.
@@ -82,14 +83,14 @@ class Callbacks:
             self._posts[decision.about] = asyncio.create_task(posting)
 
     def to_tell(self, snapshot: ClusterSnapshot) -> list[Decision]:
-        """What posts came to and the watch has not shown yet."""
+        """Return the results of finished POSTs that the watch has not shown yet."""
         for guid, decision in list(self._to_tell.items()):
             if _is_over(snapshot, decision):
                 del self._to_tell[guid]
         return list(self._to_tell.values())
 
     async def drop(self) -> None:
-        """The term is over."""
+        """Cancel all POSTs at the end of the term."""
         posts = list(self._posts.values())
         for post in posts:
             post.cancel()
@@ -113,13 +114,13 @@ class Callbacks:
                 )
         except TimeoutError:
             return CallbackResponse(error=f"no response within {TIMEOUT_S:g} s")
-        except Exception as error:  # a sender's fault must cost its own try only
+        except Exception as error:  # a failing sender must affect only this attempt
             log.exception("callback.failed", task=task.task_guid)
             return CallbackResponse(error=f"the brain could not send the request: {error!r}")
 
 
 def _is_over(snapshot: ClusterSnapshot, decision: Decision) -> bool:
-    """Whether the row has gone on from the claim, by this or by anything else."""
+    """Return whether the row has changed since the claim, by this decision or any other."""
     action = decision.action
     assert isinstance(action, FinishCallback)
     row = snapshot.tasks.get(action.task_guid)

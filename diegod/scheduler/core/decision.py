@@ -77,7 +77,7 @@ OnLrp: TypeAlias = (
 OnVolume: TypeAlias = AssignRefill | PlanReplication
 Action: TypeAlias = OnTask | OnInstance | OnLrp | OnSchedule | OnApp | OnVolume | CreateInstance
 
-#: PlaceTask -> place_task: which field of a command carries which message.
+#: Maps a message name to the field of `Command` that carries it: PlaceTask -> place_task.
 _FIELD_OF = {
     field.message_type.name: field.name
     for field in Command.DESCRIPTOR.oneofs_by_name["command"].fields
@@ -86,8 +86,9 @@ _FIELD_OF = {
 
 
 class RowVersion(NamedTuple):
-    """What a decision was made about, in the words of its action: no two share it unless they
-    would do the same thing to the same version of a row."""
+    """The identity of a decision. Two decisions share it only if they apply the same action to the
+    same version of a row.
+    """
 
     action: str
     guid: str
@@ -97,7 +98,7 @@ class RowVersion(NamedTuple):
 @dataclass(frozen=True)
 class Decision:
     action: Action
-    reason: str  # one sentence; it becomes the cause of the change
+    reason: str  # one sentence, recorded as the cause of the change
     key: Key  # the task, process, schedule or app that it belongs to
 
     @cached_property
@@ -109,7 +110,7 @@ class Decision:
             return RowVersion(name, guid, action.desired_revision)
         if isinstance(action, OnLrp):
             return RowVersion(name, action.process_guid, action.row_revision)
-        if isinstance(action, OnSchedule):  # a schedule may be called as some task is
+        if isinstance(action, OnSchedule):  # a schedule can have the same name as a task
             return RowVersion(name, f"schedule {action.name}", action.row_revision)
         if isinstance(action, OnApp):
             return RowVersion(name, f"app {self.key.guid}", action.row_revision)

@@ -7,5 +7,5 @@ from diegod.models.cluster.mass_loss import MassLossLimits
 
 @dataclass(frozen=True)
 class ConvergenceLimits(MassLossLimits):
-    take_up_s: float = 10.0  # a placement that its cell has not taken up is withdrawn
-    full_pass_s: float = 30.0  # everything is looked at again this often
+    take_up_s: float = 10.0  # a placement that is not claimed in this time is withdrawn
+    full_pass_s: float = 30.0  # the interval between passes over all rows

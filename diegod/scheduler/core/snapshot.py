@@ -44,13 +44,14 @@ Occupant: TypeAlias = Task | ActualLrp
 _K = TypeVar("_K")
 _V = TypeVar("_V")
 _NONE: dict[str, ActualLrp] = {}
-#: An instance that has crashed so often in a row had better try another cell.
+#: After this many consecutive crashes, an instance prefers another cell.
 FAILING_FROM = 2
 
 
 class Key(NamedTuple):
-    """What convergence looks at together: a task, a process with its instances, a schedule, a
-    cell, a domain, an app, or a replicated volume."""
+    """The unit of convergence: a task, an LRP with its instances, a schedule, a cell, a domain, an
+    app, or a replicated volume.
+    """
 
     kind: str
     guid: str
@@ -64,15 +65,15 @@ REFILLS = Key("refills", "")
 
 @dataclass(frozen=True)
 class Touched:
-    """What some changes bear upon."""
+    """The keys that a batch of changes affects."""
 
     keys: tuple[Key, ...]
-    room_grew: bool  # some cell can take more than before: refused work may be tried again
+    room_grew: bool  # a cell may have more free capacity, so rejected workloads can be retried
 
 
 @dataclass
 class CellLoad:
-    """What is placed on a cell or runs there."""
+    """The resources of the workloads that are placed or running on a cell."""
 
     memory_mb: int = 0
     disk_mb: int = 0
@@ -81,7 +82,7 @@ class CellLoad:
     tasks: int = 0
     cpu_percent: int = 0
     pids: int = 0
-    host_ports: tuple[int, ...] = ()  # that work has named; one may be here twice
+    host_ports: tuple[int, ...] = ()  # the fixed ports of its workloads; may have duplicates
     published_ports: tuple[PortClaim, ...] = ()
 
 
@@ -97,8 +98,8 @@ def depended_on(dependency: Dependency) -> Key:
 
 class InstancesByCell(NamedTuple):
     staying: Mapping[str, int]
-    outdated: Mapping[str, int]  # they serve until it is their turn to be replaced
-    #: Where instances that wait for a place have crashed again and again, and how often.
+    outdated: Mapping[str, int]  # they keep serving until they are replaced
+    #: By cell, how often the instances that now wait for placement have crashed there.
     failing: Mapping[str, int] = MappingProxyType({})
 
 
@@ -117,13 +118,13 @@ def without_ports(held: Sequence[_V], ports: Iterable[_V]) -> tuple[_V, ...]:
 class ClusterSnapshot:
     def __init__(self) -> None:
         self.revision = 0
-        self.at = 0.0  # the last replicated stamp seen; 0: none yet
-        self.standstills: Sequence[Standstill] = ()  # of the cluster, the oldest first
+        self.at = 0.0  # the latest replicated timestamp seen, or 0
+        self.standstills: Sequence[Standstill] = ()  # the cluster's outages, oldest first
         self.tasks: dict[str, Task] = {}
         self.desired: dict[str, DesiredLrp] = {}
         self.instances: dict[str, ActualLrp] = {}
         self.cells: dict[str, Cell] = {}
-        #: What others have found out about the cells; forgotten when one of them changes.
+        #: A cache for values that are derived from the cells. Cleared when any cell changes.
         self.of_cells: dict[str, object] = {}
         self.domains: dict[str, Domain] = {}
         self.volumes: dict[str, Volume] = {}
@@ -135,9 +136,9 @@ class ClusterSnapshot:
         self.array_index = ArrayIndex()
         self.default_quota = DomainQuota()  # as stored with the brain lock
         self.settings = SettingsTable()
-        #: The cells that are present and not drained: what runs there may stay.
+        #: The cells that are present and not being drained. Their workloads can stay.
         self.steady: dict[str, None] = {}
-        #: The LRPs that are to have an instance on every cell that may run one.
+        #: The GLOBAL LRPs, which need an instance on every eligible cell.
         self.everywhere: dict[str, None] = {}
         #: The LRPs that have an autoscaling policy.
         self.autoscaled: dict[str, None] = {}
@@ -145,44 +146,44 @@ class ClusterSnapshot:
         self.missing: list[tuple[float, str]] = []
         self.schedules: dict[str, TaskSchedule] = {}
         self.apps: dict[str, App] = {}  # by `app_key`
-        self.told: Sequence[Alert] = ()  # what people know of, or should
-        #: All and only the tasks and instances that wait for a placement.
+        self.told: Sequence[Alert] = ()  # the alerts that are stored with the brain lock
+        #: Exactly the tasks and instances that wait for placement.
         self.pending: dict[str, Task] = {}
         self.unclaimed: dict[str, ActualLrp] = {}
-        #: Instances that evacuate so that other work has their room.
+        #: Preempted instances, which evacuate to free capacity for another workload.
         self.making_way: dict[str, ActualLrp] = {}
         #: For alerts and metrics: instances that have crashed, and those that get no traffic.
         self.with_crashes: dict[str, ActualLrp] = {}
         self.not_serving: dict[str, ActualLrp] = {}
         self._instances_of: dict[str, dict[str, ActualLrp]] = {}
         self._unclaimed_of: dict[str, dict[str, None]] = {}
-        #: How many instances on missing cells there are, by process and index.
+        #: The number of suspect instances, by process and index.
         self._suspects: dict[tuple[str, int], int] = {}
-        #: When each cell was last seen to take something up.
+        #: When each cell was last seen to claim a workload.
         self._took_up_at: dict[str, float] = {}
         self.held_room = HeldRoom()
-        self.starting_left = 0  # grows whenever a container may have ended its start
-        #: Of each kind of work and domain, the memory that is taken on cells.
+        self.starting_left = 0  # increases whenever a container may have finished starting
+        #: The memory in use on cells, by kind of workload and domain.
         self.used_mb: dict[tuple[str, str], int] = {}
-        #: Of each domain, what its LRPs take of its quota.
+        #: By domain, how much of its quota its LRPs use.
         self.desired_in: dict[str, LrpUse] = {}
         self._occupants: dict[str, dict[Key, int]] = {}
         self._loads: dict[str, CellLoad] = {}
         self._present_count = 0
-        #: By domain, the processes with instances in it; and those with adopted instances.
+        #: Instance counts by domain and process, and counts of adopted instances by process.
         self._in_domain: dict[str, dict[str, int]] = {}
         self._adopted: dict[str, int] = {}
         #: The guids of the tasks and LRPs whose names differ from them, by domain and name.
         self._named: dict[tuple[str, Key], str] = {}
-        #: Of each schedule, the tasks of its slots that have not ended.
+        #: By schedule, the unfinished tasks of its slots.
         self._unfinished: dict[str, dict[str, None]] = {}
-        #: Of each task and process that something waits for: what does.
+        #: By task or process, the workloads that depend on it.
         self._dependents: dict[Key, dict[Key, None]] = {}
         #: By an LRP's domain and name: the LRPs and unfinished tasks that join its network.
         self._network_guests: dict[tuple[str, str], dict[Key, None]] = {}
 
     def apply_changes(self, changes: Iterable[Change]) -> Touched:
-        """Rows of the beginning and changes alike; in the order of the feed."""
+        """Apply initial rows or later changes, which must be in the order of the feed."""
         keys: dict[Key, None] = {}
         room_grew = False
         for change in changes:
@@ -232,7 +233,7 @@ class ClusterSnapshot:
                 case "lock" if change.lock.name == BRAIN_LOCK:
                     self.told = tuple(change.lock.alerts)
                     self.default_quota.CopyFrom(change.lock.brain.quota)
-                case "volume":  # what waits for it may have a place now
+                case "volume":  # a workload that waits for it may be placeable now
                     self._set_volume(change.volume, removed)
                     if change.volume.name in self.replicated:
                         keys[Key(VOLUME, change.volume.name)] = None
@@ -251,32 +252,32 @@ class ClusterSnapshot:
         return Touched(tuple(sorted(keys)), room_grew)
 
     def instances_of(self, process_guid: str) -> list[ActualLrp]:
-        """By index; of one index, the ordinary one first."""
+        """Return the instances sorted by index. Within an index, the ordinary one is first."""
         rows = self.rows_of(process_guid)
         return sorted(rows, key=lambda row: (row.index, row.presence, row.instance_guid))
 
     def rows_of(self, process_guid: str) -> Collection[ActualLrp]:
-        """The instances in the order in which they arrived."""
+        """Return the instances in order of arrival."""
         return self._instances_of.get(process_guid, _NONE).values()
 
     def unclaimed_of(self, process_guid: str) -> list[ActualLrp]:
-        """Its instances that wait for a placement."""
+        """Return the instances of the process that wait for placement."""
         return [self.unclaimed[guid] for guid in self._unclaimed_of.get(process_guid, ())]
 
     def with_unclaimed(self) -> Collection[str]:
-        """The processes with instances that wait for a placement."""
+        """Return the processes that have instances waiting for placement."""
         return self._unclaimed_of.keys()
 
     def is_waiting(self, guid: str) -> bool:
-        """Whether this task or instance has no place yet."""
+        """Return whether this task or instance waits for placement."""
         return guid in self.pending or guid in self.unclaimed
 
     def has_suspect(self, process_guid: str, index: int) -> bool:
-        """Whether an instance of this index is on a missing cell, and may run yet."""
+        """Return whether an instance of this index is on a missing cell and may still run."""
         return (process_guid, index) in self._suspects
 
     def dependents_of(self, key: Key) -> Collection[Key]:
-        """What waits, or has waited, for this task or process, by its guid or by its name."""
+        """Return the workloads that depend on this task or process, by guid or by name."""
         row = self.tasks.get(key.guid) if key.kind == TASK else self.desired.get(key.guid)
         dependents = self._dependents.get(key, {})
         if row is not None and row.name:
@@ -294,18 +295,18 @@ class ClusterSnapshot:
         return self._named.get((domain, key), key.guid)
 
     def took_up_at(self, cell_id: str) -> float:
-        """When the cell was last seen to take up work; 0: never."""
+        """Return when the cell was last seen to claim a workload, or 0 if it never was."""
         return self._took_up_at.get(cell_id, 0.0)
 
     def instance_count(self, process_guid: str) -> int:
         return len(self._instances_of.get(process_guid, _NONE))
 
     def started(self) -> list[str]:
-        """The processes that have instances, in the order in which they arrived."""
+        """Return the processes that have instances, in order of arrival."""
         return list(self._instances_of)
 
     def unsure_in(self, domain: str) -> list[Key]:
-        """The processes with instances that may be superfluous, if this domain is fresh."""
+        """Return the processes whose instances may have to stop once this domain is fresh."""
         return [
             Key(PROCESS, guid)
             for guid in self._in_domain.get(domain, {})
@@ -313,23 +314,22 @@ class ClusterSnapshot:
         ]
 
     def unfinished_of(self, schedule_name: str) -> list[str]:
-        """The tasks of earlier slots that have not ended; those that people dispatched aside."""
+        """Return the unfinished tasks of earlier slots. Manually dispatched tasks are excluded."""
         return sorted(self._unfinished.get(schedule_name, {}))
 
     def processes(self) -> list[str]:
-        """Those that are desired and those that only have instances left."""
+        """Return the processes that are desired or still have instances."""
         return sorted({*self.desired, *self._instances_of})
 
     def keys_on(self, cell_id: str) -> list[Key]:
-        """The tasks and processes that something on this cell, or on its way to it, belongs to."""
+        """Return the tasks and processes that are placed or running on this cell."""
         return sorted(self._occupants.get(cell_id, {}))
 
     def load(self, cell_id: str) -> CellLoad:
         return self._loads.get(cell_id) or CellLoad()
 
     def load_at(self, cell_id: str, now: float) -> CellLoad:
-        """The same, with what is still on its way out, and the room that the cell is known not to
-        have at this time."""
+        """Return the cell's load, including stopping containers and withheld capacity."""
         memory_mb, disk_mb, containers = self.held_room.on(cell_id, now)
         load, cell = self.load(cell_id), self.cells.get(cell_id)
         leaving = cell.leaving if cell is not None else Resources()
@@ -345,11 +345,11 @@ class ClusterSnapshot:
         return cell is not None and cell.state == Cell.PRESENT
 
     def present_cells(self) -> list[Cell]:
-        """By cell id."""
+        """Return the present cells, sorted by id."""
         return [c for _, c in sorted(self.cells.items()) if c.state == Cell.PRESENT]
 
     def is_given_up(self, cell_id: str) -> bool:
-        """Whether it is known of a cell that it does not come back: nothing waits for it."""
+        """Return whether the cell was removed or its loss accepted, so no repair waits for it."""
         if not cell_id:
             return False
         cell = self.cells.get(cell_id)
@@ -364,8 +364,11 @@ class ClusterSnapshot:
         return len(self.cells) - self._present_count
 
     def instances_by_cell(self, process_guid: str) -> InstancesByCell:
-        """How many instances of the process are on each cell, or on their way to it. What is being
-        stopped or replaced is not counted: it takes no place from anybody."""
+        """Count the instances of the process that are placed or running on each cell.
+
+        Stopping and evacuating instances are not counted, so they do not keep others off their
+        cells.
+        """
         desired = self.desired.get(process_guid)
         staying: dict[str, int] = {}
         outdated: dict[str, int] = {}
@@ -547,7 +550,7 @@ class ClusterSnapshot:
             insort(self.missing, (seconds(cell.since), cell_id))
 
     def _may_bring_a_retry(self, task: Task) -> bool:
-        """It has ended, and its schedule makes slots again that failed."""
+        """Return whether the task is a completed run of a schedule that has retries left."""
         if task.state != Task.COMPLETED or not task.HasField("slot"):
             return False
         schedule = self.schedules.get(task.schedule_name)
@@ -568,7 +571,7 @@ class ClusterSnapshot:
             self.schedules[schedule.name] = schedule
 
     def _index(self, before: Task | None, after: Task, removed: bool) -> None:
-        """By what it waits for, and by the schedule whose slot it is."""
+        """Index the task by its dependencies, and by the schedule whose slot it runs."""
         key = Key(TASK, after.task_guid)
         for dependency in before.depends_on if before else ():
             _drop(self._dependents, depended_on(dependency), key)
@@ -582,7 +585,7 @@ class ClusterSnapshot:
             self._unfinished.setdefault(after.schedule_name, {})[after.task_guid] = None
 
     def _hold(self, row: Occupant) -> None:
-        """Its placement came to nothing: its cell had no room, or did not take it up."""
+        """Withhold the capacity of a placement that its cell rejected or did not claim."""
         if cell_id := _whereabouts(row):
             self.held_room.hold(cell_id, row.needs, self.at)
 
@@ -620,19 +623,19 @@ class ClusterSnapshot:
         self.starting_left += sign < 0 and starts
         load.tasks += sign * is_task
         _add(self.used_mb, (TASK if is_task else "lrp", row.domain), sign * memory_mb)
-        if not occupants:  # cells come and go
+        if not occupants:  # do not keep entries for cells that may be gone
             del self._occupants[cell_id], self._loads[cell_id]
 
 
 def _add(counts: dict[_K, int], key: _K, sign: int) -> None:
-    """What is counted down to nothing is forgotten."""
+    """Add `sign` to a count, and remove the entry if it reaches zero."""
     counts[key] = counts.get(key, 0) + sign
     if not counts[key]:
         del counts[key]
 
 
 def _drop(index: dict[_K, dict[_V, None]], key: _K, value: _V) -> None:
-    """An entry that is left empty goes, so that an index does not grow for ever."""
+    """Remove a value, and its entry if that is now empty, so that the index stays bounded."""
     if (values := index.get(key)) is not None:
         values.pop(value, None)
         if not values:
@@ -640,7 +643,7 @@ def _drop(index: dict[_K, dict[_V, None]], key: _K, value: _V) -> None:
 
 
 def _whereabouts(row: Occupant) -> str:
-    """The cell whose room the row takes; empty: none."""
+    """Return the cell whose capacity the row uses, or "" if there is none."""
     if isinstance(row, Task):
         if row.state == Task.RUNNING:
             return row.cell_id
@@ -651,7 +654,7 @@ def _whereabouts(row: Occupant) -> str:
 
 
 def is_wanted(desired: DesiredLrp | None, row: ActualLrp) -> bool:
-    """With its definition, and at its index."""
+    """Return whether the instance has the LRP's current definition and a desired index."""
     if desired is None or desired.stopped or desired.removing:
         return False
     if row.definition_revision != desired.definition_revision:

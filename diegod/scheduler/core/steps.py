@@ -9,10 +9,10 @@ from itertools import islice
 from typing import TypeAlias, TypeVar
 
 T = TypeVar("T")
-#: The steps of some work, and what it comes to in the end.
+#: An interruptible computation that returns a `T`.
 Steps: TypeAlias = Generator[None, None, T]
 
-#: Rows between two chances for a break: a millisecond at most, whatever is done about each.
+#: The number of rows between two yields. Any work on this many takes at most a millisecond.
 ROWS = 100
 
 
@@ -23,7 +23,7 @@ def in_portions(items: Iterable[T], size: int = ROWS) -> Iterator[list[T]]:
 
 
 def in_one_go(steps: Steps[T]) -> T:
-    """Without a break."""
+    """Run the computation to completion without pausing."""
     while True:
         try:
             next(steps)

@@ -11,7 +11,7 @@ from diegod.contracts.strategy import Work
 from diegod.models.definitions.constraints import parsed
 from diegod.models.hints.did_you_mean import closest
 
-#: Of a cell whose memory or disk is not told: it limits nothing.
+#: The default memory and disk of a cell, large enough to limit nothing.
 PLENTY_MB = 2**32 - 1
 _NUMBER_MAX = 2**32 - 1
 _INSTANCES_MAX = 10_000_000
@@ -36,7 +36,7 @@ class DescribedCell:
 
 @dataclass(frozen=True)
 class DescribedInstance:
-    """It runs already."""
+    """An instance that is already running."""
 
     process_guid: str
     index: int
@@ -63,12 +63,13 @@ class DescriptionError(ValueError):
 
 
 def read(document: object, strategies: Collection[str]) -> Description:
-    """Raises DescriptionError with all that is wrong, each with its place."""
+    """Parse a description. Raise DescriptionError with every problem and its location."""
     return _Reader(strategies).description(document)
 
 
 _MISSING = object()
-_NO_OBJECT: Mapping[str, Any] = {}  # it is told that it is none, and not what it lacks
+# replaces a non-object, so that its missing fields are not reported too
+_NO_OBJECT: Mapping[str, Any] = {}
 _OF_ALL_WORK = (
     *("memory_mb", "disk_mb", "rootfs", "tags"),
     *("constraints", "max_per_cell", "max_per_zone"),

@@ -5,17 +5,17 @@ from diegod.models.hints.did_you_mean import closest
 from diegod.scheduler.simulation.description import DescribedCell, Description, DescriptionError
 from diegod.world.ids import SeededIds
 
-#: What may be told, with what holds otherwise; without processes an app has five instances.
+#: The valid options and their defaults. Without `processes`, an LRP averages five instances.
 _DEFAULTS = {"cells": 10, "instances": 100, "tasks": 0, "processes": 0, "zones": 3, "seed": 1}
 _MOST = 2_000_000
 _MEMORY_MB = (128, 256, 512, 1024)
 _DISK_MB = 512
-#: Of the memory of the cluster, when all of it is placed.
+#: The fraction of the cluster's memory that is used once everything is placed.
 _FULL = 0.7
 
 
 def generated(words: str) -> Description:
-    """Unequal cells with room for all; sizes and the number of instances are drawn."""
+    """Generate LRPs with random instance counts, and cells of random sizes that fit them all."""
     numbers = _numbers(words)
     chance = SeededIds(numbers["seed"])
     zones, instances = max(numbers["zones"], 1), numbers["instances"]

@@ -23,11 +23,11 @@ from diegod.v1.record_pb2 import Cell, Resources
 @dataclass(frozen=True)
 class Outcome:
     plan: PlacementPlan
-    cells: CellTable  # as they are afterwards
+    cells: CellTable  # their state after the auction
 
     @cached_property
     def placed_mb(self) -> dict[int, Counter[str]]:
-        """Of each row the memory of what was placed there, by guid."""
+        """By row, the memory of the workloads placed there, by guid."""
         found: dict[int, Counter[str]] = {}
         for each in self.plan.placements:
             work, row = each.work_item.work, self.cells.row_of[each.cell_id]
@@ -35,7 +35,7 @@ class Outcome:
         return found
 
     def form(self, seconds: float) -> dict[str, object]:
-        """As JSON: the same words as in a description."""
+        """Return the outcome as a JSON object, with the same field names as a description."""
         return {
             "placed": [
                 {**_named(each.work_item.work), "cell_id": each.cell_id}
@@ -75,7 +75,7 @@ def of_description(
     strategies: Mapping[str, PlacementStrategy],
     filters: Mapping[str, PlacementFilter],
 ) -> Outcome:
-    """Everything is put up at once, as one batch."""
+    """Auction all described workloads in one batch."""
     table = _table(described)
     batch = ordered(map(_pending, described.work))
     return Outcome(run_auction(batch, table, _rules(described, strategies, filters)), table)
@@ -84,8 +84,10 @@ def of_description(
 def of_cluster(
     snapshot: ClusterSnapshot, now: float, more: Iterable[Work], rules: PlacementRules
 ) -> Outcome:
-    """What a brain that sees these rows would do now, if this work waited too. What is there
-    already is not placed again."""
+    """Simulate an auction of the snapshot's waiting workloads plus `more`.
+
+    Workloads in `more` that already exist are not placed again.
+    """
     new = [_pending(work) for work in more if not _is_there(snapshot, work)]
     table, use = CellTable.of(snapshot, now), DomainUse(snapshot, rules.quota)
     batch = ordered([*pending_work(snapshot, now), *new], DomainUse(snapshot, rules.quota))

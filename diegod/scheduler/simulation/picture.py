@@ -8,9 +8,9 @@ from zlib import crc32
 from diegod.scheduler.simulation.description import PLENTY_MB
 from diegod.scheduler.simulation.outcome import Outcome
 
-_BAR, _HEIGHT, _GAP, _ROW = 12, 80, 3, 60  # pixels; so many cells are beside one another
+_BAR, _HEIGHT, _GAP, _ROW = 12, 80, 3, 60  # three sizes in pixels, and the cells per row
 _TITLE = 22
-_APPS_MAX = 40  # shown apart on a cell; what is more is one grey part
+_APPS_MAX = 40  # LRPs drawn separately on a cell; the rest form one grey segment
 
 
 def svg(outcome: Outcome) -> str:
@@ -36,7 +36,7 @@ def _zones(outcome: Outcome) -> dict[str, list[int]]:
 
 
 def _cell(outcome: Outcome, row: int, x: int, top: int) -> Iterator[str]:
-    """From the ground up: what was there, then what was placed, the largest first."""
+    """Draw one cell from the bottom up: its existing load, then the placements, largest first."""
     total = outcome.cells.rows.memory_mb_total[row]
     used = total - outcome.cells.rows.memory_mb_free[row]
     placed = outcome.placed_mb.get(row, Counter())

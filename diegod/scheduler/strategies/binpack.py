@@ -10,8 +10,8 @@ import numpy as np
 from diegod.contracts.strategy import CellColumns, Floats, Work
 from diegod.scheduler.core.auction.cell_table import CellRows
 
-#: The last container of a cell that has memory left would strand that memory: only if nothing else
-#: will do. Each weight outweighs any memory, in MB, and the weight before it.
+#: Using the last container slot of a cell that has memory left would strand that memory, so it is
+#: the last resort. Each weight outweighs any memory in MB, and the previous weight.
 _STRANDED_WEIGHT = float(2**32)
 _ZONE_WEIGHT = float(2**34)
 
@@ -31,7 +31,7 @@ class Binpack:
         return score
 
     def scorer(self, rows: CellRows, work: Work) -> Callable[[int], float]:
-        """The same for one cell."""
+        """Return a function that computes `score` for one cell, ignoring siblings."""
         memory_mb_free, disk_mb_free = rows.memory_mb_free, rows.disk_mb_free
         containers_free = rows.containers_free
 

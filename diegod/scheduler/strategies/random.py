@@ -10,15 +10,17 @@ from diegod.contracts.strategy import CellColumns, Floats, Work
 
 
 class Random:
-    """Chance is handed in as `seed`, and drawn from it anew for each work and cell: so the same
-    question has the same answer, and `explain` tells what the auction does."""
+    """Derives each score from a hash of `seed`, the workload and the cell.
+
+    The same inputs thus give the same scores, so `explain` agrees with the auction.
+    """
 
     def __init__(self, seed: str = "") -> None:
         self._seed = seed
         self._of_cells: tuple[Sequence[str], NDArray[np.uint64]] = ((), np.zeros(0, np.uint64))
 
     def score(self, cells: CellColumns, work: Work) -> Floats:
-        """Between 0 and 1."""
+        """Return a score between 0 and 1 for each cell."""
         of_work = crc32(f"{self._seed}/{work.kind}/{work.guid}/{work.index}".encode())
         mixed = self._numbers(cells.cell_ids) ^ np.uint64(of_work << 32 | of_work)
         for shift, factor in ((30, 0xBF58476D1CE4E5B9), (27, 0x94D049BB133111EB)):
@@ -27,7 +29,9 @@ class Random:
         return share
 
     def _numbers(self, cell_ids: Sequence[str]) -> NDArray[np.uint64]:
-        """One a cell; the cells of an auction are the same for all its work."""
+        """Return one hash per cell. It is cached, because the cells do not change during an
+        auction.
+        """
         if self._of_cells[0] is not cell_ids:
             numbers = [crc32(cell_id.encode()) << 8 | 1 for cell_id in cell_ids]
             self._of_cells = cell_ids, np.array(numbers, dtype=np.uint64)

@@ -13,19 +13,22 @@ from diegod.scheduler.core.auction.cell_table import CellRows
 
 #: One more instance of the same process on the cell outweighs any load.
 _SAME_PROCESS_WEIGHT = 1000.0
-#: Of those that will be replaced: among equals, not beside one that serves yet. Never as much as
-#: one that stays.
+#: An outdated instance that still serves breaks ties against its cell. All of them together weigh
+#: less than one instance that stays.
 _OUTDATED_WEIGHT, _OUTDATED_MAX = 10.0, 90
-#: One more in the zone outweighs 10,000 on the cell: balance between zones goes first.
+#: One more instance in the zone outweighs 10,000 on the cell, so zones are balanced first.
 _ZONE_WEIGHT = _SAME_PROCESS_WEIGHT * 10_000
-#: Loads are counted in parts of this, so that no digit of them is lost beside the weights. Cells
-#: that are nearer to one another than that are equal: a megabyte of five terabytes.
+#: Loads are truncated to multiples of 1 / this, so that adding the weights loses no precision.
+#: Smaller differences, such as one megabyte in five terabytes, count as ties.
 _PARTS = float(2**24)
 
 
 class Spread:
-    """The lowest score wins. A container on its way up weighs something, so that what starts at
-    once starts apart; `binpack_weight` makes the first cells of a zone fill up first."""
+    """The lowest score wins.
+
+    Each starting container adds `starting_weight`, so that simultaneous starts go to different
+    cells. `binpack_weight` makes the first cells of a zone fill up first.
+    """
 
     only_grows = True
 
@@ -48,7 +51,7 @@ class Spread:
         return load
 
     def scorer(self, rows: CellRows, work: Work) -> Callable[[int], float]:
-        """The same, number by number, for one cell."""
+        """Return a function that computes exactly `score` for one cell, ignoring siblings."""
         memory_mb, memory_mb_free = work.memory_mb, rows.memory_mb_free
         disk_mb, disk_mb_free = work.disk_mb, rows.disk_mb_free
         containers, containers_free = work.containers, rows.containers_free
@@ -78,7 +81,7 @@ class Spread:
 
 
 def _used_share(cells: CellColumns, work: Work) -> Floats:
-    """How full the cell would be with this work: the mean of memory, disk and containers."""
+    """Return each cell's mean use of memory, disk and containers, including this workload."""
     share = _used(cells.memory_mb_total, cells.memory_mb_free, work.memory_mb)
     share += _used(cells.disk_mb_total, cells.disk_mb_free, work.disk_mb)
     share += _used(cells.containers_total, cells.containers_free, work.containers)
@@ -87,7 +90,7 @@ def _used_share(cells: CellColumns, work: Work) -> Floats:
 
 
 def _used(total: Ints, free: Ints, asked: int) -> Floats:
-    """A cell that has none of something counts as full, not as an error."""
+    """Return the used fraction. A cell with a total of zero counts as full, and causes no error."""
     share: Floats = 1.0 - (free - asked) / np.maximum(total, 1)
     return share
 
@@ -98,7 +101,7 @@ def _in_parts(load: Floats) -> Floats:
 
 
 def _beyond_emptiest_zone(cells: CellColumns) -> Ints:
-    """Counted from the emptiest zone, so that the small terms keep their digits in the sum."""
+    """Count siblings relative to the emptiest zone, so the score's small terms keep precision."""
     counts = cells.same_process_in_zone
     beyond: Ints = counts - counts.min(initial=counts.max(initial=0))
     return beyond

@@ -1,7 +1,7 @@
-"""A bulletin board in memory: the real rules of the BBS over dicts, without a log, disk or network.
+"""An in-memory BBS: the real rules over dicts, without a log, disk or network.
 
-What the brain decides is applied by the very `apply` that members run, so a repair that the BBS
-would refuse fails here. `BrainTestClient` is the brain's port to it, and can be told to misbehave.
+The brain's decisions go through the same `apply` that members run, so a repair that the BBS would
+reject fails here too. `BrainTestClient` is the brain's client, and can inject faults.
 """
 
 import asyncio
@@ -61,7 +61,7 @@ class BrainTestBbs:
         self._schedules: dict[str, tuple[bytes | None, bytes | None]] = {}
         self._tombstones: dict[str, int] = {}
 
-    # What a rule may read (diegod.raftbbs.core.view.View).
+    # The reads that rules use (diegod.raftbbs.core.view.View).
 
     def get(self, kind: type[Row], key: str) -> Row | None:
         return self._copy(_TABLES[kind][0], key) if kind in _TABLES else None
@@ -159,7 +159,7 @@ class BrainTestBbs:
     def volume(self, name: str) -> r.Volume | None:
         return self._copy("volume", name)
 
-    # What tests do to it.
+    # Methods for tests.
 
     def changes_since(self, revision: int) -> list[r.Change]:
         at = bisect_right(self.history, revision, key=lambda change: change.revision)
@@ -186,7 +186,7 @@ class BrainTestBbs:
         return outcome
 
     def do(self, by: str, **command: Message) -> c.Outcome:
-        """A command that the test means to succeed."""
+        """Submit a command, and assert that it succeeds."""
         cell = self.cell(by.partition("/")[2]) if by.startswith("cell/") else None
         outcome = self.submit(
             c.Command(cell_incarnation=cell.incarnation if cell else 0, **command), by
@@ -242,23 +242,21 @@ class BrainTestBbs:
 
 
 class BrainTestClient:
-    """One brain's way to the board."""
+    """One brain's client for the in-memory BBS."""
 
     def __init__(
         self, board: BrainTestBbs, name: str = "brain/brain-1", lag_s: float = 0.01
     ) -> None:
         self.board = board
         self.name = name
-        self.lag_s = lag_s  # of every answer
-        self.watch_lag_s = lag_s  # of every change
-        self.submit_fails: Reason | None = (
-            None  # every write fails so, until the test says otherwise
-        )
+        self.lag_s = lag_s  # the delay of every response
+        self.watch_lag_s = lag_s  # the delay of every change
+        self.submit_fails: Reason | None = None  # if set, every write fails with this reason
         self.applies_though_unknown = True
         self.is_cut_off = False
         self.compacted_below = 0
         self.renewals_fail = False
-        self.ttl_ms = 10_000  # of the lock's lease
+        self.ttl_ms = 10_000  # the TTL of the lock's lease
         self.submitted: list[c.Command] = []
         self.calls: list[int] = []  # how many commands each call carried
         self.watches = 0
@@ -293,7 +291,7 @@ class BrainTestClient:
             yield WatchReply(rows_end=True, revision=position)
         looks = 0
         while breaks == self._breaks:
-            # An hour in which nothing happens would be many looks.
+            # Poll less often when idle, so that simulating an hour stays fast.
             looks += 1
             await asyncio.sleep(self.watch_lag_s if looks < 1000 else max(0.05, self.watch_lag_s))
             self._refuse_if_cut_off()
@@ -312,11 +310,11 @@ class BrainTestClient:
         return RenewReply(held=held, ttl_ms=self.ttl_ms)
 
     def break_watches(self) -> None:
-        """Every watch ends, as when a member stops."""
+        """End every watch, as when a member stops."""
         self._breaks += 1
 
     def actions(self) -> list[str]:
-        """What the brain has submitted, lock aside."""
+        """Return the names of the submitted commands, other than those for the lock."""
         names = [command.WhichOneof("command") for command in self.submitted]
         return [name for name in names if name not in ("acquire_lock", "release_lock")]
 
@@ -335,7 +333,7 @@ def as_created(row: Message) -> r.Change:
 
 
 class People:
-    """What users and cells do to a board, in words."""
+    """Helpers that submit the commands of users and cells."""
 
     def __init__(self, board: BrainTestBbs) -> None:
         self.board = board
@@ -411,7 +409,7 @@ class People:
         self.board.do("user/alice", remove_lrp=c.RemoveLrp(process_guid=guid))
 
     def control(self, guid: str, verb: str, to_version: int = 0) -> None:
-        """STOP, START, RESTART, PAUSE, RESUME, PROMOTE, ROLLBACK."""
+        """Send STOP, START, RESTART, PAUSE, RESUME, PROMOTE or ROLLBACK for an LRP."""
         named = ControlLrpRequest.Verb.Value(verb)
         command = c.ControlLrp(process_guid=guid, verb=named, to_version=to_version)
         self.board.do("user/alice", control_lrp=command)
@@ -421,7 +419,7 @@ class People:
         self.board.do("user/alice", retire_index=retire)
 
     def cell_is(self, verb: str, cell_id: str, deadline_s: float = 600) -> None:
-        """CORDON, UNCORDON, DRAIN, REMOVE, ACCEPT_LOSS."""
+        """Send CORDON, UNCORDON, DRAIN, REMOVE or ACCEPT_LOSS for a cell."""
         named = ControlCellRequest.Verb.Value(verb)
         control = c.ControlCell(cell_id=cell_id, verb=named, deadline_ms=int(deadline_s * 1000))
         self.board.do("user/alice", control_cell=control)
@@ -451,19 +449,19 @@ class People:
         self.board.do(f"cell/{row.placed_cell_id}", start_instance=start)
 
     def run_again(self, row: r.ActualLrp, routable: bool) -> None:
-        """What its readiness checks say, of one that was started."""
+        """Report a new readiness result for an instance that has started."""
         start = c.StartInstance(instance_guid=row.instance_guid, routable=routable)
         self.board.do(f"cell/{row.cell_id}", start_instance=start)
 
     def is_unhealthy(self, row: r.ActualLrp, why: str) -> None:
-        """Its cell says so, or, without a reason, that it is well again."""
+        """Report the instance as unhealthy, or as recovered if `why` is empty."""
         start = c.StartInstance(
             instance_guid=row.instance_guid, routable=row.routable, unhealthy_reason=why
         )
         self.board.do(f"cell/{row.cell_id}", start_instance=start)
 
     def remove_row(self, row: r.ActualLrp) -> None:
-        """It ended as it was asked to, or its cell has nothing of it any more."""
+        """Report that the instance has stopped, or that its container is gone."""
         remove = c.RemoveInstance(instance_guid=row.instance_guid)
         self.board.do(f"cell/{row.cell_id}", remove_instance=remove)
 
@@ -472,7 +470,7 @@ class People:
         self.board.do(f"cell/{row.cell_id}", crash_instance=crash)
 
     def obey(self) -> None:
-        """Every present cell does what its rows ask of it: claims, starts, stops."""
+        """Make every present cell claim, start and stop workloads as its rows require."""
         for row in self.board.all(r.ActualLrp):
             if row.state == r.ActualLrp.UNCLAIMED and self._is_up(row.placed_cell_id):
                 self.claim(row)

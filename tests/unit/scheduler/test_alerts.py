@@ -1,4 +1,4 @@
-"""People are told once when something begins and once when it is over, whichever brain works."""
+"""Users are notified once when an alert fires and once when it resolves, even across failovers."""
 
 from collections.abc import Callable, Sequence
 
@@ -17,7 +17,7 @@ FULL = Alarm(kind="disk", what="bbs-1 has 60 MB of free disk")
 
 
 class Mailbox:
-    """Whoever is told, and the members that are asked: the same for all brains."""
+    """A fake alert sender and fake BBS members, shared by all brains."""
 
     def __init__(self, *addresses: str) -> None:
         self.addresses: Sequence[str] = addresses or ("ann",)
@@ -50,14 +50,14 @@ class Mailbox:
         return lambda: len(self.told) == count
 
 
-def test_once_at_its_beginning_and_once_at_its_end() -> None:
+def test_alert_is_sent_once_when_firing_and_once_when_resolved() -> None:
     box = Mailbox()
 
     async def scenario(cluster: Cluster) -> None:
         cluster.people.cell("cell-1")
         cluster.start(alerts=box.watch)
         cluster.people.lose("cell-1")
-        await cluster.stays(box.heard(0), MISSING_AFTER_S - 1)  # it may have been restarted
+        await cluster.stays(box.heard(0), MISSING_AFTER_S - 1)  # it may only be restarting
         await cluster.until(box.heard(1), 2 * LOOK_S)
         _, title, text = box.told[0]
         assert title == "prod: cell cell-1 is missing: it has stopped sending heartbeats"
@@ -100,7 +100,7 @@ def test_an_expiring_certificate_is_resolved_only_by_a_complete_report() -> None
     play(scenario, cells_look_every_s=LOOK_S)
 
 
-def test_another_brain_says_nothing_twice() -> None:
+def test_new_brain_does_not_repeat_notifications() -> None:
     box = Mailbox()
 
     async def scenario(cluster: Cluster) -> None:
@@ -120,7 +120,7 @@ def test_another_brain_says_nothing_twice() -> None:
     play(scenario, cells_look_every_s=LOOK_S)
 
 
-def test_a_bad_day_is_a_few_messages() -> None:
+def test_burst_of_alerts_is_batched_into_few_messages() -> None:
     box = Mailbox()
 
     async def scenario(cluster: Cluster) -> None:
@@ -137,7 +137,7 @@ def test_a_bad_day_is_a_few_messages() -> None:
     play(scenario, cells_look_every_s=LOOK_S)
 
 
-def test_who_can_not_be_reached_is_tried_again_and_nobody_else() -> None:
+def test_only_the_unreachable_address_is_retried() -> None:
     box = Mailbox("ann", "bob")
 
     async def scenario(cluster: Cluster) -> None:
@@ -154,7 +154,7 @@ def test_who_can_not_be_reached_is_tried_again_and_nobody_else() -> None:
     play(scenario, cells_look_every_s=LOOK_S)
 
 
-def test_what_can_not_be_seen_is_not_over() -> None:
+def test_alarm_of_an_unresponsive_member_is_not_resolved() -> None:
     box = Mailbox()
 
     async def scenario(cluster: Cluster) -> None:
@@ -166,12 +166,12 @@ def test_what_can_not_be_seen_is_not_over() -> None:
         box.is_cut_off, box.members = False, [MemberReport("bbs-1", None)]
         await cluster.until(box.heard(2), 5 * LOOK_S)
         assert box.told[1][1].startswith("prod: BBS member bbs-1 is not responding")
-        await cluster.stays(box.heard(2), 300)  # its disk is as full as it was, for all we know
+        await cluster.stays(box.heard(2), 300)  # its disk may still be full
 
     play(scenario, cells_look_every_s=LOOK_S)
 
 
-def test_nothing_is_said_twice_because_it_can_not_be_recorded() -> None:
+def test_notification_is_not_repeated_if_recording_it_fails() -> None:
     box = Mailbox()
 
     async def scenario(cluster: Cluster) -> None:
@@ -188,7 +188,7 @@ def test_nothing_is_said_twice_because_it_can_not_be_recorded() -> None:
     play(scenario, cells_look_every_s=LOOK_S)
 
 
-def test_whatever_fails_there_the_brain_goes_on() -> None:
+def test_exception_in_the_sender_does_not_stop_the_brain() -> None:
     class Broken(Mailbox):
         async def send(self, address: str, title: str, text: str) -> str:
             self.tries += 1

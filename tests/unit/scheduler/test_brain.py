@@ -1,6 +1,6 @@
-"""The brain's shell against a board in memory, on virtual time.
+"""The complete brain against an in-memory BBS, on virtual time.
 
-Each scenario is the body of a coroutine; cells obey their rows every 50 ms meanwhile.
+Each scenario is a coroutine. While it runs, the cells act on their rows every 50 ms.
 """
 
 import asyncio
@@ -32,7 +32,7 @@ ANN = Principal("c", Role.USER, "ann")
 
 
 class LiveBoard(BrainTestBbs):
-    """Replicated time goes with the loop's."""
+    """A BBS whose replicated time follows the event loop's."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
@@ -44,11 +44,11 @@ class LiveBoard(BrainTestBbs):
 
     @now.setter
     def now(self, now: float) -> None:
-        """Only the loop moves it."""
+        """Ignore the assignment: only the loop advances the time."""
 
 
 class Cluster:
-    """A board, its cells and as many brains as the scenario starts."""
+    """A BBS, its cells, and the brains that the scenario starts."""
 
     def __init__(self, loop: VirtualLoop) -> None:
         self.loop = loop
@@ -96,13 +96,13 @@ class Cluster:
         self.running[name].cancel()
 
     def expire_lock(self) -> None:
-        """As the BBS leader does once the lease ran out there."""
+        """Expire the lock, as the BBS leader does when the lease runs out."""
         lock = self.board.lock(LOCK)
         assert lock is not None
         self.board.do("bbs/bbs-1", expire_lock=c.ExpireLock(name=LOCK, token=lock.token))
 
     async def until(self, true: Callable[[], object], within_s: float) -> float:
-        """How long it took."""
+        """Wait until the condition holds, and return how long that took."""
         began = self.loop.time()
         while not true():
             self._check()
@@ -111,7 +111,7 @@ class Cluster:
         return self.loop.time() - began
 
     async def stays(self, true: Callable[[], object], for_s: float) -> None:
-        """Looked at less often where it takes minutes: an hour is many looks."""
+        """Assert that the condition holds for `for_s`. Longer periods are polled less often."""
         began, pause_s = self.loop.time(), max(0.05, for_s / 1000)
         while self.loop.time() - began < for_s:
             self._check()
@@ -135,7 +135,7 @@ class Cluster:
         return lambda: self.board.task(guid).state == state
 
     def _check(self) -> None:
-        """A brain that has crashed fails the test with what it crashed of."""
+        """Raise the exception of any brain that has crashed."""
         for task in self.running.values():
             if task.done() and not task.cancelled():
                 task.result()
@@ -164,12 +164,12 @@ def play(scenario: Scenario, cells_look_every_s: float = 0.05) -> Cluster:
 
 
 def cells_of(cluster: Cluster) -> list[str]:
-    """Where instances are, of whatever."""
+    """Return the cells of the instances of all LRPs."""
     return sorted(row.cell_id for row in cluster.board.all(ActualLrp))
 
 
 class TestWork:
-    def test_what_is_desired_runs_in_a_moment(self) -> None:
+    def test_desired_workloads_run_within_half_a_second(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1", zone="z1")
             cluster.people.cell("cell-2", zone="z2")
@@ -199,7 +199,7 @@ class TestWork:
 
         play(scenario)
 
-    def test_an_update_does_not_fail_for_want_of_a_brain(self) -> None:
+    def test_update_does_not_fail_while_no_brain_is_active(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1")
             cluster.people.lrp("web", 1)
@@ -217,7 +217,7 @@ class TestWork:
 
         play(scenario)
 
-    def test_what_it_goes_by_stands_beside_its_lock(self) -> None:
+    def test_settings_are_published_with_the_lock(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1")
             cluster.people.lrp("web", 1)
@@ -246,8 +246,8 @@ class TestWork:
 
         play(scenario)
 
-    def test_it_explains_what_the_caller_has_seen(self) -> None:
-        """Also what it has not heard of yet when it is asked."""
+    def test_explain_waits_for_the_callers_revision(self) -> None:
+        """The brain's watch has not shown the task yet when the request arrives."""
 
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1", memory_mb=500)
@@ -264,7 +264,7 @@ class TestWork:
 
         play(scenario)
 
-    def test_it_says_and_repeats_nothing_when_there_is_nothing_to_do(self) -> None:
+    def test_idle_brain_submits_no_commands(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1")
             cluster.people.lrp("web", 2)
@@ -279,7 +279,7 @@ class TestWork:
 
         play(scenario)
 
-    def test_commands_go_in_bulk_of_at_most_200(self) -> None:
+    def test_commands_are_sent_in_batches_of_at_most_200(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1", memory_mb=10**6)
             cluster.people.lrp("web", 1200)
@@ -292,7 +292,7 @@ class TestWork:
 
         play(scenario)
 
-    def test_what_can_not_be_placed_says_why_once_and_is_placed_when_there_is_room(self) -> None:
+    def test_unplaceable_task_gets_one_error_and_runs_when_capacity_frees(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1", memory_mb=512)
             cluster.people.task("small", memory_mb=500)
@@ -309,7 +309,7 @@ class TestWork:
 
         play(scenario)
 
-    def test_a_new_cell_takes_what_waits(self) -> None:
+    def test_waiting_instance_is_placed_when_a_cell_joins(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.lrp("web", 1)
             cluster.start()
@@ -320,7 +320,7 @@ class TestWork:
 
         play(scenario)
 
-    def test_the_room_of_what_is_on_its_way_is_not_given_away(self) -> None:
+    def test_lagging_watch_does_not_overcommit_a_cell(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.cells_obey = False
             cluster.people.cell("cell-1", memory_mb=1000)
@@ -338,8 +338,8 @@ class TestWork:
 
 
 class TestSettings:
-    def test_everything_is_looked_at_again_as_often_as_is_set(self) -> None:
-        """Figures of a refusal are written by that look alone."""
+    def test_full_pass_runs_at_the_configured_interval(self) -> None:
+        """Only a full pass updates the numbers in a placement error."""
 
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1", memory_mb=500)
@@ -370,13 +370,13 @@ class TestSettings:
 
         with capture_logs() as logs:
             play(scenario)
-        (told,) = [line for line in logs if line["event"] == "placement.plugin_failed"]
-        assert (told["plugin"], type(told["exc_info"])) == ('strategy "spread"', KeyError)
-        assert told["exc_info"].__traceback__ is not None
+        (record,) = [line for line in logs if line["event"] == "placement.plugin_failed"]
+        assert (record["plugin"], type(record["exc_info"])) == ('strategy "spread"', KeyError)
+        assert record["exc_info"].__traceback__ is not None
 
 
 class TestPreemption:
-    def test_an_lrp_moves_aside_and_serves_all_the_while(self) -> None:
+    def test_preempted_lrp_moves_without_downtime(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             for cell_id in ("cell-1", "cell-2"):
                 cluster.people.cell(cell_id, memory_mb=1000)
@@ -405,7 +405,7 @@ class TestPreemption:
 
 
 class TestDependencies:
-    def test_what_waits_is_told_so_once_and_is_placed_as_soon_as_it_waits_no_more(self) -> None:
+    def test_dependent_task_gets_one_error_and_runs_once_the_lrp_is_healthy(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1")
             cluster.start()
@@ -422,7 +422,7 @@ class TestDependencies:
 
         play(scenario)
 
-    def test_what_waits_in_vain_fails_at_once(self) -> None:
+    def test_task_fails_at_once_when_its_dependency_fails(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1")
             cluster.start()
@@ -440,7 +440,7 @@ class TestDependencies:
 
 
 class TestTime:
-    def test_a_crashed_instance_is_back_after_its_back_off_to_the_second(self) -> None:
+    def test_crashed_instance_restarts_exactly_after_its_backoff(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1")
             cluster.people.lrp("web", 1)
@@ -454,7 +454,7 @@ class TestTime:
 
         play(scenario)
 
-    def test_a_brain_that_starts_on_a_quiet_cluster_knows_what_is_overdue(self) -> None:
+    def test_new_brain_on_an_idle_cluster_handles_overdue_deadlines(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1")
             cluster.people.task("late", memory_mb=10**6, start_deadline_ms=60_000)
@@ -465,7 +465,7 @@ class TestTime:
 
         play(scenario)
 
-    def test_a_watch_that_begins_anew_does_not_stop_the_clock(self) -> None:
+    def test_reloading_the_snapshot_does_not_reset_the_clock(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1")
             cluster.people.lrp("web", 1, crash_policy=CrashPolicy(immediate_restarts=0))
@@ -479,7 +479,7 @@ class TestTime:
 
         play(scenario)
 
-    def test_a_placement_that_no_cell_takes_up_goes_to_auction_again(self) -> None:
+    def test_unclaimed_placement_is_auctioned_again(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.cells_obey = False
             cluster.people.cell("cell-1")
@@ -539,7 +539,7 @@ class TestLostCells:
 
         play(scenario)
 
-    def test_when_enough_come_back_the_rest_is_repaired_at_once(self) -> None:
+    def test_repairs_resume_at_once_when_enough_cells_return(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             for number in (1, 2, 3):
                 cluster.people.cell(f"cell-{number}")
@@ -557,7 +557,7 @@ class TestLostCells:
 
         play(scenario)
 
-    def test_what_would_replace_an_instance_is_not_placed_while_a_mass_loss_holds(self) -> None:
+    def test_replacement_is_not_placed_during_a_mass_loss(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1")
             cluster.people.lrp("web", 1, memory_mb=400)
@@ -580,7 +580,7 @@ class TestLostCells:
 
 
 class TestTheLock:
-    def test_one_acts_and_the_other_stands_by(self) -> None:
+    def test_one_brain_is_active_and_the_other_is_on_standby(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             first = cluster.start("brain-1")
             await cluster.until(lambda: first.status().active, 1.0)
@@ -596,7 +596,7 @@ class TestTheLock:
 
         play(scenario)
 
-    def test_the_other_takes_over_when_the_lease_of_a_killed_one_has_run_out(self) -> None:
+    def test_standby_takes_over_when_a_killed_brains_lease_expires(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             first, second = cluster.start("brain-1"), cluster.start("brain-2")
             await cluster.until(lambda: first.status().active or second.status().active, 1.0)
@@ -611,7 +611,7 @@ class TestTheLock:
 
         play(scenario)
 
-    def test_a_brain_that_is_stopped_gives_the_lock_back(self) -> None:
+    def test_stopped_brain_releases_the_lock(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             first = cluster.start("brain-1")
             await cluster.until(lambda: first.status().active, 1.0)
@@ -622,7 +622,7 @@ class TestTheLock:
 
         play(scenario)
 
-    def test_without_an_answered_renewal_it_stops_before_its_ttl_is_over(self) -> None:
+    def test_brain_steps_down_within_the_ttl_if_renewals_fail(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1")
             brain = cluster.start()
@@ -641,7 +641,7 @@ class TestTheLock:
 
         play(scenario)
 
-    def test_after_a_suspension_of_the_machine_it_does_not_act_on_an_old_lease(self) -> None:
+    def test_brain_does_not_use_a_lease_that_expired_during_suspend(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1")
             brain = cluster.start()
@@ -655,7 +655,7 @@ class TestTheLock:
 
         play(scenario)
 
-    def test_one_whose_lock_was_given_away_steps_down_and_stands_by(self) -> None:
+    def test_brain_steps_down_when_a_command_shows_that_it_lost_the_lock(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1")
             brain = cluster.start()
@@ -663,7 +663,7 @@ class TestTheLock:
             await asyncio.sleep(1)
             cluster.expire_lock()
             cluster.board.do("brain/brain-9", acquire_lock=c.AcquireLock(name=LOCK))
-            cluster.people.lrp("web", 1)  # its command is refused before its renewal is
+            cluster.people.lrp("web", 1)  # its command is rejected before its renewal is
             await cluster.until(lambda: not brain.status().active, 0.5)
             assert cluster.board.instances("web") == []
             cluster.expire_lock()
@@ -671,7 +671,7 @@ class TestTheLock:
 
         play(scenario)
 
-    def test_an_idle_one_learns_of_it_with_its_next_renewal(self) -> None:
+    def test_idle_brain_detects_a_lost_lock_at_its_next_renewal(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             brain = cluster.start()
             await cluster.until(lambda: brain.status().active, 1.0)
@@ -702,7 +702,7 @@ class TestTheLock:
 
         play(scenario)
 
-    def test_a_lock_that_was_got_longer_ago_than_its_ttl_is_not_trusted(self) -> None:
+    def test_lock_granted_more_than_a_ttl_ago_is_not_trusted(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             bbs = BrainTestClient(cluster.board)
             lock = BrainLock(bbs, LoopClock(cluster.loop), SeededIds(1))
@@ -717,7 +717,7 @@ class TestTheLock:
 
         play(scenario)
 
-    def test_it_acts_once_it_has_seen_all_that_was_done_before_it(self) -> None:
+    def test_brain_acts_only_after_its_watch_has_caught_up(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.lrp("web", 1)
             cluster.start(watch_lag_s=2.0)
@@ -727,7 +727,7 @@ class TestTheLock:
 
         play(scenario)
 
-    def test_a_lock_got_without_knowing_it_is_asked_for_under_the_same_request(self) -> None:
+    def test_lock_request_with_unknown_outcome_is_resent_with_the_same_id(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             brain = cluster.start(submit_fails=Reason.UNKNOWN_OUTCOME)
             await asyncio.sleep(0.5)
@@ -748,7 +748,7 @@ class TestABbsThatFails:
         cluster.start()
         return cluster.bbs["brain-1"]
 
-    def test_an_unknown_outcome_that_took_place_is_not_repeated(self) -> None:
+    def test_applied_command_with_unknown_outcome_is_not_repeated(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             bbs = self.started(cluster)
             await cluster.until(lambda: cluster.brains["brain-1"].status().active, 1.0)
@@ -762,7 +762,7 @@ class TestABbsThatFails:
 
         play(scenario)
 
-    def test_an_unknown_outcome_that_did_not_take_place_is_decided_again(self) -> None:
+    def test_unapplied_command_with_unknown_outcome_is_retried(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             bbs = self.started(cluster)
             await cluster.until(lambda: cluster.brains["brain-1"].status().active, 1.0)
@@ -775,7 +775,7 @@ class TestABbsThatFails:
 
         play(scenario)
 
-    def test_what_is_not_known_to_have_failed_is_not_placed_twice(self) -> None:
+    def test_placement_with_unknown_outcome_is_retried_only_after_a_timeout(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             bbs = self.started(cluster)
             await cluster.until(lambda: cluster.brains["brain-1"].status().active, 1.0)
@@ -790,7 +790,7 @@ class TestABbsThatFails:
 
         play(scenario)
 
-    def test_a_placement_that_failed_is_tried_again_also_for_what_was_refused_before(self) -> None:
+    def test_failed_placement_of_a_previously_rejected_task_is_retried(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             bbs = self.started(cluster)
             cluster.people.task("big", memory_mb=5000)
@@ -803,7 +803,7 @@ class TestABbsThatFails:
 
         play(scenario)
 
-    def test_what_was_certainly_not_applied_is_tried_again_within_2_s(self) -> None:
+    def test_command_that_certainly_failed_is_retried_within_2_s(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             bbs = self.started(cluster)
             await cluster.until(lambda: cluster.brains["brain-1"].status().active, 1.0)
@@ -817,7 +817,7 @@ class TestABbsThatFails:
 
         play(scenario)
 
-    def test_after_a_failure_the_rest_of_a_bulk_waits(self) -> None:
+    def test_remaining_batches_wait_after_a_failed_batch(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             bbs = self.started(cluster)
             await cluster.until(lambda: cluster.brains["brain-1"].status().active, 1.0)
@@ -831,7 +831,7 @@ class TestABbsThatFails:
 
         play(scenario)
 
-    def test_a_watch_that_ends_goes_on_where_it_was(self) -> None:
+    def test_broken_watch_resumes_from_its_last_revision(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             bbs = self.started(cluster)
             await cluster.until(lambda: cluster.brains["brain-1"].status().active, 1.0)
@@ -842,7 +842,7 @@ class TestABbsThatFails:
 
         play(scenario)
 
-    def test_a_watch_that_is_too_old_begins_anew_and_sees_what_is_gone(self) -> None:
+    def test_compacted_watch_reloads_and_sees_removals(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             bbs = self.started(cluster)
             cluster.people.lrp("old", 1)
@@ -858,7 +858,7 @@ class TestABbsThatFails:
 
         play(scenario)
 
-    def test_a_brain_without_a_bbs_waits_and_says_so(self) -> None:
+    def test_brain_stays_inactive_until_the_bbs_is_reachable(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             brain = cluster.start(is_cut_off=True)
             await asyncio.sleep(30)
@@ -887,7 +887,7 @@ def test_the_same_seed_gives_the_same_history() -> None:
     assert len(first) > 50
 
 
-def test_an_unknown_default_strategy_is_refused_at_once() -> None:
+def test_unknown_default_strategy_is_rejected_at_once() -> None:
     async def scenario(cluster: Cluster) -> None:
         bbs, clock = BrainTestClient(cluster.board), LoopClock(cluster.loop)
         with pytest.raises(

@@ -1,4 +1,4 @@
-"""The brain's own strategy and filters come in through the door that is everybody's."""
+"""The built-in strategies and filters are registered through the public plugin hooks."""
 
 import subprocess
 import sys
@@ -9,7 +9,7 @@ from diegod.scheduler.core.auction.filters import BUILTIN
 from diegod.scheduler.strategies.spread import Spread
 
 
-def test_the_registry_offers_them() -> None:
+def test_registry_has_the_builtin_strategies_and_filters() -> None:
     plugins = load_plugins([builtin], load_entry_points=False)
     assert [str(entry.state) for entry in plugins.entries] == ["ready"] * 22
     assert isinstance(plugins.strategies["spread"].factory(), Spread)
@@ -17,7 +17,7 @@ def test_the_registry_offers_them() -> None:
     assert made == BUILTIN
 
 
-def test_listing_them_needs_no_numpy() -> None:
+def test_listing_the_filters_does_not_import_numpy() -> None:
     code = "import sys, diegod.scheduler.builtin as b; list(b.diegod_filters()); "
     code += "sys.exit('numpy' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code]).returncode == 0

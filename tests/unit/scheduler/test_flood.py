@@ -55,7 +55,7 @@ def test_a_repair_does_not_wait_for_the_flood_and_no_queued_lrp_fails():
     play(scenario, cells_look_every_s=1.0)
 
 
-def test_other_work_overtakes_a_large_auction_whose_capacity_stays_reserved(monkeypatch):
+def test_small_lrp_overtakes_a_large_auction_whose_capacity_stays_reserved(monkeypatch):
     monkeypatch.setattr(auctioneer, "_BATCH_MIN", 100)
     monkeypatch.setattr(held_placements, "IMMEDIATE_MAX", 5)
     monkeypatch.setattr(term, "_COMMANDS_MAX", 1)

@@ -1,7 +1,7 @@
-"""A cluster with far more work than room: a queue that comes to its end.
+"""A cluster with far more workloads than capacity still works through its whole queue.
 
-The rules of the BBS are the real ones. The cells start one thing after the other, and free the room
-of what has ended a while after they have said so, as real ones do.
+The BBS rules are the real ones. Like real cells, the fake ones start workloads one by one, and free
+a task's capacity some time after they report its completion.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ from tests.unit.scheduler.test_brain import Cluster, play
 
 
 class BusyCell:
-    """So many containers at a time; each takes its time to start, to run and to leave."""
+    """A cell with a container limit. Each container takes time to start, run and be removed."""
 
     def __init__(
         self, cluster: Cluster, cell_id: str, start_s: float = 0.005, run_s: float = 0.1
@@ -30,7 +30,7 @@ class BusyCell:
         self.held = 0
         self.leaving = 0
         self.most_held = 0
-        self.ended = 0  # tasks
+        self.ended = 0  # the number of completed tasks
         self.running: list[asyncio.Task[None]] = []
         self.offered: deque[Task | ActualLrp] = deque()
 
@@ -89,7 +89,7 @@ class BusyCell:
             )
 
 
-async def watched(cluster: Cluster, cells: Sequence[BusyCell]) -> None:
+async def dispatch_changes(cluster: Cluster, cells: Sequence[BusyCell]) -> None:
     seen = 0
     while True:
         for change in cluster.board.changes_since(seen):
@@ -102,11 +102,11 @@ async def watched(cluster: Cluster, cells: Sequence[BusyCell]) -> None:
 
 
 @asynccontextmanager
-async def living(cluster: Cluster, *cells: BusyCell) -> AsyncIterator[None]:
+async def running_cells(cluster: Cluster, *cells: BusyCell) -> AsyncIterator[None]:
     cluster.cells_obey = False
     for cell in cells:
         cluster.people.cell(cell.cell_id, memory_mb=100_000)
-    lives = [watched(cluster, cells), *(cell.live() for cell in cells)]
+    lives = [dispatch_changes(cluster, cells), *(cell.live() for cell in cells)]
     tasks = [asyncio.create_task(each) for each in lives]
     try:
         yield
@@ -121,21 +121,21 @@ def queue(cluster: Cluster, count: int) -> None:
 
 
 def placements(cluster: Cluster) -> Counter[str]:
-    """How often each task was placed."""
+    """Return how often each task was placed."""
     commands = [command.place_task for command in cluster.bbs["brain-1"].submitted]
     return Counter(place.task_guid for place in commands if place.task_guid)
 
 
 @pytest.mark.parametrize(("count", "start_s", "run_s"), [(1000, 0.005, 0.1), (300, 0.2, 30)])
-def test_every_task_has_its_turn_with_one_placement(
+def test_every_task_runs_with_exactly_one_placement(
     count: int, start_s: float, run_s: float
 ) -> None:
-    """Also where a cell takes half a minute to start all that it has room for."""
+    """This holds even if a cell needs half a minute to start all containers that fit."""
 
     async def scenario(cluster: Cluster) -> None:
         cells = [BusyCell(cluster, f"cell-{n}", start_s, run_s) for n in (1, 2)]
         queue(cluster, count)
-        async with living(cluster, *cells):
+        async with running_cells(cluster, *cells):
             cluster.start()
             await cluster.until(lambda: sum(cell.ended for cell in cells) == count, 3600)
         assert not any(task.failed for task in cluster.board.all(Task))
@@ -145,12 +145,12 @@ def test_every_task_has_its_turn_with_one_placement(
     play(scenario)
 
 
-def test_a_cell_that_has_less_room_than_its_rows_say_is_not_asked_again_and_again() -> None:
+def test_cell_with_less_capacity_than_reported_is_not_flooded_with_retries() -> None:
     async def scenario(cluster: Cluster) -> None:
         cell = BusyCell(cluster, "cell-1", run_s=3.0)
         cell.containers = 70
         queue(cluster, 500)
-        async with living(cluster, cell):
+        async with running_cells(cluster, cell):
             cluster.start()
             await cluster.until(lambda: cell.ended == 500, 3600)
         assert not any(task.failed for task in cluster.board.all(Task))
@@ -159,11 +159,11 @@ def test_a_cell_that_has_less_room_than_its_rows_say_is_not_asked_again_and_agai
     play(scenario)
 
 
-def test_a_service_is_repaired_while_tasks_wait_by_the_hundred() -> None:
+def test_lrp_is_repaired_while_hundreds_of_tasks_wait() -> None:
     async def scenario(cluster: Cluster) -> None:
         cells = [BusyCell(cluster, f"cell-{n}", run_s=5.0) for n in (1, 2)]
         cluster.people.lrp("web", 4)
-        async with living(cluster, *cells):
+        async with running_cells(cluster, *cells):
             cluster.start()
             await cluster.until(cluster.runs("web", 4), 5)
             queue(cluster, 1000)

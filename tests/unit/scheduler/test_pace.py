@@ -1,4 +1,4 @@
-"""How much is taken on at a time follows how long it took."""
+"""The size of a slice adapts to the duration of earlier slices."""
 
 import asyncio
 
@@ -8,14 +8,14 @@ from diegod.scheduler.core.steps import Steps
 from diegod.scheduler.pace import Pace, StepRunner
 
 
-def test_a_slice_that_took_too_long_makes_the_next_one_as_much_smaller() -> None:
+def test_slow_slice_shrinks_the_next_one_proportionally() -> None:
     pace = Pace(slice_s=0.010)
     before = pace.rows()
     pace.took(0.040)
     assert pace.rows() == before // 4
 
 
-def test_quick_ones_make_it_larger_step_by_step_and_not_without_end() -> None:
+def test_fast_slices_grow_gradually_up_to_a_limit() -> None:
     pace = Pace(slice_s=0.010)
     sizes = [pace.rows()]
     for _ in range(100):
@@ -26,17 +26,17 @@ def test_quick_ones_make_it_larger_step_by_step_and_not_without_end() -> None:
     assert sizes[-1] == sizes[-2] <= 5_000
 
 
-def test_it_never_stands_still() -> None:
+def test_slice_size_never_drops_below_the_minimum() -> None:
     pace = Pace(slice_s=0.010)
     for _ in range(20):
         pace.took(10.0)
     assert pace.rows() >= 50
-    pace.took(0.007)  # about right: as it is
+    pace.took(0.007)  # close to the target, so the size stays
     assert pace.rows() == 50
 
 
 class StepClock:
-    """Every look at it is one step of work later."""
+    """A clock that advances by one step each time it is read."""
 
     def __init__(self, step_s: float) -> None:
         self.now, self.step_s = 0.0, step_s
@@ -59,7 +59,7 @@ def some_steps(count: int, done: list[int]) -> Steps[str]:
 
 
 def breaks_taken(step_s: float, steps: int) -> tuple[list[int], StepRunner]:
-    """After how many steps others had the loop."""
+    """Return the step counts at which other tasks ran, and the runner."""
     done: list[int] = []
     seen: list[int] = []
     breaks = StepRunner(StepClock(step_s), held_s=0.010)
@@ -78,22 +78,22 @@ def breaks_taken(step_s: float, steps: int) -> tuple[list[int], StepRunner]:
     return seen, breaks
 
 
-def test_others_have_the_loop_whenever_it_was_held_for_long_enough() -> None:
+def test_runner_yields_after_holding_the_loop_for_held_s() -> None:
     seen, _ = breaks_taken(0.0021, 23)
     assert seen == [5, 10, 15, 20]
 
 
-def test_quick_work_is_done_in_one_go() -> None:
+def test_short_computation_runs_without_yielding() -> None:
     seen, _ = breaks_taken(0.0001, 23)
     assert seen == []
 
 
-def test_its_breaks_are_not_counted_as_work() -> None:
+def test_pauses_are_not_counted_in_worked_s() -> None:
     _, breaks = breaks_taken(0.0021, 23)
     assert breaks.worked_s == pytest.approx(24 * 0.0021)
 
 
-def test_what_goes_wrong_in_a_step_goes_on_to_the_caller() -> None:
+def test_exception_in_a_step_propagates_to_the_caller() -> None:
     def broken() -> Steps[None]:
         yield
         raise ValueError("in the second step")

@@ -1,4 +1,4 @@
-"""Placement plugins that misbehave in every way: what waits for them, and what does not."""
+"""Faulty placement plugins: which workloads they block, and which they do not."""
 
 import time
 from collections.abc import Callable
@@ -31,7 +31,7 @@ class SteppedClock(SystemClock):
 
 
 def with_plugin(record: FilterPlugin | StrategyPlugin) -> Plugins:
-    """The built-in ones, and this from elsewhere."""
+    """Return a registry with the built-in plugins and this third-party one."""
     kind = "filter" if isinstance(record, FilterPlugin) else "strategy"
     stranger = PluginEntry(
         kind, record.name, PluginSource("acme", "1", ""), PluginState.READY, "", record
@@ -88,7 +88,7 @@ def broken_factory() -> object:
         (broken_factory, "ValueError('no licence')"),
     ],
 )
-def test_what_a_broken_filter_can_not_judge_waits_and_says_why(
+def test_broken_filter_rejects_workloads_with_a_reason(
     made: Callable[[], object], text: str
 ) -> None:
     plan = filtered(made)
@@ -96,10 +96,10 @@ def test_what_a_broken_filter_can_not_judge_waits_and_says_why(
     for refusal in plan.refusals:
         assert refusal.text.startswith('filter "odd" failed: ')
         assert text in refusal.text
-        refusal.decision()  # it can be written
+        refusal.decision()  # the text can be encoded in a command
 
 
-def test_only_the_work_that_it_fails_for_waits() -> None:
+def test_filter_blocks_only_the_workloads_that_it_fails_for() -> None:
     def admits(cells: CellColumns, work: Work) -> Any:
         return [True] * len(cells) if work.memory_mb < 512 else 1 / 0
 
@@ -108,13 +108,13 @@ def test_only_the_work_that_it_fails_for_waits() -> None:
     assert [each.work_item.title for each in plan.refusals] == ["large"]
 
 
-def test_advice_that_fails_is_left_out() -> None:
+def test_failing_advisory_filter_is_skipped() -> None:
     assert len(filtered(lambda: Filter(raising), is_advice=True).placements) == 2
     refusing = lambda: Filter(lambda cells, work: [False] * len(cells))  # noqa: E731
     assert not filtered(refusing, is_advice=True).placements
 
 
-def test_an_operator_can_leave_it_out_and_not_ours() -> None:
+def test_ignored_filters_disables_plugins_but_not_builtin_filters() -> None:
     plugins = with_plugin(FilterPlugin("odd", 1, lambda: Filter(raising)))
     filters = filters_of(plugins, SteppedClock(), ignored=["odd", "memory"])
     assert "odd" not in filters
@@ -123,7 +123,7 @@ def test_an_operator_can_leave_it_out_and_not_ours() -> None:
 
 
 @pytest.mark.parametrize("said", [None, "", 7, "two\nlines \ud800", "long " * 500])
-def test_a_refusal_without_usable_words_is_one_all_the_same(said: object) -> None:
+def test_rejection_applies_even_if_explain_returns_unusable_text(said: object) -> None:
     plan = filtered(lambda: Filter(lambda cells, work: [False] * len(cells), said))
     assert [each.work_item.title for each in plan.refusals] == ["small", "large"]
     for refusal in plan.refusals:
@@ -139,7 +139,7 @@ def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("impatient")
-def test_one_that_hangs_is_waited_for_once_and_asked_again_later() -> None:
+def test_hung_filter_times_out_once_and_is_retried_after_a_pause() -> None:
     hangs = [True]
 
     def admits(cells: CellColumns, work: Work) -> Any:
@@ -160,7 +160,7 @@ def test_one_that_hangs_is_waited_for_once_and_asked_again_later() -> None:
     assert len(auction(filters).placements) == 2
 
 
-def test_explain_says_what_is_wrong_with_it() -> None:
+def test_explain_reports_the_filters_exception() -> None:
     record = FilterPlugin("odd", 1, lambda: Filter(raising))
     rules = PlacementRules(
         {"spread": Spread()}, filters_of(with_plugin(record), SteppedClock()), "spread"
@@ -179,7 +179,7 @@ def test_explain_says_what_is_wrong_with_it() -> None:
         (raising, "KeyError('gpu')"),
     ],
 )
-def test_a_strategy_costs_only_the_work_that_asks_for_it(answer: Answer, text: str) -> None:
+def test_broken_strategy_affects_only_workloads_that_request_it(answer: Answer, text: str) -> None:
     class Odd:
         def score(self, cells: CellColumns, work: Work) -> Any:
             return answer(cells, work)

@@ -1,6 +1,6 @@
-"""Schedules through brains: each slot once, whoever is lost at the tick.
+"""Schedules with real brains: each slot fires once, even if a brain fails at that moment.
 
-The board's replicated time begins at 1970-01-12T13:46:40Z: the first whole minute is 20 s away.
+Replicated time starts at 1970-01-12T13:46:40Z, so the first whole minute is 20 s away.
 """
 
 import asyncio
@@ -13,8 +13,8 @@ from tests.unit.scheduler.test_brain import Cluster, play
 FIRST_TICK_S = 20.0
 
 
-def made(cluster: Cluster) -> list[str]:
-    """The tasks of slots, by the time of day; in the order in which they were made."""
+def fired_slots(cluster: Cluster) -> list[str]:
+    """Return the time of day of each slot's task, in order of creation."""
     tasks = [change.task for change in cluster.board.history if change.WhichOneof("row") == "task"]
     guids = dict.fromkeys(task.task_guid for task in tasks if task.schedule_name == "report")
     return [guid.removeprefix("report-19700112T") for guid in guids]
@@ -27,7 +27,7 @@ def row(cluster: Cluster) -> TaskSchedule:
 
 
 async def tasks_end(cluster: Cluster) -> None:
-    """As soon as one runs, it ends."""
+    """Complete each task as soon as it runs."""
     while True:
         await asyncio.sleep(0.1)
         for task in cluster.board.all(Task):
@@ -40,26 +40,26 @@ def a_cell_that_works(cluster: Cluster) -> asyncio.Task[None]:
     return asyncio.create_task(tasks_end(cluster))
 
 
-def test_each_slot_makes_its_task_at_its_time() -> None:
+def test_each_slot_creates_its_task_on_time() -> None:
     async def scenario(cluster: Cluster) -> None:
         works = a_cell_that_works(cluster)
         cluster.start()
         cluster.people.schedule("report", "* * * * *")
         await asyncio.sleep(FIRST_TICK_S - 0.1)
-        assert made(cluster) == []
+        assert fired_slots(cluster) == []
         await asyncio.sleep(0.3)
-        assert made(cluster) == ["134700Z"]
+        assert fired_slots(cluster) == ["134700Z"]
         await asyncio.sleep(180)
         works.cancel()
 
     cluster = play(scenario)
-    assert made(cluster) == ["134700Z", "134800Z", "134900Z", "135000Z"]
+    assert fired_slots(cluster) == ["134700Z", "134800Z", "134900Z", "135000Z"]
     assert (row(cluster).fired, row(cluster).skipped, row(cluster).missed) == (4, 0, 0)
     assert row(cluster).last_task_guid == "report-19700112T135000Z"
 
 
-def test_a_brain_that_is_lost_at_the_tick_is_followed_by_one_that_fires_once() -> None:
-    """Killed a little before, at, and a little after the tick, with or without an answer."""
+def test_failover_at_the_slot_time_fires_the_slot_once() -> None:
+    """The brain is killed just before, at or just after the slot, with or without a response."""
     for early_s in (0.05, 0.012, 0.005, -0.005, -0.015, -0.05):
 
         async def scenario(cluster: Cluster, early_s: float = early_s) -> None:
@@ -74,11 +74,11 @@ def test_a_brain_that_is_lost_at_the_tick_is_followed_by_one_that_fires_once() -
             works.cancel()
 
         cluster = play(scenario)
-        assert made(cluster) == ["134700Z"], early_s
+        assert fired_slots(cluster) == ["134700Z"], early_s
         assert row(cluster).fired == 1
 
 
-def test_two_brains_that_both_believe_in_their_lock_fire_once() -> None:
+def test_slot_fires_once_while_two_brains_believe_they_hold_the_lock() -> None:
     async def scenario(cluster: Cluster) -> None:
         works = a_cell_that_works(cluster)
         first = cluster.start("brain-1")
@@ -90,10 +90,10 @@ def test_two_brains_that_both_believe_in_their_lock_fire_once() -> None:
         await asyncio.sleep(70)
         works.cancel()
 
-    assert made(play(scenario)) == ["134700Z", "134800Z"]
+    assert fired_slots(play(scenario)) == ["134700Z", "134800Z"]
 
 
-def test_an_answer_that_is_lost_fires_once() -> None:
+def test_slot_fires_once_if_the_response_is_lost() -> None:
     async def scenario(cluster: Cluster) -> None:
         works = a_cell_that_works(cluster)
         cluster.start()
@@ -105,10 +105,10 @@ def test_an_answer_that_is_lost_fires_once() -> None:
         await asyncio.sleep(30)
         works.cancel()
 
-    assert made(play(scenario)) == ["134700Z"]
+    assert fired_slots(play(scenario)) == ["134700Z"]
 
 
-def test_what_no_brain_was_there_for_is_missed_and_said() -> None:
+def test_slots_without_an_active_brain_are_recorded_as_missed() -> None:
     async def scenario(cluster: Cluster) -> None:
         works = a_cell_that_works(cluster)
         cluster.people.schedule("report", "* * * * *")
@@ -118,13 +118,13 @@ def test_what_no_brain_was_there_for_is_missed_and_said() -> None:
         works.cancel()
 
     cluster = play(scenario)
-    assert made(cluster) == ["135100Z"]
+    assert fired_slots(cluster) == ["135100Z"]
     assert (row(cluster).fired, row(cluster).missed) == (1, 4)
     assert row(cluster).last_skip_reason == ("4 runs were missed, the last at 1970-01-12T13:50:00Z")
     assert cluster.bbs["brain-1"].actions()[:2] == ["skip_slots", "fire_schedule"]
 
 
-def test_a_task_that_goes_on_keeps_the_next_slot_from_being_fired() -> None:
+def test_unfinished_task_causes_later_slots_to_be_skipped() -> None:
     async def scenario(cluster: Cluster) -> None:
         cluster.people.cell("cell-1")
         cluster.start()
@@ -134,14 +134,14 @@ def test_a_task_that_goes_on_keeps_the_next_slot_from_being_fired() -> None:
         await asyncio.sleep(60)
 
     cluster = play(scenario)
-    assert made(cluster) == ["134700Z", "135000Z"]
+    assert fired_slots(cluster) == ["134700Z", "135000Z"]
     assert (row(cluster).fired, row(cluster).skipped, row(cluster).missed) == (2, 2, 0)
     assert row(cluster).last_skip_reason == (
         "task report-19700112T134700Z from an earlier run has not finished"
     )
 
 
-def test_paused_it_waits_and_resumed_it_has_missed_nothing() -> None:
+def test_slots_during_a_pause_are_neither_fired_nor_missed() -> None:
     async def scenario(cluster: Cluster) -> None:
         works = a_cell_that_works(cluster)
         cluster.start()
@@ -150,10 +150,10 @@ def test_paused_it_waits_and_resumed_it_has_missed_nothing() -> None:
         await asyncio.sleep(FIRST_TICK_S + 130)
         cluster.people.control_schedule("report", ControlScheduleRequest.RESUME)
         await asyncio.sleep(5)
-        assert made(cluster) == []
+        assert fired_slots(cluster) == []
         await asyncio.sleep(60)
         works.cancel()
 
     cluster = play(scenario)
-    assert made(cluster) == ["135000Z"]
+    assert fired_slots(cluster) == ["135000Z"]
     assert row(cluster).missed == 0

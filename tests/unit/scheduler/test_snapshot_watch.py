@@ -1,4 +1,4 @@
-"""The brain's view stays as it is while somebody works on it, and never shows half a change."""
+"""The snapshot does not change while it is held, and never shows a partial revision."""
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
@@ -17,7 +17,7 @@ from tests.unit.scheduler.core.rows import a_change, an_instance
 
 
 class Feed:
-    """A BBS that only tells what the test says."""
+    """A BBS whose watch yields only the replies that the test queues."""
 
     def __init__(self) -> None:
         self.replies: asyncio.Queue[WatchReply] = asyncio.Queue()
@@ -39,7 +39,7 @@ async def turns(count: int = 50) -> None:
 
 
 class Following:
-    """A bulletin that has seen its beginning: no rows, at revision 5."""
+    """A running `SnapshotWatch` that has loaded an empty snapshot at revision 5."""
 
     async def __aenter__(self) -> "Following":
         self.feed = Feed()
@@ -58,22 +58,22 @@ class Following:
         self._task.cancel()
         await asyncio.gather(self._task, return_exceptions=True)
 
-    async def tell(self, *changes: Change) -> None:
+    async def send(self, *changes: Change) -> None:
         last = changes[-1].revision
         await self.feed.replies.put(WatchReply(changes=changes, revision=last))
         await turns()
 
 
-def made(number: int, revision: int) -> Change:
+def created(number: int, revision: int) -> Change:
     row = an_instance("web", number, ActualLrp.UNCLAIMED, instance_guid=f"i{number}")
     return a_change(row, revision, Change.CREATED)
 
 
-def test_while_it_is_held_nothing_changes_and_afterwards_all_does() -> None:
+def test_changes_wait_while_the_snapshot_is_held() -> None:
     async def scenario() -> None:
         async with Following() as at:
             with at.snapshot_watch.held():
-                await at.tell(made(0, 6), made(1, 7))
+                await at.send(created(0, 6), created(1, 7))
                 assert at.snapshot_watch.snapshot.instances == {}
                 assert at.snapshot_watch.snapshot.revision == 5
                 assert at.snapshot_watch.take_touched() == []
@@ -85,12 +85,12 @@ def test_while_it_is_held_nothing_changes_and_afterwards_all_does() -> None:
     asyncio.run(scenario())
 
 
-def test_a_new_beginning_waits_for_its_end_as_well() -> None:
+def test_reload_waits_while_the_snapshot_is_held() -> None:
     async def scenario() -> None:
         async with Following() as at:
             at.snapshot_watch.is_complete = False
             with at.snapshot_watch.held():
-                reply = WatchReply(rows=[made(0, 6)], rows_end=True, revision=6)
+                reply = WatchReply(rows=[created(0, 6)], rows_end=True, revision=6)
                 await at.feed.replies.put(reply)
                 await turns()
                 assert at.snapshot_watch.snapshot.revision == 5
@@ -100,23 +100,23 @@ def test_a_new_beginning_waits_for_its_end_as_well() -> None:
     asyncio.run(scenario())
 
 
-def test_work_that_fails_does_not_hold_it_for_ever() -> None:
+def test_exception_releases_the_hold() -> None:
     async def scenario() -> None:
         async with Following() as at:
             with pytest.raises(ValueError, match="halfway"), at.snapshot_watch.held():
                 raise ValueError("halfway")
-            await at.tell(made(0, 6))
+            await at.send(created(0, 6))
             assert at.snapshot_watch.snapshot.revision == 6
 
     asyncio.run(scenario())
 
 
-def test_a_large_reply_is_taken_up_in_parts_and_no_revision_in_halves() -> None:
-    """Others have the loop in between, and see what was at one revision."""
+def test_large_reply_is_applied_in_chunks_of_whole_revisions() -> None:
+    """Other tasks run between the chunks, and always see a complete revision."""
 
     async def scenario() -> None:
         async with Following() as at:
-            changes = [made(number, 6 + number // 30) for number in range(1500)]
+            changes = [created(number, 6 + number // 30) for number in range(1500)]
             seen: list[tuple[int, int]] = []
 
             async def look() -> None:
@@ -126,7 +126,7 @@ def test_a_large_reply_is_taken_up_in_parts_and_no_revision_in_halves() -> None:
                     await asyncio.sleep(0)
 
             looking = asyncio.create_task(look())
-            await at.tell(*changes)
+            await at.send(*changes)
             looking.cancel()
             states = list(dict.fromkeys(seen))
             assert states[0] == (5, 0)
@@ -138,27 +138,27 @@ def test_a_large_reply_is_taken_up_in_parts_and_no_revision_in_halves() -> None:
     asyncio.run(scenario())
 
 
-def test_every_so_many_rows_the_process_is_told_that_they_stay() -> None:
+def test_on_settled_is_called_after_many_changes() -> None:
     async def scenario() -> None:
         async with Following() as at:
-            await at.tell(*(made(number, 6 + number) for number in range(4_000)))
+            await at.send(*(created(number, 6 + number) for number in range(4_000)))
             assert at.settled == 0
-            await at.tell(*(made(number, 6 + number) for number in range(4_000, 8_000)))
+            await at.send(*(created(number, 6 + number) for number in range(4_000, 8_000)))
             assert at.settled == 1
 
     asyncio.run(scenario())
 
 
-def test_a_standstill_is_known_before_what_came_after_it() -> None:
+def test_outages_are_recorded_and_survive_a_reload() -> None:
     async def scenario() -> None:
         async with Following() as at:
-            told = Standstill(began_at=stamp(100 * NS_PER_S), ended_at=stamp(900 * NS_PER_S))
-            await at.feed.replies.put(WatchReply(standstills=[told], revision=5))
-            await at.tell(made(0, 6))
+            outage = Standstill(began_at=stamp(100 * NS_PER_S), ended_at=stamp(900 * NS_PER_S))
+            await at.feed.replies.put(WatchReply(standstills=[outage], revision=5))
+            await at.send(created(0, 6))
             assert at.snapshot_watch.snapshot.standstills == [outages.Standstill(100, 900)]
-            # A beginning anew: what is told first holds for all of it.
+            # On a reload, the outages in the first reply apply to the whole new snapshot.
             at.snapshot_watch.is_complete = False
-            await at.feed.replies.put(WatchReply(standstills=[told]))
+            await at.feed.replies.put(WatchReply(standstills=[outage]))
             await at.feed.replies.put(WatchReply(rows_end=True, revision=9))
             await turns()
             assert at.snapshot_watch.snapshot.revision == 9

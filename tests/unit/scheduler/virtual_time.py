@@ -7,7 +7,7 @@ from typing import Any
 
 
 class _JumpingSelector(selectors.SelectSelector):
-    """Where a loop would sleep, its clock moves instead."""
+    """A selector that advances the clock instead of sleeping."""
 
     jump: Callable[[float], None]
 
@@ -50,6 +50,6 @@ class LoopClock:
 
 
 def run(scenario: Coroutine[Any, Any, None], loop: VirtualLoop) -> None:
-    """To its end; whatever it left running is cancelled."""
+    """Run the scenario to completion, and cancel any tasks that it leaves running."""
     with asyncio.Runner(loop_factory=lambda: loop) as runner:
         runner.run(scenario)

@@ -20,14 +20,14 @@ from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
 from diegod.v1.record_pb2 import Alert, Cell
 
-#: A cell that is away for less has perhaps been restarted.
+#: A cell that has been missing for less than this may only be restarting.
 MISSING_AFTER_S = 60.0
-#: What is over for less may begin again at once.
+#: A problem must be absent for this long before its alert resolves, because it may recur.
 OVER_AFTER_S = 60.0
 ALERTS_MAX = 200
 WHAT_MAX = 300
 
-#: Kind of an alarm of a BBS member -> the alert that has a page about it.
+#: Maps the kind of a BBS member's alarm to the name of the alert that documents it.
 _OF_ALARM = {
     "backup": "DiegodBackupOld",
     "backup_damaged": "DiegodBackupDamaged",
@@ -42,7 +42,7 @@ _OWN = "our own"
 
 
 class AlertKey(NamedTuple):
-    """What tells one alert from another."""
+    """The identity of an alert."""
 
     name: str
     about: str
@@ -50,7 +50,7 @@ class AlertKey(NamedTuple):
 
 @dataclass(frozen=True)
 class MemberReport:
-    """What one BBS member says of itself; `alarms` is None when it did not answer."""
+    """The alarms that one BBS member reports. `alarms` is None if it did not respond."""
 
     member_id: str
     alarms: Sequence[Alarm] | None
@@ -62,7 +62,7 @@ def signs(
     members: Sequence[MemberReport],
     ingress: GetIngressReply | None = None,
 ) -> Mapping[AlertKey, str]:
-    """All that people should know of at this moment, with a sentence each."""
+    """Return all current problems that warrant an alert, each with a one-sentence text."""
     found = dict(_of_cells(snapshot, members, now)) | _of_lrps(snapshot, now)
     for name, schedule in snapshot.schedules.items():
         if last_work(snapshot, schedule)[0] is LastWork.FAILED:
@@ -95,7 +95,7 @@ def _of_cells(
 
 
 def _of_lrps(snapshot: ClusterSnapshot, now: float) -> dict[AlertKey, str]:
-    """One for each LRP, however many of its instances crash."""
+    """Return one crash loop alert per LRP, however many of its instances crash."""
     found = {}
     for row in snapshot.with_crashes.values():
         if is_looping(row, now):
@@ -143,7 +143,10 @@ def _of_routers(
 
 
 def _of_https(certificates: Sequence[IngressCertificate]) -> Iterator[tuple[AlertKey, str]]:
-    """Every user can read what an alert is about, so that is a fingerprint and not a host name."""
+    """Yield alerts for expiring or invalid HTTPS certificates.
+
+    The subject is a fingerprint and not a host name, because every user can read it.
+    """
     for each in certificates:
         if each.state not in ALARMING:
             continue
@@ -163,7 +166,10 @@ def reviewed(
     over_since: Mapping[AlertKey, float],
     now: float,
 ) -> list[Alert]:
-    """The alerts as they are now. `over_since`: when each that is known was first not found."""
+    """Return the known alerts with their states updated, plus the new ones.
+
+    `over_since` holds the time since which each known alert's problem has been absent.
+    """
     alerts, left = [], dict(found)
     for old in known:
         alert, sign = Alert(), sign_of(old)
@@ -171,7 +177,7 @@ def reviewed(
         has_ended = old.HasField("ended_at")
         if sign in left:
             left.pop(sign)
-            if has_ended:  # it has begun anew
+            if has_ended:  # it is firing again
                 alert.ClearField("ended_at")
                 del alert.told[:]
         elif not has_ended and now - over_since.get(sign, now) >= OVER_AFTER_S:
@@ -189,7 +195,10 @@ def gone(
     members: Sequence[MemberReport],
     ingress: GetIngressReply | None = None,
 ) -> Iterator[AlertKey]:
-    """What goes on no more. Of members that say nothing nobody knows."""
+    """Yield the known alerts whose problems are gone.
+
+    Alarms are skipped while any member does not respond, because their state is then unknown.
+    """
     is_silent = any(member.alarms is None for member in members)
     knows_certificates = ingress is not None and not ingress.is_partial
     for alert in known:
@@ -205,12 +214,12 @@ def sign_of(alert: Alert) -> AlertKey:
 
 
 def untold(alerts: Sequence[Alert], address: str) -> list[Alert]:
-    """What this address has still to hear."""
+    """Return the alerts that this address has not been notified of."""
     return [alert for alert in alerts if address not in alert.told]
 
 
 def kept(alerts: Sequence[Alert], addresses: Collection[str]) -> list[Alert]:
-    """Without what is over, and known to be so by everybody."""
+    """Drop the resolved alerts that every address has been notified of."""
     return [
         alert
         for alert in alerts

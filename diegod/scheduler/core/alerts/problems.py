@@ -11,16 +11,16 @@ from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Task, TaskSchedule
 
-#: An instance that has crashed so often in a row goes on doing so …
+#: The number of consecutive crashes that counts as a crash loop.
 LOOPING_FROM = 3
-#: … unless it has run for so long since.
+#: An instance that has run for this long since its last crash is no longer in a crash loop.
 RECOVERED_AFTER_S = 300.0
 
 _ENDED = (Task.COMPLETED, Task.RESOLVING)
 
 
 def is_looping(row: ActualLrp, now: float) -> bool:
-    """Whether an instance crashes again and again."""
+    """Return whether the instance is in a crash loop."""
     if row.crash_count < LOOPING_FROM:
         return False
     return row.state != ActualLrp.RUNNING or now - seconds(row.since) < RECOVERED_AFTER_S
@@ -39,15 +39,15 @@ def missing_instances(lrp: DesiredLrp, rows: int, running: int, *, has_ready: bo
 
 
 class LastWork(Enum):
-    """What became of the work that a schedule made last."""
+    """The outcome of a schedule's latest run."""
 
-    UNKNOWN = "unknown"  # it has not ended, or its tasks are gone
+    UNKNOWN = "unknown"  # it has not finished, or its tasks were deleted
     SUCCEEDED = "succeeded"
-    FAILED = "failed"  # and is not made again by itself
+    FAILED = "failed"  # and will not be retried automatically
 
 
 def last_work(snapshot: ClusterSnapshot, schedule: TaskSchedule) -> tuple[LastWork, float]:
-    """And when it ended, in replicated time."""
+    """Return the outcome of the schedule's latest run, and when it finished, in replicated time."""
     tasks = _last_tasks(snapshot, schedule)
     if not tasks or any(task.state not in _ENDED for task in tasks):
         return LastWork.UNKNOWN, 0.0

@@ -15,12 +15,12 @@ from diegod.models.definitions.constraints import attributes_of
 from diegod.models.network.host_port import host_of
 from diegod.v1.record_pb2 import Cell
 
-#: Answers that are kept: one a filter and kind of work.
+#: The maximum number of cached filter results. There is one per filter and kind of workload.
 _ANSWERS_MAX = 1_000
 
 
 class CellIndex:
-    """Of cells in the order of their ids."""
+    """The fixed properties of the given cells, which must be sorted by id."""
 
     def __init__(self, cells: Sequence[Cell]) -> None:
         self.cells = cells
@@ -34,14 +34,14 @@ class CellIndex:
         self.memory_mb_total = [total.memory_mb for total in totals]
         self.disk_mb_total = [total.disk_mb for total in totals]
         self.containers_total = [total.containers for total in totals]
-        #: What some cell has a bound on, beside these three.
+        #: The resources, other than memory, disk and containers, that at least one cell limits.
         self.bounded_extras = tuple(
             name for name in ("cpu_percent", "pids") if any(getattr(t, name) for t in totals)
         )
         self._answers: dict[Hashable, Mask] = {}
 
     def answer(self, key: Hashable) -> Mask | None:
-        """Of a filter that looks at nothing else, as it was given before."""
+        """Return the cached result of a filter that depends only on the cells' rows, or None."""
         return self._answers.get(key)
 
     def keep(self, key: Hashable, answer: Mask) -> None:
@@ -51,7 +51,7 @@ class CellIndex:
 
     @cached_property
     def neighbours(self) -> list[list[int]]:
-        """By row, the rows of the cells at its address, itself too: they have the same ports."""
+        """By row, the rows of all cells at the same address, including itself. They share ports."""
         rows_at: dict[str | int, list[int]] = {}
         hosts = [host_of(cell.address) or row for row, cell in enumerate(self.cells)]
         for row, host in enumerate(hosts):
@@ -60,7 +60,7 @@ class CellIndex:
 
     @cached_property
     def columns(self) -> dict[str, object]:
-        """For strategies and filters; only made when one asks."""
+        """The columns for strategies and filters, built on first use."""
         cells = self.cells
         return {
             "cell_ids": self.cell_ids,
@@ -82,7 +82,7 @@ class CellIndex:
 
 
 class _Attributes(Sequence[Mapping[str, str]]):
-    """What constraints ask for; found when one does."""
+    """The cell attributes that constraints test, computed on first use."""
 
     def __init__(self, cells: Sequence[Cell]) -> None:
         self._cells = cells
@@ -98,19 +98,19 @@ class _Attributes(Sequence[Mapping[str, str]]):
 
 
 def cordon(cell: Cell) -> str:
-    """Why an operator's word keeps new work off this cell; empty: nothing does."""
+    """Return why an operator has closed this cell to new workloads, or "" if it is open."""
     return "draining" if cell.HasField("drain") else "cordoned" if cell.cordoned else ""
 
 
 def read_only(column: Ints) -> Ints:
-    """The same numbers, through a view that can't be written to."""
+    """Return a read-only view of the column."""
     view = column.view()
     view.flags.writeable = False
     return view
 
 
 def _sets(values: Iterable[Iterable[str]]) -> Iterable[frozenset[str]]:
-    """Cells that offer the same share one set."""
+    """Yield each value as a set. Equal values share one set object."""
     known: dict[tuple[str, ...], frozenset[str]] = {}
     for value in values:
         words = tuple(value)
@@ -118,7 +118,7 @@ def _sets(values: Iterable[Iterable[str]]) -> Iterable[frozenset[str]]:
 
 
 def _zones(cells: Sequence[Cell]) -> tuple[list[int], list[int]]:
-    """The number of each cell's zone, and which one of its zone each cell is."""
+    """Return the number of each cell's zone, and each cell's index within its zone."""
     number_of: dict[str, int] = {}
     sizes: dict[str, int] = {}
     zone_of, index_in_zone = [], []

@@ -21,29 +21,29 @@ from diegod.scheduler.core.auction.first_uses import FirstUses
 from diegod.scheduler.core.snapshot import TASK, CellLoad, ClusterSnapshot, InstancesByCell
 from diegod.v1.record_pb2 import Cell, Volume
 
-#: Of a process: where its instances are.
+#: Returns the cells of a process's instances, given its guid.
 Whereabouts = Callable[[str], InstancesByCell]
 
 _NOWHERE = InstancesByCell({}, {})
-_NONE: Mapping[int, int] = {}  # one for all: it is looked into for each lot
+_NONE: Mapping[int, int] = {}  # one shared object, because it is read for every workload
 
 
 class Siblings:
-    """Where the instances of one process are, by row."""
+    """The locations of the instances of one process, by row."""
 
     __slots__ = ("in_zone", "on_cell", "outdated")
 
     def __init__(
         self, on_cell: dict[int, int], outdated: Mapping[int, int], in_zone: list[int]
     ) -> None:
-        self.on_cell = on_cell  # of those that stay
-        self.outdated = outdated  # they serve until their turn to be replaced; with crashes
-        self.in_zone = in_zone  # of those that stay, by the number of the zone
+        self.on_cell = on_cell  # counts the instances that stay
+        self.outdated = outdated  # counts the instances that await replacement, plus crashes
+        self.in_zone = in_zone  # counts the instances that stay, by zone number
 
 
 @dataclass(frozen=True)
 class CellRows:
-    """The present cells by row, as they are now."""
+    """The current resources of the present cells, by row."""
 
     memory_mb_total: list[int]
     disk_mb_total: list[int]
@@ -56,15 +56,15 @@ class CellRows:
     index_in_zone: list[int]
 
 
-#: Under this a snapshot keeps what is known of its cells.
+#: The key of the `CellIndex` in the snapshot's cache.
 _FACTS = "facts"
 _ROOM = ("memory_mb_free", "disk_mb_free", "containers_free")
-#: What `book` changes.
+#: The columns that `book` changes.
 _CHANGING = (*_ROOM, "starting", "tasks")
 
 
 class CellTable:
-    """The present cells by cell id, in whatever order they come: the first among equals wins."""
+    """The present cells, sorted by id regardless of input order. The first one wins a tie."""
 
     def __init__(
         self,
@@ -75,7 +75,7 @@ class CellTable:
         facts: CellIndex | None = None,
         settings: SettingsTable | None = None,
     ) -> None:
-        """`facts`: of these very cells, where they are known already."""
+        """`facts` is the index of these same cells, if it is already built."""
         if facts is None:
             cells, loads = _by_id(cells, loads)
             facts = CellIndex(cells)
@@ -101,22 +101,22 @@ class CellTable:
         )
         self.extras = ExtraResources(facts, loads)
         self.starting_count = sum(self.rows.starting)
-        #: The row of each booking, in order, and how many there were on each row.
+        #: The row of each booking in order, and the number of bookings on each row.
         self.bookings: list[int] = []
         self.booked = [0] * len(cells)
-        #: The row of each booking after which there was less left than some work asks for.
+        #: The row of each booking that left too little capacity for some expected workload.
         self.bookings_to_the_brim: list[int] = []
         self._asked_max = (0, 0, 0)  # memory, disk and containers
         self._instances_by_cell = instances_by_cell
         self.known: dict[str, Siblings] = {}  # by process
-        self.no_siblings = Siblings({}, {}, [0] * self.zone_count)  # of a task
+        self.no_siblings = Siblings({}, {}, [0] * self.zone_count)  # used for tasks
         self._volumes = volumes or {}
-        self.first_uses: FirstUses | None = None  # only a table of a snapshot has them
+        self.first_uses: FirstUses | None = None  # set only if built from a snapshot
         self._settings = settings or SettingsTable()
         self._changing = {
             name: np.array(getattr(self.rows, name), dtype=np.int64) for name in _CHANGING
         }
-        self._shown = 0  # so many bookings are in the columns
+        self._shown = 0  # the number of bookings that the columns include
 
     @classmethod
     def of(cls, snapshot: ClusterSnapshot, now: float = inf) -> "CellTable":
@@ -148,7 +148,7 @@ class CellTable:
         ]
 
     def columns(self, work: Work) -> CellColumns:
-        """What a strategy or filter is shown: the cells as they are now. A task has no siblings."""
+        """Return the cells' current state for strategies and filters. A task has no siblings."""
         self._show_bookings()
         on_cell, in_zone, outdated = (np.zeros(len(self.cells), dtype=np.int64) for _ in range(3))
         if work.kind != TASK:
@@ -169,7 +169,7 @@ class CellTable:
         )
 
     def expect(self, work: Work) -> None:
-        """Work like this may come again: it has to be known when a cell is too full for it."""
+        """Start tracking which cells become too full for workloads like this one."""
         memory_mb, disk_mb, containers = self._asked_max
         self._asked_max = (
             max(memory_mb, work.memory_mb),
@@ -179,7 +179,7 @@ class CellTable:
         self.extras.expect(work)
 
     def book(self, row: int, work: Work) -> None:
-        """The work is on its way to this cell."""
+        """Reserve the workload's resources on this cell."""
         rows = self.rows
         rows.memory_mb_free[row] -= work.memory_mb
         rows.disk_mb_free[row] -= work.disk_mb
@@ -199,7 +199,7 @@ class CellTable:
         siblings.in_zone[self.zone_of[row]] += 1
 
     def book_alike(self, taken: Sequence[int], work: Work) -> None:
-        """So many works like this one, their siblings aside."""
+        """Book one such workload on each row in `taken`, without updating sibling counts."""
         self._show_bookings()
         times = np.bincount(np.array(taken, dtype=np.int64), minlength=len(self.cells))
         steps = -work.memory_mb, -work.disk_mb, -work.containers, 1, int(work.kind == TASK)
@@ -218,7 +218,10 @@ class CellTable:
         self.starting_count += len(taken)
 
     def free(self, row: int, work: Work) -> None:
-        """The work has left this cell. Not while an auction goes on, which counts on less room."""
+        """Release the workload's resources on this cell.
+
+        Do not call this during an auction, which assumes that free capacity only shrinks.
+        """
         rows = self.rows
         rows.memory_mb_free[row] += work.memory_mb
         rows.disk_mb_free[row] += work.disk_mb
@@ -227,7 +230,7 @@ class CellTable:
         self.bookings.append(row)  # its columns are out of date
 
     def hold(self, row: int, room: Work) -> None:
-        """So much of this cell is not to be had, though nothing is on its way there."""
+        """Withhold this much of the cell's capacity, without placing a workload there."""
         rows = self.rows
         rows.memory_mb_free[row] -= room.memory_mb
         rows.disk_mb_free[row] -= room.disk_mb
@@ -252,9 +255,9 @@ class CellTable:
         staying, outdated, failing = (
             self._instances_by_cell(process_guid) if process_guid else _NOWHERE
         )
-        if not (staying or outdated or failing):  # as of most processes that begin
+        if not (staying or outdated or failing):  # the usual case for a new process
             return Siblings({}, _NONE, [0] * self.zone_count)
-        if failing:  # such a cell counts as one with instances that will be replaced
+        if failing:  # treat a cell with crashes like one with outdated instances
             outdated = Counter(outdated) + Counter(failing)
         on_cell, in_zone = self._by_row(staying), [0] * self.zone_count
         for row, count in on_cell.items():
@@ -262,12 +265,12 @@ class CellTable:
         return Siblings(on_cell, self._by_row(outdated), in_zone)
 
     def _by_row(self, by_cell: Mapping[str, int]) -> dict[int, int]:
-        """Cells that are not here do not count."""
+        """Convert counts by cell id to counts by row, omitting cells that are not in the table."""
         rows = ((self.row_of.get(cell_id), count) for cell_id, count in by_cell.items())
         return {row: count for row, count in rows if row is not None}
 
     def _show_bookings(self) -> None:
-        """Brings the columns that change up to date."""
+        """Update the columns with the bookings made since the last call."""
         new, self._shown = self.bookings[self._shown :], len(self.bookings)
         for name in _CHANGING:
             values = getattr(self.rows, name)

@@ -14,32 +14,36 @@ from diegod.scheduler.core.snapshot import TASK, ClusterSnapshot
 from diegod.v1.definition_pb2 import DomainQuota
 
 _NONE = DomainQuota()
-#: Under this a snapshot keeps how much memory there is.
+#: The key of the cluster's total memory in the snapshot's cache.
 _ALL_MB = "all_mb"
 
 
 class DomainUse:
-    """Each kind of work has a share of its own: else the tasks of a domain with many LRPs would
-    wait for ever behind those of others."""
+    """The memory that each domain uses, counted separately for tasks and LRPs.
+
+    With one combined share, the tasks of a domain with many LRPs would starve behind those of other
+    domains.
+    """
 
     def __init__(
         self, snapshot: ClusterSnapshot | None = None, default: DomainQuota = _NONE
     ) -> None:
-        """Without a snapshot nobody has anything yet."""
+        """Without a snapshot, every domain starts with no usage."""
         self._default = default
         self._snapshot = snapshot or ClusterSnapshot()
-        self._more: Counter[tuple[str, str]] = Counter()  # since, by kind and domain
+        # booked since the snapshot, by kind and domain
+        self._more: Counter[tuple[str, str]] = Counter()
         self._quotas: dict[str, DomainQuota] = {}
 
     def share(self, work_item: PendingWork) -> float:
-        """Of what the domain may have, or of all there is."""
+        """Return the used fraction of the domain's quota, or of all memory if it has no quota."""
         domain = work_item.domain
         used_mb = self._used_mb(work_item.work.kind, domain)
         return used_mb / (self._quota(domain).memory_mb or self._all_mb)
 
     @cached_property
     def _all_mb(self) -> int:
-        """Of all cells; it stays the same for as long as none of them changes."""
+        """The total memory of all cells, cached until a cell changes."""
         known = self._snapshot.of_cells.get(_ALL_MB)
         if not isinstance(known, int):
             cells = self._snapshot.cells.values()
@@ -51,7 +55,7 @@ class DomainUse:
         self._more[work_item.work.kind, work_item.domain] += work_item.work.memory_mb
 
     def waits(self, work_item: PendingWork) -> str:
-        """Why a task can't be placed whatever the cells say; empty: it can."""
+        """Return why the domain's quota blocks this task, or "" if it does not."""
         if work_item.work.kind != TASK or not (quota := self._quota(work_item.domain)).memory_mb:
             return ""
         desired = self._snapshot.desired_in.get(work_item.domain, NOTHING)

@@ -16,7 +16,7 @@ from diegod.scheduler.core.auction.work_item import host_folders_of
 from diegod.scheduler.core.snapshot import CellLoad, ClusterSnapshot, InstancesByCell, containers_of
 from diegod.v1.record_pb2 import PlacementNeeds
 
-#: Those that ask what a cell is, as opposed to how it is at present.
+#: The filters that check a cell's fixed properties, not its current state.
 _FILTERS = (
     "rootfs",
     "placement-tags",
@@ -31,7 +31,7 @@ _FILTERS = (
 def eligible_cells(
     snapshot: ClusterSnapshot, needs: PlacementNeeds, *, is_global: bool = False
 ) -> Sequence[str]:
-    """The ids of the present cells that the work fits, by cell id."""
+    """Return the sorted ids of the present cells that meet the workload's requirements."""
     cells = snapshot.present_cells()
     if needs.cell_id:
         cells = [cell for cell in cells if cell.cell_id == needs.cell_id]

@@ -12,14 +12,14 @@ from diegod.contracts.strategy import Ints, Mask, Work
 from diegod.scheduler.core.auction.cell_index import CellIndex, read_only
 from diegod.scheduler.core.snapshot import CellLoad, without_ports
 
-#: Free on a cell that does not count it.
+#: The free amount on a cell that does not limit the resource.
 _PLENTY = 2**62
 
 T = TypeVar("T")
 
 
 class ExtraResources:
-    """By row, while an auction goes on."""
+    """The free CPU and PIDs and the used host ports of each row, during one auction."""
 
     def __init__(self, facts: CellIndex, loads: Sequence[CellLoad]) -> None:
         self._facts = facts
@@ -58,7 +58,7 @@ class ExtraResources:
         return taken
 
     def lack(self, row: int, name: str, work: Work) -> int:
-        """How much more of it the cell would need; 0 or less: it has enough."""
+        """Return how much of the resource the cell lacks. Zero or less means that it has enough."""
         free = self._free.get(name)
         return 0 if free is None else int(getattr(work, name) - free[row])
 
@@ -69,19 +69,19 @@ class ExtraResources:
         return [(free, getattr(work, name)) for name, free in self._free.items()]
 
     def expect(self, work: Work) -> None:
-        """Work like this may come again."""
+        """Include this workload's needs in `is_short`."""
         for name, asked in self._asked_max.items():
             self._asked_max[name] = max(asked, getattr(work, name))
 
     def is_short(self, rows: int | slice) -> bool | Mask:
-        """Whether less is left there than some expected work asks for."""
+        """Return whether these rows have too little left for some expected workload."""
         is_short: bool | Mask = False
         for name, free in self._free.items():
             is_short = is_short | (free[rows] < self._asked_max[name])
         return is_short
 
     def take_alike(self, times: Ints, work: Work) -> None:
-        """On each cell so many works like this one, which name no ports."""
+        """Book `times[row]` workloads like this one on each row. They must not use fixed ports."""
         for name, free in self._free.items():
             free -= times * getattr(work, name)
 

@@ -9,7 +9,7 @@ from diegod.models.limits import CONSTRAINTS_MAX, PREFERENCE_WEIGHT_MAX
 from diegod.scheduler.core.snapshot import FAILING_FROM, ClusterSnapshot
 from diegod.v1.record_pb2 import ActualLrp
 
-#: More than all that a definition can wish for.
+#: Outweighs all preferences that a definition can have.
 _WEIGHT = CONSTRAINTS_MAX * PREFERENCE_WEIGHT_MAX + 1
 
 
@@ -18,13 +18,16 @@ def keeps_failing(row: ActualLrp) -> bool:
 
 
 def may_blame_cells(snapshot: ClusterSnapshot, process_guid: str) -> bool:
-    """Not where all instances crash: the program is at fault, and they had better stay spread."""
+    """Return False if all instances crash: then the LRP is at fault, and should stay spread."""
     rows = snapshot.rows_of(process_guid)
     is_well = (row.state == ActualLrp.RUNNING and row.crash_count < FAILING_FROM for row in rows)
     return len(rows) == 1 or any(is_well)
 
 
 def wishes_to_leave(row: ActualLrp) -> tuple[tuple[str, int], ...]:
-    """The later a crash, the more it weighs: once all cells were tried, they are tried in turn."""
+    """Return preferences against the cells that the instance crashed on.
+
+    A later crash weighs more, so once all cells have been tried, they are retried in turn.
+    """
     places = {cell_id: place for place, cell_id in enumerate(row.crashed_on_cell_ids, 1)}
     return tuple((f"cell != {cell_id}", place * _WEIGHT) for cell_id, place in places.items())

@@ -14,29 +14,29 @@ from typing import TypeAlias
 from diegod.scheduler.core.auction.domain_use import DomainUse
 from diegod.scheduler.core.auction.work_item import PendingWork, Turn
 
-#: So many placements in a row go to the highest priority while others wait.
+#: The number of consecutive placements that go to the highest priority while lower ones wait.
 PASSED_OVER_MAX = 9
 
-#: Class and index, the share of its domain when that was last looked at, and the whole turn.
+#: The class and index, the domain's share when it was last read, the full sort key, the item, and
+#: its line.
 _Head: TypeAlias = tuple[tuple[int, int], float, Turn, PendingWork, Hashable]
 
 
 class FairShareQueue:
-    """Each line puts up the first that waits in it."""
+    """A priority queue that holds the first waiting item of each line."""
 
     def __init__(self, use: DomainUse, passed_over: int = 0) -> None:
-        self.passed_over = passed_over  # placements since one of lower priority had its turn
+        self.passed_over = passed_over  # placements since a lower priority last had a turn
         self._use = use
         self._heads: dict[int, list[_Head]] = {}  # by priority
-        self._is_first = True  # of the last turn: it was of the highest priority
+        self._is_first = True  # whether the last turn went to the highest priority
 
     def add(self, turn: Turn, work_item: PendingWork, line: Hashable) -> None:
         heads = self._heads.setdefault(work_item.priority, [])
         heappush(heads, (turn[:2], self._use.share(work_item), turn, work_item, line))
 
     def next(self) -> Hashable | None:
-        """The line whose first has its turn; it is out until it is added again. None: there is no
-        more."""
+        """Remove and return the line whose first item is next, or None if the queue is empty."""
         if not self._heads:
             return None
         chosen = highest = max(self._heads)
@@ -52,7 +52,7 @@ class FairShareQueue:
         return line
 
     def placed(self, work_item: PendingWork) -> None:
-        """The last that had its turn got its place."""
+        """Record that the item from the last `next` was placed."""
         self._use.book(work_item)
         if not self._is_first:
             self.passed_over = 0
@@ -60,7 +60,10 @@ class FairShareQueue:
             self.passed_over += 1
 
     def _first(self, priority: int) -> _Head:
-        """As the shares are now: they only grow, so whoever is first with the present one is."""
+        """Return the first entry by the current shares.
+
+        Shares only grow, so the top of the heap is correct once its own share is up to date.
+        """
         heads = self._heads[priority]
         while True:
             of_class, share, turn, work_item, line = heads[0]

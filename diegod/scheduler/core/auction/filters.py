@@ -25,32 +25,32 @@ _UNITS = {"": "", "mb": " MB", "percent": " %"}
 
 @runtime_checkable
 class FixedFilter(PlacementFilter, Protocol):
-    """A filter whose answer is the same all through an auction for work of the same key."""
+    """A filter whose result stays the same during an auction for workloads with the same key."""
 
     def fixed_for(self, work: Work) -> Hashable:
-        """Everything of the work that the answer depends on."""
+        """Return all properties of the workload that the result depends on."""
 
 
 @runtime_checkable
 class DetailedFilter(PlacementFilter, Protocol):
-    """A filter that says of one refused cell what it lacks."""
+    """A filter that can explain why it rejected a single cell."""
 
     def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
-        """In a few words: "lacks 52400 MB of memory"."""
+        """Return a short reason, such as "lacks 52400 MB of memory"."""
 
     def shortage(self, cells: CellColumns, row: int, work: Work) -> float:
-        """How far from admitting it this cell is; 1 where there is no more or less."""
+        """Return by how much the cell misses the requirement, or 1 for a yes-or-no condition."""
 
 
 class _YesOrNo:
-    """What is so or is not so: no cell is nearer than another."""
+    """A base for yes-or-no filters, where all rejected cells miss by the same amount."""
 
     def shortage(self, cells: CellColumns, row: int, work: Work) -> float:
         return 1.0
 
 
 class CellFilter(_YesOrNo):
-    """Work may name the one cell that it is for."""
+    """A workload that is pinned to a cell runs only there."""
 
     def fixed_for(self, work: Work) -> Hashable:
         return work.cell_id
@@ -69,7 +69,7 @@ class CellFilter(_YesOrNo):
 
 
 class HealthFilter(_YesOrNo):
-    """A cell that has said that it is unhealthy takes no new work."""
+    """A cell that reports itself unhealthy accepts no new workloads."""
 
     def fixed_for(self, work: Work) -> Hashable:
         return ()
@@ -86,7 +86,7 @@ class HealthFilter(_YesOrNo):
 
 
 class CordonFilter(_YesOrNo):
-    """An operator has taken the cell out, for a while or to empty it."""
+    """A cell that is cordoned or being drained accepts no new workloads."""
 
     def fixed_for(self, work: Work) -> Hashable:
         return ()
@@ -103,7 +103,7 @@ class CordonFilter(_YesOrNo):
 
 
 class RootfsFilter(_YesOrNo):
-    """The cell must offer the root file system, under the very name."""
+    """The cell must offer the root file system under exactly the requested name."""
 
     def fixed_for(self, work: Work) -> Hashable:
         return work.rootfs_provider
@@ -120,8 +120,10 @@ class RootfsFilter(_YesOrNo):
 
 
 class PlacementTagsFilter(_YesOrNo):
-    """cell.required ⊆ work.tags ⊆ cell.required ∪ cell.optional, as in Diego's rep/resources.go:
-    so work without tags runs only on cells that require none."""
+    """cell.required ⊆ work.tags ⊆ cell.required ∪ cell.optional, as in Diego's rep/resources.go.
+
+    So a workload without tags runs only on cells that require none.
+    """
 
     def fixed_for(self, work: Work) -> Hashable:
         return work.placement_tags
@@ -146,7 +148,7 @@ class PlacementTagsFilter(_YesOrNo):
 
 
 class ConstraintsFilter(_YesOrNo):
-    """All that the work asks of a cell has to hold there."""
+    """The cell must meet all of the workload's constraints."""
 
     def fixed_for(self, work: Work) -> Hashable:
         return work.constraints
@@ -176,8 +178,11 @@ class ConstraintsFilter(_YesOrNo):
 
 
 class CrowdingFilter(_YesOrNo):
-    """No more instances of an LRP on a cell or in a zone than it says. Its answer changes with each
-    placement, so work that has such a limit is like no other work."""
+    """Enforces an LRP's limits on instances per cell and per zone.
+
+    The result changes with each placement, so an LRP with such a limit is never grouped with other
+    workloads.
+    """
 
     def alike_for(self, work: Work) -> Hashable:
         return work.guid if work.max_per_cell or work.max_per_zone else ""
@@ -204,7 +209,7 @@ class CrowdingFilter(_YesOrNo):
 
 
 class HostPortsFilter(_YesOrNo):
-    """No other work on the cell may have named the same port."""
+    """No other workload on the cell may use the same host port."""
 
     def alike_for(self, work: Work) -> Hashable:
         return work.host_ports, work.published_ports
@@ -229,7 +234,7 @@ class HostPortsFilter(_YesOrNo):
 
 
 def fulfilling(cells: CellColumns, constraint: str) -> Mask:
-    """The cells on which it holds."""
+    """Return the mask of the cells that meet the constraint."""
     holds = parsed(constraint).holds
     return _mask([holds(attributes) for attributes in cells.attributes])
 
@@ -278,7 +283,7 @@ class FeaturesFilter(_YesOrNo):
 
 
 class HostAccessFilter(_YesOrNo):
-    """Work that an admin did not submit uses the host only as the cell's settings allow."""
+    """A workload that no admin submitted may use the host only as the cell's settings allow."""
 
     def fixed_for(self, work: Work) -> Hashable:
         return work.host_access and (work.host_access, work.rootfs_provider)
@@ -297,8 +302,10 @@ class HostAccessFilter(_YesOrNo):
 
 
 class VolumesFilter(_YesOrNo):
-    """Work goes where its data is, and waits while that cell is away; or to any cell that has the
-    driver which reaches it."""
+    """A workload runs on the cell that has its data, and waits while that cell is missing.
+
+    A volume that a driver provides is usable on any cell that has the driver.
+    """
 
     def fixed_for(self, work: Work) -> Hashable:
         return work.volumes, work.max_per_cell
@@ -348,7 +355,7 @@ class VolumesFilter(_YesOrNo):
 
 
 class RoomFilter:
-    """The cell must have that much left of one resource."""
+    """The cell must have enough of one resource free."""
 
     def __init__(self, resource: str) -> None:
         self._resource = resource
@@ -356,7 +363,7 @@ class RoomFilter:
         self._noun, _, self._unit = resource.partition("_")
 
     def admits(self, cells: CellColumns, work: Work) -> Mask:
-        if getattr(cells, self._free) is None:  # no cell counts it
+        if getattr(cells, self._free) is None:  # no cell limits this resource
             return np.ones(len(cells), dtype=np.bool_)
         return self._free_of(cells) >= self.needed_by(work)
 
@@ -372,7 +379,7 @@ class RoomFilter:
         return f"lacks {amount} of {self._noun}" if self._unit else f"lacks {amount} {self._noun}"
 
     def shortage(self, cells: CellColumns, row: int, work: Work) -> float:
-        """As a share of what is asked for: between 0 and 1, unless the cell is overbooked."""
+        """Return the missing fraction of the request: 0 to 1, unless the cell is overbooked."""
         return self._lacking(cells, row, work) / max(self.needed_by(work), 1)
 
     def _lacking(self, cells: CellColumns, row: int, work: Work) -> int:
@@ -413,7 +420,7 @@ BUILTIN: dict[str, PlacementFilter] = {
 }
 
 
-#: Those that look at nothing but what is written in the rows of the cells.
+#: The filters that read only the cells' rows, so their results can be cached across auctions.
 OF_CELLS = frozenset(
     {
         *("cell", "health", "cordon", "rootfs", "placement-tags", "constraints", "host-folders"),
@@ -441,7 +448,7 @@ def _has_pool(cell: Cell) -> bool:
 
 
 def _drivers(cells: CellColumns) -> Sequence[Sequence[VolumeDriver]]:
-    """Those who make columns without them have cells without any."""
+    """Return each cell's volume drivers. If the column was omitted, no cell has any."""
     return cells.volume_drivers or [()] * len(cells)
 
 

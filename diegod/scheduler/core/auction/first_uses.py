@@ -52,7 +52,7 @@ class FirstUses:
             self._booked.setdefault(need, cell_id)
 
     def has_first_use(self, work: Work) -> bool:
-        """Whether no volume of the work decides its cell, and it will decide the cell of one."""
+        """Return whether the workload mounts local volumes, and none of them has a cell yet."""
         local = [need for need in work.volumes if self._is_local(need)]
         return bool(local) and not any(map(self._cell_of, local))
 

@@ -16,11 +16,12 @@ from diegod.scheduler.core.snapshot import TASK
 
 Score = Callable[[CellColumns, Work], Floats]
 
-#: The least that a sibling on a cell weighs: such a cell comes after all that are nearer than that.
+#: The minimum weight of a sibling on a cell. A cell without one wins if its score is less than this
+#: much worse.
 SIBLING_WEIGHT_MIN = 10.0
-#: So many times its share is foreseen for a zone. What that leaves over is foreseen anew.
+#: The forecast covers this multiple of a zone's share. Workloads left over get a new forecast.
 _SHARE_FORESEEN = 1.1
-#: Before all turns: a cell may follow that was not looked at.
+#: Sorts before all turns. Marks the end of a forecast that may have omitted the next cell.
 _UNKNOWN = -1
 _NO_ROW = -1
 
@@ -28,8 +29,11 @@ _NO_ROW = -1
 def place_alike(
     works: Sequence[Work], cells: CellTable, columns: CellColumns, admitted: Mask, score: Score
 ) -> tuple[list[int], list[int]]:
-    """Books the first of these works, as many as have their cells foreseen. They are alike but for
-    guid and index. The row of each, and how many cells were possible for it."""
+    """Book the leading workloads whose cells can be forecast.
+
+    The workloads must differ only in guid and index. Return the row of each booked one, and the
+    number of cells that were eligible for it.
+    """
     work = works[0]
     lots = _lots_that_fit(cells, columns, work, admitted)
     turns = _foreseen(cells, columns, work, score, lots, len(works))
@@ -45,16 +49,18 @@ def place_alike(
 
 @dataclass(frozen=True)
 class _Turns:
-    """The next bookings in their order, siblings aside, by number."""
+    """The forecast bookings in order, ignoring siblings. A turn is an index into this order."""
 
-    row_of: list[int]  # and no row after the last
+    row_of: list[int]  # by turn; ends with `_NO_ROW`
     scores: Floats
-    lines: list[list[int]]  # of each zone its turns, the next one at the end
-    known: int  # so many come first, whatever follows
+    lines: list[list[int]]  # the turns of each zone, with the next one last
+    known: int  # this many leading turns are certain
 
     def take_beside(self, siblings: Siblings) -> int:
-        """The row for one that has siblings on the next cells, or whose zones are full; none where
-        that is not foreseen."""
+        """Take a row for an instance whose next cells have siblings, or whose best zones are full.
+
+        Return `_NO_ROW` if the forecast cannot decide.
+        """
         in_zone, on_cell, outdated = siblings.in_zone, siblings.on_cell, siblings.outdated
         for fewest in sorted(set(in_zone)):
             found = []
@@ -70,7 +76,7 @@ class _Turns:
                 if turn != head and (
                     row == _NO_ROW or self.scores[turn] - self.scores[head] >= SIBLING_WEIGHT_MIN
                 ):
-                    return _NO_ROW  # one with a sibling may be nearer
+                    return _NO_ROW  # a cell with a sibling may score better
                 if row != _NO_ROW:
                     found.append((turn, at, line))
             if found:
@@ -81,17 +87,20 @@ class _Turns:
 
 
 def _taken(works: Sequence[Work], cells: CellTable, turns: _Turns) -> list[int]:
-    """The row of each: the next one of the zones with the fewest siblings, unless one is there."""
+    """Return a row for each instance.
+
+    It is the next cell in the zones with the fewest siblings, unless that cell has a sibling.
+    """
     zone_of = cells.zone_of
     row_of, lines = turns.row_of, turns.lines
     heads = [line[-1] for line in lines]
     other_zones = tuple(range(1, len(lines)))
     taken: list[int] = []
-    # Short loops of their own: the processor then waits for many places in memory at a time.
+    # Separate short loops let the CPU overlap its cache misses.
     of_each = cells.siblings_of([work.guid for work in works])
     in_zones, on_cells = [each.in_zone for each in of_each], [each.on_cell for each in of_each]
     for siblings, in_zone, on_cell in zip(of_each, in_zones, on_cells, strict=True):
-        # Written out: `min` of pairs makes a tuple for each zone and lot.
+        # Inlined, because `min` over pairs would allocate a tuple per zone and workload.
         fewest, turn = in_zone[0], heads[0]
         for zone in other_zones:
             count = in_zone[zone]
@@ -114,7 +123,7 @@ def _taken(works: Sequence[Work], cells: CellTable, turns: _Turns) -> list[int]:
 
 
 def _lots_that_fit(cells: CellTable, columns: CellColumns, work: Work, admitted: Mask) -> Ints:
-    """Into each cell."""
+    """Return how many such workloads fit on each cell."""
     lots = np.where(admitted, np.iinfo(np.int64).max, 0)
     for free, needed in (
         (columns.memory_mb_free, work.memory_mb),
@@ -128,7 +137,7 @@ def _lots_that_fit(cells: CellTable, columns: CellColumns, work: Work, admitted:
 
 
 def _possible(taken: list[int], lots: Ints) -> list[int]:
-    """Before each booking the cells that had room."""
+    """Return the number of cells that still had capacity before each booking."""
     count = int(np.count_nonzero(lots))
     times = np.bincount(np.array(taken, dtype=np.int64), minlength=len(lots))
     full = set(np.flatnonzero((times == lots) & (lots > 0)).tolist())
@@ -147,7 +156,7 @@ def _possible(taken: list[int], lots: Ints) -> list[int]:
 def _foreseen(
     cells: CellTable, columns: CellColumns, work: Work, score: Score, lots: Ints, count: int
 ) -> _Turns | None:
-    """Of each zone the turns that its share of so many lots may need."""
+    """Forecast the turns that each zone needs for its share of `count` workloads."""
     rows = np.flatnonzero(lots)
     most, zones = lots[rows], cells.facts.zone_numbers[rows]
     now, then = _later(
@@ -166,7 +175,7 @@ def _foreseen(
     cell = np.repeat(np.arange(len(rows)), times)
     nth = np.arange(len(cell)) - np.repeat(np.cumsum(times) - times, times)
     scores = _later(columns, work, score, rows[cell], nth)
-    # Of a cell that has more room than was looked at, the last turn is only there to be compared.
+    # If a cell has capacity beyond the forecast, its last turn is used only for comparison.
     is_open_end = (nth == times[cell] - 1) & (times < most)[cell]
     order = np.argsort(scores, kind="stable")
     cell, is_open_end = cell[order], is_open_end[order]
@@ -181,7 +190,7 @@ def _foreseen(
 
 
 def _level(now: Floats, step: Floats, count: float) -> float:
-    """Up to which score the cells are filled by so many lots, as water would find its level."""
+    """Return the score that the cells reach after `count` bookings, by water-filling."""
     order = np.argsort(now)
     widths = np.cumsum(1 / step[order])
     levels = (count + np.cumsum(now[order] / step[order])) / widths
@@ -190,7 +199,7 @@ def _level(now: Floats, step: Floats, count: float) -> float:
 
 
 def _later(columns: CellColumns, work: Work, score: Score, rows: Ints, times: Ints) -> Floats:
-    """The scores of these cells, siblings aside, after each was booked so many times."""
+    """Return the scores of `rows` after `times` bookings each, ignoring siblings."""
     nobody = np.zeros_like(rows)
     is_task = work.kind == TASK
     later = replace(

@@ -40,17 +40,17 @@ from diegod.scheduler.core.snapshot import (
 from diegod.v1.record_pb2 import ActualLrp, PlacementNeeds, Task
 
 _NO_TAGS: list[str] = []
-#: One for all work: an empty set is larger than the work itself.
+#: Shared by all workloads, because an empty set is larger than a `Work`.
 _EMPTY_SET: frozenset[Any] = frozenset()
 
 
 def pending_work(
     snapshot: ClusterSnapshot, now: float, *, hold_replacements: bool = False
 ) -> list[PendingWork]:
-    """What waits for a placement, in the order of the auction; some of it `waits_for` more.
+    """Return the workloads that wait for placement, in auction order. Some have `waits_for` set.
 
-    What convergence is about to end anyway is not put up; while a mass loss holds, neither is
-    what would replace an instance on a lost cell.
+    Workloads that convergence is about to stop are excluded. With `hold_replacements`, which is set
+    during a mass loss, so are the replacements of instances on lost cells.
     """
     tasks = (pending_task(snapshot, task) for task in snapshot.pending.values())
     processes = dict.fromkeys(row.process_guid for row in snapshot.unclaimed.values())
@@ -68,7 +68,7 @@ def pending_work(
 def is_up(
     snapshot: ClusterSnapshot, work_item: PendingWork, now: float, *, hold_replacements: bool
 ) -> bool:
-    """Whether it still waits, in the version that it was seen in, and is to be placed now."""
+    """Return whether the row still waits in the same version, and should be placed now."""
     if work_item.work.kind == TASK:
         task = snapshot.pending.get(work_item.row_guid)
         is_same = task is not None and task.provenance.revision == work_item.row_revision
@@ -76,13 +76,13 @@ def is_up(
     row = snapshot.unclaimed.get(work_item.row_guid)
     if row is None or row.provenance.revision != work_item.row_revision:
         return False
-    if not is_wanted(snapshot.desired.get(row.process_guid), row):  # it would be placed in vain
+    if not is_wanted(snapshot.desired.get(row.process_guid), row):  # it would only be stopped again
         return False
     return not (hold_replacements and snapshot.has_suspect(row.process_guid, row.index))
 
 
 def ordered(pending: Iterable[PendingWork], use: DomainUse | None = None) -> list[PendingWork]:
-    """As they have their turns if there is room for all."""
+    """Return the items in the order in which they are placed if all of them fit."""
     in_order = sorted(pending, key=turn)
     lines: defaultdict[tuple[int, str], deque[PendingWork]] = defaultdict(deque)
     for work_item in in_order:
@@ -132,7 +132,7 @@ def pending_task(snapshot: ClusterSnapshot, task: Task) -> PendingWork:
 
 
 def pending_instances(snapshot: ClusterSnapshot, process_guid: str) -> list[PendingWork]:
-    """Of one process; all its instances wait for the same."""
+    """Return the waiting instances of one process. They all have the same dependencies."""
     desired = snapshot.desired.get(process_guid)
     waits_for = instances_wait_for(snapshot, desired)
     making_way = snapshot.making_way.values()
@@ -157,7 +157,7 @@ def pending_instances(snapshot: ClusterSnapshot, process_guid: str) -> list[Pend
 def pending_instance(
     row: ActualLrp, waits_for: str = "", leaving: Iterable[str] = (), *, blames_cells: bool = False
 ) -> PendingWork:
-    """`leaving`: cells that it makes room on; it goes to any other."""
+    """Build the item of an instance. It avoids `leaving`, the cells that it is preempted from."""
     work = _work("lrp", row.process_guid, row.index, row.needs)
     if others := tuple(f"cell != {cell_id}" for cell_id in leaving):
         work = replace(work, constraints=work.constraints + others)

@@ -23,13 +23,13 @@ _OF_ALL_ALIKE = (
 
 
 class Placement(NamedTuple):
-    """There are many, so the words are only found when somebody asks."""
+    """One placed workload. Its reason is formatted on demand, because there can be very many."""
 
     work_item: PendingWork
     cell_id: str
     cell_incarnation: int
     strategy: str
-    possible: int  # so many cells were
+    possible: int  # the number of eligible cells
 
     @property
     def reason(self) -> str:
@@ -62,14 +62,14 @@ class Placement(NamedTuple):
 
 @dataclass(frozen=True)
 class PluginFault:
-    """A strategy or a filter raised: its author has to see where."""
+    """An exception from a strategy or filter, kept so that its traceback can be logged."""
 
     plugin: str  # its kind and its name
     error: Exception
 
     @property
     def place(self) -> str:
-        """The line that raised, and what: each is worth one traceback."""
+        """The exception's type and source line. One traceback is logged for each distinct value."""
         frames = extract_tb(self.error.__traceback__)
         return f"{type(self.error).__name__} at {frames[-1].filename}:{frames[-1].lineno}"
 
@@ -83,17 +83,17 @@ class PlacementRefusal:
 
     @property
     def is_of_cells(self) -> bool:
-        """Whether the cells refused it, or the quota of its domain: all that is alike would be."""
+        """Whether the cells or the domain's quota rejected it, as they would any equal workload."""
         return self.obstacle in _OF_ALL_ALIKE
 
     @property
     def is_news(self) -> bool:
-        """Whether the row does not say so already."""
+        """Whether the text differs from the row's current placement error."""
         return self.text != self.work_item.placement_error
 
     @property
     def is_news_in_kind(self) -> bool:
-        """The same, figures aside: they change with every placement anywhere."""
+        """Like `is_news`, but ignoring numbers, which change with every placement."""
         return _without_figures(self.text) != _without_figures(self.work_item.placement_error)
 
     def decision(self) -> Decision:
@@ -117,7 +117,7 @@ class PlacementRefusal:
 
 
 class Placements(Sequence[Placement]):
-    """In their order. There may be a million, so each is only made when somebody looks at it."""
+    """The placements in order. There can be a million, so each object is built only on access."""
 
     def __init__(self, facts: CellIndex, default_strategy: str) -> None:
         self._facts = facts
@@ -156,7 +156,7 @@ class Placements(Sequence[Placement]):
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Sequence) and tuple(self) == tuple(other)
 
-    __hash__ = None  # type: ignore[assignment]  # it grows
+    __hash__ = None  # type: ignore[assignment]  # mutable
 
     def _made(self, work_item: PendingWork, row: int, possible: int) -> Placement:
         facts, name = self._facts, work_item.strategy or self._default_strategy

@@ -26,20 +26,23 @@ from diegod.scheduler.core.auction.filters import (
 from diegod.scheduler.core.auction.next_cells import place_alike
 from diegod.scheduler.core.snapshot import TASK
 
-#: The score of a cell, its row, and how often it had been booked when that was its score.
+#: A cell's score, its row, and its number of bookings when the score was computed.
 _Entry: TypeAlias = tuple[float, int, int]
-#: From so many on, and one more for every so many cells, it pays to foresee which cells they take.
+#: Forecasting pays off from `_MANY` workloads, plus one for every `_CELLS_A_LOT` cells.
 _MANY, _CELLS_A_LOT = 40, 25
-#: After so many bookings, and those of a quarter of the cells, all are ranked anew.
+#: All cells are ranked again once new bookings exceed both this and a quarter of the cells.
 _RANKED_ANEW_AFTER = 200
-#: So many cells of one process are passed over at a time; after that it has its own ranking.
+#: A process that has to skip more than this many cells for one placement gets its own ranking.
 _PASSED_OVER_MAX = 30
 
 
 @runtime_checkable
 class RankingStrategy(Protocol):
-    """A strategy whose `score` is the sum of what `scorer` says of the cell, of a weight for the
-    siblings on it, and of one for the siblings in its zone that outweighs both."""
+    """A strategy whose `score` is the sum of three terms.
+
+    They are the cell's own score (`scorer`), a weight for the siblings on the cell, and a weight
+    for the siblings in its zone, which outweighs the other two.
+    """
 
     #: Whether a booking can only make a cell's score worse.
     only_grows: bool
@@ -47,14 +50,14 @@ class RankingStrategy(Protocol):
     def score(self, cells: CellColumns, work: Work) -> Floats: ...
 
     def scorer(self, rows: CellRows, work: Work) -> Callable[[int], float]:
-        """The score of a row as it is at that moment, siblings aside."""
+        """Return a function that computes a row's current score, ignoring siblings."""
 
     def sibling_weight(self, same_process: int, outdated: int) -> float:
-        """What siblings on a cell add to its score: nothing for none, and never less for more."""
+        """Return what siblings on a cell add to its score: 0 for none, and never less for more."""
 
 
 class _Ranking:
-    """Of all cells that may run this work, by zone. Only the tops of the heaps are up to date."""
+    """The eligible cells for one kind of workload, in one heap per zone. Entries update lazily."""
 
     def __init__(
         self, cells: CellTable, work: Work, score: Callable[[int], float], only_grows: bool
@@ -62,13 +65,13 @@ class _Ranking:
         self.work = work
         self.score = score
         self.only_grows = only_grows
-        self.is_open = bytearray()  # by row: the cell may run it and has the room
+        self.is_open = bytearray()  # by row: the cell is eligible and has capacity
         self.possible = 0
         self.heaps: list[list[_Entry]] = []
-        self.seen = 0  # so many bookings
-        self.seen_full = 0  # so many of those after which a cell was nearly full
-        self.pushed = 0  # since all was ranked
-        self.siblings: Siblings | None = None  # whose weight is part of the scores
+        self.seen = 0  # the number of bookings processed
+        self.seen_full = 0  # the number of `bookings_to_the_brim` processed
+        self.pushed = 0  # since the last full ranking
+        self.siblings: Siblings | None = None  # set if the scores include their weight
         self._cells = cells
         self._needs = work.memory_mb, work.disk_mb, work.containers
 
@@ -92,7 +95,7 @@ class _Ranking:
         self.pushed += 1
 
     def top(self, heap: list[_Entry]) -> _Entry | None:
-        """The best that is up to date; it stays in the heap."""
+        """Return the best up-to-date entry, and leave it in the heap."""
         booked = self._cells.booked
         while heap:
             top = heap[0]
@@ -101,13 +104,13 @@ class _Ranking:
                 return top
             if self.only_grows and self.is_open[row]:
                 heapreplace(heap, (self.score(row), row, booked[row]))
-            else:  # full, or its newer entry is in the heap too
+            else:  # the cell is full, or the heap has a newer entry for it
                 heappop(heap)
         return None
 
 
 class Rankings:
-    """Of one strategy, for as long as an auction goes on."""
+    """The rankings of one strategy during one auction."""
 
     def __init__(
         self,
@@ -120,14 +123,16 @@ class Rankings:
         self._strategy = strategy
         self._admitted = admitted
         self._likeness = likeness(filters, cells.facts.bounded_extras)
-        #: None: such work was seen once, and may be the only one.
+        #: None marks a kind of workload that was seen only once, and is not worth ranking yet.
         self._rankings: dict[Hashable, _Ranking | None] = {}
         self._crowded: set[str] = set()  # processes that have rankings of their own
         self._minds_siblings = strategy.sibling_weight(1, 0) > 0
 
     def place_alike(self, works: Sequence[Work]) -> tuple[list[int], list[int]]:
-        """Books the first of these, which are alike, as many as it can: the row of each, and how
-        many cells were possible."""
+        """Book as many as possible of these equivalent workloads, in order.
+
+        Return the row of each booked one, and the number of cells that were eligible for it.
+        """
         many = _MANY + len(self._cells.cells) // _CELLS_A_LOT
         if len(works) >= many and self._strategy.only_grows:
             work, cells = works[0], self._cells
@@ -148,8 +153,10 @@ class Rankings:
         return rows, possible
 
     def place(self, work: Work) -> tuple[int, int] | None:
-        """Books it on the cell that the general way would choose: its row, and how many cells were
-        possible. None: the general way has to be asked."""
+        """Book the workload on the cell that the general path would choose.
+
+        Return the row and the number of eligible cells, or None if the general path must decide.
+        """
         ranking = self._ranking(work)
         return None if ranking is None else self._place_by(ranking, work)
 
@@ -167,7 +174,7 @@ class Rankings:
         row, possible = best[1], ranking.possible
         cells.book(row, work)
         heap = ranking.heaps[cells.zone_of[row]]
-        if heap[0] is best:  # or it comes up later, and is seen to be out of date
+        if heap[0] is best:  # otherwise `top` finds the stale entry later
             ranking.seen += 1
             if ranking.fits(row):
                 heapreplace(heap, (ranking.score(row), row, cells.booked[row]))
@@ -177,7 +184,7 @@ class Rankings:
         return row, possible
 
     def _ranking(self, work: Work, *, is_one_of_many: bool = False) -> _Ranking | None:
-        """Where it is worth having."""
+        """Return the workload's ranking, or None if it is the first of its kind."""
         key = self._likeness(work)
         if work.guid in self._crowded:
             key = (work.guid, key)
@@ -190,7 +197,9 @@ class Rankings:
         return ranking
 
     def _best(self, ranking: _Ranking, siblings: Siblings, fewest: int, guid: str) -> _Entry | None:
-        """In the zones with the fewest siblings, or else in those with the next more."""
+        """Return the best entry in the zones with `fewest` siblings, else try the next higher
+        count.
+        """
         booked, on_cell, outdated = self._cells.booked, siblings.on_cell, siblings.outdated
         best: _Entry | None = None
         for heap, count in zip(ranking.heaps, siblings.in_zone, strict=True):
@@ -210,7 +219,7 @@ class Rankings:
     def _top_beside(
         self, ranking: _Ranking, heap: list[_Entry], siblings: Siblings, guid: str
     ) -> _Entry | None:
-        """The best entry with the weight of siblings."""
+        """Return the best entry of the heap, with the weight of siblings included."""
         if not self._minds_siblings or ranking.siblings is not None:
             return ranking.top(heap)
         passed_over: list[_Entry] = []
@@ -227,13 +236,13 @@ class Rankings:
         return min(best, default=None)
 
     def _catch_up(self, ranking: _Ranking) -> None:
-        """With what was booked since its last turn, for whatever work."""
+        """Apply the bookings, of any workload, that were made since the ranking was last used."""
         cells, is_open = self._cells, ranking.is_open
         new, ranking.seen = len(cells.bookings) - ranking.seen, len(cells.bookings)
         if new > max(_RANKED_ANEW_AFTER, len(is_open) // 4):
             self._rank(ranking)
             return
-        if ranking.only_grows:  # the tops of the heaps tell the rest
+        if ranking.only_grows:  # `top` updates the scores lazily
             filled = cells.bookings_to_the_brim[ranking.seen_full :]
             ranking.seen_full = len(cells.bookings_to_the_brim)
             for row in filled:
@@ -262,7 +271,7 @@ class Rankings:
         return ranking
 
     def _rank(self, ranking: _Ranking) -> None:
-        """Anew, all cells at once."""
+        """Rebuild the ranking by scoring all cells at once."""
         cells, work = self._cells, ranking.work
         alone = nobody(work)
         admitted = self._admitted(cells.columns(work), work)
@@ -294,19 +303,22 @@ class Rankings:
 
 
 def nobody(work: Work) -> Work:
-    """The same, without siblings."""
+    """Return a copy of the workload that has no siblings."""
     return replace(work, guid="")
 
 
 def can_rank(filters: Mapping[str, PlacementFilter]) -> bool:
-    """Whether the answers of the filters only change as cells fill up."""
+    """Return whether the filters' results change only as cells fill up."""
     known = FixedFilter | RoomFilter | CrowdingFilter | HostPortsFilter
     return all(isinstance(each, known) for each in filters.values())
 
 
 def is_alone(work: Work) -> bool:
-    """Whether it has to be asked of all cells each time: what is possible changes with siblings,
-    with the ports of others, or with how full the cells are that it prefers."""
+    """Return whether the workload needs the general path, which evaluates all cells each time.
+
+    Its choices depend on its siblings, on the ports of others, or on the load of its preferred
+    cells.
+    """
     has_ports = work.host_ports or work.published_ports
     return bool(work.max_per_cell or work.max_per_zone or work.preferences or has_ports)
 
@@ -314,7 +326,7 @@ def is_alone(work: Work) -> bool:
 def likeness(
     filters: Mapping[str, PlacementFilter], bounded_extras: Sequence[str]
 ) -> Callable[[Work], Hashable]:
-    """All that a ranking depends on, beside the cells."""
+    """Return a key function that covers everything a ranking depends on, other than the cells."""
     more: list[Callable[[Work], Hashable]] = [
         each.fixed_for
         for name, each in filters.items()
@@ -328,7 +340,7 @@ def likeness(
 
 
 def _looked_at(work: Work) -> Hashable:
-    """By our own filters and strategies. Written out: `attrgetter` is slower."""
+    """Return the fields that built-in filters and strategies read. `attrgetter` would be slower."""
     return (
         work.kind,
         work.memory_mb,

@@ -48,29 +48,29 @@ from diegod.scheduler.core.steps import Steps
 from diegod.v1.definition_pb2 import DomainQuota
 from diegod.v1.record_pb2 import PlacementObstacle
 
-#: So many are foreseen at a time.
+#: The maximum number of equivalent workloads in one forecast.
 _AT_ONCE = 5_000
 _ERROR_CHARS_MAX = 300
 
 
 @dataclass(frozen=True)
 class PlacementRules:
-    """By what the auction is decided. Filters are asked in their order."""
+    """The configuration of an auction. Filters are applied in order."""
 
     strategies: Mapping[str, PlacementStrategy]
     filters: Mapping[str, PlacementFilter]
     default_strategy: str
-    starting_max: int = 0  # so many containers start at a time, on all cells; 0: any number
-    quota: DomainQuota = field(default_factory=DomainQuota)  # of domains without one of their own
+    starting_max: int = 0  # the limit on starting containers in the cluster; 0: no limit
+    quota: DomainQuota = field(default_factory=DomainQuota)  # the default for domains
 
     @cached_property
     def fixed(self) -> Mapping[str, FixedFilter]:
-        """Asked once: to ask an object for what it can do takes longer than most filters."""
+        """The filters with cacheable results. Computed once, because protocol checks are slow."""
         return {n: each for n, each in self.filters.items() if isinstance(each, FixedFilter)}
 
     @cached_property
     def ranking(self) -> Mapping[str, RankingStrategy]:
-        """The strategies that may take the quick way."""
+        """The strategies that can use the fast path."""
         if not can_rank(self.filters):
             return {}
         return {n: each for n, each in self.strategies.items() if isinstance(each, RankingStrategy)}
@@ -79,7 +79,7 @@ class PlacementRules:
 def run_auction(
     batch: Sequence[PendingWork], cells: CellTable, rules: PlacementRules
 ) -> PlacementPlan:
-    """Places the batch in its order; `cells` is changed in place as it goes."""
+    """Place the batch in order, and book the placements in `cells`."""
     auction = Auction(cells, rules)
     placements = Placements(cells.facts, rules.default_strategy)
     refusals: list[PlacementRefusal] = []
@@ -104,7 +104,7 @@ def run_auction(
 def _runs(
     batch: Sequence[PendingWork], cells: CellTable, rules: PlacementRules
 ) -> Iterator[list[Work]]:
-    """The batch, cut where one work is not like the one before."""
+    """Split the batch into runs of equivalent workloads."""
     if not rules.ranking:
         yield from ([each.work] for each in batch)
         return
@@ -126,7 +126,7 @@ def _runs(
 def run_auction_in_steps(
     batch: Sequence[PendingWork], cells: CellTable, rules: PlacementRules
 ) -> Steps[PlacementPlan]:
-    """The same one by one, with a chance for a break before each."""
+    """Like `run_auction`, but place the items one by one, and yield before each."""
     auction = Auction(cells, rules)
     placements, refusals = [], []
     for work_item in batch:
@@ -141,20 +141,22 @@ def run_auction_in_steps(
 
 @dataclass
 class Auction:
-    """One after the other on these cells."""
+    """Places workloads on the given cells, one after another."""
 
     cells: CellTable
     rules: PlacementRules
     _kept: dict[tuple[str, Hashable], Mask] = field(default_factory=dict)
-    _asked: str = ""  # the filter or the strategy whose turn it is: who is at fault if that fails
-    #: By the name of the strategy; None: it has to look at all cells each time.
+    _asked: str = ""  # the filter or strategy being called, which is named if it raises
+    #: By strategy name. None if the strategy must evaluate all cells each time.
     _rankings: dict[str, Rankings | None] = field(default_factory=dict)
 
     def place_alike(
         self, first: PendingWork, works: Sequence[Work]
     ) -> tuple[Sequence[int], Sequence[int]]:
-        """Of works like that of the first, as many as can be placed in the quick way: the row of
-        each, and how many cells were possible for it."""
+        """Place as many of `works`, which are equivalent to `first`, as the fast path can.
+
+        Return the row of each placed one, and the number of cells that were eligible for it.
+        """
         if first.waits_for or self.rules.starting_max or is_alone(first.work):
             return (), ()
         first_uses = self.cells.first_uses
@@ -203,7 +205,7 @@ class Auction:
         columns = self.cells.columns(work_item.work)
         try:
             return self._place(work_item, columns, name, strategy)
-        except Exception as error:  # a plugin's fault must cost its own work only
+        except Exception as error:  # a failing plugin must affect only this workload
             text = f"{self._asked} failed: {words_of(error)}"
             fault = PluginFault(self._asked, error)
             return PlacementRefusal(work_item, text, PlacementObstacle.NO_STRATEGY, fault)
@@ -239,19 +241,19 @@ class Auction:
         return self._rankings[name]
 
     def _admitted(self, columns: CellColumns, work: Work) -> Mask:
-        """For the quick way."""
+        """Return the cells that pass all filters, for the fast path."""
         admitted = np.ones(len(columns), dtype=np.bool_)
         try:
             for name, each in self.rules.filters.items():
                 admitted &= self._answer(name, each, work, columns)
-        except Exception:  # with no cell left the general way is asked, which names the plugin
+        except Exception:  # with no cell left, the general path runs and names the plugin
             admitted[:] = False
         return admitted
 
     def _filtered(
         self, work_item: PendingWork, columns: CellColumns
     ) -> tuple[Mask, dict[str, Mask]]:
-        """The cells that are left, and whom each filter refused of those that were left to it."""
+        """Return the cells that pass, and for each filter the cells that it was first to reject."""
         admitted = np.ones(len(columns), dtype=np.bool_)
         refused_by: dict[str, Mask] = {}
         for name, placement_filter in self.rules.filters.items():
@@ -262,7 +264,9 @@ class Auction:
         return admitted, refused_by
 
     def _obstacle(self, refused_by: Mapping[str, Mask]) -> PlacementObstacle.ValueType:
-        """Whether a cell refused it that has no room for it, and nothing else against it."""
+        """Return NO_ROOM if any cell was rejected only for capacity or ports, else
+        NO_SUITABLE_CELL.
+        """
         of_room = RoomFilter | HostPortsFilter
         for_room = [n for n, each in self.rules.filters.items() if isinstance(each, of_room)]
         if any(refused_by[name].any() for name in for_room):
@@ -308,15 +312,15 @@ class Auction:
 
 
 def words_of(error: Exception) -> str:
-    """What a stranger's code raised, as it may stand in a record."""
+    """Format a plugin's exception as one bounded line that can be stored in a row."""
     try:
         return in_one_line(repr(error), _ERROR_CHARS_MAX)
-    except Exception:  # also that is a stranger's code
+    except Exception:  # `__repr__` is plugin code too
         return type(error).__name__
 
 
 def _preferred(columns: CellColumns, work: Work, admitted: Mask) -> Mask:
-    """Of the possible cells those that fulfil most of the wishes, by their weights."""
+    """Return the admitted cells with the highest total weight of satisfied preferences."""
     if not work.preferences:
         return admitted
     fulfilled = np.zeros(len(columns), dtype=np.int64)

@@ -24,7 +24,7 @@ class _Held:
 
 class HeldRoom:
     def __init__(self) -> None:
-        self._held: dict[str, list[_Held]] = {}  # by cell, in the order in which it ends
+        self._held: dict[str, list[_Held]] = {}  # by cell, in order of expiry
 
     def hold(self, cell_id: str, needs: PlacementNeeds, now: float) -> None:
         room = needs.resources
@@ -32,16 +32,16 @@ class HeldRoom:
         self._held[cell_id] = [*self._on(cell_id, now), held]
 
     def forget(self, cell_id: str) -> None:
-        """The cell has begun anew."""
+        """Release everything withheld on a cell that has restarted or was removed."""
         self._held.pop(cell_id, None)
 
     def next_at(self, now: float) -> float | None:
-        """When some of it is free again."""
+        """Return when the next withheld capacity is released, or None."""
         held = chain.from_iterable(self._held.values())
         return min((each.until for each in held if each.until > now), default=None)
 
     def on(self, cell_id: str, now: float) -> tuple[int, int, int]:
-        """Memory, disk and containers."""
+        """Return the memory, disk and containers that are withheld on the cell."""
         held = list(self._on(cell_id, now))
         return (
             sum(each.memory_mb for each in held),

@@ -18,18 +18,18 @@ Turn: TypeAlias = tuple[int, int, float, int, list[str], str, str, int]
 
 @value
 class PendingWork:
-    """One thing up for auction: the work, and the version of the row that asks for it."""
+    """One item in the auction: a workload, and the version of the row that it comes from."""
 
     work: Work
     row_guid: str  # task_guid or instance_guid
     row_revision: int
     strategy: str = ""  # empty: the brain's default
-    placement_error: str = ""  # what the last auction wrote into the row
-    waits_for: str = ""  # what it depends on and has not got yet: it is not auctioned
-    since: float = 0.0  # of a task: when it was desired
+    placement_error: str = ""  # the error that the last auction stored in the row
+    waits_for: str = ""  # an unmet dependency; if set, the item is not auctioned
+    since: float = 0.0  # when a task was created; 0 for instances
     domain: str = ""
     priority: int = DEFAULT_PRIORITY
-    preempt: bool = False  # LRPs of lower priority are to make room for it
+    preempt: bool = False  # whether it may displace LRPs of lower priority
 
     @property
     def key(self) -> Key:
@@ -38,7 +38,7 @@ class PendingWork:
 
     @property
     def title(self) -> str:
-        """As people call it: a task by its guid, an instance by process and index."""
+        """The name shown to users: a task's guid, or an instance's process and index."""
         return self.work.guid if self.work.kind == TASK else f"{self.work.guid}/{self.work.index}"
 
 

@@ -28,45 +28,47 @@ from diegod.scheduler.core.snapshot import PROCESS, TASK, ClusterSnapshot, Key
 from diegod.scheduler.core.steps import Steps, in_portions
 from diegod.v1.record_pb2 import PlacementObstacle
 
-#: The first so many of a line are told why they wait, and so many that come later; the others wait
-#: behind them.
+#: This many items at the front of a line get a placement error, and as many that join it later. The
+#: others wait without one.
 _TOLD_MAX = 50
 
 
 @dataclass
 class _Line:
     waiting: list[tuple[Turn, PendingWork]] = field(default_factory=list)  # a heap
-    refusal: PlacementRefusal | None = None  # since there was last more room
-    told: int = 0  # since the last look at everything
-    newcomers: int = 0  # that were told in the same time
+    refusal: PlacementRefusal | None = None  # set while the line is closed
+    told: int = 0  # items given a placement error since the last full pass
+    newcomers: int = 0  # later arrivals given one since the last full pass
 
 
 @dataclass(frozen=True)
 class AuctionView:
-    """What one auction goes by, beside the cells."""
+    """The inputs of one auction, other than the cells."""
 
     snapshot: ClusterSnapshot
     now: float
-    busy: Collection[str]  # rows that something is under way for
-    hold_replacements: bool  # of what is on lost cells
+    busy: Collection[str]  # the rows with a decision in flight
+    hold_replacements: bool  # do not place the replacements of instances on lost cells
     use: DomainUse = field(default_factory=DomainUse)
-    claims: Mapping[str, int] = field(default_factory=dict)  # as `preemption` finds them
+    claims: Mapping[str, int] = field(default_factory=dict)  # see `preemption.claims`
 
 
 class WorkQueue:
     def __init__(self, filters: Mapping[str, PlacementFilter]) -> None:
         self._likenesses = tuple(map(_likeness_to, filters.values()))
         self._lines: dict[Hashable, _Line] = {}
-        #: Of each row that is in a line, the version; older entries for it are void.
+        #: The queued version of each row. Entries with another version are stale.
         self._versions: dict[str, int] = {}
-        #: Refused for its own sake: it must not keep others from having their turn.
+        #: Items rejected for a reason of their own. They are set aside so that they block no
+        #: others.
         self._aside: list[PendingWork] = []
-        #: What is to be told that it waits for others.
+        #: Placement errors that still have to be written, for items that the auction does not
+        #: reach.
         self._untold: dict[str, PlacementRefusal] = {}
-        self._passed_over = 0  # as `FairShareQueue` counts it, from one auction to the next
+        self._passed_over = 0  # `FairShareQueue.passed_over`, kept between auctions
 
     def reviewing(self, snapshot: ClusterSnapshot, keys: Iterable[Key]) -> Steps[None]:
-        """What has changed about these tasks and processes."""
+        """Queue the waiting workloads of these changed tasks and processes."""
         for portion in in_portions(keys):
             yield
             for key in portion:
@@ -74,7 +76,7 @@ class WorkQueue:
                     self._add(work_item, with_figures=False)
 
     def beginning_anew(self, snapshot: ClusterSnapshot) -> Steps[None]:
-        """A look at everything: what slipped through, and figures that are out of date."""
+        """Rebuild the queue, to catch missed items and refresh the numbers in errors."""
         self._lines, self._versions = {}, {}
         self._aside, self._untold = [], {}
         tasks = (Key(TASK, guid) for guid in snapshot.pending)
@@ -86,7 +88,7 @@ class WorkQueue:
                     self._add(work_item, with_figures=True)
 
     def reopen(self) -> None:
-        """Some cell may take more than before."""
+        """Reopen all lines, because a cell may have more free capacity."""
         for line in self._lines.values():
             line.refusal = None
         aside, self._aside = self._aside, []
@@ -94,7 +96,7 @@ class WorkQueue:
             self._push(work_item)
 
     def has_turns(self) -> bool:
-        """Whether an auction would come to anything."""
+        """Return whether an auction would have anything to place or report."""
         return bool(self._untold) or any(self._open_lines())
 
     def backlog(self) -> int:
@@ -104,7 +106,7 @@ class WorkQueue:
     def auction_in_steps(
         self, auction: Auction, view: AuctionView, at_most: int
     ) -> Steps[PlacementPlan]:
-        """Ends when so much was looked at, or every line is empty or closed."""
+        """Run an auction until it has `at_most` results, or every line is empty or closed."""
         placements: list[Placement] = []
         refusals = self._take_untold(view, at_most)
         turns = FairShareQueue(view.use, self._passed_over)
@@ -149,7 +151,7 @@ class WorkQueue:
             self._tell_newcomer(self._push(work_item), work_item)
 
     def _tell_newcomer(self, line: _Line, work_item: PendingWork) -> None:
-        """Of a line that is closed: whoever has just asked for it wants to know."""
+        """Give an item that joins a closed line the line's error, so its user sees why."""
         if line.refusal is None or line.newcomers == _TOLD_MAX:
             return
         refusal = PlacementRefusal(work_item, line.refusal.text, line.refusal.obstacle)
@@ -165,7 +167,7 @@ class WorkQueue:
         return line
 
     def _pop(self, line: _Line, view: AuctionView) -> PendingWork | None:
-        """The first that still waits; what is under way comes back when that is known."""
+        """Pop the first item that still waits. In-flight items are requeued later."""
         while line.waiting:
             _, work_item = heappop(line.waiting)
             guid = work_item.row_guid
@@ -180,7 +182,7 @@ class WorkQueue:
         return None
 
     def _told(self, line: _Line, view: AuctionView) -> list[PlacementRefusal]:
-        """The refusals for the first of a line that was just closed."""
+        """Return the rejections for the first items of a line that was just closed."""
         assert line.refusal is not None
         first: list[PendingWork] = []
         while line.told < _TOLD_MAX and (work_item := self._pop(line, view)) is not None:
@@ -230,8 +232,10 @@ def _waiting(snapshot: ClusterSnapshot, key: Key) -> list[PendingWork]:
 
 
 def _likeness_to(each: PlacementFilter) -> Callable[[Work], Hashable]:
-    """All that the answer of this filter depends on, beside the cells. What another one than ours
-    looks at is not known: then no work is like any other."""
+    """Return a key function for the workload properties that this filter's result depends on.
+
+    The inputs of a third-party filter are unknown, so each workload then gets its own key.
+    """
     if isinstance(each, RoomFilter):
         return each.needed_by
     if isinstance(each, CrowdingFilter | HostPortsFilter):

@@ -47,7 +47,7 @@ class LoadSample:
 
 
 def is_ready(row: ActualLrp) -> bool:
-    """Whether the instance serves, so that its CPU usage is load and not the cost of starting."""
+    """Return whether it serves, so that its CPU usage is real load and not startup cost."""
     return row.state == ActualLrp.RUNNING and row.routable and not row.stopping
 
 

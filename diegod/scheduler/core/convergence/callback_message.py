@@ -10,26 +10,26 @@ from diegod.internal.v1.command_pb2 import FinishCallback
 from diegod.scheduler.core.decision import Decision, task_key
 from diegod.v1.record_pb2 import Task
 
-#: An address may be several lines of a resolver's complaint; the row keeps a line.
+#: Limits the error that is stored in the row, because a resolver's error can be very long.
 _ERROR_CHARS_MAX = 500
 
 
 @dataclass(frozen=True)
 class CallbackResponse:
-    """What one POST came to: a status, or an error; both where the status itself is of no use."""
+    """The result of one POST: a status, an error, or both if the status is unusable."""
 
-    status: int = 0  # 0: there was none
+    status: int = 0  # 0: no response
     error: str = ""
-    give_up: bool = False  # the URL can never be called, whoever tries and when
+    give_up: bool = False  # no retry can succeed, from any brain
 
     @property
     def is_heard(self) -> bool:
-        """A 4xx says that it was understood and is not wanted: to repeat it changes nothing."""
+        """Whether it was delivered. A 4xx counts, because a retry would be rejected too."""
         return not self.error and (200 <= self.status < 300 or 400 <= self.status < 500)
 
 
 def body(task: Task) -> bytes:
-    """The same for every try, the revision aside: by that later ones are known."""
+    """Return the JSON body. Attempts differ only in `revision`, which identifies later ones."""
     message: dict[str, object] = {
         "task_guid": task.task_guid,
         "domain": task.domain,
@@ -51,12 +51,12 @@ def body(task: Task) -> bytes:
 
 
 def idempotency_key(task: Task) -> str:
-    """By this a receiver knows a telling that it has heard already."""
+    """Return the key by which a receiver detects a repeated callback."""
     return f"{task.task_guid}/{task.attempt}"
 
 
 def finish(claimed: Task, answer: CallbackResponse) -> Decision:
-    """What the BBS is told of a try, on the version of the row that the claim made."""
+    """Return the decision that reports an attempt to the BBS, on the row version of the claim."""
     error = answer.error or ("" if answer.is_heard else f"status {answer.status}")
     action = FinishCallback(
         task_guid=claimed.task_guid,

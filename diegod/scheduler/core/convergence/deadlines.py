@@ -6,20 +6,21 @@ from heapq import heapify, heappop, heappush
 from diegod.scheduler.core.convergence.repairs import Deadline
 from diegod.scheduler.core.snapshot import Key
 
-_VOID_MAX = 64  # beyond as many as there are keys
+_VOID_MAX = 64  # stale heap entries allowed, in addition to one per key
 
 
 class DeadlineQueue:
     def __init__(self) -> None:
         self._at: dict[Key, float] = {}
-        self._heap: list[tuple[float, Key]] = []  # holds more than `_at`: what was put off since
+        self._heap: list[tuple[float, Key]] = []  # also holds stale entries that `_at` has replaced
 
     def replace(self, reviewed: Iterable[Key], deadlines: Iterable[Deadline]) -> None:
-        """A pass has looked at these keys: what was noted for them before is void."""
+        """Replace the deadlines of the keys that a pass has reviewed."""
         before = {key: self._at.pop(key, None) for key in reviewed}
         for deadline in deadlines:
             self._note(deadline, in_heap_at=before.get(deadline.key))
-        if len(self._heap) > 2 * len(self._at) + _VOID_MAX:  # what is far off never comes up
+        # distant stale entries are never popped
+        if len(self._heap) > 2 * len(self._at) + _VOID_MAX:
             self._heap = [(at, key) for key, at in self._at.items()]
             heapify(self._heap)
 
@@ -27,7 +28,7 @@ class DeadlineQueue:
         self._note(deadline, in_heap_at=None)
 
     def _note(self, deadline: Deadline, in_heap_at: float | None) -> None:
-        """Each pass finds the same week of retention for each task that has ended."""
+        """Push only a changed deadline, because every pass finds the same task expiries."""
         if deadline.at < self._at.get(deadline.key, float("inf")):
             self._at[deadline.key] = deadline.at
             if deadline.at != in_heap_at:

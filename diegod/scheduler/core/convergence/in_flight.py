@@ -35,21 +35,21 @@ class _Flight:
     decision: Decision
     placement: Placement | None
     until: float
-    revision: int | None = None  # of its change, once answered; None: not known to have happened
-    given_up: bool = False  # it did not happen
+    revision: int | None = None  # the revision of its change; None until the BBS confirms it
+    given_up: bool = False  # it was not applied
 
 
 class InFlight:
     def __init__(self, patience_s: float = 10.0, retry_s: float = 1.0) -> None:
-        self._patience_s = patience_s  # for a change that should come; it may never have happened
-        self._retry_s = retry_s  # for one that was refused or was certainly not made
+        self._patience_s = patience_s  # how long to wait for a change, which may never come
+        self._retry_s = retry_s  # the delay after a decision was rejected or certainly not applied
         self._flights: dict[RowVersion, _Flight] = {}
 
     def __len__(self) -> int:
         return len(self._flights)
 
     def __iter__(self) -> Iterator[RowVersion]:
-        """What may happen yet, or has happened unseen."""
+        """Iterate over the decisions that may still be applied, or are applied but not seen yet."""
         return (about for about, flight in self._flights.items() if not flight.given_up)
 
     def __contains__(self, about: object) -> bool:
@@ -60,7 +60,7 @@ class InFlight:
         return [decision for decision in decisions if decision.about not in self._flights]
 
     def rows(self) -> frozenset[str]:
-        """The guids of all rows that something is under way for."""
+        """Return the guids of all rows with a decision in flight."""
         return frozenset(about.guid for about in self._flights)
 
     def sent(self, decision: Decision, placement: Placement | None, now: float) -> None:
@@ -71,10 +71,13 @@ class InFlight:
         return self._flights.pop(decision.about, None) is not None
 
     def answered(self, decision: Decision, outcome: Outcome, now: float) -> None:
-        """Done: until the watch shows that revision. Refused: what it was decided on is no more,
-        and the watch will say what is; until then it would only be refused again."""
+        """Record the BBS's response to a decision.
+
+        An accepted decision stays until the watch shows its revision. A rejected one was based on a
+        stale row, so it is not repeated until the watch shows the new row or `retry_s` has passed.
+        """
         flight = self._flights.get(decision.about)
-        if flight is None:  # the watch was faster than the answer
+        if flight is None:  # the watch showed it before the response arrived
             return
         if outcome.reason:
             self._give_up(flight, now)
@@ -82,17 +85,19 @@ class InFlight:
             flight.revision = outcome.revision
 
     def not_made(self, decision: Decision, now: float) -> None:
-        """Certainly not applied: to be decided anew soon."""
+        """Record that the decision was certainly not applied, so that it is retried soon."""
         if flight := self._flights.get(decision.about):
             self._give_up(flight, now)
 
     def land(self, snapshot: ClusterSnapshot, now: float) -> list[Key]:
-        """Forgets what the snapshot shows, and what there is no use in waiting for any longer;
-        returns the keys of the latter, since no change will bring them up again."""
+        """Remove the decisions that the snapshot shows, and those that have timed out.
+
+        Return the keys of those that timed out, because no change will trigger their review.
+        """
         return in_one_go(self.landing(snapshot, now))
 
     def landing(self, snapshot: ClusterSnapshot, now: float) -> Steps[list[Key]]:
-        """The same, step by step."""
+        """Like `land`, but interruptible."""
         overdue: dict[Key, None] = {}
         for portion in in_portions(list(self._flights.items())):
             yield
@@ -108,11 +113,11 @@ class InFlight:
         return min((flight.until for flight in self._flights.values()), default=None)
 
     def book_into(self, cells: CellTable) -> None:
-        """What is on its way to a cell takes room there already."""
+        """Reserve the capacity of the in-flight placements in `cells`."""
         in_one_go(self.booking_into(cells))
 
     def booking_into(self, cells: CellTable) -> Steps[None]:
-        """The same, step by step: a process is looked at on all cells first."""
+        """Like `book_into`, but interruptible, because booking an LRP reads all its instances."""
         placements = [each.placement for each in self._flights.values() if each.placement]
         for portion in in_portions(placements, _BOOKED_AT_ONCE):
             yield
@@ -121,7 +126,7 @@ class InFlight:
                     cells.book(row, placement.work_item.work)
 
     def counting_in(self, use: DomainUse) -> None:
-        """What it will take of its domain's quota."""
+        """Count the in-flight placements against their domains' quotas."""
         for flight in self._flights.values():
             if flight.placement is not None:
                 use.book(flight.placement.work_item)
@@ -132,7 +137,7 @@ class InFlight:
 
 
 def _is_seen(snapshot: ClusterSnapshot, flight: _Flight) -> bool:
-    """The change itself, or another one after which this decision means nothing any more."""
+    """Return whether the snapshot shows the change, or another one that makes it obsolete."""
     if flight.revision is not None and snapshot.revision >= flight.revision:
         return True
     action = flight.decision.action

@@ -9,32 +9,34 @@ from diegod.scheduler.core.convergence.repairs import RepairPlanner
 from diegod.scheduler.core.snapshot import Key, Occupant
 from diegod.status.images import fetching
 
-#: So many times as long as usual, at the most, is waited for a cell that is busy.
+#: The wait for a busy cell is extended by at most this multiple of the normal timeout.
 _PATIENCE = 5
 
 
 def not_taken_up(planner: RepairPlanner, key: Key, row: Occupant) -> str:
-    """Why the placement is to be withdrawn; empty: it is not, or not yet."""
+    """Return why the placement must be withdrawn now, or "" if it stays."""
     cell_id, placed_at = row.placed_cell_id, seconds(row.placed_at)
     cell = planner.snapshot.cells.get(cell_id)
     if cell is None or not planner.snapshot.is_present(cell_id):
         return f"its assigned cell {cell_id} is missing"
     if cell.HasField("drain"):
         return f"its assigned cell {cell_id} is being drained"
-    # A placement does not keep the incarnation that it was decided on; `since` of a present cell
-    # is when that cell registered.
+    # A placement does not store the cell's incarnation, so compare it with the cell's registration
+    # time, which is `since` for a present cell.
     if seconds(cell.since) > placed_at:
         return f"its assigned cell {cell_id} has registered again since the placement"
-    if fetching(cell, row):  # what waits for that is on its way
-        planner.is_due(key, planner.now + planner.limits.take_up_s)  # to be looked at again
+    if fetching(cell, row):  # the cell is still downloading its image or files
+        planner.is_due(key, planner.now + planner.limits.take_up_s)  # check again later
     elif planner.is_due(key, _taken_up_by(planner, cell_id, placed_at)):
         return f"cell {cell_id} did not claim it within {planner.limits.take_up_s:g} s"
     return ""
 
 
 def _taken_up_by(planner: RepairPlanner, cell_id: str, placed_at: float) -> float:
-    """A cell that has much to start takes up one thing after the other: as long as it does, what
-    is placed on it waits its turn."""
+    """Return the deadline for the claim.
+
+    A busy cell claims its workloads one by one, so each of its claims extends the deadline.
+    """
     take_up_s = planner.limits.take_up_s
     busy_until = min(planner.snapshot.took_up_at(cell_id), placed_at + _PATIENCE * take_up_s)
     return planner.deadline(max(placed_at, busy_until), take_up_s)

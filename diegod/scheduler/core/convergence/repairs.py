@@ -15,7 +15,7 @@ from diegod.v1.record_pb2 import Cell
 
 @value
 class Deadline:
-    """Time alone makes this key worth looking at again."""
+    """A time at which the key must be checked again, even if no row changes."""
 
     at: float
     key: Key
@@ -23,13 +23,15 @@ class Deadline:
 
 @dataclass(frozen=True)
 class Repairs:
-    """To be carried out in order: a replacement may need the row before it to be gone."""
+    """The result of a pass. Apply the decisions in order: a replacement may need its predecessor
+    gone.
+    """
 
     decisions: tuple[Decision, ...]
     deadlines: tuple[Deadline, ...]
     reviewed: tuple[Key, ...]
     mass_loss: MassLoss | None
-    troubles: tuple[str, ...] = ()  # what can't be done, and would not be noticed otherwise
+    troubles: tuple[str, ...] = ()  # problems to log, which would otherwise go unnoticed
 
     @property
     def next_deadline(self) -> float | None:
@@ -38,14 +40,14 @@ class Repairs:
 
 @dataclass
 class RepairPlanner:
-    """One pass: what it sees, and what it has written down so far."""
+    """The inputs of one convergence pass, and the results that it has collected so far."""
 
     snapshot: ClusterSnapshot
     now: float
     limits: ConvergenceLimits
     mass_loss: MassLoss | None
-    tended_since: float = 0.0  # before that there may have been no brain to do anything
-    sent: Collection[RowVersion] = ()  # decided before, and not yet seen to have happened
+    tended_since: float = 0.0  # when this brain took over; there may have been none before
+    sent: Collection[RowVersion] = ()  # earlier decisions that the snapshot does not show yet
     queued_until: Mapping[str, float] = field(default_factory=dict)  # see `new_lrps`
     decisions: list[Decision] = field(default_factory=list)
     deadlines: list[Deadline] = field(default_factory=list)
@@ -58,9 +60,10 @@ class RepairPlanner:
     def decide_unless_held(
         self, key: Key, steps: Sequence[tuple[Action, str]], cell_id: str = ""
     ) -> bool:
-        """Steps that end or replace something: all of them, or none while a mass loss holds.
+        """Decide all of these steps, which stop or replace a workload, or none during a mass loss.
 
-        They concern what is on `cell_id`; nothing waits for a cell that never comes back.
+        The workload is on `cell_id`. A mass loss does not delay the steps if that cell will never
+        return. Return whether they were decided.
         """
         if self.mass_loss is not None and not self.snapshot.is_given_up(cell_id):
             self.deadlines.append(Deadline(self.mass_loss.until, key))
@@ -70,7 +73,7 @@ class RepairPlanner:
         return True
 
     def deadline(self, since: float, after_s: float) -> float:
-        """When something has had so much time since then; a standstill is no time."""
+        """Return the time that is `after_s` after `since`, not counting outages."""
         return deadline(since, after_s, self.snapshot.standstills)
 
     def drain_deadline(self, cell: Cell) -> float:
@@ -78,7 +81,7 @@ class RepairPlanner:
         return self.deadline(began_at, seconds(cell.drain.deadline_at) - began_at)
 
     def is_due(self, key: Key, at: float) -> bool:
-        """Whether that moment has come; if not, it is a deadline."""
+        """Return whether `at` has been reached. If not, record it as a deadline for the key."""
         if self.now >= at:
             return True
         self.deadlines.append(Deadline(at, key))

@@ -41,9 +41,11 @@ def converge(
     tended_since: float = 0.0,
     sent: Collection[RowVersion] = (),
 ) -> Repairs:
-    """The repairs of these tasks, processes and schedules, and of what is on these cells.
-    `tended_since`: when the brain that asks took over; `sent`: what it has decided already and
-    not yet seen happen."""
+    """Return the repairs for these keys. A cell's key stands for the workloads on that cell.
+
+    `tended_since` is when the calling brain took over. `sent` holds its earlier decisions that the
+    snapshot does not show yet.
+    """
     return in_one_go(converge_in_steps(snapshot, keys, now, limits, tended_since, sent))
 
 
@@ -56,7 +58,7 @@ def converge_in_steps(
     sent: Collection[RowVersion] = (),
     queued_until: Mapping[str, float] | None = None,
 ) -> Steps[Repairs]:
-    """The same, step by step: also one process may be more than a brain can do in one go."""
+    """Like `converge`, but interruptible: even one LRP can take too long for a single step."""
     loss = mass_loss(snapshot.missing, snapshot.present_count, now, limits, snapshot.standstills)
     planner = RepairPlanner(snapshot, now, limits, loss, tended_since, sent, queued_until or {})
     reviewed = tuple(sorted(dict.fromkeys(opened(snapshot, keys))))
@@ -79,9 +81,9 @@ def converge_in_steps(
 
 
 def all_keys(snapshot: ClusterSnapshot) -> Iterator[Key]:
-    """Everything there is at this moment, in an order that two brains share who saw the same feed.
+    """Yield all current keys, in an order that is the same for any brain that saw the same feed.
 
-    Not sorted: that alone would take longer than a brain may hold its loop.
+    They are not sorted, because sorting would block the event loop for too long.
     """
     processes, leftovers, tasks = list(snapshot.desired), snapshot.started(), list(snapshot.tasks)
     schedules, apps = list(snapshot.schedules), list(snapshot.apps)
@@ -98,9 +100,11 @@ def all_keys(snapshot: ClusterSnapshot) -> Iterator[Key]:
 def sliced(
     snapshot: ClusterSnapshot, keys: Iterable[Key], rows: Callable[[], int]
 ) -> Iterator[list[Key]]:
-    """The keys, each once, in slices that weigh about `rows()` rows each: a caller takes breaks in
-    between, and says anew each time how much it can take. There is always one, if an empty one: a
-    mass loss ends by time alone, and every slice looks at it."""
+    """Yield each key once, in slices of about `rows()` rows, so that the caller can pause.
+
+    `rows` is called again for each slice. There is always at least one slice, possibly empty,
+    because a mass loss ends by timeout and every slice checks for that.
+    """
     part: list[Key] = []
     weight, limit = 0, rows()
     seen: set[Key] = set()
@@ -118,8 +122,11 @@ def sliced(
 
 
 def opened(snapshot: ClusterSnapshot, keys: Iterable[Key]) -> Iterator[Key]:
-    """Each cell replaced by what is on it and by what may want to be on it, each domain by what its
-    freshness decides about; a key may come more than once."""
+    """Expand the keys of cells and domains. A key can be yielded more than once.
+
+    A cell expands to its workloads, the GLOBAL LRPs and the replicated volumes. A domain expands to
+    the processes that depend on its freshness.
+    """
     for key in keys:
         if key.kind == CELL:
             yield from snapshot.keys_on(key.guid)

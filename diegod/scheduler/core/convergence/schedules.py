@@ -19,18 +19,18 @@ from diegod.scheduler.core.decision import schedule_key
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.v1.record_pb2 import TaskSchedule
 
-#: Slots that were missed are counted one by one up to here: a brain has other things to do.
+#: Missed slots are counted only up to this number, to bound the time that counting takes.
 MISSED_COUNTED_MAX = 1000
-#: Cron's slots are whole minutes, so nothing is lost by looking past one by a second.
+#: Cron slots are whole minutes, so an offset of one second never skips another slot.
 _SECOND = 1.0
 
 
 @dataclass(frozen=True)
 class DueSlots:
-    """What has become of the slots up to now."""
+    """The slots of a schedule that have become due: the one to fire, and the missed ones."""
 
     fire: float | None  # the latest slot that is not too late; older ones are missed
-    missed: int  # at least so many, if MISSED_COUNTED_MAX
+    missed: int  # a lower bound if it equals MISSED_COUNTED_MAX
     last_missed: float
 
 
@@ -48,9 +48,9 @@ def repair_schedule(planner: RepairPlanner, name: str) -> None:
         if schedule.retries_left:
             retry_if_due(planner, schedule, _too_many(planner.snapshot, schedule))
         return
-    # A slot that is due comes before a retry, and takes its place: it does the same work.
+    # A due slot supersedes a retry, because it does the same work.
     due = due_slots(schedule, planner.now)
-    if due.missed:  # the rest is decided on the version of the row that this makes
+    if due.missed:  # the next pass decides the rest, on the row's new version
         _skip_missed(planner, schedule, due)
     elif due.fire is not None:
         _fire_or_skip(planner, schedule, due.fire)
@@ -88,7 +88,7 @@ def _fire_or_skip(planner: RepairPlanner, schedule: TaskSchedule, slot: float) -
 
 
 def _too_many(snapshot: ClusterSnapshot, schedule: TaskSchedule) -> str:
-    """Why no other slot may run beside those that do."""
+    """Return why the unfinished runs prevent another one, or "" if they do not."""
     unfinished = snapshot.unfinished_of(schedule.name)
     slots_running = {snapshot.tasks[guid].slot.seconds for guid in unfinished}
     allowed = schedule.max_running if schedule.allow_overlap else 1

@@ -12,8 +12,11 @@ from diegod.v1.record_pb2 import TaskSchedule
 
 
 def retry_if_due(planner: RepairPlanner, schedule: TaskSchedule, too_many: str) -> None:
-    """`too_many`: why no other slot may run now. Then the retry waits: it is looked at again when a
-    task of the schedule has ended."""
+    """Retry the failed slot if its delay has passed.
+
+    `too_many` is why no other run may start now. If it is set, the retry waits, and is checked
+    again when a task of the schedule finishes.
+    """
     tasks = [planner.snapshot.tasks.get(guid) for guid in schedule.last_task_guids]
     at, key = next_retry_at(schedule, tasks), schedule_key(schedule.name)
     if at is None or not planner.is_due(key, at) or too_many:

@@ -22,9 +22,9 @@ from diegod.scheduler.core.decision import Action, task_key
 from diegod.scheduler.core.snapshot import ClusterSnapshot, Key
 from diegod.v1.record_pb2 import Callback, Task
 
-#: One caller may keep a completed task to itself for so long; then another one may take it.
+#: How long one caller can hold a task in RESOLVING before the task is reopened for others.
 RESOLVING_S = 30.0
-#: A task may be submitted so long before what it waits for: people submit both, in any order.
+#: How long a task waits for a dependency that does not exist. Users submit both in any order.
 DEPENDENCY_GRACE_S = 30.0
 
 
@@ -43,15 +43,18 @@ def repair_task(planner: RepairPlanner, task: Task) -> None:
         _reopen_if_left_alone(planner, key, task)
     elif task.state == Task.COMPLETED:
         is_told = not callback_is_due_sometime(task)
-        # A policy without an end of its own goes on until the record goes, and so can't keep it.
+        # A callback without its own time limit is retried until the task expires, so it must not
+        # delay the expiry.
         expires = is_told or not task.callback.give_up_after_ms
         if not (expires and _expire_if_old(planner, key, task)) and not is_told:
             _claim_if_due(planner, key, task)
 
 
 def start_deadline(snapshot: ClusterSnapshot, task: Task) -> float:
-    """Not started by then, it is failed and never run; infinite: there is none. It counts from when
-    the task could have run: what waits for others is not late."""
+    """Return when the task fails if it has not started, or infinity if it has no such deadline.
+
+    The time counts from when its dependencies were met, so waiting for them never makes it late.
+    """
     if not task.start_deadline_ms or task_waits_for(snapshot, task):
         return float("inf")
     since = max(seconds(task.created_at), met_at(snapshot, task.depends_on, task.domain))
@@ -59,7 +62,7 @@ def start_deadline(snapshot: ClusterSnapshot, task: Task) -> float:
 
 
 def callback_is_due_sometime(task: Task) -> bool:
-    """Whether its end is still to be told."""
+    """Return whether the task has a callback that is neither delivered nor abandoned."""
     callback = task.callback
     return task.HasField("callback") and not callback.delivered and not callback.given_up
 
@@ -106,10 +109,10 @@ def _fail_if_it_waits_in_vain(planner: RepairPlanner, key: Key, task: Task) -> N
 
 
 def _fail_if_cell_is_gone(planner: RepairPlanner, key: Key, task: Task) -> bool:
-    """A cell that registered again keeps its tasks: only one that is missing has lost them.
+    """Fail the task if its cell is missing. A cell that has registered again keeps its tasks.
 
-    Of a cell that was removed, or whose loss was accepted, a person said that it never comes back:
-    a mass loss of others does not hold that up.
+    A mass loss does not delay this if the cell was removed or its loss was accepted, because an
+    operator has then declared that it will not return.
     """
     cell = planner.snapshot.cells.get(task.cell_id)
     if cell is not None and planner.snapshot.is_present(task.cell_id):
@@ -126,7 +129,7 @@ def _fail_if_cell_is_gone(planner: RepairPlanner, key: Key, task: Task) -> bool:
 
 
 def _fail_if_drained(planner: RepairPlanner, key: Key, task: Task) -> None:
-    """A drain waits for tasks until its deadline. It was asked for: no mass loss holds it up."""
+    """Fail the task at its cell's drain deadline, even in a mass loss: an operator requested it."""
     cell = planner.snapshot.cells[task.cell_id]
     if cell.HasField("drain") and planner.is_due(key, planner.drain_deadline(cell)):
         why = f"its cell was drained: {task.cell_id}"

@@ -18,19 +18,22 @@ from diegod.scheduler.core.auction.work_item import PendingWork
 from diegod.scheduler.core.snapshot import CellLoad, InstancesByCell, without_ports
 from diegod.v1.record_pb2 import Cell, Volume
 
-#: What is asked before any filter: the auction only sees cells that are there.
+#: A pseudo-filter for missing cells, which are excluded before the auction applies any filter.
 PRESENCE = "presence"
 
 
 @dataclass(frozen=True)
 class FilterCount:
-    """How many cells one filter excludes. `first` counts each cell once, under the first filter
-    that refuses it, so those of all filters and the possible cells sum up to all cells."""
+    """The number of cells that one filter excludes.
+
+    `first` counts each cell only under the first filter that rejects it. So the `first` of all
+    filters, plus the eligible cells, add up to all cells.
+    """
 
     name: str
-    refused: int  # whatever other filters say of them
+    refused: int  # all cells that it rejects, regardless of other filters
     first: int
-    alone: int  # nothing else is wrong with them
+    alone: int  # the cells that no other filter rejects
     text: str  # as in a placement error: "short of memory (nearest: cell-1 lacks 52400 MB)"
 
 
@@ -38,10 +41,10 @@ class FilterCount:
 class CellVerdict:
     cell_id: str
     zone: str
-    reasons: tuple[str, ...]  # all: "lacks 52400 MB of memory"; none: it could take the work
+    reasons: tuple[str, ...]  # such as "lacks 52400 MB of memory"; empty if it is eligible
     refused_by: tuple[str, ...]  # the filters, in the same order
-    shortage: float  # how far from possible it is, beside others that fail as many filters
-    score: float | None = None  # of the strategy, the lowest wins; None: it is not possible
+    shortage: float  # by how much it misses; orders the cells that fail equally many filters
+    score: float | None = None  # the strategy's score, lowest wins; None if not eligible
 
     @property
     def is_possible(self) -> bool:
@@ -50,23 +53,25 @@ class CellVerdict:
 
 @dataclass(frozen=True)
 class PlacementView:
-    """All cells as the next auction would see them for one piece of work."""
+    """All cells as the next auction would evaluate them for one workload."""
 
-    cells: tuple[CellVerdict, ...]  # by cell id
-    filters: tuple[FilterCount, ...]  # in the order in which they are asked
+    cells: tuple[CellVerdict, ...]  # sorted by cell id
+    filters: tuple[FilterCount, ...]  # in evaluation order
     strategy: str
-    refusal: str  # what the auction would say; empty: it would find a place
+    refusal: str  # the auction's placement error; empty if it would find a cell
     choice: str = ""  # the cell that the strategy would choose
 
     @property
     def possible(self) -> tuple[CellVerdict, ...]:
-        """The best first."""
+        """The eligible cells, best first."""
         possible = [cell for cell in self.cells if cell.is_possible]
         return tuple(sorted(possible, key=_rank))
 
     @property
     def nearest_miss(self) -> CellVerdict | None:
-        """Of those that can't take it, what fails fewest filters, and of these lacks least."""
+        """The rejected cell that fails the fewest filters, with the smallest shortage as
+        tiebreaker.
+        """
         missed = [cell for cell in self.cells if not cell.is_possible]
         return min(missed, key=lambda c: (len(c.reasons), c.shortage, c.cell_id), default=None)
 
@@ -96,7 +101,7 @@ def view(
     rules, refused_by = _asked(columns, work, rules)
     verdicts = _verdicts(present, columns, work, rules, refused_by, name)
     counts = _counts(absent, columns, work, rules, refused_by)
-    choice, refusal = _outcome(table, work, rules, name)  # the last: it books
+    choice, refusal = _outcome(table, work, rules, name)  # must be last, because it books
     return PlacementView(
         tuple(sorted([*verdicts, *map(_absent, absent)], key=lambda each: each.cell_id)),
         counts,
@@ -108,7 +113,7 @@ def view(
 
 @dataclass(frozen=True)
 class _Failed:
-    """Instead of a plugin that raised: whatever is asked of it, it says why it can't."""
+    """Replaces a filter that raised. It rejects all cells, and gives the error as the reason."""
 
     error: Exception
 
@@ -122,21 +127,25 @@ class _Failed:
 def _asked(
     columns: CellColumns, work: Work, rules: PlacementRules
 ) -> tuple[PlacementRules, dict[str, Mask]]:
-    """Whom each filter refuses. One that fails refuses all, as in the auction, and says so."""
+    """Apply each filter, and return the rules and the cells that each filter rejects.
+
+    A filter that raises rejects all cells, as in the auction. The returned rules have a `_Failed`
+    in its place.
+    """
     filters, refused_by = dict(rules.filters), {}
     for name, each in rules.filters.items():
         try:
             refused_by[name] = ~each.admits(columns, work)
             if refused_by[name].any():
                 each.explain(columns, work, refused_by[name])
-        except Exception as error:  # a plugin's fault is part of the explanation
+        except Exception as error:  # a plugin's failure is part of the explanation
             filters[name] = _Failed(error)
             refused_by[name] = ~filters[name].admits(columns, work)
     return replace(rules, filters=filters), refused_by
 
 
 def _outcome(table: CellTable, work: Work, rules: PlacementRules, strategy: str) -> tuple[str, str]:
-    """What an auction of this alone comes to: the cell, or the words of the refusal."""
+    """Auction this workload alone. Return the cell and "", or "" and the placement error."""
     plan = run_auction([PendingWork(work, work.guid, 0, strategy)], table, rules)
     if plan.placements:
         return plan.placements[0].cell_id, ""
@@ -173,13 +182,13 @@ def _verdicts(
 def _scores(
     columns: CellColumns, work: Work, rules: PlacementRules, strategy: str
 ) -> Floats | None:
-    """Of every cell; None where the auction would not take the strategy's word either."""
+    """Return every cell's score, or None if the strategy is unknown, fails or is invalid."""
     known = rules.strategies.get(strategy)
     if known is None or not len(columns):
         return None
     try:
         scores = known.score(columns, work)
-    except Exception:  # the refusal says so, in the words of the auction
+    except Exception:  # the auction's placement error reports this
         return None
     is_usable = scores.shape == (len(columns),) and bool(np.isfinite(scores).all())
     return scores if is_usable else None
@@ -203,7 +212,7 @@ def _counts(
     for name, refused in refused_by.items():
         first = left & refused
         left &= ~refused
-        # The words are those of the auction, where it has any: about the cells left to this filter.
+        # Match the auction's text if it has one: describe the cells that earlier filters passed.
         about = first if first.any() else refused
         text = rules.filters[name].explain(columns, work, about) if refused.any() else ""
         alone = int(np.count_nonzero(refused & (how_many == 1)))
@@ -236,7 +245,7 @@ def _rank(verdict: CellVerdict) -> tuple[float, str]:
 
 
 def without(load: CellLoad, work: Work, *, is_starting: bool) -> CellLoad:
-    """The load of the cell that some work is on, as if that work were still to be placed."""
+    """Return a cell's load without this workload, as if the workload were not placed yet."""
     return replace(
         load,
         memory_mb=load.memory_mb - work.memory_mb,

@@ -42,16 +42,16 @@ Row = Task | DesiredLrp | ActualLrp | Cell | TaskSchedule
 @dataclass(frozen=True)
 class Explanation:
     title: str  # "backup", "web/0"
-    state: str  # by name; empty: there is no such row
+    state: str  # the state's name; empty if the row does not exist
     reason: str  # one sentence
-    cell_id: str = ""  # where it is, or is on its way to
-    due: tuple[str, ...] = ()  # what a brain would do about it at this moment, and why
-    deadline: float | None = None  # when something happens by itself; None: nothing does
-    placement: PlacementView | None = None  # None: it is over, or there is nothing to place
+    cell_id: str = ""  # the cell that it runs or is placed on
+    due: tuple[str, ...] = ()  # the reasons of the repairs that a brain would make now
+    deadline: float | None = None  # the time of the next automatic action, if any
+    placement: PlacementView | None = None  # None if it has finished, or needs no placement
 
 
 def snapshot_of(rows: Iterable[Row], now: float = 0.0) -> ClusterSnapshot:
-    """What a brain would see that had just these rows."""
+    """Build a snapshot that holds only these rows."""
     snapshot = ClusterSnapshot()
     snapshot.apply_changes(_created(row) for row in rows)
     snapshot.at = now
@@ -90,7 +90,7 @@ def explain_instance(
     now: float,
     limits: ConvergenceLimits = _DEFAULTS,
 ) -> Explanation:
-    """Of several at one index, the ordinary one."""
+    """Explain the instance at this index. If there are several, explain the ordinary one."""
     title = f"{process_guid}/{index}"
     due, deadline = _next(snapshot, process_key(process_guid), now, limits)
     desired = snapshot.desired.get(process_guid)
@@ -117,7 +117,7 @@ def explain_process(
     now: float,
     limits: ConvergenceLimits = _DEFAULTS,
 ) -> Explanation:
-    """The LRP itself: what is about to be done for any of its instances."""
+    """Explain the LRP as a whole, including the repairs that are due for any of its instances."""
     desired = snapshot.desired.get(process_guid)
     if desired is None:
         return Explanation(process_guid, "", f"LRP {process_guid} does not exist")
@@ -145,7 +145,7 @@ def _created(row: Row) -> Change:
 def _next(
     snapshot: ClusterSnapshot, key: Key, now: float, limits: ConvergenceLimits
 ) -> tuple[tuple[str, ...], float | None]:
-    """What convergence does now, and when time alone makes it do more."""
+    """Return the reasons of the repairs that are due now, and the time of the next deadline."""
     repairs = converge(snapshot, [key], now, limits)
     return tuple(decision.reason for decision in repairs.decisions), repairs.next_deadline
 
@@ -157,13 +157,13 @@ def _placement(
     rules: PlacementRules,
     now: float,
 ) -> PlacementView:
-    """As if it were placed now: what is somewhere already does not stand in its own way."""
+    """Evaluate the cells as if the row were placed now, not counting its own current load."""
     cell_id, work = _cell_of(row), work_item.work
     if only := FirstUses(snapshot).restriction(work, eligible_cells):
         work = only.apply(work)
     cells = list(snapshot.cells.values())
     loads = {each.cell_id: snapshot.load_at(each.cell_id, now) for each in cells}
-    whereabouts = snapshot.instances_by_cell(work.guid)  # of a task: nowhere
+    whereabouts = snapshot.instances_by_cell(work.guid)  # empty for a task
     instances = dict(whereabouts.staying)
     if cell_id:
         load = loads.get(cell_id) or CellLoad()

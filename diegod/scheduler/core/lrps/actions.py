@@ -48,7 +48,7 @@ def restart_of(row: ActualLrp) -> Step:
 
 
 def return_of(row: ActualLrp) -> Step:
-    """A suspect or evacuating instance becomes the ordinary one of its index again."""
+    """Return the step that makes a suspect or evacuating instance the ordinary one again."""
     guid, revision = row.instance_guid, row.provenance.revision
     if row.presence == ActualLrp.SUSPECT:
         return UnsuspectInstance(

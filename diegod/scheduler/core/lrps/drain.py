@@ -61,7 +61,7 @@ def _has_to_move(process: ProcessInstances, slot: Slot) -> bool:
     is_kept = is_tied(process.snapshot.volumes, process.desired.needs)
     is_kept = is_kept or process.snapshot.settings.is_tied(cell, needed_grants(row.needs))
     if is_kept and not process.is_past_deadline(row):
-        return False  # it would find its data nowhere else
+        return False  # no other cell has its data
     if row.state == ActualLrp.CLAIMED:
-        return not process.is_old(row)  # an old one goes anyway
+        return not process.is_old(row)  # the rollout stops an outdated one anyway
     return row.state == ActualLrp.RUNNING

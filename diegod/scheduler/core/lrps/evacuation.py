@@ -16,7 +16,9 @@ def drop_evacuating_on_lost_cells(process: ProcessInstances, slot: Slot) -> None
 
 
 def end_replaced(process: ProcessInstances, slot: Slot) -> None:
-    """The replacement has been healthy for long enough, or it is not to be waited for."""
+    """Stop evacuating instances whose replacements have been healthy long enough, or are not
+    awaited.
+    """
     for row in slot.evacuating:
         is_staying = row is slot.returning or process.is_lost(row)
         if not is_staying and (why := why_ended(process, slot, row)):
@@ -24,13 +26,13 @@ def end_replaced(process: ProcessInstances, slot: Slot) -> None:
 
 
 def why_ended(process: ProcessInstances, slot: Slot, row: ActualLrp) -> str:
-    """Why an evacuating instance ends now; empty: it serves on."""
+    """Return why an evacuating instance stops now, or "" if it keeps serving."""
     found = process.may_end(row, but=slot.ordinary if slot.returning else None)
     return found.why if found.granted else ""
 
 
 def moving_count(process: ProcessInstances) -> Steps[int]:
-    """At how many places an instance serves until its replacement is healthy."""
+    """Count the places where an instance keeps serving until its replacement is healthy."""
     count = 0
     for portion in in_portions(process.slots.values()):
         yield

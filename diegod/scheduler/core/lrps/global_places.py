@@ -29,7 +29,8 @@ def global_process(
             cell_id = _home_of(row)
             is_able = cell_id in able
             may_stay = cell_id in snapshot.steady if is_able else _is_awaited(snapshot, cell_id)
-            if row.finished and cell_id in snapshot.cells:  # or it would run again after a drain
+            # keep it, or it would rerun after a drain
+            if row.finished and cell_id in snapshot.cells:
                 may_stay = may_stay or row.definition_revision == desired.definition_revision
             is_second = row.presence == ActualLrp.ORDINARY and _has_ordinary(home.get(cell_id, []))
             if may_stay and not is_second:
@@ -74,7 +75,7 @@ def _add_missing(
 
 
 def _is_awaited(snapshot: ClusterSnapshot, cell_id: str) -> bool:
-    """A cell that is missing, and to be used again when it comes back."""
+    """Return whether the cell is missing and will be used again when it returns."""
     cell = snapshot.cells.get(cell_id)
     return cell is not None and cell.state != Cell.PRESENT and not cell.HasField("drain")
 
@@ -93,7 +94,7 @@ def _best_first(row: ActualLrp) -> tuple[bool, bool, int, str]:
 
 
 def _free_indexes(rows: Collection[ActualLrp]) -> Iterator[int]:
-    """The lowest first."""
+    """Yield the unused indexes in ascending order."""
     taken = {row.index for row in rows}
     index = 0
     while True:

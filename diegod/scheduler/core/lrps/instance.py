@@ -14,7 +14,7 @@ from diegod.v1.record_pb2 import ActualLrp
 
 
 def withdraw_placements(process: ProcessInstances, slot: Slot) -> None:
-    """What is placed and not taken up."""
+    """Withdraw a placement that its cell has not claimed."""
     row = slot.ordinary
     if row is None or slot.returning or row.state != ActualLrp.UNCLAIMED:
         return
@@ -38,8 +38,11 @@ def create_missing(process: ProcessInstances, slot: Slot) -> None:
 
 
 def end_unhealthy(process: ProcessInstances, slot: Slot) -> None:
-    """So many at a time as the LRP can do without: what they all depend on may be at fault, and
-    then a restart helps nobody. Its end counts as a crash."""
+    """Stop an unhealthy instance, which counts as a crash.
+
+    Only as many stop at a time as the LRP can spare, because a shared dependency may be at fault,
+    and then restarts do not help.
+    """
     if is_unhealthy(slot) and slot.ordinary is not None and not process.is_lost(slot.ordinary):
         process.end(slot.ordinary, f"it is unhealthy: {slot.ordinary.unhealthy_reason}")
 

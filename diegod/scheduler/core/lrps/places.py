@@ -10,14 +10,16 @@ from diegod.scheduler.core.steps import Steps, in_portions
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Rollout
 
-#: Rows of which no more than a few fields are read between two chances for a break.
+#: The number of rows between two yields, if only a few fields of each are read.
 _LOOKED_AT = 1_000
 
 
 def is_at_rest(snapshot: ClusterSnapshot, desired: DesiredLrp, rows: Collection[ActualLrp]) -> bool:
-    """A cheap look: as many ordinary instances as there are indexes, all of the definition that is
-    wanted, running on cells where they may stay, and no rollout to finish. Most processes are so
-    most of the time."""
+    """Return whether the LRP needs no repair. This is a fast check for the common case.
+
+    Every index must have an ordinary instance of the current definition that runs on a cell where
+    it can stay, and no rollout may be in progress.
+    """
     if len(rows) != desired.instances or desired.mode == LrpDefinition.GLOBAL:
         return False
     if desired.rollout.state == Rollout.ROLLING or desired.stopped or desired.removing:
@@ -39,7 +41,7 @@ def is_at_rest(snapshot: ClusterSnapshot, desired: DesiredLrp, rows: Collection[
 def placed_out(
     planner: RepairPlanner, desired: DesiredLrp, rows: Collection[ActualLrp]
 ) -> Steps[ProcessInstances]:
-    """Each row at its place. A stopped LRP, or one that is being removed, has none."""
+    """Assign each row to its place. An LRP that is stopped or being removed has no places."""
     if desired.stopped or desired.removing:
         return ProcessInstances(planner, desired, {}, {}, _by_index(rows))
     if desired.mode == LrpDefinition.GLOBAL:
@@ -57,7 +59,7 @@ def _replicated(
     running, ordinary = ActualLrp.RUNNING, ActualLrp.ORDINARY
     for portion in in_portions(rows, _LOOKED_AT):
         yield
-        for row in portion:  # `is_settled`, spelled out: there may be thousands of rows
+        for row in portion:  # `is_settled` is inlined: there may be thousands of rows
             index = row.index
             if index >= count:
                 extra.append(row)

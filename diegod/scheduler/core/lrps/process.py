@@ -30,14 +30,14 @@ Place: TypeAlias = int | str
 
 @dataclass
 class Slot:
-    """A place that needs a look: at most one ordinary instance, and those that stand in for it."""
+    """A place that needs a check: at most one ordinary instance, plus any temporary ones."""
 
     index: int
-    cell_id: str = ""  # of a GLOBAL LRP
+    cell_id: str = ""  # set only for a GLOBAL LRP
     ordinary: ActualLrp | None = None
     evacuating: list[ActualLrp] = field(default_factory=list)
     suspects: list[ActualLrp] = field(default_factory=list)
-    #: The one of these that is to be the ordinary one again.
+    #: The evacuating or suspect instance that will become the ordinary one again.
     returning: ActualLrp | None = None
 
     def add(self, row: ActualLrp) -> None:
@@ -59,20 +59,24 @@ class Slot:
 class InstanceCounts:
     count: int
     old: Sequence[ActualLrp]
-    healthy: Sequence[ActualLrp]  # of the definition that is wanted
+    healthy: Sequence[ActualLrp]  # only those of the current definition
 
     @property
     def unfinished(self) -> int:
-        """How many are of the definition that is wanted, and not healthy yet."""
+        """The number of instances of the current definition that are not healthy yet."""
         return self.count - len(self.old) - len(self.healthy)
 
 
 class ProcessInstances:
-    """`settled`: the ordinary instances that run where they may stay, whatever their definition;
-    `slots`: the places to look at, some of which have a settled instance as well; `extra`: what is
-    at no place. Only what is settled nowhere else needs a slot, so that most rows cost little.
+    """The instances of one LRP, classified for one convergence pass.
 
-    `look_at_all` comes before any rule, `count_up` before whatever asks for the `tally`."""
+    - `settled`: the ordinary instances, of any definition, that run where they can stay.
+    - `slots`: the places that need a check. Some have a settled instance too.
+    - `extra`: the instances that belong to no place.
+
+    A place with only a settled instance gets no slot, so most rows are cheap. Call `look_at_all`
+    before any rule, and `count_up` before reading `tally`.
+    """
 
     def __init__(
         self,
@@ -91,13 +95,13 @@ class ProcessInstances:
         self.settled = settled
         self.slots = slots
         self.extra = extra
-        #: Instances that were told just now to serve until they are replaced.
+        #: The number of evacuations that have just been decided and are not in the snapshot yet.
         self.begun = 0
         self._tally: InstanceCounts | None = None
         self._ended: set[str] = set()
         self._returned: set[str] = set()
         self._unserved: set[Place] = set()
-        self._place_of: dict[str, Place] = {}  # where what is ended here may be missed
+        self._place_of: dict[str, Place] = {}  # by instance; to update `_unserved` when one stops
 
     def look_at_all(self) -> Steps[None]:
         for portion in in_portions(self.rows()) if self.planner.sent else ():
@@ -113,7 +117,7 @@ class ProcessInstances:
             yield from self._count_unserved()
 
     def count_up(self) -> Steps[None]:
-        """What `tally` is to say; once."""
+        """Compute `tally`, unless that is already done."""
         if self._tally is not None:
             return
         wanted, rolls = self.desired.definition_revision, self.desired.rollout.state
@@ -126,7 +130,7 @@ class ProcessInstances:
         old = [row for row in rows if row.definition_revision != wanted]
         yield
         if not old and rolls == Rollout.DONE:
-            self._tally = InstanceCounts(len(rows), old, rows)  # nobody asks how healthy they are
+            self._tally = InstanceCounts(len(rows), old, rows)  # their health is not needed
             return
         healthy: list[ActualLrp] = []
         for portion in in_portions(rows):
@@ -135,21 +139,21 @@ class ProcessInstances:
             healthy += (row for row in new if self.is_healthy(row))
         self._tally = InstanceCounts(len(rows), old, healthy)
 
-    # What may be asked of a row.
+    # Queries about one row.
 
     def is_old(self, row: ActualLrp) -> bool:
-        """Of another definition than the one that is wanted, be it an earlier or a later one."""
+        """Return whether its definition differs from the desired one. It may even be newer."""
         return row.definition_revision != self.desired.definition_revision
 
     def is_lost(self, row: ActualLrp) -> bool:
         return is_on_cell(row) and not self.snapshot.is_present(row.cell_id)
 
     def goes_at_once(self, row: ActualLrp) -> bool:
-        """Whether retiring it removes the row; otherwise its cell is asked to stop it first."""
+        """Return whether retiring it removes the row at once, without waiting for its cell."""
         return not is_on_cell(row) or self.is_lost(row)
 
     def serves(self, row: ActualLrp | None) -> bool:
-        """It runs, where it may be reached, and is not about to end."""
+        """Return whether it runs on a present cell and is not about to stop."""
         if row is None or row.state != ActualLrp.RUNNING or self._is_ending(row):
             return False
         return row.instance_guid not in self._ended and self.snapshot.is_present(row.cell_id)
@@ -178,10 +182,12 @@ class ProcessInstances:
         return must_listen_first(row, self.desired, self._old_open_ports)
 
     def may_end(self, row: ActualLrp, *, but: ActualLrp | None = None) -> Permission:
-        """What the BBS will say, too (`models.lifecycle.retirement`), with what is about to end or
-        to come
-        back seen as it will be; if only time is to pass, it is a deadline. `but`: one that does not
-        count as a replacement."""
+        """Return whether the instance may stop, by the BBS's own rule
+        (`models.lifecycle.retirement`).
+
+        Instances that are about to stop or return are treated as if they already had. If only time
+        must pass, set a deadline. `but` is an instance that does not count as a replacement.
+        """
         beside = [
             other
             for other in self._beside(row)
@@ -195,28 +201,31 @@ class ProcessInstances:
         return found
 
     def drained_cell(self, row: ActualLrp) -> Cell | None:
-        """The cell that it is on or placed on, if everything is moved away from there."""
+        """Return the cell that it runs or is placed on, if that cell is being drained."""
         cell_id = row.cell_id or row.placed_cell_id
         if not cell_id or cell_id in self.snapshot.steady or not self.snapshot.is_present(cell_id):
             return None
         return self.snapshot.cells[cell_id]
 
     def is_past_deadline(self, row: ActualLrp) -> bool:
-        """Whether its cell is drained and the time for that is over."""
+        """Return whether its cell is being drained and the drain deadline has passed."""
         cell = self.drained_cell(row)
         return cell is not None and self.planner.is_due(self.key, self.planner.drain_deadline(cell))
 
-    # What may be asked of the whole.
+    # Queries about the whole LRP.
 
     @property
     def is_rolling(self) -> bool:
-        """Whether old instances are replaced now. Old ones beside a rollout that is done are not of
-        its making (adopted after a restore, say); they are replaced all the same."""
+        """Whether old instances are being replaced.
+
+        This includes a finished rollout, because old instances can appear later, for example when
+        they are adopted after a restore.
+        """
         return self.desired.rollout.state in (Rollout.ROLLING, Rollout.DONE)
 
     @cached_property
     def waits_for_old(self) -> bool:
-        """Of an LRP whose versions must never run side by side: whether an old one is left."""
+        """Whether the LRP's versions must not run concurrently, and an old instance remains."""
         return self.rules.recreates and any(
             self.is_old(row) and not self.goes_at_once(row)
             for row in chain(self.rows(), self.extra)
@@ -243,7 +252,7 @@ class ProcessInstances:
         return not self.waits_for_old
 
     def rows(self) -> Iterator[ActualLrp]:
-        """All that are at their places."""
+        """Yield all instances that belong to a place."""
         for place, row in self.settled.items():
             if place not in self.slots:
                 yield row
@@ -252,16 +261,16 @@ class ProcessInstances:
 
     @property
     def tally(self) -> InstanceCounts:
-        """Of the settled instances at places that need no look."""
+        """The counts of the settled instances at places without a slot."""
         assert self._tally is not None
         return self._tally
 
     def open_slots(self) -> Iterator[Slot]:
-        """The slots of places that take an instance now."""
+        """Return the slots whose places can accept a new instance now."""
         return (slot for slot in self.slots.values() if self._takes(slot.cell_id))
 
     def _beside(self, row: ActualLrp) -> Iterable[ActualLrp]:
-        """All of its place."""
+        """Return all instances at this row's place, including the row."""
         slot = self.slots.get(self._place_of.get(row.instance_guid, row.index))
         return slot.rows() if slot is not None else (row,)
 
@@ -270,11 +279,11 @@ class ProcessInstances:
         return len(self._unserved) - (place in self._unserved)
 
     def unserved_beside(self, slot: Slot) -> int:
-        """Of an LRP that stops first: at how many other places nothing takes traffic."""
+        """Count the other places where no instance is available. Only for LRPs that stop first."""
         place: Place = slot.cell_id if self.is_global else slot.index
         return len(self._unserved) - (place in self._unserved)
 
-    # What may be done.
+    # Actions.
 
     def creation(self, slot: Slot, reason: str) -> Step:
         action = CreateInstance(
@@ -286,7 +295,10 @@ class ProcessInstances:
         return action, f"{self.desired.process_guid}/{slot.index}: {reason}"
 
     def end(self, row: ActualLrp, reason: str) -> bool:
-        """Unless its cell has been asked already, or a mass loss holds."""
+        """Retire the instance, and return whether that was decided.
+
+        Do nothing if it is already stopping, may not stop yet, or is protected by a mass loss.
+        """
         if row.instance_guid in self._ended or row.instance_guid in self._returned:
             return False
         if row.stopping and not self.goes_at_once(row):
@@ -301,14 +313,14 @@ class ProcessInstances:
         return True
 
     def stands_alone(self, slot: Slot) -> bool:
-        """Whether no other instance stands in for the ordinary one, or lingers after this pass."""
+        """Return whether the slot has no evacuating or suspect instance left after this pass."""
         return all(
             row.instance_guid in self._ended and self.goes_at_once(row)
             for row in slot.evacuating + slot.suspects
         )
 
     def begin_moving(self, slot: Slot, row: ActualLrp, why: str) -> bool:
-        """The instance serves on, and another one is made in its place."""
+        """Evacuate the instance and create its replacement. It keeps serving meanwhile."""
         if row.instance_guid in self._returned:
             return False
         if not self.unless_held(row, evacuation(row, why), self.creation(slot, why)):
@@ -318,8 +330,10 @@ class ProcessInstances:
         return True
 
     def has_returned(self, slot: Slot) -> None:
-        """From here on the rules see it as it is about to be; the next step on it needs the row's
-        next version."""
+        """Make later rules see the returning instance as the ordinary one.
+
+        No further step on it is allowed in this pass, because that needs the row's next version.
+        """
         row = slot.returning
         assert row is not None
         slot.evacuating = [each for each in slot.evacuating if each is not row]
@@ -328,11 +342,11 @@ class ProcessInstances:
         self._returned.add(row.instance_guid)
 
     def unless_held(self, row: ActualLrp, *steps: Step) -> bool:
-        """Steps that end or replace this row."""
+        """Decide steps that stop or replace this row, unless a mass loss pauses repairs."""
         return self.planner.decide_unless_held(self.key, steps, row.cell_id)
 
     def _count_unserved(self) -> Steps[None]:
-        """Once; then whatever is ended here changes it for its own place only."""
+        """Find the places with no available instance. `end` then updates only its own place."""
         for places in in_portions(list(dict.fromkeys(chain(self.settled, self.slots)))):
             yield
             for place in places:
@@ -357,16 +371,16 @@ class ProcessInstances:
         return row.instance_guid in self._ended or self._is_ending(row)
 
     def _is_ending(self, row: ActualLrp) -> bool:
-        """Its cell has been asked to stop it, or is about to be."""
+        """Return whether it is stopping, or its retirement is in flight."""
         return row.stopping or self._is_sent("RetireInstance", row)
 
     def _is_sent(self, action: str, row: ActualLrp) -> bool:
-        """Whether this is under way for it, and not to be seen yet."""
+        """Return whether this action on the row was sent, but is not in the snapshot yet."""
         sent = self.planner.sent
         return bool(sent) and RowVersion(action, row.instance_guid, row.provenance.revision) in sent
 
     def _takes(self, cell_id: str) -> bool:
-        """Whether this cell of a GLOBAL LRP takes a new instance at present."""
+        """Return whether the cell accepts a new instance now. Matters only for GLOBAL LRPs."""
         return not self.is_global or takes_more(self.snapshot, cell_id)
 
     def _returning(self, slot: Slot) -> ActualLrp | None:
@@ -380,8 +394,11 @@ class ProcessInstances:
         return next((row for row in slot.evacuating if self._is_wanted_back(slot, row)), None)
 
     def _is_back(self, suspect: ActualLrp) -> bool:
-        """On a cell that is drained it stays suspect until its replacement runs, as an evacuating
-        one does; at the deadline it is ended as an ordinary one."""
+        """Return whether a suspect instance can become ordinary again, because its cell is back.
+
+        On a cell that is being drained, it stays suspect until its replacement runs, like an
+        evacuating instance. At the drain deadline, it becomes ordinary and is stopped.
+        """
         if self._is_ending(suspect) or not self.snapshot.is_present(suspect.cell_id):
             return False
         if has_failed_over(self.snapshot.volumes, suspect):
@@ -389,9 +406,11 @@ class ProcessInstances:
         return self.drained_cell(suspect) is None or self.is_past_deadline(suspect)
 
     def _is_wanted_back(self, slot: Slot, row: ActualLrp) -> bool:
-        """What the brain moved away for a reason that is gone: a rollout that was taken back, a
-        drain that was called off, work that waits for its room no longer. What a person asked to
-        be replaced is replaced, and what moves for balance moves."""
+        """Return whether the brain evacuated the instance for a reason that no longer applies.
+
+        That is a rollback, a cancelled drain, or a preempting workload that no longer waits.
+        Evacuations that a user requested, and those for rebalancing, are never undone.
+        """
         if self._is_ending(row) or self.is_old(row) or not row.provenance.by.startswith("brain/"):
             return False
         if row.cell_id not in self.snapshot.steady or row.state != ActualLrp.RUNNING:
@@ -405,20 +424,20 @@ class ProcessInstances:
 
 
 def is_settled(row: ActualLrp) -> bool:
-    """As it should be, if its cell is."""
+    """Return whether the instance is ordinary, running and not unhealthy, ignoring its cell."""
     is_ordinary = row.presence == ActualLrp.ORDINARY
     is_running = row.state == ActualLrp.RUNNING and not row.stopping
     return is_ordinary and is_running and not row.unhealthy_reason
 
 
 def is_unhealthy(slot: Slot) -> bool:
-    """Whether the checks of an instance that is to stay say that it must be restarted."""
+    """Return whether the ordinary instance has failed its checks and is not stopping yet."""
     row = slot.ordinary
     return row is not None and row.unhealthy_reason != "" and not row.stopping
 
 
 def takes_more(snapshot: ClusterSnapshot, cell_id: str) -> bool:
-    """Whether the cell takes new work, room aside."""
+    """Return whether the cell accepts new workloads, regardless of its free capacity."""
     if cell_id not in snapshot.steady:
         return False
     cell = snapshot.cells[cell_id]

@@ -53,7 +53,7 @@ def repair_process(planner: RepairPlanner, process_guid: str) -> Steps[None]:
     yield from _at_each_place(end_replaced, process)
     yield from _at_each_place(replace_what_serves_nobody, process)
     found = yield from verdict(process)
-    if not isinstance(found, Failed):  # the next pass begins with the definition it falls back to
+    if not isinstance(found, Failed):  # after a failure, the next pass uses the fallback definition
         yield from move_away(process)
         yield from begin_replacing(process)
     apply_verdict(process, found)

@@ -32,8 +32,11 @@ def replace_what_serves_nobody(process: ProcessInstances, slot: Slot) -> None:
 
 
 def begin_replacing(process: ProcessInstances) -> Steps[None]:
-    """First what takes no traffic: nobody misses it. Then the last place first: index 0 is what
-    every LRP has, and often its first among equals."""
+    """Start replacing as many old instances as the update policy allows.
+
+    Unavailable instances go first, because they serve no traffic. The rest go from the highest
+    index down, because every LRP has index 0 and it often has a special role.
+    """
     if not process.is_rolling:
         return
     if process.rules.recreates:
@@ -64,7 +67,7 @@ def begin_replacing(process: ProcessInstances) -> Steps[None]:
 
 
 def is_canary_phase(process: ProcessInstances) -> bool:
-    """Whether only a few new instances are made until a person has looked at them."""
+    """Return whether the rollout creates only canaries until a user promotes them."""
     rollout = process.desired.rollout
     if rollout.state not in (Rollout.ROLLING, Rollout.CANARIES) or rollout.rolled_back:
         return False
@@ -80,8 +83,11 @@ def _replace(process: ProcessInstances, row: ActualLrp) -> bool:
 
 
 def _end_all_old(process: ProcessInstances) -> Steps[None]:
-    """A suspect one aside: whether it still runs is not known, and it goes when its replacement
-    runs or it is back."""
+    """Stop all old instances except suspect ones.
+
+    It is unknown whether a suspect still runs. It is stopped when its replacement runs or its cell
+    returns.
+    """
     in_order = sorted(process.rows(), key=lambda row: (row.index, row.instance_guid))
     for portion in in_portions(in_order):
         yield
@@ -93,7 +99,7 @@ def _end_all_old(process: ProcessInstances) -> Steps[None]:
 
 
 def _old_that_serve(process: ProcessInstances) -> Steps[list[ActualLrp]]:
-    """Where nothing is being replaced already."""
+    """Return the serving old instances at places where no replacement is in progress."""
     old: list[ActualLrp] = []
     for slots in in_portions(process.open_slots()):
         yield
@@ -130,7 +136,7 @@ def _standbys_first(process: ProcessInstances, old: list[ActualLrp]) -> Steps[li
 
 
 def _room(process: ProcessInstances) -> Steps[int]:
-    """How many more replacements may be under way."""
+    """Return how many more replacements can start within `max_in_flight`."""
     unfinished = process.tally.unfinished
     for rows in in_portions(process.tally.old):
         yield
@@ -148,8 +154,10 @@ def _is_done(process: ProcessInstances, row: ActualLrp | None) -> bool:
 
 
 def _spare(process: ProcessInstances) -> Steps[int]:
-    """How many that take traffic may end before others are there: a new one counts as soon as it
-    is healthy, an old one while it takes traffic."""
+    """Return how many available instances may stop before their replacements run.
+
+    A new instance counts as available once it is healthy, and an old one while it gets traffic.
+    """
     unavailable = process.tally.unfinished
     for rows in in_portions(process.tally.old):
         yield
@@ -179,7 +187,7 @@ def _has_a_stand_in(process: ProcessInstances, slot: Slot) -> bool:
 
 
 def _is_dispensable(process: ProcessInstances, slot: Slot, row: ActualLrp) -> bool:
-    """Whether the one that it was to replace goes on serving, and as well as it does."""
+    """Return whether the instance that `row` was to replace still serves at least as well."""
     if _has_a_stand_in(process, slot):
         return True
     return not process.is_available(row) and any(map(process.serves, slot.evacuating))

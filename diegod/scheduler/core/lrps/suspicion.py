@@ -9,8 +9,11 @@ from diegod.v1.record_pb2 import ActualLrp
 
 
 def replace_lost(process: ProcessInstances, slot: Slot) -> None:
-    """It becomes SUSPECT, unless it was to stop or only replaced one that is there still, or its
-    machine never comes back."""
+    """Mark an instance on a missing cell as SUSPECT, and create its replacement.
+
+    Retire it instead if it was going to stop, its predecessor still exists, or its cell was
+    removed.
+    """
     row = slot.ordinary
     if row is None or slot.returning or not process.is_lost(row):
         return
@@ -23,24 +26,24 @@ def replace_lost(process: ProcessInstances, slot: Slot) -> None:
 
 
 def settle_suspects(process: ProcessInstances, slot: Slot) -> None:
-    """One whose replacement runs goes, and one whose machine never comes back."""
+    """Retire the suspects whose replacements run, or whose cells will never return."""
     for row in slot.suspects:
         if row is not slot.returning and (why := why_settled(process, row)):
             process.end(row, why)
 
 
 def why_settled(process: ProcessInstances, row: ActualLrp) -> str:
-    """Why a suspect ends now; empty: it stays routable."""
+    """Return why a suspect is retired now, or "" if it stays routable."""
     found = process.may_end(row)
     return found.why if found.granted else ""
 
 
 def take_back(process: ProcessInstances, slot: Slot) -> None:
-    """An instance that is the ordinary one again: a suspect whose cell is back before its
-    replacement runs, or one that the brain wanted to move away for a reason that is gone.
+    """Make the slot's returning instance the ordinary one again.
 
-    The BBS allows that once no other ordinary instance is left; a replacement that is being started
-    has to be stopped by its cell first.
+    It is either a suspect whose cell returned before its replacement ran, or an instance whose
+    evacuation is no longer needed. The BBS allows this only if no other ordinary instance is left,
+    so a replacement that is starting must first be stopped by its cell.
     """
     if slot.returning is None:
         return

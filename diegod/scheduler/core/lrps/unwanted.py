@@ -19,7 +19,7 @@ from diegod.v1.record_pb2 import ActualLrp
 
 
 def end_unwanted(planner: RepairPlanner, rows: Collection[ActualLrp]) -> Steps[None]:
-    """Of an LRP that there is not."""
+    """Stop the instances of an LRP that does not exist, if their domain is fresh."""
     in_order = sorted(rows, key=lambda row: (row.index, row.presence, row.instance_guid))
     for portion in in_portions(in_order):
         yield
@@ -38,7 +38,7 @@ def retire_extra(process: ProcessInstances) -> Steps[None]:
 
 
 def forget(process: ProcessInstances) -> Steps[None]:
-    """The row of an LRP that is being removed goes with its last instance."""
+    """Delete the row of an LRP that is being removed, together with its last instance."""
     desired = process.desired
     if not desired.removing:
         return
@@ -68,7 +68,7 @@ def _is_domain_fresh(planner: RepairPlanner, row: ActualLrp) -> bool:
 
 
 def _is_ended_now(process: ProcessInstances, row: ActualLrp) -> bool:
-    """Whether this pass removes the row."""
+    """Return whether this pass removes the row."""
     is_kept = waits_for_freshness(row, process.desired)
     if is_kept and not _is_domain_fresh(process.planner, row):
         return False

@@ -13,8 +13,8 @@ from diegod.v1.record_pb2 import DesiredLrp
 
 @dataclass(frozen=True)
 class UpdateRules:
-    starts_first: bool  # a new instance runs before the one it replaces ends
-    recreates: bool  # all old ones end before any new one is made
+    starts_first: bool  # a new instance runs before the one that it replaces stops
+    recreates: bool  # all old instances stop before any new one is created
     max_in_flight: int
     max_unavailable: int
     canaries: int

@@ -26,7 +26,7 @@ class Failed:
 
 @dataclass(frozen=True)
 class Done:
-    """Every instance is of the definition that is wanted, and has been healthy for long enough."""
+    """Every instance has the current definition and has been healthy for long enough."""
 
 
 @dataclass(frozen=True)
@@ -38,7 +38,10 @@ Verdict: TypeAlias = Failed | Done | CanariesHealthy | None
 
 
 def verdict(process: ProcessInstances) -> Steps[Verdict]:
-    """None: it goes on. A stopped LRP has no instances to judge it by."""
+    """Return the outcome of the rollout, or None if it continues.
+
+    A stopped LRP has no outcome, because it has no instances to evaluate.
+    """
     desired, state = process.desired, process.desired.rollout.state
     if desired.stopped or desired.removing or state == Rollout.PAUSED:
         return None
@@ -91,8 +94,10 @@ def apply_verdict(process: ProcessInstances, found: Verdict) -> None:
 
 
 def _still_serving(process: ProcessInstances) -> int:
-    """The definition that users are served by, where no version was ever called stable: the one
-    before was replaced too soon for that."""
+    """Return the revision of an old definition that still serves, if no version is marked stable.
+
+    That happens if the previous version was replaced before it became stable. Otherwise return 0.
+    """
     if process.desired.rollout.stable_definition_revision:
         return 0
     old = (row for row in process.rows() if process.is_old(row) and process.is_available(row))
@@ -100,8 +105,11 @@ def _still_serving(process: ProcessInstances) -> int:
 
 
 def _found_out(process: ProcessInstances) -> Failed | None:
-    """A new instance that was taken for good crashed, or fails its checks: where the version can go
-    back, one is enough, and for a while after the update, too."""
+    """Fail if a new instance that had been healthy has crashed or fails its checks.
+
+    One such instance is enough, provided that a rollback is possible. This also applies for a while
+    after the rollout has finished.
+    """
     rollout = process.desired.rollout
     if rollout.rolled_back:
         return None
@@ -125,7 +133,7 @@ def _found_out(process: ProcessInstances) -> Failed | None:
 
 
 def _crashed_too_often(process: ProcessInstances) -> Failed | None:
-    """A new instance that waits for its restart: its immediate ones did not help."""
+    """Fail if a new instance has used up its immediate restarts and waits for a delayed one."""
     began_at = seconds(process.desired.rollout.began_at)
     for slot in process.slots.values():
         row = slot.ordinary
@@ -138,7 +146,7 @@ def _crashed_too_often(process: ProcessInstances) -> Failed | None:
 
 
 def _fails_status_check(process: ProcessInstances) -> Steps[Failed | None]:
-    """A new instance is unhealthy, although an old one is healthy."""
+    """Fail if a new instance is unhealthy although an old one is healthy."""
     for portion in in_portions(process.rows()):
         yield
         for row in portion:
@@ -150,7 +158,7 @@ def _fails_status_check(process: ProcessInstances) -> Steps[Failed | None]:
 
 
 def _waits_for_files(process: ProcessInstances) -> bool:
-    """Whether a cell is still fetching what a new instance begins with."""
+    """Return whether a cell is still downloading the image or files of a new instance."""
     planner = process.planner
     for row in process.rows():
         cell = planner.snapshot.cells.get(row.cell_id or row.placed_cell_id)

@@ -17,25 +17,25 @@ from diegod.scheduler.core.snapshot import CELL, ClusterSnapshot, Key
 from diegod.scheduler.core.steps import Steps
 from diegod.v1.record_pb2 import ActualLrp, Cell
 
-#: So long a cell has to be there first: others may join with it, or it may not stay.
+#: How long a new cell must be present before planning. More may join, or it may leave again.
 SETTLED_S = 30.0
-#: What joined longer ago was seen to by the brain before this one.
+#: Cells that joined longer ago than this were handled by the previous brain.
 _RECENTLY_S = 600.0
 
 
 class JoinedCells:
-    """What one term knows of them."""
+    """The newly joined cells and the planned moves, for one term of the brain."""
 
     def __init__(self, moves_max: int) -> None:
-        """`moves_max`: each time; 0: nothing is moved."""
+        """`moves_max` limits the moves of each plan. 0 disables rebalancing."""
         self._moves_max = moves_max
         self._since: dict[str, float] = {}  # when each cell registered
         self._due_at: float | None = None
         self._moves: deque[InstanceMove] = deque()
-        self._moving = ""  # the instance that has to be gone before the next move
+        self._moving = ""  # the instance that must be gone before the next move
 
     def notice(self, snapshot: ClusterSnapshot, keys: Iterable[Key], now: float) -> None:
-        """`keys`: what was touched since; the first time all cells are looked at."""
+        """Detect new cells among the changed `keys`. The first call checks all cells."""
         if not self._moves_max:
             return
         cell_ids = [key.guid for key in keys if key.kind == CELL] if self._since else snapshot.cells
@@ -52,7 +52,7 @@ class JoinedCells:
 
     @property
     def next_at(self) -> float | None:
-        """When there is something to plan."""
+        """The time of the next planning, or None."""
         return self._due_at
 
     @property
@@ -60,14 +60,17 @@ class JoinedCells:
         return bool(self._moves)
 
     def planning(self, snapshot: ClusterSnapshot, rules: PlacementRules, now: float) -> Steps[int]:
-        """How many instances are to move."""
+        """Plan the moves, and return their number."""
         self._due_at = None
         plan = yield from rebalancing_in_steps(snapshot, rules, now, moves_max=self._moves_max)
         self._moves = deque(plan.moves)
         return len(self._moves)
 
     def next_move(self, snapshot: ClusterSnapshot, busy: Collection[str]) -> Decision | None:
-        """None while the last one goes on. `busy`: rows that something is under way for."""
+        """Return the next move, or None if there is none or the last one is still in progress.
+
+        `busy` holds the rows with a decision in flight.
+        """
         if self._moving in busy or _is_leaving(snapshot.instances.get(self._moving)):
             return None
         while self._moves:

@@ -23,7 +23,7 @@ from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.scheduler.core.steps import Steps, in_one_go, in_portions
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Rollout
 
-#: Instances of one cell that are looked at for one move.
+#: The maximum number of a cell's instances that are tried for one move.
 _TRIED_MAX = 50
 
 
@@ -33,7 +33,7 @@ class InstanceMove:
     index: int
     instance_guid: str
     from_cell_id: str
-    to_cell_id: str  # as the auction would choose now
+    to_cell_id: str  # the cell that the auction would choose now
     memory_mb: int
     volume: str = ""  # a replicated volume: it is moved, and the instance follows
     volume_index: int = 0
@@ -42,10 +42,10 @@ class InstanceMove:
 @dataclass(frozen=True)
 class RebalancePlan:
     moves: tuple[InstanceMove, ...]
-    moves_min: int  # with fewer the same can't be reached, whoever moves what
-    crowded_before: int  # LRPs with instances together that could be apart
+    moves_min: int  # a lower bound on the moves that any plan needs for this result
+    crowded_before: int  # the number of LRPs whose instances could be spread better
     crowded_after: int
-    #: Between the fullest and the emptiest cell, as a share of their memory.
+    #: The difference in used memory fraction between the fullest and the emptiest cell.
     imbalance_before: float
     imbalance_after: float
 
@@ -57,7 +57,7 @@ def rebalancing(
     tolerance: float = 0.05,
     moves_max: int = 100,
 ) -> RebalancePlan:
-    """`tolerance`: by how much of its memory a cell may be fuller than its zone."""
+    """Plan the moves. A cell's used memory fraction may exceed its zone's by `tolerance`."""
     return in_one_go(
         rebalancing_in_steps(snapshot, rules, now, tolerance, moves_max, with_volumes=True)
     )
@@ -136,7 +136,7 @@ class _Planner:
         self._most_mb = self._levels(of_all_zones=across_zones)
         zone_of = self._cells.zone_of
         rows = sorted(self._open, key=self._excess_mb, reverse=True)
-        if across_zones:  # only out of a zone that is fuller as a whole
+        if across_zones:  # move only out of zones that are overloaded as a whole
             excess_mb = {
                 zone: sum(map(self._excess_mb, its)) for zone, its in self._open_in.items()
             }
@@ -158,7 +158,7 @@ class _Planner:
         return found
 
     def _fullest(self, guid: str) -> int | None:
-        """The cell with most of an LRP, in the zone with most of it; None: others have as many."""
+        """Return the LRP's fullest cell in its fullest zone, or None if it is evenly spread."""
         siblings, zone_of = self._cells.siblings(guid), self._cells.zone_of
         on_cell = siblings.on_cell
         taken = [row for row, count in on_cell.items() if count]
@@ -197,13 +197,13 @@ class _Planner:
         return self._moved(row, there[-1], is_better) if there else None
 
     def _least_moves_apart(self, guid: str) -> int:
-        """Out of the zones that have more than their share."""
+        """Return a lower bound on the moves out of zones that have more than their share."""
         counts = self._cells.siblings(guid).in_zone
         share = -(-sum(counts) // len(self._open_in))
         return max(1, sum(max(0, count - share) for count in counts))
 
     def _move_from(self, row: int, *, across_zones: bool) -> InstanceMove | None:
-        """The smallest that is enough, or else the largest there is."""
+        """Move the smallest instance that removes the cell's excess, or else the largest one."""
         excess, candidates = self._excess_mb(row), self._movable.get(self._cells.cell_ids[row], [])
         zone_of = self._cells.zone_of
         if across_zones:
@@ -221,7 +221,7 @@ class _Planner:
         return None
 
     def _may_leave_zone(self, instance: ActualLrp, zone: int) -> bool:
-        """For one with fewer of its LRP, which is then no less spread."""
+        """Return whether another zone has fewer instances of its LRP, so a move keeps it spread."""
         in_zone = self._cells.siblings(instance.process_guid).in_zone
         return any(in_zone[other] < in_zone[zone] for other in self._open_in)
 
@@ -248,8 +248,11 @@ class _Planner:
     def _choice(
         self, row: int, instance: ActualLrp, is_better: Callable[[int], bool]
     ) -> int | None:
-        """Where it would go, if that is worth it. Where it leaves it keeps no sibling away, and yet
-        has its room until the new one runs."""
+        """Return the row that the auction would move the instance to, or None if that is no better.
+
+        During the auction, the old instance does not count as a sibling, but it still uses its
+        capacity, because it runs until the new one does.
+        """
         work_item, cells = pending_instance(instance), self._cells
         work = work_item.work
         self._count(row, work, -1)
@@ -258,7 +261,7 @@ class _Planner:
             self._count(row, work, 1)
             return None
         to = cells.row_of[plan.placements[0].cell_id]
-        cells.rows.starting[to] -= 1  # before the next move it runs
+        cells.rows.starting[to] -= 1  # it will be running before the next move starts
         if to != row and is_better(to):
             cells.free(row, work)
             return to
@@ -273,7 +276,7 @@ class _Planner:
         siblings.in_zone[self._cells.zone_of[row]] += more
 
     def _levels(self, *, of_all_zones: bool = False) -> list[float]:
-        """How much of each cell may be used: a little more than of its zone, or of all zones."""
+        """Return each cell's memory limit: the zone's or cluster's usage plus the tolerance."""
         used, total = [0.0] * self._cells.zone_count, [0.0] * self._cells.zone_count
         for row in self._open:
             zone = self._cells.zone_of[row]
@@ -289,7 +292,9 @@ class _Planner:
         ]
 
     def _least_moves(self, row: int) -> int:
-        """From this cell, the largest first."""
+        """Return the fewest moves that remove this cell's excess, taking the largest instances
+        first.
+        """
         excess, count = self._excess_mb(row), 0
         for instance in reversed(self._movable.get(self._cells.cell_ids[row], [])):
             if excess <= 0:
@@ -315,7 +320,11 @@ class _Planner:
 def _movable(
     snapshot: ClusterSnapshot, stateful: Collection[ActualLrp]
 ) -> Steps[dict[str, list[ActualLrp]]]:
-    """By cell, the smallest first. What must not run twice stays, and what is not at rest."""
+    """Return the movable instances by cell, smallest first.
+
+    An LRP is excluded if it must not run twice, or if not all of its instances are running and
+    routable.
+    """
     found: dict[str, list[ActualLrp]] = {}
     for portion in in_portions(snapshot.desired):
         yield
@@ -330,7 +339,7 @@ def _movable(
 
 
 def movable_rows(snapshot: ClusterSnapshot, process_guid: str) -> Collection[ActualLrp]:
-    """The instances of an LRP, if they may be moved and all of them are at rest."""
+    """Return an LRP's instances if they may move and all are running and routable, else none."""
     desired = snapshot.desired.get(process_guid)
     if desired is None or not may_move(desired) or snapshot.network_guests_of(process_guid):
         return ()

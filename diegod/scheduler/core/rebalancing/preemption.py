@@ -26,11 +26,11 @@ from diegod.scheduler.core.rebalancing.moves import is_at_rest, is_tied_to_host,
 from diegod.scheduler.core.snapshot import PROCESS, ClusterSnapshot, pids_of
 from diegod.v1.record_pb2 import ActualLrp, PlacementObstacle
 
-#: Cells that are looked at for one work: those that lack least.
+#: The number of cells that are tried for one workload, starting with the smallest shortfall.
 _CELLS_TRIED = 20
-#: Kinds of work for which no room can be made: so many are passed over in one auction.
+#: An auction gives up on preemption after it has failed for this many kinds of workload.
 _KINDS_TRIED = 10
-#: The cells as they are now, each time anew: with all that is on its way to them.
+#: Builds a new table of the current cells, including the placements in flight.
 Cells: TypeAlias = Callable[[], CellTable]
 
 
@@ -40,7 +40,10 @@ def preemption(
     rules: PlacementRules,
     cells: Cells,
 ) -> list[Decision]:
-    """What has to move for the first of these that room can be made for; others come later."""
+    """Return the moves for the first rejected workload that preemption can help.
+
+    The other workloads are handled in later auctions.
+    """
     waited_for = {row.makes_way_for for row in snapshot.making_way.values()}
     in_vain: set[tuple[int, Work]] = set()
     for refusal in refusals:
@@ -59,8 +62,10 @@ def preemption(
 
 
 def claims(snapshot: ClusterSnapshot, cells: CellTable) -> dict[str, int]:
-    """The row of the cell that is being cleared, for each task and instance that waits for it.
-    Its room is taken from now on."""
+    """Withhold capacity for each task and instance that waits for preempted instances to leave.
+
+    Return the row of the cell that is being cleared for each, by guid.
+    """
     found: dict[str, int] = {}
     for mover in snapshot.making_way.values():
         guid, row = mover.makes_way_for, cells.row_of.get(mover.cell_id)
@@ -77,7 +82,7 @@ def claims(snapshot: ClusterSnapshot, cells: CellTable) -> dict[str, int]:
 def place_claimant(
     auction: Auction, work_item: PendingWork, row: int
 ) -> Placement | PlacementRefusal:
-    """With the room that is held for it."""
+    """Place a preempting workload, using the capacity that is withheld for it on `row`."""
     cells = auction.cells
     cells.free(row, work_item.work)
     result = Auction(cells, auction.rules).place(work_item)
@@ -110,7 +115,7 @@ class _Lack:
 
 
 def _likeness(work: Work) -> Work:
-    """Whose it is counts only where its siblings keep it off cells."""
+    """Return a key for equivalent workloads. The guid matters only with per-cell or zone limits."""
     has_limit = work.max_per_cell or work.max_per_zone
     return replace(work, guid=work.guid if has_limit else "", index=0)
 
@@ -118,7 +123,7 @@ def _likeness(work: Work) -> Work:
 def _movers(
     snapshot: ClusterSnapshot, work_item: PendingWork, rules: PlacementRules, cells: Cells
 ) -> Sequence[ActualLrp]:
-    """The fewest of one cell that are enough, and have a place elsewhere."""
+    """Return the fewest instances of one cell that free enough capacity and fit elsewhere."""
     table, work = cells(), work_item.work
     columns = table.columns(work)
     possible = np.ones(len(columns), dtype=np.bool_)
@@ -126,7 +131,7 @@ def _movers(
         for each in rules.filters.values():
             if not isinstance(each, RoomFilter):
                 possible &= each.admits(columns, work)
-    except Exception:  # a plugin's filter that fails refuses; the next auction names it
+    except Exception:  # a failing filter rejects all cells; the next auction reports it
         return []
     lacks = {row: _lack(table, row, work) for row in np.flatnonzero(possible).tolist()}
     nearest = sorted(lacks, key=lambda row: (lacks[row].memory_mb, lacks[row].containers, row))
@@ -142,7 +147,10 @@ def _movers(
 
 
 def _enough(snapshot: ClusterSnapshot, cell_id: str, lack: _Lack, priority: int) -> list[ActualLrp]:
-    """The smallest that is enough, or else the largest and what is needed beside it."""
+    """Choose instances that cover the shortfall, or none if that is impossible.
+
+    Take the smallest one that is enough. If none is, take the largest and repeat.
+    """
     left = sorted(_below(snapshot, cell_id, priority), key=_size)
     taken: list[ActualLrp] = []
     while lack.is_left and left:
@@ -153,7 +161,7 @@ def _enough(snapshot: ClusterSnapshot, cell_id: str, lack: _Lack, priority: int)
 
 
 def _below(snapshot: ClusterSnapshot, cell_id: str, priority: int) -> Iterator[ActualLrp]:
-    """What may leave the cell for something of this priority."""
+    """Yield the cell's instances that a workload of this priority can preempt."""
     for key in snapshot.keys_on(cell_id):
         desired = snapshot.desired.get(key.guid) if key.kind == PROCESS else None
         if desired is None or not may_move(desired) or snapshot.network_guests_of(key.guid):

@@ -19,12 +19,12 @@ from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 
 @dataclass(frozen=True)
 class Crowding:
-    """Instances that are together, though one of them could be elsewhere."""
+    """Instances of one LRP that share a cell or zone, although one of them could run elsewhere."""
 
     process_guid: str
-    index: int  # of one that could be moved
+    index: int  # an instance that could be moved
     cell_id: str
-    count: int  # on that cell
+    count: int  # the number of instances on that cell
     better_cell_id: str
 
 
@@ -77,7 +77,7 @@ def crowding(snapshot: ClusterSnapshot, rules: PlacementRules, guid: str) -> Cro
 
 
 def _choice(snapshot: ClusterSnapshot, rules: PlacementRules, row: ActualLrp) -> str:
-    """Where it would go now; empty: nowhere."""
+    """Return the cell that the auction would choose for the instance now, or "" if none."""
     plan = run_auction([pending_instance(row)], CellTable.of(snapshot), rules)
     return plan.placements[0].cell_id if plan.placements else ""
 

@@ -1,7 +1,7 @@
-"""The sender against real connections to a server that says what the test wants.
+"""Tests of the HTTP sender, over real connections to a scripted local server.
 
-Names of the outside lead to that server, too: the test resolves them to an outside address, and
-dials what listens here when that very address is asked for.
+External host names reach that server too: the test resolves them to a public address, and dials the
+local server when the sender connects to that address.
 """
 
 import asyncio
@@ -35,7 +35,7 @@ def status(line: str, **headers: str) -> bytes:
 
 
 class Site:
-    """Answers one after the other; remembers what it was asked."""
+    """A server that sends scripted responses in order, and records the requests."""
 
     def __init__(self) -> None:
         self.answers: list[bytes] = [OK]
@@ -57,7 +57,7 @@ class Site:
 
     @property
     def asked(self) -> list[str]:
-        """ "/path of host" of each request."""
+        """The path and host of each request, in the form "/path of host"."""
         return [
             f"{head.split()[1]} of {head.split('Host: ')[1].splitlines()[0]}" for head in self.heads
         ]
@@ -72,7 +72,7 @@ async def site() -> AsyncIterator[Site]:
 
 
 class Outside:
-    """A world in which names ending in .example are outside, and are all that one server."""
+    """A resolver and dialer that give .example names a public address, served locally."""
 
     def __init__(self, port: int) -> None:
         self.port = port
@@ -101,7 +101,7 @@ async def post(
 
 
 class TestOneRequest:
-    async def test_it_is_an_ordinary_one(self, site: Site) -> None:
+    async def test_request_is_a_plain_json_post_without_credentials(self, site: Site) -> None:
         assert await post(site.url("/done?x=1")) == CallbackResponse(200)
         (head,) = site.heads
         lines = head.split("\r\n")
@@ -114,26 +114,26 @@ class TestOneRequest:
         assert site.bodies == [b'{"a": 1}']
 
     @pytest.mark.parametrize("code", [204, 304, 400, 404, 410, 429, 500, 503])
-    async def test_every_status_is_told_as_it_is(self, site: Site, code: int) -> None:
+    async def test_status_is_returned_unchanged(self, site: Site, code: int) -> None:
         site.answers = [status(f"{code} Whatever")]
         assert await post(site.url()) == CallbackResponse(code)
 
-    async def test_an_interim_answer_is_not_the_answer(self, site: Site) -> None:
+    async def test_interim_response_is_skipped(self, site: Site) -> None:
         site.answers = [b"HTTP/1.1 103 Early Hints\r\nLink: </x>\r\n\r\n" + OK]
         assert await post(site.url()) == CallbackResponse(200)
 
-    async def test_nobody_listens(self) -> None:
+    async def test_refused_connection_is_a_retryable_error(self) -> None:
         answer = await post(f"http://127.0.0.1:{free_port()}/")
         assert answer.status == 0
         assert "Connect call failed" in answer.error or "refused" in answer.error.lower()
         assert not answer.give_up
 
-    async def test_a_name_without_an_address(self) -> None:
+    async def test_unresolvable_host_is_a_retryable_error(self) -> None:
         answer = await post("http://nobody.example/")
         assert answer.error.startswith("cannot resolve nobody.example")
         assert not answer.give_up
 
-    async def test_a_url_that_can_never_be_called_is_given_up(self) -> None:
+    async def test_unsupported_url_scheme_is_a_final_error(self) -> None:
         answer = await post("gopher://example.com/")
         assert answer == CallbackResponse(
             error="gopher://example.com/ must start with http:// or https://", give_up=True
@@ -150,22 +150,24 @@ class TestOneRequest:
             (b"HTTP/1.1 200 OK\r\nX: " + bytes(70_000) + b"\r\n\r\n", "more than 64 KiB"),
         ],
     )
-    async def test_what_is_not_http(self, site: Site, said: bytes, error: str) -> None:
+    async def test_invalid_http_response_is_an_error(
+        self, site: Site, said: bytes, error: str
+    ) -> None:
         site.answers = [said]
         answer = await post(site.url())
         assert answer.status == 0
         assert error in answer.error
 
-    async def test_who_says_nothing_is_not_waited_for_longer_than_asked(self, site: Site) -> None:
-        held: list[asyncio.StreamWriter] = []  # one that nobody has is closed
+    async def test_silent_server_times_out(self, site: Site) -> None:
+        held: list[asyncio.StreamWriter] = []  # keep a reference, or the connection is closed
         site.answers, site.then = [b""], held.append
         answer = await post(site.url(), timeout_s=0.2)
         for writer in held:
             writer.close()
         assert answer == CallbackResponse(error="no response within 0.2 s")
 
-    async def test_a_body_without_an_end_holds_nobody_up(self, site: Site) -> None:
-        """Its status has been heard: the rest is taken in for a second and no longer."""
+    async def test_endless_response_body_does_not_block_the_sender(self, site: Site) -> None:
+        """Once the status has arrived, the body is read for at most a second."""
         site.answers = [b"HTTP/1.1 200 OK\r\n\r\n"]
         site.then = lambda writer: drips.append(asyncio.create_task(_drip(writer)))
         drips: list[asyncio.Task[None]] = []
@@ -188,13 +190,13 @@ class TestAddresses:
         "host",
         ["169.254.169.254", "[fe80::1]", "[::ffff:169.254.169.254]", "0xa9fea9fe", "2852039166"],
     )
-    async def test_a_link_local_one_is_never_called(self, host: str) -> None:
+    async def test_link_local_address_is_never_dialled(self, host: str) -> None:
         outside = Outside(0)
         answer = await post(f"http://{host}/latest/meta-data", outside.sender())
         assert "is link-local" in answer.error
         assert outside.dialled == []
 
-    async def test_a_literal_one_is_given_up_but_a_name_may_be_mended(self) -> None:
+    async def test_denial_is_final_for_a_literal_address_but_not_for_a_name(self) -> None:
         assert (await post("http://169.254.169.254/")).give_up
         outside = Outside(0)
         outside.names["cloud.example"] = ["169.254.169.254"]
@@ -202,22 +204,20 @@ class TestAddresses:
         assert answer.error == "request to cloud.example denied: 169.254.169.254 is link-local"
         assert not answer.give_up
 
-    async def test_the_connection_is_made_to_the_address_that_was_looked_at(
-        self, site: Site
-    ) -> None:
+    async def test_sender_dials_the_address_that_passed_the_checks(self, site: Site) -> None:
         outside = Outside(site.port)
         outside.names["two.example"] = ["169.254.169.254", OUTSIDE]
         assert await post("http://two.example/", outside.sender()) == CallbackResponse(200)
         assert outside.dialled == [OUTSIDE]
         assert site.asked == ["/ of two.example"]
 
-    async def test_loopback_in_an_odd_spelling_is_loopback(self, site: Site) -> None:
-        """The definition may name it."""
+    async def test_loopback_address_in_hex_notation_is_allowed(self, site: Site) -> None:
+        """A task's own callback URL may point to loopback."""
         assert await post(f"http://0x7f000001:{site.port}/") == CallbackResponse(200)
 
 
 class TestRedirects:
-    async def test_the_outside_is_followed_and_the_post_kept(self, site: Site) -> None:
+    async def test_redirect_to_a_public_host_repeats_the_post(self, site: Site) -> None:
         site.answers = [
             status("307 Temporary Redirect", Location="http://b.example/b"),
             status("308 Permanent Redirect", Location="/c"),
@@ -254,7 +254,7 @@ class TestRedirects:
             "inside.example",
         ],
     )
-    async def test_the_inside_is_not(self, site: Site, host: str) -> None:
+    async def test_redirect_to_an_internal_address_is_denied(self, site: Site, host: str) -> None:
         outside = Outside(site.port)
         outside.names["inside.example"] = ["10.0.0.7"]
         site.answers = [status("307 Over There", Location=f"http://{host}:{site.port}/")]
@@ -263,13 +263,13 @@ class TestRedirects:
         assert not answer.give_up
         assert outside.dialled == [OUTSIDE]
 
-    async def test_three_times_and_no_more(self, site: Site) -> None:
+    async def test_at_most_three_redirects_are_followed(self, site: Site) -> None:
         site.answers = [status("307 On", Location="http://b.example/")]
         answer = await post("http://a.example/", Outside(site.port).sender())
         assert answer == CallbackResponse(307, "redirected more than 3 times")
         assert len(site.heads) == 4
 
-    async def test_a_redirect_to_nowhere(self, site: Site) -> None:
+    async def test_redirect_to_an_invalid_url_is_an_error(self, site: Site) -> None:
         site.answers = [status("307 On", Location="http://user:word@b.example/")]
         answer = await post("http://a.example/", Outside(site.port).sender())
         assert answer == CallbackResponse(
@@ -280,7 +280,7 @@ class TestRedirects:
 class TestTls:
     @pytest_asyncio.fixture
     async def secure(self, tmp_path: Path) -> AsyncIterator[tuple[Site, ssl.SSLContext]]:
-        """A site for localhost and a.example, and whoever trusts its authority."""
+        """An HTTPS server for localhost and a.example, and a client context that trusts its CA."""
         authority = careless_authority(time.time())
         pair = authority.sign([*LOOPBACK, dns("a.example")], time.time())
         chain, key = tmp_path / "site.crt", tmp_path / "site.key"
@@ -294,7 +294,7 @@ class TestTls:
             site.port = server.sockets[0].getsockname()[1]
             yield site, verifying_context(authority.certificate_pem.decode())
 
-    async def test_the_certificate_is_for_the_name_though_an_address_is_dialled(
+    async def test_certificate_is_verified_against_the_host_name(
         self, secure: tuple[Site, ssl.SSLContext]
     ) -> None:
         site, tls = secure
@@ -306,7 +306,7 @@ class TestTls:
         assert "certificate is not valid for" in answer.error
         assert len(site.heads) == 1
 
-    async def test_an_authority_that_nobody_trusts(
+    async def test_certificate_from_an_untrusted_ca_is_rejected(
         self, secure: tuple[Site, ssl.SSLContext]
     ) -> None:
         answer = await post("https://a.example/x", Outside(secure[0].port).sender())
@@ -326,13 +326,13 @@ class TestTls:
 class TestEgressRulesOfTheDomain:
     RULES = (EgressRule(protocol="tcp", destinations=[OUTSIDE], ports=["80"]),)
 
-    async def test_only_an_address_that_they_allow_is_dialled(self, site: Site) -> None:
+    async def test_only_an_address_that_the_egress_rules_allow_is_dialled(self, site: Site) -> None:
         world = Outside(site.port)
         world.names["hook.example"] = ["127.0.0.1", OUTSIDE]
         answer = await world.sender().post("http://hook.example/", b"", 10, "k", self.RULES)
         assert (answer, world.dialled) == (CallbackResponse(200), [OUTSIDE])
 
-    async def test_they_apply_to_a_redirect(self, site: Site) -> None:
+    async def test_egress_rules_apply_to_redirects(self, site: Site) -> None:
         world = Outside(site.port)
         site.answers = [status("307 Moved", Location="http://other.example:81/"), OK]
         answer = await world.sender().post("http://hook.example/", b"", 10, "k", self.RULES)

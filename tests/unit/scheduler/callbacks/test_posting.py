@@ -1,4 +1,4 @@
-"""Callbacks as receivers hear them: at least once, whatever becomes of brains and posts."""
+"""Callbacks are delivered at least once, even if brains or requests fail."""
 
 import asyncio
 import json
@@ -19,7 +19,7 @@ POLICY = {"backoff_ms": 1000, "max_backoff_ms": 4000, "give_up_after_ms": 60_000
 
 
 class Receiver:
-    """Answers what the test says, one after the other and the last for ever, after `takes_s`."""
+    """Returns the scripted responses in order after `takes_s`, and then repeats the last one."""
 
     def __init__(self, *answers: CallbackResponse | Exception, takes_s: float = 0.1) -> None:
         self.answers = list(answers) or [CallbackResponse(200)]
@@ -79,7 +79,7 @@ class Stage:
 
 
 def states(cluster: Cluster, guid: str = "t") -> list[str]:
-    """Each state that the row has been in, in order."""
+    """Return the states that the task has been in, in order."""
     names = [
         Task.State.Name(change.task.state)
         for change in cluster.board.history
@@ -89,7 +89,7 @@ def states(cluster: Cluster, guid: str = "t") -> list[str]:
 
 
 class TestThroughABrain:
-    def test_the_end_of_a_task_is_told_once(self) -> None:
+    def test_completed_task_is_posted_once(self) -> None:
         receiver = Receiver()
 
         async def scenario(cluster: Cluster) -> None:
@@ -108,7 +108,7 @@ class TestThroughABrain:
         assert receiver.keys == [f"t/{task.attempt}"]
         assert states(cluster) == ["PENDING", "RUNNING", "COMPLETED", "RESOLVING", "COMPLETED"]
 
-    def test_a_receiver_that_is_not_well_is_asked_again_ever_less_often(self) -> None:
+    def test_failing_receiver_is_retried_with_backoff(self) -> None:
         receiver = Receiver(
             *[CallbackResponse(503)] * 4, CallbackResponse(error="refused"), CallbackResponse(200)
         )
@@ -136,7 +136,9 @@ class TestThroughABrain:
             (RuntimeError("bug"), "the brain could not send the request: RuntimeError('bug')"),
         ],
     )
-    def test_what_goes_wrong_is_in_the_row(self, answer: CallbackResponse, last_error: str) -> None:
+    def test_callback_error_is_stored_in_the_task(
+        self, answer: CallbackResponse, last_error: str
+    ) -> None:
         async def scenario(cluster: Cluster) -> None:
             stage = Stage(cluster)
             stage.start(Receiver(answer))
@@ -147,7 +149,7 @@ class TestThroughABrain:
 
         play(scenario)
 
-    def test_it_is_given_up_as_the_task_said(self) -> None:
+    def test_callback_is_abandoned_after_give_up_after_ms(self) -> None:
         receiver = Receiver(CallbackResponse(500))
 
         async def scenario(cluster: Cluster) -> None:
@@ -161,7 +163,7 @@ class TestThroughABrain:
 
         play(scenario)
 
-    def test_a_receiver_without_an_answer_is_left_after_20_s(self) -> None:
+    def test_unresponsive_receiver_times_out_after_20_s(self) -> None:
         receiver = Receiver(takes_s=1000)
 
         async def scenario(cluster: Cluster) -> None:
@@ -173,7 +175,7 @@ class TestThroughABrain:
 
         play(scenario)
 
-    def test_slow_receivers_hold_up_nothing_and_only_so_many_are_asked_at_once(self) -> None:
+    def test_concurrent_posts_are_limited_and_do_not_delay_placements(self) -> None:
         receiver = Receiver(takes_s=8)
 
         async def scenario(cluster: Cluster) -> None:
@@ -192,7 +194,7 @@ class TestThroughABrain:
             f"t{n}" for n in range(90)
         )
 
-    def test_a_brain_without_a_sender_leaves_them_to_others(self) -> None:
+    def test_brain_without_a_sender_claims_no_callbacks(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             stage = Stage(cluster)
             stage.start(None)
@@ -204,7 +206,7 @@ class TestThroughABrain:
 
 
 class TestBrainsThatFail:
-    def test_one_that_is_killed_while_it_posts_is_followed_by_one_that_posts_again(self) -> None:
+    def test_next_brain_repeats_the_post_of_a_killed_brain(self) -> None:
         first, second = Receiver(takes_s=5), Receiver()
 
         async def scenario(cluster: Cluster) -> None:
@@ -225,8 +227,8 @@ class TestBrainsThatFail:
         play(scenario)
         assert first.keys == second.keys
 
-    def test_one_whose_answers_get_lost_still_tells_it(self) -> None:
-        """Nobody knows whether the claim was made: it is left alone, and opened again."""
+    def test_callback_is_delivered_after_a_claim_with_unknown_outcome(self) -> None:
+        """The brain cannot know whether its claim was granted, so it waits for the reopening."""
         receiver = Receiver()
 
         async def scenario(cluster: Cluster) -> None:
@@ -242,7 +244,7 @@ class TestBrainsThatFail:
         play(scenario)
         assert len(receiver.heard) == 1
 
-    def test_an_answer_is_told_until_the_bbs_has_it(self) -> None:
+    def test_result_is_resubmitted_until_the_bbs_accepts_it(self) -> None:
         receiver = Receiver(takes_s=1)
 
         async def scenario(cluster: Cluster) -> None:
@@ -258,7 +260,7 @@ class TestBrainsThatFail:
         play(scenario)
         assert len(receiver.heard) == 1
 
-    def test_a_watch_that_lags_does_not_make_it_say_anything_twice(self) -> None:
+    def test_lagging_watch_causes_no_duplicate_commands(self) -> None:
         receiver = Receiver()
 
         async def scenario(cluster: Cluster) -> None:
@@ -275,7 +277,7 @@ class TestBrainsThatFail:
 
 
 class TestTheMessage:
-    def test_it_says_what_became_of_the_task(self) -> None:
+    def test_body_contains_the_task_result(self) -> None:
         task = a_task(
             "t",
             Task.COMPLETED,
@@ -306,23 +308,23 @@ class TestTheMessage:
             "exit_status": 3,
         }
 
-    def test_an_exit_status_that_nobody_knows_is_null(self) -> None:
+    def test_unknown_exit_status_is_null(self) -> None:
         assert json.loads(body(a_task("t", Task.COMPLETED)))["exit_status"] is None
 
     @pytest.mark.parametrize(
         ("statuses", "is_heard"),
         [((200, 201, 204, 299, 400, 404, 429, 499), True), ((0, 199, 300, 307, 500, 503), False)],
     )
-    def test_2xx_and_4xx_are_heard(self, statuses: Sequence[int], is_heard: bool) -> None:
+    def test_2xx_and_4xx_count_as_delivered(self, statuses: Sequence[int], is_heard: bool) -> None:
         for status in statuses:
             action = finish(a_task("t", Task.RESOLVING), CallbackResponse(status)).action
             assert (action.delivered, action.http_status) == (is_heard, status)
             assert bool(action.error) != is_heard
 
-    def test_a_status_with_an_error_is_not_heard(self) -> None:
+    def test_status_with_an_error_is_not_delivered(self) -> None:
         action = finish(a_task("t", Task.RESOLVING), CallbackResponse(302, "redirected")).action
         assert (action.delivered, action.error) == (False, "redirected")
 
-    def test_the_version_that_was_claimed_is_named(self) -> None:
+    def test_finish_command_carries_the_claimed_revision(self) -> None:
         claimed = a_task("t", Task.RESOLVING, provenance=Provenance(revision=7))
         assert finish(claimed, CallbackResponse(200)).action.row_revision == 7

@@ -1,4 +1,4 @@
-"""Cells and lots for auctions: valid by default, one field to vary."""
+"""Builders for the cells and workloads of an auction, with valid defaults."""
 
 from collections.abc import Mapping, Sequence
 

@@ -1,4 +1,4 @@
-"""A snapshot of rows that a test writes down itself: any state, whoever could bring it about."""
+"""Builders for rows and snapshots in any state, even one that the BBS would not produce."""
 
 from google.protobuf.timestamp_pb2 import Timestamp
 

@@ -1,4 +1,4 @@
-"""Constraints, wishes and limits in an auction, and a cell that keeps failing a process."""
+"""Constraints, preferences and instance limits in an auction, and cells with repeated crashes."""
 
 from collections import Counter
 
@@ -25,12 +25,12 @@ def run(*pending: object, cells: list[Cell] = CELLS) -> PlacementPlan:
     return run_auction(pending, a_table(cells), RULES)  # type: ignore[arg-type]
 
 
-def test_all_constraints_hold() -> None:
+def test_chosen_cell_meets_all_constraints() -> None:
     asked = ("arch = amd64", "zone != b")
     assert cells_of(run(*(task(f"t{n}", constraints=asked) for n in range(5)))) == ["a2"] * 5
 
 
-def test_who_is_refused_is_told_why() -> None:
+def test_error_names_the_unmet_constraint() -> None:
     (refusal,) = run(task("t", constraints=("zone = a", "arch = s390x"))).refusals
     assert refusal.text == (
         "0/3 cells available: 3 excluded by constraints (a1 has arch arm64, but the constraint "
@@ -38,18 +38,18 @@ def test_who_is_refused_is_told_why() -> None:
     )
 
 
-def test_wishes_come_before_the_strategy_and_after_what_is_possible() -> None:
-    wishes = (("tag.disk = ssd", 1), ("zone = b", 2))
+def test_preferences_outrank_the_strategy_but_not_the_filters() -> None:
+    weighted = (("tag.disk = ssd", 1), ("zone = b", 2))
     small = [
         a_cell("a2", "a", optional_placement_tags=["disk=ssd"]),
         a_cell("b1", "b", 300),
         a_cell("c1", "c"),
     ]
-    lots = [task(f"t{n}", preferences=wishes) for n in range(4)]
+    lots = [task(f"t{n}", preferences=weighted) for n in range(4)]
     assert cells_of(run(*lots, cells=small)) == ["b1", "b1", "a2", "a2"]
 
 
-def test_no_more_on_a_cell_or_in_a_zone_than_it_allows() -> None:
+def test_max_per_cell_and_max_per_zone_are_enforced() -> None:
     plan = run(*(instance("web", n, max_per_cell=1) for n in range(4)))
     assert Counter(cells_of(plan)) == {"a1": 1, "a2": 1, "b1": 1}
     assert plan.refusals[0].text == "0/3 cells available: 3 at the instance limit for web (1 on a1)"
@@ -57,19 +57,19 @@ def test_no_more_on_a_cell_or_in_a_zone_than_it_allows() -> None:
     assert sorted(cells_of(plan)) == ["a1", "b1"]
 
 
-def test_limits_count_what_others_of_the_process_have_taken() -> None:
+def test_limits_count_siblings_placed_earlier_in_the_auction() -> None:
     plan = run(instance("web", 0), instance("api", 0), instance("web", 1, max_per_cell=1))
     assert len(set(cells_of(plan)[::2])) == 2
 
 
-def test_a_cell_that_keeps_failing_a_process_is_the_last_among_equals() -> None:
+def test_cell_with_repeated_crashes_loses_to_a_similar_cell() -> None:
     cells = [a_cell("a"), a_cell("b", memory_mb=500)]
     seen = InstancesByCell({}, {}, {"a": 3})
     table = CellTable(cells, [CellLoad()] * 2, lambda _: seen)
     assert cells_of(run_auction([instance("web")], table, RULES)) == ["b"]
 
 
-def test_where_an_instance_crashes_again_and_again_is_remembered() -> None:
+def test_snapshot_counts_repeated_crashes_by_cell() -> None:
     world = BrainWorld()
     world.people.cell("cell-1")
     world.people.lrp("web", 1)

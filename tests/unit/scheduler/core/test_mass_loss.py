@@ -1,4 +1,4 @@
-"""More than half of at least three cells lost within one TTL: nothing is ended or replaced."""
+"""If more than half of at least three cells are lost within one TTL, repairs pause."""
 
 import pytest
 
@@ -23,7 +23,9 @@ def in_force(world: BrainWorld, limits: ConvergenceLimits = LIMITS) -> MassLoss 
     ("cells", "lost", "held"),
     [(1, 1, False), (2, 2, False), (3, 1, False), (3, 2, True), (4, 2, False), (4, 3, True)],
 )
-def test_more_than_half_of_at_least_three(cells: int, lost: int, held: bool) -> None:
+def test_mass_loss_needs_more_than_half_of_at_least_three_cells(
+    cells: int, lost: int, held: bool
+) -> None:
     world = a_world(cells)
     world.people.lose(*[f"cell-{number}" for number in range(1, lost + 1)])
     cell_ids = tuple(f"cell-{number}" for number in range(1, lost + 1))
@@ -67,14 +69,14 @@ def test_the_hold_ends_after_5_minutes() -> None:
     assert in_force(world) is None
 
 
-def test_the_hold_ends_when_enough_are_back() -> None:
+def test_hold_ends_when_enough_cells_return() -> None:
     world = a_world(3)
     world.people.lose("cell-1", "cell-2")
     world.people.cell("cell-1")
     assert in_force(world) is None
 
 
-def test_the_share_is_a_setting() -> None:
+def test_mass_loss_percent_is_configurable() -> None:
     world = a_world(4)
     world.people.lose("cell-1", "cell-2")
     assert in_force(world, ConvergenceLimits(mass_loss_percent=49)) is not None
@@ -92,20 +94,20 @@ class TestWhileItHolds:
         world.people.lose("cell-1", "cell-2")
         return world
 
-    def test_nothing_is_ended_or_replaced(self) -> None:
+    def test_no_workload_is_stopped_or_replaced_during_the_hold(self) -> None:
         repairs = self.lost().repairs()
         assert repairs.decisions == ()
         assert repairs.mass_loss.reason.startswith("2 of 3 cells were lost at once")
         assert repairs.next_deadline == repairs.mass_loss.until
 
-    def test_afterwards_everything_is(self) -> None:
+    def test_repairs_resume_after_the_hold(self) -> None:
         world = self.lost()
         world.wait(300)
         done = world.converge()
         assert done.count("SuspectInstance web") == done.count("CreateInstance web") == 2
         assert "ExpireTask done" in done
 
-    def test_what_comes_back_in_time_has_lost_nothing(self) -> None:
+    def test_cells_that_return_during_the_hold_keep_their_instances(self) -> None:
         world = self.lost()
         before = world.states("web")
         world.converge()
@@ -115,7 +117,7 @@ class TestWhileItHolds:
         assert world.converge() == ["ExpireTask done"]
         assert world.states("web") == before
 
-    def test_new_work_is_still_created_placed_and_restarted(self) -> None:
+    def test_new_workloads_are_still_created_placed_and_restarted(self) -> None:
         world = self.lost()
         world.people.lrp("api", 1)
         assert world.converge() == ["CreateInstance api"]
@@ -124,7 +126,7 @@ class TestWhileItHolds:
         world.people.crash(world.instance("api", 0))
         assert world.converge() == ["UnclaimInstance api"]
 
-    def test_what_a_person_asks_for_is_done_where_the_cell_is_there(self) -> None:
+    def test_user_removal_still_stops_instances_on_present_cells(self) -> None:
         world = self.lost()
         world.people.remove_lrp("web")
         assert world.converge() == ["RetireInstance web"]

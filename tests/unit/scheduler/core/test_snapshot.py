@@ -1,4 +1,4 @@
-"""The incremental view against one made from scratch."""
+"""The incrementally updated snapshot, compared with one that is built from scratch."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -17,7 +17,7 @@ def task_change(revision: int, state: int, placed: str = "", cell: str = "") -> 
     return Change(revision=revision, verb=Change.CHANGED, task=row)
 
 
-def test_a_task_takes_room_from_its_placement_to_its_end() -> None:
+def test_task_uses_capacity_from_placement_until_completion() -> None:
     snapshot = ClusterSnapshot()
     free, starting = CellLoad(), CellLoad(128, 256, 1, starting=1, tasks=1, pids=1024)
     running = CellLoad(128, 256, 1, starting=0, tasks=1, pids=1024)
@@ -31,7 +31,7 @@ def test_a_task_takes_room_from_its_placement_to_its_end() -> None:
         assert snapshot.load("cell-1") == expected
 
 
-def test_only_what_frees_room_says_so() -> None:
+def test_only_a_completion_reports_freed_capacity() -> None:
     snapshot = ClusterSnapshot()
     grew = [
         snapshot.apply_changes([change]).room_grew
@@ -45,7 +45,7 @@ def test_only_what_frees_room_says_so() -> None:
     assert grew == [False, False, False, True]
 
 
-def test_a_change_touches_the_task_the_process_or_the_cell_it_is_of() -> None:
+def test_change_touches_the_key_of_its_task_process_or_cell() -> None:
     world = BrainWorld()
     world.people.cell("cell-1")
     world.people.lrp("web")
@@ -54,7 +54,7 @@ def test_a_change_touches_the_task_the_process_or_the_cell_it_is_of() -> None:
     assert touched.keys == (Key(CELL, "cell-1"), Key(PROCESS, "web"), Key(TASK, "backup"))
 
 
-def test_a_cell_leads_to_what_is_on_it() -> None:
+def test_keys_on_returns_the_workloads_of_a_cell() -> None:
     world = BrainWorld()
     world.people.cell("cell-1")
     world.people.cell("cell-2")
@@ -70,7 +70,7 @@ def test_a_cell_leads_to_what_is_on_it() -> None:
     assert keys == [Key(TASK, "backup")]
 
 
-def test_a_place_is_free_when_the_cell_has_freed_it() -> None:
+def test_stopping_containers_use_capacity_until_the_cell_frees_it() -> None:
     world = BrainWorld()
     world.people.cell("cell-1", memory_mb=500, leaving=Resources(memory_mb=300, containers=2))
     world.people.task("big", memory_mb=300)
@@ -79,7 +79,7 @@ def test_a_place_is_free_when_the_cell_has_freed_it() -> None:
     assert len(world.auction().placements) == 1
 
 
-def test_a_suspect_instance_keeps_its_room_on_the_missing_cell() -> None:
+def test_suspect_instance_keeps_its_capacity_on_the_missing_cell() -> None:
     world = BrainWorld()
     world.people.cell("cell-1")
     world.people.lrp("web")
@@ -95,7 +95,7 @@ STEPS = st.lists(st.tuples(st.sampled_from("tlcrxsowduamg"), st.integers(0, 2)),
 
 @settings(max_examples=100, deadline=None)
 @given(STEPS)
-def test_change_by_change_it_comes_to_what_a_new_brain_would_see(
+def test_incremental_snapshot_equals_a_freshly_loaded_one(
     steps: list[tuple[str, int]],
 ) -> None:
     world = BrainWorld()
@@ -160,7 +160,7 @@ def _step(world: BrainWorld, step: str, number: int) -> None:
             world.people.lrp("agent", mode=LrpDefinition.GLOBAL)
 
 
-def test_rows_come_in_one_order_whatever_order_they_arrived_in() -> None:
+def test_instance_order_does_not_depend_on_arrival_order() -> None:
     rows = [
         ActualLrp(process_guid="web", index=index, instance_guid=guid, presence=presence)
         for index, guid, presence in [(1, "b", 0), (0, "d", 2), (0, "c", 0), (1, "a", 2)]
@@ -173,7 +173,7 @@ def test_rows_come_in_one_order_whatever_order_they_arrived_in() -> None:
     assert orders == [["c", "d", "b", "a"]] * 2
 
 
-def test_work_without_a_container_count_takes_one() -> None:
+def test_workload_without_a_container_count_uses_one() -> None:
     change = task_change(1, Task.PENDING, placed="cell-1")
     change.task.needs.resources.CopyFrom(Resources(memory_mb=1))
     snapshot = ClusterSnapshot()

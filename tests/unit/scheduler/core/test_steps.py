@@ -1,4 +1,4 @@
-"""Convergence and the auction may be interrupted, also within one process, and come to the same."""
+"""Interrupting convergence or the auction, even within one LRP, does not change the result."""
 
 from collections.abc import Iterator
 from random import Random
@@ -41,12 +41,12 @@ UPDATES = [
 ]
 
 
-def test_portions_leave_nothing_out_and_keep_the_order() -> None:
+def test_chunks_keep_all_items_in_order() -> None:
     assert list(in_portions(range(7), 3)) == [[0, 1, 2], [3, 4, 5], [6]]
     assert list(in_portions(iter(()), 3)) == []
 
 
-def test_steps_in_one_go_come_to_what_they_return() -> None:
+def test_running_steps_to_completion_returns_their_result() -> None:
     def work() -> Steps[str]:
         yield
         yield
@@ -56,7 +56,7 @@ def test_steps_in_one_go_come_to_what_they_return() -> None:
 
 
 class RandomRows:
-    """Any state of four processes and their cells, whoever could bring it about."""
+    """A random state of four LRPs and their cells, which need not be reachable."""
 
     def __init__(self, seed: int) -> None:
         self.random = Random(seed)
@@ -127,8 +127,8 @@ class RandomRows:
 
 @given(st.integers(0, 10**6))
 @settings(max_examples=60, deadline=None)
-def test_with_a_break_at_every_chance_a_pass_comes_to_the_same(seed: int) -> None:
-    """Two passes take turns, so that nothing of one is kept where the other would find it."""
+def test_pass_interrupted_at_every_yield_gives_the_same_result(seed: int) -> None:
+    """Two passes are interleaved, to detect any state that they share."""
     rows = RandomRows(seed)
     keys = list(all_keys(rows.snapshot))
     undivided = converge(rows.snapshot, keys, NOW, sent=rows.sent)
@@ -146,8 +146,8 @@ def test_with_a_break_at_every_chance_a_pass_comes_to_the_same(seed: int) -> Non
 
 @given(st.integers(0, 10**6))
 @settings(max_examples=60, deadline=None)
-def test_what_is_unserved_is_counted_on_as_instances_end(seed: int) -> None:
-    """Against looking at every place anew each time."""
+def test_unserved_count_stays_correct_as_instances_stop(seed: int) -> None:
+    """The reference recounts all places each time."""
     rows = RandomRows(seed)
     for guid, desired in rows.snapshot.desired.items():
         desired.update.CopyFrom(STOP_FIRST)
@@ -161,7 +161,7 @@ def test_what_is_unserved_is_counted_on_as_instances_end(seed: int) -> None:
 
 
 def unserved(process, beside) -> int:  # type: ignore[no-untyped-def]
-    """As it reads: the places, but for this one, that take an instance and where none is up."""
+    """Naively count the other places that accept an instance and have no available one."""
     alone = [
         [row]
         for place, row in process.settled.items()
@@ -205,9 +205,8 @@ LARGE = {
 
 
 @pytest.mark.parametrize("title", LARGE)
-def test_one_process_is_as_many_steps_as_it_has_rows(title: str) -> None:
-    """However much is to be done about a process, between two chances for a break it is done about
-    so many rows at most: a few decisions each."""
+def test_large_lrp_is_converged_in_bounded_steps(title: str) -> None:
+    """Whatever repairs an LRP needs, the number of rows handled between two yields is bounded."""
     rows = [*LARGE[title]]
     for number, row in enumerate(rows):
         if isinstance(row, ActualLrp):
@@ -225,7 +224,7 @@ def test_one_process_is_as_many_steps_as_it_has_rows(title: str) -> None:
 
 
 class Counted(set[RowVersion]):
-    """What is under way, which a pass asks about every row that it looks at."""
+    """A set of in-flight decisions that counts its lookups. A pass makes them for each row."""
 
     asked = 0
 
@@ -250,12 +249,12 @@ class TestAnAuction:
         tasks = [a_task(f"t{n}") for n in range(300)]
         return a_snapshot(a_cell("a"), a_cell("b"), *lrps, *rows, *tasks)
 
-    def test_runs_that_were_sorted_apart_are_in_one_order(self) -> None:
+    def test_pending_work_is_in_auction_order(self) -> None:
         pending = pending_work(self.snapshot(), NOW)
         assert len(pending) == 1000
         assert pending == ordered(pending)
 
-    def test_what_replaces_a_suspect_is_held_back_and_nothing_else(self) -> None:
+    def test_hold_replacements_excludes_only_replacements_of_suspects(self) -> None:
         suspect = an_instance("p0", 3, presence=ActualLrp.SUSPECT, instance_guid="s")
         replacement = an_instance("p0", 3, ActualLrp.UNCLAIMED, instance_guid="r")
         other = an_instance("p0", 4, ActualLrp.UNCLAIMED, instance_guid="o")
@@ -264,7 +263,7 @@ class TestAnAuction:
         assert [work_item.row_guid for work_item in held] == ["o"]
         assert [work_item.row_guid for work_item in pending_work(snapshot, NOW)] == ["r", "o"]
 
-    def test_with_a_break_at_every_chance_it_comes_to_the_same(self) -> None:
+    def test_auction_interrupted_at_every_yield_gives_the_same_plan(self) -> None:
         snapshot = self.snapshot()
         pending = pending_work(snapshot, NOW)
         undivided = run_auction(pending, CellTable.of(snapshot), RULES)
@@ -275,7 +274,7 @@ class TestAnAuction:
         assert undivided.placements
         assert undivided.refusals
 
-    def test_all_that_is_under_way_is_booked(self) -> None:
+    def test_in_flight_placements_reserve_capacity(self) -> None:
         snapshot, in_flight = self.snapshot(), InFlight()
         plan = run_auction(pending_work(snapshot, NOW), CellTable.of(snapshot), RULES)
         for placement in plan.placements:

@@ -1,4 +1,4 @@
-"""A board, the people and cells around it, and the brain's pure half, driven by hand."""
+"""An in-memory BBS with its users and cells, and the brain's pure core, stepped by the test."""
 
 from collections.abc import Iterable
 
@@ -31,20 +31,20 @@ class BrainWorld:
         self._snapshot = ClusterSnapshot()
         self._seen = 0
         self.tended_since = 0.0  # when the brain took over
-        self.sent: set[RowVersion] = set()  # what it has decided and not seen happen
+        self.sent: set[RowVersion] = set()  # decisions that the snapshot does not show yet
 
     def wait(self, seconds: float) -> None:
         self.board.now += seconds
 
     def stand_still(self, seconds: float) -> None:
-        """The cluster, for want of members."""
+        """Simulate an outage of the cluster, as after a loss of quorum."""
         began_at = self.board.now
         self.wait(seconds)
         snapshot = self.snapshot()
         snapshot.standstills = (*snapshot.standstills, Standstill(began_at, self.board.now))
 
     def snapshot(self) -> ClusterSnapshot:
-        """Fed by the changes since it was last looked at, as a brain's is."""
+        """Return the snapshot, updated incrementally like a real brain's."""
         new, self._seen = self.board.history[self._seen :], len(self.board.history)
         self._snapshot.apply_changes(new)
         return self._snapshot
@@ -52,7 +52,7 @@ class BrainWorld:
     def repairs(
         self, keys: Iterable[Key] | None = None, limits: ConvergenceLimits = LIMITS
     ) -> Repairs:
-        """Of everything, unless told of what."""
+        """Converge these keys, or all keys by default."""
         snapshot = self.snapshot()
         if keys is None:
             keys = all_keys(snapshot)
@@ -60,7 +60,7 @@ class BrainWorld:
         return converge(snapshot, keys, now, limits, since, self.sent)
 
     def converge(self, limits: ConvergenceLimits = LIMITS) -> list[str]:
-        """Repairs everything once, and says what that took."""
+        """Run and apply one full pass, and return a description of each decision."""
         return self.carry_out(self.repairs(limits=limits).decisions)
 
     def auction(self) -> PlacementPlan:
@@ -72,7 +72,7 @@ class BrainWorld:
         return plan
 
     def carry_out(self, decisions: Iterable[Decision]) -> list[str]:
-        """The BBS must accept every one of them."""
+        """Submit the decisions, and assert that the BBS accepts each one."""
         done = []
         for number, decision in enumerate(decisions):
             command = decision.command(f"{self.board.revision}-{number}", LOCK, self.token)
@@ -82,7 +82,7 @@ class BrainWorld:
         return done
 
     def settle(self) -> None:
-        """Brain and cells take turns until nobody has anything left to do."""
+        """Alternate between the brain and the cells until nothing changes."""
         for _ in range(20):
             revision = self.board.revision
             self.converge()
@@ -93,7 +93,7 @@ class BrainWorld:
         raise AssertionError("brain and cells never came to rest")
 
     def settle_in_time(self, steps: int = 200) -> None:
-        """The same, and whatever time alone brings about."""
+        """Like `settle`, but also advance the time to each deadline until none is left."""
         for _ in range(steps):
             self.settle()
             if (at := self.repairs().next_deadline) is None:
@@ -102,11 +102,11 @@ class BrainWorld:
         raise AssertionError("something was due again and again")
 
     def rollout(self, process_guid: str) -> str:
-        """Its state, by name."""
+        """Return the name of the rollout's state."""
         return Rollout.State.Name(self.board.desired_lrp(process_guid).rollout.state)
 
     def instance(self, process_guid: str, index: int) -> ActualLrp:
-        """The ordinary one."""
+        """Return the ordinary instance at this index."""
         return self._only(process_guid, index, ActualLrp.ORDINARY)
 
     def evacuating(self, process_guid: str, index: int) -> ActualLrp:
@@ -116,7 +116,7 @@ class BrainWorld:
         return self._only(process_guid, index, ActualLrp.SUSPECT)
 
     def states(self, process_guid: str) -> list[str]:
-        """ "0 RUNNING cell-1", one an instance, by index; a suspect one says so."""
+        """Describe each instance, sorted by index, as in "0 RUNNING cell-1 SUSPECT"."""
         rows = sorted(self.board.instances(process_guid), key=lambda r: (r.index, r.presence))
         return [_state(row) for row in rows]
 
@@ -130,7 +130,7 @@ class BrainWorld:
 
 
 def described(decision: Decision) -> str:
-    """ "RetireInstance web/0" and the like."""
+    """Return a short description such as "RetireInstance web"."""
     return f"{decision.about.action} {decision.key.guid}"
 
 
@@ -143,7 +143,7 @@ def _state(row: ActualLrp) -> str:
 
 
 def a_world(cells: int = 2, instances: int = 2, **lrp: object) -> BrainWorld:
-    """So many cells, and an LRP "web" with all its instances running."""
+    """Return a world with this many cells, and an LRP "web" whose instances all run."""
     world = BrainWorld()
     for number in range(1, cells + 1):
         world.people.cell(f"cell-{number}", zone=f"z{number}")

@@ -1,4 +1,4 @@
-"""The scenes by which people judge an auction, under the names that they use for them."""
+"""Standard scenarios for evaluating an auction, and the simulator's input and output."""
 
 from collections import Counter
 from dataclasses import replace
@@ -38,7 +38,7 @@ def placed(found: Outcome) -> list[tuple[str, str]]:
 
 
 @pytest.mark.parametrize(("cell_count", "apps"), [(4, 10), (100, 400)], ids=["small", "large"])
-def test_cold_start(cell_count: int, apps: int) -> None:
+def test_cold_start_spreads_lrps_evenly(cell_count: int, apps: int) -> None:
     """Every app in both zones, no cell with two of one app, and all cells equally full."""
     work = [{"process_guid": f"a{n}", "instances": 4, "memory_mb": 200} for n in range(apps)]
     found = outcome(cells=cells(cell_count), work=work)
@@ -50,8 +50,8 @@ def test_cold_start(cell_count: int, apps: int) -> None:
     assert max(on_cell.values()) - min(on_cell.values()) <= 1
 
 
-def test_a_deploy_on_to_few_empty_cells() -> None:
-    """None takes less than a full one, and since starts are kept apart, not all of it."""
+def test_deploy_prefers_empty_cells_without_overloading_them() -> None:
+    """The empty cells get the most instances, but not all, because starts are spread."""
     running = [
         {"process_guid": f"old{n}", "index": 0, "cell_id": f"c{n % 18:03}", "memory_mb": 400}
         for n in range(360)
@@ -64,8 +64,8 @@ def test_a_deploy_on_to_few_empty_cells() -> None:
     assert max(Counter((t.split("/")[0], cell) for t, cell in placed(found)).values()) == 1
 
 
-def test_two_zones_of_unequal_size() -> None:
-    """Both have half of each app as long as the small one has room; then the large one goes on."""
+def test_unequal_zones_are_balanced_until_the_small_one_is_full() -> None:
+    """Each zone gets half of each LRP while it can. The large zone then gets the rest."""
     unequal = [{**each, "zone": "small" if n < 2 else "large"} for n, each in enumerate(cells(10))]
     work = [{"process_guid": f"a{n}", "instances": 4, "memory_mb": 1000} for n in range(5)]
     assert outcome(cells=unequal, work=work).summary()["placed_by_zone"] == {
@@ -77,7 +77,7 @@ def test_two_zones_of_unequal_size() -> None:
     assert more.summary()["placed_by_zone"] == {"small": 20, "large": 60}
 
 
-def test_boulders_before_pebbles() -> None:
+def test_large_tasks_are_placed_before_small_ones() -> None:
     work = [{"task_guid": f"pebble{n}", "memory_mb": 100} for n in range(60)]
     work += [{"task_guid": f"boulder{n}", "memory_mb": 9000} for n in range(2)]
     found = outcome(cells=cells(2), work=work)
@@ -85,13 +85,13 @@ def test_boulders_before_pebbles() -> None:
     assert len(found.plan.placements) == 2 + 20
 
 
-def test_what_runs_already_is_not_placed_again() -> None:
+def test_running_instance_is_not_placed_again() -> None:
     running = [{"process_guid": "web", "index": 0, "cell_id": "c000"}]
     found = outcome(cells=cells(2), running=running, work=[{"process_guid": "web", "instances": 2}])
     assert placed(found) == [("web/1", "c001")]
 
 
-def test_on_a_cluster_it_is_what_the_brain_then_does() -> None:
+def test_simulation_of_a_cluster_matches_the_real_auction() -> None:
     world = BrainWorld()
     for number in range(5):
         world.people.cell(f"cell-{number}", zone=f"z{number % 2}")
@@ -105,7 +105,7 @@ def test_on_a_cluster_it_is_what_the_brain_then_does() -> None:
     assert found.plan == world.auction()
 
 
-def test_on_a_cluster_quotas_hold_and_what_runs_is_not_placed_again() -> None:
+def test_simulation_of_a_cluster_applies_quotas_and_skips_running_instances() -> None:
     world = BrainWorld()
     world.people.cell("cell-1")
     world.people.lrp("web", 2)
@@ -128,7 +128,7 @@ def _copy(world: BrainWorld) -> ClusterSnapshot:
     return snapshot
 
 
-def test_every_problem_is_told_with_its_place() -> None:
+def test_every_problem_is_reported_with_its_location() -> None:
     document = {
         "cells": [{"cel_id": "a", "memory_mb": -1}, {"cell_id": "b"}, {"cell_id": "b"}, 7],
         "running": [{"process_guid": "web", "cell_id": "gone"}],
@@ -153,12 +153,12 @@ def test_every_problem_is_told_with_its_place() -> None:
 
 
 @pytest.mark.parametrize("document", [None, [], "x", {"cells": {}}, {"work": [None]}])
-def test_what_is_no_description_is_refused(document: object) -> None:
+def test_malformed_description_is_rejected(document: object) -> None:
     with pytest.raises(DescriptionError):
         read(document, STRATEGIES)
 
 
-def test_made_up_clusters_are_the_same_for_the_same_words() -> None:
+def test_generated_cluster_is_deterministic_for_the_same_options() -> None:
     words = "cells=9,instances=200,tasks=5,seed=4"
     described = generated(words)
     assert described == generated(words)
@@ -170,7 +170,7 @@ def test_made_up_clusters_are_the_same_for_the_same_words() -> None:
     assert len(caught.value.problems) == 2
 
 
-def test_the_picture_shows_every_cell_and_no_name_as_markup() -> None:
+def test_svg_shows_every_cell_and_escapes_names() -> None:
     drawn = svg(outcome(cells=cells(3, zone="<z>"), work=[{"task_guid": "t", "memory_mb": 9}]))
     assert drawn.count("<g>") == 3
     assert "&lt;z&gt; (3)" in drawn

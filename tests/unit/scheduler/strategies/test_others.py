@@ -1,4 +1,4 @@
-"""What binpack and random come to in an auction."""
+"""The placements of the binpack and random strategies in an auction."""
 
 from collections import Counter
 
@@ -34,8 +34,8 @@ class TestBinpack:
         plan = run_auction([task("t", 900), task("u", 900)], a_table(cells), PACKED)
         assert cells_of(plan) == ["b", "c"]
 
-    def test_small_work_leaves_whole_cells_to_what_is_large(self) -> None:
-        """What people complain of in spread: memory that nobody can use."""
+    def test_small_tasks_leave_whole_cells_free_for_large_ones(self) -> None:
+        """Spread fragments the memory here, so that large tasks no longer fit."""
         cells = [a_cell(f"c{number}", memory_mb=64_000) for number in range(4)]
         small = [task(f"small-{number}", 2_500) for number in range(6)]
         large = [task(f"t{number}", 16_000) for number in range(15)]
@@ -43,7 +43,7 @@ class TestBinpack:
         assert len(packed.placements) == 21
         assert run_auction([*small, *large], a_table(cells), RULES).refusals
 
-    def test_the_last_container_is_kept_for_what_uses_the_memory(self) -> None:
+    def test_last_container_slot_is_kept_for_a_task_that_fills_the_memory(self) -> None:
         cells = [a_cell("a", memory_mb=1000), a_cell("b", memory_mb=1000)]
         table = a_table(cells, {"a": CellLoad(memory_mb=500, containers=9)})
         plan = run_auction([task("pebble", 10), task("boulder", 500)], table, PACKED)
@@ -56,7 +56,7 @@ class TestBinpack:
 
 
 class TestRandom:
-    def test_every_cell_has_its_share_and_each_seed_its_order(self) -> None:
+    def test_random_uses_all_cells_and_depends_on_the_seed(self) -> None:
         cells = [a_cell(f"c{number}", memory_mb=100_000) for number in range(4)]
         pending = [task(f"t{number}", 1, disk_mb=1) for number in range(40)]
         one, other = (
@@ -68,7 +68,7 @@ class TestRandom:
 
 
 class TestStartingMax:
-    def test_no_more_containers_start_at_a_time(self) -> None:
+    def test_starting_max_limits_concurrent_starts(self) -> None:
         rules = PlacementRules({"spread": Spread()}, BUILTIN, "spread", starting_max=5)
         table = a_table([a_cell("a"), a_cell("b")], {"a": CellLoad(starting=2)})
         plan = run_auction(ordered([instance("web", n, 1) for n in range(9)]), table, rules)

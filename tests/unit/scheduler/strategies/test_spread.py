@@ -1,4 +1,4 @@
-"""Diego's score, number by number. What it comes to in an auction: core/test_auction.py."""
+"""The exact values of Diego's score. For its effect on auctions, see core/auction/test_run.py."""
 
 import numpy as np
 import pytest
@@ -28,7 +28,7 @@ COLUMNS = {
 
 
 def columns(**changed: list[int]) -> CellColumns:
-    """One empty cell, or as many as the changed columns say."""
+    """Return the columns of one empty cell, or of as many cells as `changed` has values."""
     count = max((len(values) for values in changed.values()), default=1)
     arrays = {
         name: np.array(changed.get(name, [plain] * count), dtype=np.int64)
@@ -66,7 +66,7 @@ def test_zones_are_compared_with_the_emptiest() -> None:
     assert in_zone[1] == pytest.approx(1e7 + SHARE)
 
 
-def test_binpack_weight_counts_the_place_in_the_zone_for_instances_only() -> None:
+def test_binpack_weight_applies_the_zone_index_only_to_instances() -> None:
     cells = columns(index_in_zone=[0, 1, 2])
     assert score(cells, binpack_weight=0.5) == [pytest.approx(SHARE + n / 2) for n in range(3)]
     assert score(cells, TASK, binpack_weight=0.5) == [pytest.approx(SHARE)] * 3
@@ -80,8 +80,6 @@ numbers = st.integers(0, 1_000_000)
 
 
 @given(st.lists(st.tuples(*[numbers] * 11), min_size=1, max_size=8), st.booleans())
-def test_it_is_finite_for_every_cell_whatever_the_numbers(
-    rows: list[tuple[int, ...]], is_task: bool
-) -> None:
+def test_score_is_finite_for_any_input(rows: list[tuple[int, ...]], is_task: bool) -> None:
     cells = columns(**{name: [row[n] for row in rows] for n, name in enumerate(COLUMNS)})
     assert np.isfinite(Spread().score(cells, TASK if is_task else INSTANCE)).all()

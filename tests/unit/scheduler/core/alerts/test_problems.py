@@ -1,4 +1,4 @@
-"""What counts as trouble, and when it is over."""
+"""Detection of crash loops, missing instances and failed schedules."""
 
 import pytest
 
@@ -20,19 +20,19 @@ from tests.unit.scheduler.core.rows import NOW, a_snapshot, a_task, an_instance,
     [
         (2, ActualLrp.CRASHED, 0, False),
         (3, ActualLrp.CRASHED, 0, True),
-        (9, ActualLrp.RUNNING, 1, True),  # until it crashes again, a moment later
+        (9, ActualLrp.RUNNING, 1, True),  # it may crash again in a moment
         (9, ActualLrp.RUNNING, RECOVERED_AFTER_S, False),
         (200, ActualLrp.CRASHED, 86_400, True),
     ],
 )
-def test_a_loop_is_over_once_it_has_run_for_long(
+def test_crash_loop_ends_after_a_long_enough_run(
     crashes: int, state: ActualLrp.State, for_s: float, expected: bool
 ) -> None:
     row = an_instance("web", state=state, crash_count=crashes, since=at(NOW - for_s))
     assert is_looping(row, NOW) is expected
 
 
-def test_what_is_stopped_is_short_of_nothing() -> None:
+def test_missing_instances_of_replicated_stopped_and_global_lrps() -> None:
     assert missing_instances(an_lrp("web", 3), rows=3, running=1, has_ready=True) == 2
     assert missing_instances(an_lrp("web", 3), rows=5, running=5, has_ready=True) == 0
     assert missing_instances(an_lrp("web", 3, stopped=True), rows=0, running=0, has_ready=True) == 0
@@ -47,10 +47,10 @@ def test_what_is_stopped_is_short_of_nothing() -> None:
         ({"state": Task.COMPLETED}, 0, LastWork.SUCCEEDED),
         ({"state": Task.COMPLETED, "failed": True}, 0, LastWork.FAILED),
         ({"state": Task.RESOLVING, "failed": True}, 0, LastWork.FAILED),
-        ({"state": Task.COMPLETED, "failed": True}, 1, LastWork.UNKNOWN),  # made again first
+        ({"state": Task.COMPLETED, "failed": True}, 1, LastWork.UNKNOWN),  # a retry is pending
     ],
 )
-def test_what_became_of_a_schedule(
+def test_schedule_outcome_follows_its_last_task_and_retries(
     task: dict[str, object], retries_left: int, expected: LastWork
 ) -> None:
     schedule = TaskSchedule(name="nightly", last_task_guid="n1", retries_left=retries_left)
@@ -60,7 +60,7 @@ def test_what_became_of_a_schedule(
     assert ended_at == (0 if task["state"] == Task.RUNNING else NOW - 5)
 
 
-def test_the_first_step_that_failed_says_why() -> None:
+def test_schedule_failure_reason_comes_from_the_first_failed_step() -> None:
     schedule = TaskSchedule(name="nightly", last_task_guids=["a", "b", "gone"])
     ended = {"state": Task.COMPLETED, "completed_at": at(NOW)}
     rows = a_task("a", **ended), a_task("b", failed=True, failure_reason="no disk", **ended)  # type: ignore[arg-type]

@@ -1,4 +1,4 @@
-"""Processors and processes where a cell bounds them, and host ports that work names."""
+"""CPU and PID limits of cells, and fixed host ports of workloads."""
 
 from collections import Counter
 
@@ -26,7 +26,7 @@ def bounded(cell_id, **capacity):
         ("pids", "0/2 cells available: 2 short of pids (nearest: a lacks 50)"),
     ],
 )
-def test_limits_are_summed_on_a_cell_that_bounds_them(name, said):
+def test_cell_with_a_cpu_or_pid_limit_is_not_overcommitted(name, said):
     cells = [bounded("a", **{name: 250}), bounded("b", **{name: 300})]
     table = a_table(cells, {"b": CellLoad(**{name: 200})})
     plan = run_auction([task(f"t{n}", 1, **{name: 100}) for n in range(4)], table, RULES)
@@ -34,13 +34,13 @@ def test_limits_are_summed_on_a_cell_that_bounds_them(name, said):
     assert [(r.text, r.obstacle) for r in plan.refusals] == [(said, PlacementObstacle.NO_ROOM)]
 
 
-def test_a_cell_that_does_not_count_them_takes_any():
+def test_cell_without_a_cpu_limit_accepts_any_request():
     table = a_table([bounded("a", cpu_percent=100), a_cell("b")])
     plan = run_auction([task(f"t{n}", 1, cpu_percent=9000) for n in range(3)], table, RULES)
     assert [each.cell_id for each in plan.placements] == ["b"] * 3
 
 
-def test_a_named_port_is_on_a_cell_once_whoever_names_it():
+def test_host_port_is_used_by_at_most_one_workload_per_cell():
     batch = [instance("plain", n, 1) for n in range(3)]
     batch += [instance(guid, 0, 1, host_ports=(80, 443)) for guid in ("x", "y")]
     table = a_table([a_cell("a"), a_cell("b")], {"b": CellLoad(host_ports=(443,))})
@@ -66,7 +66,7 @@ def test_the_port_is_free_once_its_instance_is_gone():
     assert placed() == 1
 
 
-def test_cells_of_one_machine_have_the_same_ports():
+def test_cells_on_one_machine_share_host_ports():
     addresses = {"a": "10.0.0.1:1801", "b": "10.0.0.1:1802", "c": "10.0.0.2:1801"}
     table = a_table([a_cell(cell_id, address=at) for cell_id, at in addresses.items()])
     plan = run_auction([instance("web", n, host_ports=(80,)) for n in range(3)], table, RULES)

@@ -1,4 +1,4 @@
-"""An instance leaves the cells on which it keeps crashing, unless its program is at fault."""
+"""An instance leaves the cells on which it keeps crashing, unless the LRP itself is at fault."""
 
 from diegod.v1.record_pb2 import ActualLrp
 from tests.unit.scheduler.core.worlds import BrainWorld
@@ -12,7 +12,7 @@ def with_cells(*memories_mb):
 
 
 def crash_on(world, bad_cells, times):
-    """Where the instances run in the end."""
+    """Crash the instances on `bad_cells` repeatedly, and return the cells where they end up."""
     for _ in range(times):
         world.settle_in_time()
         for row in world.board.instances("web"):
@@ -22,13 +22,13 @@ def crash_on(world, bad_cells, times):
     return sorted(row.cell_id for row in world.board.instances("web"))
 
 
-def test_it_gets_past_two_empty_cells_on_which_nothing_runs():
+def test_crashing_instance_gets_past_two_empty_broken_cells():
     world = with_cells(9000, 8000, 1000)
     world.people.lrp("web", 1)
     assert crash_on(world, {"cell-0", "cell-1"}, 4) == ["cell-2"]
 
 
-def test_it_rather_runs_beside_a_sibling():
+def test_crashing_instance_prefers_a_siblings_cell_to_a_broken_one():
     world = with_cells(4096, 4096)
     world.people.lrp("web", 2)
     assert crash_on(world, {"cell-0"}, 4) == ["cell-1", "cell-1"]
@@ -41,7 +41,7 @@ def test_the_only_cell_is_tried_again():
     assert len(world.instance("web", 0).crashed_on_cell_ids) == 5
 
 
-def test_where_all_instances_crash_they_stay_spread():
+def test_instances_stay_spread_if_all_of_them_crash():
     world = with_cells(4096, 4096, 4096)
     world.people.lrp("web", 3)
     cells = {"cell-0", "cell-1", "cell-2"}

@@ -1,4 +1,4 @@
-"""Who goes first where there is not room for all, and that nobody waits for ever."""
+"""The order of placement when capacity is scarce, and protection against starvation."""
 
 from dataclasses import replace
 
@@ -20,13 +20,13 @@ def titles(pending: list[PendingWork]) -> list[str]:
     return [each.title for each in ordered(pending)]
 
 
-def test_priority_goes_before_all_else() -> None:
+def test_highest_priority_is_placed_first() -> None:
     urgent = waiting("urgent", since=9, priority=51)
     first = instance("web")
     assert titles([waiting("early"), first, urgent]) == ["urgent", "web/0", "early"]
 
 
-def test_one_in_ten_placements_is_for_whoever_came_first_of_the_others() -> None:
+def test_one_placement_in_ten_goes_to_the_oldest_lower_priority() -> None:
     urgent = [waiting(f"u{number:02}", number, 90) for number in range(30)]
     low = [waiting("low", 1, 10), waiting("usual", 2)]
     order = titles([*urgent, *low])
@@ -60,7 +60,7 @@ def test_shares_are_in_proportion_to_quotas() -> None:
     assert [sum(each.startswith(name) for each in got) for name in "ab"] == [3, 6]
 
 
-def test_a_task_waits_while_its_domain_has_all_its_memory_and_others_go_on() -> None:
+def test_exhausted_memory_quota_blocks_only_its_own_domain() -> None:
     memory_mb = a_task("any").needs.resources.memory_mb
     rows = [a_waiting_task(f"{name}{n}", name, 100 - n) for name in "ab" for n in range(3)]
     brain = Brain(a_snapshot(small_cell(9), quota("a", 2 * memory_mb), *rows))
@@ -76,7 +76,7 @@ def test_a_task_waits_while_its_domain_has_all_its_memory_and_others_go_on() -> 
     assert placed(brain.round(room_grew=True)) == ["a2"]
 
 
-def test_what_is_desired_of_lrps_is_taken_whether_it_runs_or_not() -> None:
+def test_desired_lrps_count_against_the_quota_before_they_run() -> None:
     web = an_lrp("web", 3, domain="a")
     web.needs.CopyFrom(PlacementNeeds(resources=Resources(memory_mb=100)))
     snapshot = a_snapshot(quota("a", 350), web)
@@ -89,14 +89,14 @@ def test_what_is_desired_of_lrps_is_taken_whether_it_runs_or_not() -> None:
     assert not use.waits(replace(task("t", 350), domain="a"))
 
 
-def test_in_the_queue_the_higher_priority_gets_the_room() -> None:
+def test_queue_gives_scarce_capacity_to_the_higher_priority() -> None:
     rows = [a_waiting_task("old", "", 99), a_waiting_task("urgent", "", 1, 80)]
     rows.append(a_waiting_task("last", "", 999, 0))
     brain = Brain(a_snapshot(small_cell(1), *rows))
     assert placed(brain.round(everything=True)) == ["urgent"]
 
 
-def test_in_the_queue_the_others_have_their_turn_over_many_rounds() -> None:
+def test_queue_prevents_starvation_across_rounds() -> None:
     rows = [a_waiting_task(f"u{n:02}", "", 99 - n, 80) for n in range(30)]
     brain = Brain(a_snapshot(small_cell(1), *rows, a_waiting_task("low", "", 1, 0)))
     got = placed(brain.round(everything=True))
@@ -105,6 +105,6 @@ def test_in_the_queue_the_others_have_their_turn_over_many_rounds() -> None:
     assert got.index("low") == 9
 
 
-def test_a_cell_has_memory() -> None:
+def test_share_of_a_domain_without_usage_is_zero() -> None:
     cell: Cell = a_cell()
     assert DomainUse(a_snapshot(cell)).share(waiting("t")) == 0

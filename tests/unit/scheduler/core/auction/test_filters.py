@@ -1,4 +1,4 @@
-"""The placement tags rule as a table, and what the filters say of themselves."""
+"""The built-in filters: which cells they admit, and how they explain rejections."""
 
 import pytest
 
@@ -24,7 +24,7 @@ from tests.unit.scheduler.core.auction_inputs import RULES, a_cell, a_table, tas
         (["gold", "eu"], [], ["gold"], False),
     ],
 )
-def test_required_within_asked_within_required_and_optional(
+def test_tags_must_include_required_tags_and_may_add_optional_ones(
     required: list[str], optional: list[str], asked: list[str], admitted: bool
 ) -> None:
     cell = a_cell("c", placement_tags=required, optional_placement_tags=optional)
@@ -42,7 +42,7 @@ def test_required_within_asked_within_required_and_optional(
         ([], "", True),
     ],
 )
-def test_a_rootfs_is_offered_under_its_very_name(
+def test_rootfs_must_be_offered_under_its_exact_name(
     offered: list[str], asked: str, admitted: bool
 ) -> None:
     work = task("t", rootfs_provider=asked).work
@@ -50,12 +50,12 @@ def test_a_rootfs_is_offered_under_its_very_name(
     assert RULES.filters["rootfs"].admits(columns, work).tolist() == [admitted]
 
 
-def test_only_filters_that_look_at_room_or_siblings_are_asked_for_every_lot() -> None:
+def test_only_capacity_port_and_crowding_filters_are_uncached() -> None:
     asked_again = [name for name, each in BUILTIN.items() if not isinstance(each, FixedFilter)]
     assert asked_again == ["crowding", "host-ports", "memory", "disk", "containers", "cpu", "pids"]
 
 
-def test_a_tag_that_no_cell_has_is_named() -> None:
+def test_rejection_names_the_missing_tag() -> None:
     work = task("t", placement_tags=frozenset(["gpu", "eu"])).work
     columns = a_table([a_cell("c", optional_placement_tags=["eu"])]).columns(work)
     each = RULES.filters["placement-tags"]
@@ -65,7 +65,7 @@ def test_a_tag_that_no_cell_has_is_named() -> None:
     )
 
 
-def test_a_host_folder_is_what_a_cell_s_settings_name() -> None:
+def test_host_directory_must_be_offered_by_the_cell() -> None:
     uploads = HostFolder(name="uploads", path="/srv/uploads", read_only=True)
     cells = [a_cell("c-1"), a_cell("c-2", host_folders=[uploads])]
     columns = a_table(cells).columns(task("t").work)
@@ -77,7 +77,7 @@ def test_a_host_folder_is_what_a_cell_s_settings_name() -> None:
     assert each.explain(columns, work, ~each.admits(columns, work)) == why
 
 
-def test_work_goes_only_to_cells_whose_version_supports_its_features() -> None:
+def test_workload_needs_a_cell_that_supports_its_features() -> None:
     cells = [a_cell("c-1"), a_cell("c-2", os="linux"), a_cell("c-3", features=["secrets", "new"])]
     columns, each = a_table(cells).columns(task("t").work), RULES.filters["features"]
     for used, admitted in (
@@ -90,7 +90,7 @@ def test_work_goes_only_to_cells_whose_version_supports_its_features() -> None:
     assert "without new" in each.explain_one(columns, 1, work)
 
 
-def test_restricted_work_goes_only_to_cells_that_grant_what_it_uses_of_the_host() -> None:
+def test_restricted_workload_needs_a_cell_that_allows_host_access() -> None:
     on_host = {"features": ["host-access"], "exec_rootfs_providers": ["preloaded:busybox"]}
     cells = [a_cell("c-1", **on_host), a_cell("c-2", **on_host, exec_domains=["ops"])]
     columns, each = a_table(cells).columns(task("t").work), RULES.filters["host-access"]

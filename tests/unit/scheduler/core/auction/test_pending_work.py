@@ -1,4 +1,4 @@
-"""The order of the auction, and who takes part in it."""
+"""Which workloads enter the auction, and in which order."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -33,11 +33,11 @@ def test_every_app_gets_one_instance_before_any_gets_its_second() -> None:
 
 
 @given(st.permutations([work_item("lrp", f"p{n}", n % 3, 128) for n in range(8)]))
-def test_the_order_does_not_depend_on_who_came_first(pending: list[PendingWork]) -> None:
+def test_order_does_not_depend_on_input_order(pending: list[PendingWork]) -> None:
     assert ordered(pending) == ordered(pending[::-1])
 
 
-def test_what_waits_is_what_is_wanted_and_has_no_place() -> None:
+def test_unwanted_and_outdated_instances_are_not_pending() -> None:
     world = BrainWorld()
     world.people.lrp("web", 2)
     world.people.lrp("old", 1)
@@ -48,7 +48,7 @@ def test_what_waits_is_what_is_wanted_and_has_no_place() -> None:
     assert titles(pending_work(world.snapshot(), world.board.now)) == ["web/0", "backup"]
 
 
-def test_what_is_placed_does_not_wait() -> None:
+def test_placed_workloads_are_not_pending() -> None:
     world = BrainWorld()
     world.people.cell("cell-1")
     world.people.lrp("web")

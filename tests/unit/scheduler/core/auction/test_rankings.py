@@ -1,4 +1,4 @@
-"""The quick ways through an auction come to what the general way does, placement by placement."""
+"""The auction's fast paths make exactly the same placements as the general path."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -35,7 +35,7 @@ STRATEGIES: Mapping[str, PlacementStrategy] = {
 
 
 class General:
-    """A strategy of which nothing is known but its scores."""
+    """Exposes only a strategy's `score`, which forces the general path."""
 
     def __init__(self, strategy: PlacementStrategy) -> None:
         self._strategy = strategy
@@ -46,7 +46,7 @@ class General:
 
 @contextmanager
 def many(count: int) -> Iterator[None]:
-    """From so many alike on, their cells are foreseen."""
+    """Use the forecast for runs of at least `count` equivalent workloads."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(rankings, "_MANY", count)
         yield
@@ -59,16 +59,14 @@ clusters = st.lists(
         st.sampled_from([[], [], ["ssd"]]),  # optional tags
         st.sampled_from([0, 0, 3]),  # starting
         st.sampled_from([0, 0, 2]),  # tasks
-        st.tuples(
-            *[st.integers(0, 2)] * 2
-        ),  # instances of one process: that stay, that are outdated
+        st.tuples(*[st.integers(0, 2)] * 2),  # instances of one process: current and outdated
     ),
     max_size=9,
 )
 batches = st.lists(
     st.tuples(
         st.sampled_from(["lrp", "lrp", "lrp", "task"]),
-        st.integers(1, 12),  # of so many processes, or so many tasks
+        st.integers(1, 12),  # the number of processes or tasks
         st.integers(1, 5),  # instances of each
         st.sampled_from([0, 64, 100, 333]),
         st.sampled_from([frozenset(), frozenset(), frozenset({"ssd"})]),
@@ -102,7 +100,7 @@ def lots(batch: list[tuple[str, int, int, int, frozenset[str]]]) -> list[Pending
     )
 
 
-def told(plan: PlacementPlan) -> tuple[list[tuple[str, str]], list[str]]:
+def summary(plan: PlacementPlan) -> tuple[list[tuple[str, str]], list[str]]:
     return (
         [(each.cell_id, each.reason) for each in plan.placements],
         [each.work_item.row_guid for each in plan.refusals],
@@ -111,7 +109,7 @@ def told(plan: PlacementPlan) -> tuple[list[tuple[str, str]], list[str]]:
 
 @settings(max_examples=300, deadline=None)
 @given(clusters, batches, st.sampled_from(list(STRATEGIES)))
-def test_all_ways_come_to_the_same(
+def test_fast_paths_match_the_general_path(
     cluster: list[tuple[str, int, list[str], int, int, tuple[int, int]]],
     batch: list[tuple[str, int, int, int, frozenset[str]]],
     name: str,
@@ -119,10 +117,10 @@ def test_all_ways_come_to_the_same(
     strategy, pending = STRATEGIES[name], lots(batch)
     quick = PlacementRules({"s": strategy}, BUILTIN, "s")
     general = PlacementRules({"s": General(strategy)}, BUILTIN, "s")
-    expected = told(run_auction(pending, table(cluster), general))
-    assert told(run_auction(pending, table(cluster), quick)) == expected
+    expected = summary(run_auction(pending, table(cluster), general))
+    assert summary(run_auction(pending, table(cluster), quick)) == expected
     with many(2):
-        assert told(run_auction(pending, table(cluster), quick)) == expected
+        assert summary(run_auction(pending, table(cluster), quick)) == expected
 
 
 bounds = st.tuples(st.sampled_from([0, 250, 900]), st.sampled_from([0, 0, 500]))
@@ -135,7 +133,7 @@ limits = st.tuples(st.sampled_from([0, 50, 100, 300]), st.sampled_from([0, 10, 2
     st.lists(st.tuples(st.sampled_from(["lrp", "task"]), st.integers(1, 9), limits), max_size=8),
     st.sampled_from(list(STRATEGIES)),
 )
-def test_all_ways_come_to_the_same_where_cells_bound_cpu_and_pids(cluster, batch, name):
+def test_fast_paths_match_the_general_path_with_cpu_and_pid_limits(cluster, batch, name):
     cells = [a_cell(f"c{number}", zone) for number, (zone, _, _) in enumerate(cluster)]
     for cell, (_, (cpu_percent, pids), _) in zip(cells, cluster, strict=True):
         cell.capacity.cpu_percent, cell.capacity.pids = cpu_percent, pids
@@ -148,7 +146,7 @@ def test_all_ways_come_to_the_same_where_cells_bound_cpu_and_pids(cluster, batch
 
     def outcome(auction, strategy):
         at = CellTable(cells, loads, lambda _: InstancesByCell({}, {}))
-        return told(auction(pending, at, PlacementRules({"s": strategy}, BUILTIN, "s")))
+        return summary(auction(pending, at, PlacementRules({"s": strategy}, BUILTIN, "s")))
 
     strategy = STRATEGIES[name]
     expected = outcome(run_auction, General(strategy))
@@ -175,7 +173,7 @@ def test_the_order_of_the_cells_makes_no_difference() -> None:
 
 @settings(max_examples=50, deadline=None)
 @given(st.lists(st.integers(0, 2000), min_size=1, max_size=6), st.integers(0, 2000))
-def test_one_more_cell_never_places_fewer_equal_lots(sizes: list[int], more: int) -> None:
+def test_adding_a_cell_never_places_fewer_equal_workloads(sizes: list[int], more: int) -> None:
     pending = ordered(instance(f"p{number % 5}", number // 5, 100) for number in range(80))
     rules = PlacementRules({"s": Spread()}, BUILTIN, "s")
 
@@ -189,7 +187,7 @@ def test_one_more_cell_never_places_fewer_equal_lots(sizes: list[int], more: int
 
 
 class ByName:
-    """A plugin's filter that looks at what none of ours does."""
+    """A third-party filter that reads the guid, which no built-in filter does."""
 
     def fixed_for(self, work):
         return work.guid[0]
@@ -218,7 +216,7 @@ def by_name(auction, letters, count):
 
 @pytest.mark.parametrize("auction", [run_auction, one_by_one])
 @pytest.mark.parametrize("few", [2, 40])
-def test_work_is_alike_only_where_a_plugins_filter_says_so(auction, few):
+def test_plugin_filter_key_separates_otherwise_equal_workloads(auction, few):
     with many(few):
         plan = by_name(auction, "ab", 3)
     assert [each.cell_id for each in plan.placements] == [*"aaabbb"]
@@ -226,7 +224,7 @@ def test_work_is_alike_only_where_a_plugins_filter_says_so(auction, few):
 
 @pytest.mark.parametrize("auction", [run_auction, one_by_one])
 @pytest.mark.parametrize("few", [2, 40])
-def test_a_filter_that_raises_costs_its_own_work_only_however_much_is_alike(auction, few):
+def test_raising_filter_affects_only_its_own_workloads_on_the_fast_path(auction, few):
     with many(few):
         plan = by_name(auction, "ax", 3)
     assert [each.cell_id for each in plan.placements] == [*"aaa"]

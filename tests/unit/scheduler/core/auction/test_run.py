@@ -1,4 +1,4 @@
-"""Who gets which cell, and what those are told who get none."""
+"""The auction's choice of cells, and its errors for workloads that cannot be placed."""
 
 import re
 from collections.abc import Sequence
@@ -38,23 +38,23 @@ class TestSpread:
         plan = run_auction([instance("web", n) for n in range(4)], a_table(cells), RULES)
         assert cells_of(plan) == ["a1", "b1", "a2", "b2"]
 
-    def test_the_balance_of_zones_goes_before_a_crowded_cell(self) -> None:
+    def test_zone_balance_outweighs_siblings_on_a_cell(self) -> None:
         cells = [a_cell("a1", "a"), a_cell("a2", "a"), a_cell("b1", "b")]
         placed = {"web": {"a1": 2, "b1": 1}}
         plan = run_auction([instance("web", 3)], a_table(cells, placed=placed), RULES)
         assert cells_of(plan) == ["b1"]
 
-    def test_a_cell_without_the_app_goes_before_an_emptier_one(self) -> None:
+    def test_cell_without_siblings_beats_an_emptier_cell(self) -> None:
         cells = [a_cell("a1"), a_cell("a2")]
         table = a_table(cells, {"a2": CellLoad(800, 9000, 8)}, {"web": {"a1": 1}})
         assert cells_of(run_auction([instance("web", 1)], table, RULES)) == ["a2"]
 
-    def test_of_zones_with_equal_counts_the_emptier_cell_wins(self) -> None:
+    def test_emptier_cell_wins_between_equally_balanced_zones(self) -> None:
         cells = [a_cell("a1", "a"), a_cell("b1", "b")]
         table = a_table(cells, {"a1": CellLoad(memory_mb=512)}, {"web": {"a1": 1, "b1": 1}})
         assert cells_of(run_auction([instance("web", 2)], table, RULES)) == ["b1"]
 
-    def test_a_zone_without_room_is_passed_over(self) -> None:
+    def test_zone_without_capacity_is_skipped(self) -> None:
         cells = [a_cell("a1", "a", memory_mb=64), a_cell("b1", "b")]
         plan = run_auction([instance("web", n) for n in range(2)], a_table(cells), RULES)
         assert cells_of(plan) == ["b1", "b1"]
@@ -64,7 +64,7 @@ class TestSpread:
         table = a_table(cells, {"a1": CellLoad(tasks=1), "b1": CellLoad(tasks=2)})
         assert cells_of(run_auction([task("t1"), task("t2")], table, RULES)) == ["a2", "a1"]
 
-    def test_what_starts_at_once_starts_apart(self) -> None:
+    def test_cell_with_starting_containers_is_avoided(self) -> None:
         cells = [a_cell("a1"), a_cell("a2", memory_mb=2048)]
         table = a_table(cells, {"a2": CellLoad(starting=4)})
         assert cells_of(run_auction([instance("web")], table, RULES)) == ["a1"]
@@ -75,7 +75,7 @@ class TestSpread:
         pending = [instance(f"app-{n}") for n in range(3)]
         assert cells_of(run_auction(pending, a_table(cells), rules)) == ["a1"] * 3
 
-    def test_the_first_among_equals_wins(self) -> None:
+    def test_first_cell_wins_a_tie(self) -> None:
         cells = [a_cell("a"), a_cell("b")]
         assert cells_of(run_auction([instance("web")], a_table(cells), RULES)) == ["a"]
 
@@ -95,7 +95,7 @@ class TestPlacements:
         assert cells_of(plan) == ["c", "c"]
         assert [refusal.work_item.title for refusal in plan.refusals] == ["t2"]
 
-    def test_a_lot_may_name_its_strategy(self) -> None:
+    def test_workload_can_choose_its_strategy(self) -> None:
         rules = PlacementRules({"spread": Spread(), "last": Last()}, BUILTIN, "spread")
         cells = [a_cell("a"), a_cell("b")]
         plan = run_auction([task("t", strategy="last")], a_table(cells), rules)
@@ -111,11 +111,11 @@ class Last(ScalarStrategy):
 
 
 class TestRefusals:
-    def test_short_of_memory(self) -> None:
+    def test_error_reports_the_memory_shortfall(self) -> None:
         text = refusal_of(instance("big", memory_mb=53_424), a_cell("cell-1"), a_cell("cell-2"))
         assert text == "0/2 cells available: 2 short of memory (nearest: cell-1 lacks 52400 MB)"
 
-    def test_the_nearest_is_the_one_that_lacks_least(self) -> None:
+    def test_error_names_the_cell_with_the_smallest_shortfall(self) -> None:
         cells = [a_cell("cell-1"), a_cell("cell-2", memory_mb=2000)]
         assert "(nearest: cell-2 lacks 500 MB)" in refusal_of(task("t", 2500), *cells)
 
@@ -135,19 +135,19 @@ class TestRefusals:
             "1 short of memory (nearest: cell-1 lacks 976 MB)"
         )
 
-    def test_disk_and_containers(self) -> None:
+    def test_error_reports_disk_and_container_shortfalls(self) -> None:
         text = refusal_of(task("t", disk_mb=10_001), a_cell("c"))
         assert text == "0/1 cells available: 1 short of disk (nearest: c lacks 1 MB)"
         text = refusal_of(task("t", containers=12), a_cell("c"))
         assert text == "0/1 cells available: 1 short of containers (nearest: c lacks 2)"
 
-    def test_a_cell_that_is_being_drained_takes_nothing(self) -> None:
+    def test_draining_cell_accepts_no_workloads(self) -> None:
         draining = a_cell("cell-1", cordoned=True, drain=Drain())
         assert refusal_of(task("t"), draining) == (
             "0/1 cells available: 1 unschedulable (cell-1 is draining)"
         )
 
-    def test_work_that_names_its_cell_goes_there_or_nowhere(self) -> None:
+    def test_pinned_workload_is_placed_only_on_its_cell(self) -> None:
         cells = [a_cell("cell-1"), a_cell("cell-2", memory_mb=256)]
         plan = run_auction([task("t", cell_id="cell-2"), task("u")], a_table(cells), RULES)
         assert cells_of(plan) == ["cell-2", "cell-1"]
@@ -159,20 +159,20 @@ class TestRefusals:
             "0/2 cells available: 2 other than cell-9 (cell-9 is not available)"
         )
 
-    def test_what_waits_for_something_is_told_so_and_books_nothing(self) -> None:
+    def test_unmet_dependency_is_reported_and_reserves_no_capacity(self) -> None:
         waits = replace(task("t", 1024), waits_for="waits for lrp db: 0 of 1 healthy")
         plan = run_auction([waits, task("u", 1024)], a_table([a_cell("cell-1")]), RULES)
         assert [refusal.text for refusal in plan.refusals] == [waits.waits_for]
         assert [placement.work_item.title for placement in plan.placements] == ["u"]
 
-    def test_no_cell_at_all(self) -> None:
+    def test_error_reports_a_cluster_without_cells(self) -> None:
         assert refusal_of(task("t")) == "no cells are available"
 
-    def test_a_strategy_that_the_brain_does_not_have(self) -> None:
+    def test_error_reports_an_unknown_strategy(self) -> None:
         text = refusal_of(task("t", strategy="magic"), a_cell("c"))
         assert text == 'unknown placement strategy "magic" (available on the brain: spread)'
 
-    def test_only_a_new_text_is_news(self) -> None:
+    def test_error_counts_as_changed_only_if_its_text_differs(self) -> None:
         text = "0/1 cells available: 1 short of memory (nearest: c lacks 976 MB)"
         assert not PlacementRefusal(task("t", placement_error=text), text, NO_ROOM).is_news
         older = text.replace("976", "10")
@@ -181,7 +181,7 @@ class TestRefusals:
         assert not refusal.is_news_in_kind
         assert PlacementRefusal(task("t"), text, NO_ROOM).is_news_in_kind
 
-    def test_a_refusal_is_written_into_its_own_row(self) -> None:
+    def test_placement_error_is_written_to_the_workloads_row(self) -> None:
         on_task = PlacementRefusal(task("t"), "no room", NO_ROOM).decision().action
         assert (on_task.task_guid, on_task.placement_error) == ("task-t-0", "no room")
         assert on_task.obstacle == NO_ROOM
@@ -197,7 +197,7 @@ class TestRefusals:
             ({"strategy": "magic"}, ["z1"], PlacementObstacle.NO_STRATEGY),
         ],
     )
-    def test_programs_read_why_from_a_field(
+    def test_rejection_has_a_machine_readable_obstacle(
         self, fields: dict[str, object], cells: list[str], obstacle: PlacementObstacle
     ) -> None:
         table = a_table([a_cell(f"c-{zone}", zone) for zone in cells])
@@ -233,20 +233,22 @@ class TestPluginsAtFault:
             (np.array([1.0, 2.0]), 'strategy "bad" did not return a finite score for every cell'),
         ],
     )
-    def test_it_costs_its_own_work_only(self, answer: Floats | None, text: str) -> None:
+    def test_broken_strategy_affects_only_its_own_workloads(
+        self, answer: Floats | None, text: str
+    ) -> None:
         rules = PlacementRules({"bad": Broken(answer), "spread": Spread()}, BUILTIN, "spread")
         plan = run_auction([task("a", strategy="bad"), task("b")], a_table([a_cell("c")]), rules)
         assert [refusal.text for refusal in plan.refusals] == [text]
         assert [placement.work_item.title for placement in plan.placements] == ["b"]
 
-    def test_a_plugin_can_not_change_what_it_is_shown(self) -> None:
+    def test_plugin_cannot_modify_the_columns(self) -> None:
         rules = PlacementRules({"spread": Spread()}, {"meddling": Meddling()}, "spread")
         why = refusal_of(task("t"), a_cell("c"), rules=rules)
         assert 'filter "meddling" failed: ' in why
         assert "read-only" in why
 
 
-# A second auction, written as plainly as possible, for small clusters.
+# A naive reference implementation of the auction, for small clusters.
 
 ZONES, TAGS = ("a", "b", "c"), ("gold", "gpu")
 tag_sets = st.lists(st.sampled_from(TAGS), max_size=2, unique=True)
@@ -289,7 +291,7 @@ def make(cluster: list[dict[str, object]]) -> list[Cell]:
 
 @settings(max_examples=200, deadline=None)
 @given(clusters, batches)
-def test_it_decides_as_a_plain_search_would(
+def test_auction_matches_a_naive_search(
     cluster: list[dict[str, object]], batch: list[PendingWork]
 ) -> None:
     cells, pending = make(cluster), ordered(batch)
@@ -301,7 +303,7 @@ def test_it_decides_as_a_plain_search_would(
 
 @settings(max_examples=100, deadline=None)
 @given(clusters, batches)
-def test_no_cell_is_ever_overfilled_and_every_refusal_counts_every_cell(
+def test_no_cell_is_overfilled_and_every_error_counts_all_cells(
     cluster: list[dict[str, object]], batch: list[PendingWork]
 ) -> None:
     cells = make(cluster)
@@ -362,8 +364,10 @@ class PlainAuction:
         return tags_match and fits and is_open and work.cell_id in ("", cell.cell_id)
 
     def rank(self, cell: Cell, work: Work) -> tuple[float, ...]:
-        """By zone, then by siblings, then by load: no weights. Rounded, since sums of floats in
-        another order are not the same to the last digit."""
+        """Rank by zone, then siblings, then load, without weights.
+
+        The load is rounded, because a sum of floats depends on the order of its terms.
+        """
         works = [*self.on[cell.cell_id], work]
         shares = [
             self.share(sum(getattr(w, name) for w in works), getattr(cell.capacity, name))

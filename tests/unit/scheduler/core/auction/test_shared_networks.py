@@ -15,7 +15,7 @@ CELLS = [rows.a_cell(f"cell-{number}") for number in (1, 2, 3)]
 
 
 def outcomes(snapshot: ClusterSnapshot) -> list[str]:
-    """The cell of each placement, and the text of each refusal."""
+    """Return the cell of each placement, and the text of each rejection."""
     plan = run_auction(pending_work(snapshot, rows.NOW), CellTable.of(snapshot), RULES)
     return [*(each.cell_id for each in plan.placements), *(each.text for each in plan.refusals)]
 

@@ -1,4 +1,4 @@
-"""What waits costs nothing while nothing changes, and keeps nobody else from having a turn."""
+"""Waiting workloads cost nothing while nothing changes, and do not block other workloads."""
 
 from typing import Any
 
@@ -22,7 +22,7 @@ from tests.unit.scheduler.core.rows import NOW, a_cell, a_change, a_snapshot, a_
 
 
 class Brain:
-    """Rounds over a snapshot, without a BBS."""
+    """Runs auction rounds on a snapshot, without a BBS."""
 
     def __init__(self, snapshot: ClusterSnapshot, rules: PlacementRules = RULES) -> None:
         self.snapshot = snapshot
@@ -58,7 +58,7 @@ def waiting(count: int) -> list[Any]:
 
 
 class NeverWalked(dict[str, Any]):
-    """What waits, and may be looked up and not gone through."""
+    """A dict that allows lookups, but fails the test if it is iterated."""
 
     def _walked(self, *_: object) -> Any:
         raise AssertionError("a round went through all that waits")
@@ -66,18 +66,18 @@ class NeverWalked(dict[str, Any]):
     __iter__ = keys = values = items = _walked
 
 
-def test_a_round_does_not_go_through_what_waits() -> None:
+def test_round_does_not_scan_all_waiting_tasks() -> None:
     brain = Brain(a_snapshot(small_cell(2), *waiting(3000)))
     assert placed(brain.round(everything=True)) == ["t00000", "t00001"]
     brain.snapshot.pending = NeverWalked(brain.snapshot.pending)
     assert brain.round() == []
     assert brain.round(task_key("t00500"), task_key("gone")) == []
-    (plan,) = brain.round(room_grew=True)  # two are placed in vain: nobody has taken the room
+    (plan,) = brain.round(room_grew=True)  # the snapshot has no placements, so two more fit
     assert [each.work_item.title for each in plan.placements] == ["t00002", "t00003"]
     assert len(plan.refusals) <= 50
 
 
-def test_whoever_comes_to_a_closed_line_is_told_why_it_waits() -> None:
+def test_task_that_joins_a_closed_line_gets_a_placement_error() -> None:
     brain = Brain(a_snapshot(small_cell(1), *waiting(200)))
     brain.round(everything=True)
     brain.snapshot.apply_changes([a_change(a_task("new", created_at=at(NOW)), 8)])
@@ -86,19 +86,19 @@ def test_whoever_comes_to_a_closed_line_is_told_why_it_waits() -> None:
     assert plan.refusals[0].text.startswith("0/1 cells available: 1 short of containers")
 
 
-def test_first_come_first_served() -> None:
+def test_tasks_are_placed_in_order_of_arrival() -> None:
     rows = [a_task(name, created_at=at(NOW - age)) for name, age in (("b", 9), ("c", 5), ("a", 7))]
     assert placed(Brain(a_snapshot(small_cell(9), *rows)).round(everything=True)) == list("bac")
 
 
-def test_what_does_not_fit_lets_others_pass() -> None:
+def test_task_that_does_not_fit_does_not_block_smaller_ones() -> None:
     big = a_task("big", created_at=at(NOW - 999))
     big.needs.resources.memory_mb = 99_000
     brain = Brain(a_snapshot(small_cell(2), big, *waiting(1)))
     assert placed(brain.round(everything=True)) == ["t00000"]
 
 
-def test_what_waits_for_others_is_told_so_once_and_not_put_up() -> None:
+def test_unmet_dependency_is_reported_once_and_not_auctioned() -> None:
     later = a_task("later", depends_on=[Dependency(task="seed")])
     brain = Brain(a_snapshot(small_cell(2), later))
     (plan,) = brain.round(everything=True)
@@ -107,7 +107,7 @@ def test_what_waits_for_others_is_told_so_once_and_not_put_up() -> None:
 
 
 class OnlyOdd:
-    """A third party's filter, which looks at what we can't know."""
+    """A third-party filter whose inputs the queue cannot know."""
 
     def admits(self, cells: CellColumns, work: Work) -> Mask:
         return np.full(len(cells), int(work.guid[1:]) % 2 == 1)
@@ -131,7 +131,7 @@ class FailsForSome:
     ],
     ids=["filter", "strategy"],
 )
-def test_one_that_a_plugin_refuses_keeps_nobody_else(
+def test_task_rejected_by_a_plugin_does_not_block_others(
     rules: PlacementRules, expected: list[str]
 ) -> None:
     brain = Brain(a_snapshot(small_cell(9), *waiting(4)), rules)

@@ -73,11 +73,11 @@ class Web:
         (20, {"cpu": 46}, None),
     ],
 )
-def test_the_number_is_proportional_to_the_higher_load(current, load, decided):
+def test_instance_count_is_proportional_to_the_higher_load(current, load, decided):
     assert Web(current).run(300, **load) == decided
 
 
-def test_the_bounds_hold():
+def test_instance_count_stays_between_min_and_max():
     assert Web(4, max=5).run(300, cpu=100) == 5
     assert Web(4, min=3).run(300) == 3
     for web, cpu, state in ((Web(4, max=4), 100, Status.AT_MAX), (Web(1), 0, Status.AT_MIN)):
@@ -112,7 +112,7 @@ def test_missing_metrics_prevent_scaling_down_but_not_up(gap):
     assert web.run(300, cpu=100, **gap) == (6 if "silent" in gap else 8)
 
 
-def test_a_routed_lrp_needs_a_router_that_counts():
+def test_routed_lrp_needs_a_router_that_counts_requests():
     web = Web(4)
     web.desire(4, routes={"http": [{"hostname": "web.example"}]})
     assert (web.run(300), web.state) == (None, Status.MISSING_METRICS)
@@ -125,7 +125,7 @@ def test_starting_instances_count_as_idle_and_prevent_scaling_down():
     assert web.run(300, cpu=100) is web.run(300) is None
 
 
-def test_the_additional_instance_of_a_rollout_is_no_load():
+def test_extra_instance_of_a_rollout_does_not_count_as_load():
     web = Web(2)
     web.instance(1, "old", presence=ActualLrp.EVACUATING)
     assert web.run(300, cpu=50) is None
@@ -150,7 +150,7 @@ def test_overloaded_instances_prevent_scaling_down_while_others_have_crashed(loa
     assert (web.run(300, **load), web.state) == (None, Status.BLOCKED)
 
 
-def test_without_capacity_it_stops_growing_but_can_shrink():
+def test_lrp_without_capacity_stops_growing_but_can_shrink():
     web = Web(3)
     web.instance(2, state=ActualLrp.UNCLAIMED, routable=False, placement_error="no memory")
     assert (web.run(300, rps=100), web.state) == (None, Status.BLOCKED)
@@ -173,7 +173,7 @@ def test_a_quota_limits_the_step(quota):
         ({"stopped": True}, None),
     ],
 )
-def test_an_unfinished_rollout_or_a_stop_holds_it_back(fields, up):
+def test_unfinished_rollout_or_stop_blocks_scaling(fields, up):
     web = Web(4)
     web.desire(4, version=2, definition_revision=9, **fields)
     assert (web.run(300), web.state) == (None, Status.BLOCKED)

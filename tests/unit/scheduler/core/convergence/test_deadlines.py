@@ -1,4 +1,4 @@
-"""One moment a key, the earliest; a pass over a key voids what was noted for it."""
+"""`DeadlineQueue` keeps the earliest deadline per key, and a review replaces it."""
 
 import pickle
 
@@ -13,7 +13,7 @@ from diegod.scheduler.core.snapshot import TASK, Key
 A, B = Key(TASK, "a"), Key(TASK, "b")
 
 
-def test_the_earliest_moment_of_a_key_counts() -> None:
+def test_earliest_deadline_of_a_key_applies() -> None:
     agenda = DeadlineQueue()
     for at in (30.0, 10.0, 20.0):
         agenda.note(Deadline(at, A))
@@ -44,7 +44,7 @@ def test_nothing_is_due_before_its_time() -> None:
         )
     )
 )
-def test_it_is_a_table_of_earliest_moments(steps: list[tuple[str, int, int]]) -> None:
+def test_queue_matches_a_dict_of_earliest_deadlines(steps: list[tuple[str, int, int]]) -> None:
     agenda, table = DeadlineQueue(), {}
     for step, number, at in steps:
         key = Key(TASK, str(number))

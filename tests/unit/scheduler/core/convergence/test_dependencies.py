@@ -1,4 +1,4 @@
-"""What waits for what, in words, and what waits in vain."""
+"""Descriptions of unmet dependencies, and detection of those that can never be met."""
 
 import pytest
 
@@ -65,9 +65,7 @@ STOPPING = an_instance("db", 1, stopping=True)
         ),
     ],
 )
-def test_an_lrp_is_healthy_when_as_many_as_desired_run_and_are_routable(
-    rows: list[Row], text: str
-) -> None:
+def test_lrp_dependency_needs_all_desired_instances_routable(rows: list[Row], text: str) -> None:
     assert unmet(a_snapshot(*rows), [on_lrp("db")], "") == text
 
 
@@ -89,46 +87,46 @@ def test_an_lrp_is_healthy_when_as_many_as_desired_run_and_are_routable(
         ],
     ],
 )
-def test_a_task_is_waited_for_until_it_has_succeeded_or_just_ended(
+def test_task_dependency_waits_for_success_or_completion(
     task: Task | None, condition: Dependency.Condition, text: str
 ) -> None:
     assert unmet(a_snapshot(*[task] if task else []), [on_task("seed", condition)], "") == text
 
 
-def test_the_first_that_is_not_met_is_named() -> None:
+def test_first_unmet_dependency_is_reported() -> None:
     snapshot = a_snapshot(a_task("seed", Task.COMPLETED))
     text = unmet(snapshot, [on_task("seed"), on_lrp("db"), on_task("other")], "")
     assert text == "waits for lrp db: it does not exist"
 
 
 class TestATask:
-    def test_it_fails_when_what_it_waits_for_has_failed(self) -> None:
+    def test_task_fails_if_its_dependency_failed(self) -> None:
         seed = a_task("seed", Task.COMPLETED, failed=True, failure_reason="exit status 3")
         (decision,) = _about("t", seed, a_task(depends_on=[on_task("seed")]))
         assert decision.action.failure == Task.DEPENDENCY
         assert decision.action.failure_reason == "task seed failed: exit status 3"
         assert not decision.action.outcome_unknown
 
-    def test_it_is_not_told_why_a_task_of_another_domain_failed(self) -> None:
+    def test_failure_reason_from_another_domain_is_hidden(self) -> None:
         seed = a_task("seed", Task.COMPLETED, failed=True, failure_reason="hush", domain="shop")
         waiting = a_task(depends_on=[on_task("seed")])
         (decision,) = _about("t", seed, waiting)
         assert decision.action.failure_reason == "task seed failed in domain shop"
         assert "hush" not in unmet(a_snapshot(seed), waiting.depends_on, waiting.domain)
 
-    def test_it_does_not_mind_a_failure_if_it_only_waits_for_the_end(self) -> None:
+    def test_completed_condition_tolerates_a_failed_dependency(self) -> None:
         seed = a_task("seed", Task.COMPLETED, failed=True)
         assert not _about("t", seed, a_task(depends_on=[on_task("seed", Dependency.COMPLETED)]))
 
-    def test_what_it_waits_for_may_be_desired_a_little_later(self) -> None:
+    def test_missing_dependency_has_a_grace_period(self) -> None:
         task = a_task(depends_on=[on_task("seed")], created_at=at(NOW - 29))
         assert repaired(task).decisions == ()
         assert repaired(task).next_deadline == NOW + 1
         (decision,) = repaired(task, now=NOW + 1).decisions
         assert decision.action.failure_reason == "it depends on task seed, which does not exist"
 
-    def test_its_start_deadline_counts_from_when_it_could_have_run(self) -> None:
-        """A step that has to wait for hours for the one before it is not late."""
+    def test_start_deadline_counts_from_when_dependencies_were_met(self) -> None:
+        """A step that waits hours for the previous step is not late."""
         task = a_task(depends_on=[on_lrp("db"), on_task("seed")], created_at=at(NOW - 9000))
         seed = a_task("seed", Task.RUNNING, cell_id="cell-1")
         up = Rollout(state=Rollout.DONE)
@@ -141,11 +139,11 @@ class TestATask:
         late = repaired(task, seed, *db, a_cell(), now=NOW + 1740).decisions
         assert [each.action.failure for each in late] == [Task.NOT_STARTED_IN_TIME]
 
-    def test_once_placed_it_waits_for_nothing(self) -> None:
+    def test_placed_task_ignores_its_dependencies(self) -> None:
         task = a_task(depends_on=[on_task("seed")], placed_cell_id="cell-1", placed_at=at(NOW))
         assert repaired(a_cell(), task).decisions == ()
 
-    def test_it_is_looked_at_when_what_it_waits_for_changes(self) -> None:
+    def test_change_of_a_dependency_triggers_a_review_of_the_pending_task(self) -> None:
         snapshot = a_snapshot(a_task("seed", Task.RUNNING), a_task(depends_on=[on_task("seed")]))
         touched = snapshot.apply_changes([a_change(a_task("seed", Task.COMPLETED), 8)])
         assert touched.keys == (Key("task", "seed"), Key("task", "t"))
@@ -164,13 +162,13 @@ class TestAnLrp:
             (Rollout(state=Rollout.ROLLING, stable_definition_revision=3), False),
         ],
     )
-    def test_it_waits_until_a_version_of_it_was_up_once(
+    def test_lrp_waits_for_dependencies_only_until_first_stable(
         self, rollout: Rollout, is_gated: bool
     ) -> None:
         desired = an_lrp("web", depends_on=[on_lrp("db")], rollout=rollout)
         assert bool(list(first_gates(desired))) == is_gated
 
-    def test_it_waits_on_when_what_it_waits_for_has_failed(self) -> None:
+    def test_lrp_keeps_waiting_if_its_dependency_failed(self) -> None:
         seed = a_task("seed", Task.COMPLETED, failed=True, failure_reason="exit status 3")
         web = an_lrp("web", depends_on=[on_task("seed")])
         row = an_instance("web", state=ActualLrp.UNCLAIMED)
@@ -178,7 +176,7 @@ class TestAnLrp:
         assert work_item.waits_for == "waits for task seed: it failed: exit status 3"
         assert _about("web", seed, web, row) == []
 
-    def test_its_instances_are_put_up_when_it_waits_no_more(self) -> None:
+    def test_instances_are_auctioned_once_dependencies_are_met(self) -> None:
         web = an_lrp("web", 2, depends_on=[on_lrp("db")])
         rows = [an_instance("web", n, ActualLrp.UNCLAIMED) for n in range(2)]
         db = [an_lrp("db"), an_instance("db")]
@@ -195,7 +193,7 @@ def _about(guid: str, *rows: Row) -> list:
     return [each for each in repaired(a_cell(), *rows).decisions if each.key.guid == guid]
 
 
-def test_a_dependency_is_a_name_in_the_own_domain_first_and_then_a_guid() -> None:
+def test_dependency_resolves_as_a_name_in_the_domain_then_as_a_guid() -> None:
     own, job = an_lrp("db-1"), a_task("job-1")
     own.name, job.name = "db", "job"
     own.domain = job.domain = "shop"

@@ -1,4 +1,4 @@
-"""What is under way is not decided twice, and its room is not given away."""
+"""A decision in flight is not repeated, and its capacity stays reserved."""
 
 from diegod.internal.v1.command_pb2 import Outcome
 from diegod.scheduler.core.auction.cell_table import CellTable
@@ -20,7 +20,7 @@ def a_creation() -> tuple[BrainWorld, InFlight]:
     return world, in_flight
 
 
-def test_what_was_sent_is_not_new_until_the_watch_shows_it() -> None:
+def test_sent_decision_stays_in_flight_until_the_watch_shows_it() -> None:
     world, in_flight = a_creation()
     (decision,) = world.repairs().decisions
     assert in_flight.new([decision]) == []
@@ -32,7 +32,7 @@ def test_what_was_sent_is_not_new_until_the_watch_shows_it() -> None:
     assert world.repairs().decisions == ()
 
 
-def test_the_watch_may_be_faster_than_the_answer() -> None:
+def test_watch_can_show_a_change_before_its_response_arrives() -> None:
     world = BrainWorld()
     world.people.cell("cell-1")
     world.people.lrp("web", 1)
@@ -47,7 +47,7 @@ def test_the_watch_may_be_faster_than_the_answer() -> None:
     assert len(in_flight) == 0
 
 
-def test_what_was_refused_may_be_decided_again_a_little_later() -> None:
+def test_rejected_decision_is_retried_after_a_delay() -> None:
     world, in_flight = a_creation()
     (decision,) = world.repairs().decisions
     in_flight.answered(decision, Outcome(reason="ResourceConflict"), now=5)
@@ -57,13 +57,13 @@ def test_what_was_refused_may_be_decided_again_a_little_later() -> None:
     assert in_flight.new([decision]) == [decision]
 
 
-def test_an_unknown_outcome_is_waited_for_and_then_decided_again() -> None:
+def test_decision_with_unknown_outcome_is_retried_after_a_timeout() -> None:
     world, in_flight = a_creation()
     assert in_flight.land(world.snapshot(), now=9.9) == []
     assert in_flight.land(world.snapshot(), now=10) == [Key(PROCESS, "web")]
 
 
-def test_the_room_of_a_placement_is_taken_until_it_is_known_not_to_be() -> None:
+def test_placement_reserves_capacity_until_known_to_have_failed() -> None:
     world = BrainWorld()
     world.people.cell("cell-1", memory_mb=500)
     world.people.task("backup", memory_mb=400)
@@ -89,7 +89,7 @@ def hold_auction(world: BrainWorld) -> tuple[Placement, ...]:
     return run_auction(pending, CellTable.of(world.snapshot()), RULES).placements
 
 
-def test_it_knows_the_rows_that_something_is_under_way_for() -> None:
+def test_rows_returns_the_guids_with_a_decision_in_flight() -> None:
     world = BrainWorld()
     world.people.cell("cell-1")
     world.people.task("backup")
@@ -100,7 +100,7 @@ def test_it_knows_the_rows_that_something_is_under_way_for() -> None:
     assert placement.decision().key == Key(TASK, "backup")
 
 
-def test_what_is_said_of_an_lrp_is_under_way_until_its_row_has_changed() -> None:
+def test_lrp_decision_stays_in_flight_until_its_row_changes() -> None:
     world = BrainWorld()
     world.people.cell("cell-1")
     world.people.lrp("web", 1)
@@ -115,12 +115,12 @@ def test_what_is_said_of_an_lrp_is_under_way_until_its_row_has_changed() -> None
     assert in_flight.new(world.repairs().decisions) == []
     in_flight.land(world.snapshot(), now=0)
     assert len(in_flight) == 1
-    world.people.scale("web", 2)  # somebody else changed the row: it was decided on another one
+    world.people.scale("web", 2)  # a user's change makes the decision obsolete
     in_flight.land(world.snapshot(), now=0)
     assert len(in_flight) == 0
 
 
-def test_what_may_have_happened_is_in_it_and_what_did_not_is_not() -> None:
+def test_membership_excludes_decisions_that_were_not_applied() -> None:
     world, in_flight = a_creation()
     (decision,) = world.repairs().decisions
     assert decision.about in in_flight
@@ -128,4 +128,4 @@ def test_what_may_have_happened_is_in_it_and_what_did_not_is_not() -> None:
     in_flight.not_made(decision, now=0)
     assert decision.about not in in_flight
     assert list(in_flight) == []
-    assert in_flight.new([decision]) == []  # it is not decided again at once all the same
+    assert in_flight.new([decision]) == []  # but it is not retried immediately

@@ -1,4 +1,4 @@
-"""A full pass is slices of the same function, whatever is asked and in whatever order."""
+"""A full pass consists of slices, whose size and order do not change the decisions."""
 
 from diegod.scheduler.core.convergence.run import all_keys, converge, sliced
 from diegod.scheduler.core.snapshot import CELL, PROCESS, TASK, ClusterSnapshot, Key
@@ -28,7 +28,7 @@ def slices(snapshot: ClusterSnapshot, rows: int) -> list[list[Key]]:
     return list(sliced(snapshot, all_keys(snapshot), lambda: rows))
 
 
-def test_slices_come_to_the_same_as_one_pass_over_everything() -> None:
+def test_slices_give_the_same_decisions_as_one_full_pass() -> None:
     world = a_busy_world()
     snapshot, now = world.snapshot(), world.board.now
     whole = converge(snapshot, all_keys(snapshot), now)
@@ -39,7 +39,7 @@ def test_slices_come_to_the_same_as_one_pass_over_everything() -> None:
         assert decided == sorted(map(str, whole.decisions))
 
 
-def test_every_task_and_process_comes_once() -> None:
+def test_slices_contain_each_task_and_process_once() -> None:
     snapshot = a_busy_world().snapshot()
     keys = [key for part in slices(snapshot, 3) for key in part]
     expected = [Key(PROCESS, guid) for guid in snapshot.processes()]
@@ -47,7 +47,7 @@ def test_every_task_and_process_comes_once() -> None:
     assert sorted(keys) == sorted(expected)
 
 
-def test_a_slice_weighs_its_rows_and_holds_one_process_at_least() -> None:
+def test_slice_ends_when_it_reaches_the_row_limit() -> None:
     snapshot = a_busy_world().snapshot()
     for part in slices(snapshot, 5)[:-1]:
         weights = [1 + snapshot.instance_count(k.guid) * (k.kind == PROCESS) for k in part]
@@ -55,7 +55,7 @@ def test_a_slice_weighs_its_rows_and_holds_one_process_at_least() -> None:
         assert sum(weights[:-1]) < 5
 
 
-def test_what_many_cells_share_is_looked_at_once() -> None:
+def test_lrp_on_many_cells_is_reviewed_once() -> None:
     snapshot = a_busy_world().snapshot()
     cells = [Key(CELL, cell_id) for cell_id in snapshot.cells]
     keys = [key for part in sliced(snapshot, cells, lambda: 1) for key in part]
@@ -63,7 +63,7 @@ def test_what_many_cells_share_is_looked_at_once() -> None:
     assert Key(PROCESS, "agent") in keys
 
 
-def test_the_same_snapshot_comes_to_the_same_twice() -> None:
+def test_convergence_is_deterministic() -> None:
     world = a_busy_world()
     snapshot, now = world.snapshot(), world.board.now
     assert converge(snapshot, all_keys(snapshot), now) == converge(
@@ -71,7 +71,7 @@ def test_the_same_snapshot_comes_to_the_same_twice() -> None:
     )
 
 
-def test_a_brain_that_has_just_begun_decides_the_same() -> None:
+def test_new_brain_makes_the_same_decisions() -> None:
     world = a_busy_world()
     seen, fresh = world.snapshot(), ClusterSnapshot()
     fresh.apply_changes([as_created(row) for row in world.board.rows.values()])
@@ -80,7 +80,7 @@ def test_a_brain_that_has_just_begun_decides_the_same() -> None:
     assert one.decisions == other.decisions
 
 
-def test_also_of_nothing_it_says_whether_a_mass_loss_holds() -> None:
+def test_empty_slice_still_detects_a_mass_loss() -> None:
     world = a_busy_world()
     world.people.lose("cell-2", "cell-3")
     snapshot = world.snapshot()

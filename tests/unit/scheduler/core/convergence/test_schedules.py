@@ -1,4 +1,4 @@
-"""Which slots are fired, skipped and missed: a fixed table, decided from the row alone."""
+"""Which slots are fired, skipped or missed, as decided from the schedule's row alone."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -19,7 +19,7 @@ def moment(text: str) -> float:
 
 
 def a_schedule(cron: str, done: datetime = NOON, **fields: object) -> TaskSchedule:
-    """Every slot up to `done` has had its turn."""
+    """Return a schedule whose slots up to `done` have been handled."""
     return TaskSchedule(
         name="report",
         cron=cron,
@@ -31,12 +31,12 @@ def a_schedule(cron: str, done: datetime = NOON, **fields: object) -> TaskSchedu
 
 
 def decided(row: TaskSchedule, now: datetime, *tasks: Task) -> list[str]:
-    """ "fire 12:01" and the like, in UTC."""
+    """Return the decisions as strings such as "fire 12:01", in UTC."""
     repairs = repaired(row, *tasks, now=now.timestamp())
-    return [said(each.action) for each in repairs.decisions if each.key.kind == "schedule"]
+    return [describe(each.action) for each in repairs.decisions if each.key.kind == "schedule"]
 
 
-def said(action: FireSchedule | SkipSlots) -> str:
+def describe(action: FireSchedule | SkipSlots) -> str:
     slot = datetime.fromtimestamp(action.slot_ns / 1e9, UTC)
     if isinstance(action, FireSchedule):
         return f"fire {slot:%H:%M}"
@@ -48,13 +48,13 @@ def after(**elapsed: float) -> datetime:
 
 
 class TestDue:
-    def test_before_its_time_there_is_only_a_deadline(self) -> None:
+    def test_future_slot_only_sets_a_deadline(self) -> None:
         row = a_schedule(HOURLY)
         repairs = repaired(row, now=after(minutes=59, seconds=59.9).timestamp())
         assert repairs.decisions == ()
         assert repairs.next_deadline == after(hours=1).timestamp()
 
-    def test_at_its_time_it_is_fired_on_the_version_that_was_seen(self) -> None:
+    def test_due_slot_fires_on_the_observed_row_revision(self) -> None:
         (decision,) = repaired(a_schedule(HOURLY), now=after(hours=1).timestamp()).decisions
         assert decision.action == FireSchedule(
             name="report", row_revision=7, slot_ns=int(after(hours=1).timestamp()) * 10**9
@@ -62,31 +62,31 @@ class TestDue:
         assert decision.key == Key("schedule", "report")
         assert decision.reason == "schedule report is due at 2026-11-22T13:00:00Z"
 
-    def test_a_new_schedule_begins_with_the_first_slot_after_it_was_made(self) -> None:
+    def test_new_schedule_starts_with_the_first_slot_after_its_creation(self) -> None:
         row = TaskSchedule(name="report", cron=MINUTELY, late_ms=60_000)
         row.created_at.CopyFrom(at(after(seconds=30).timestamp()))
         assert decided(row, after(seconds=59)) == []
         assert decided(row, after(seconds=60)) == ["fire 12:01"]
 
     @pytest.mark.parametrize("fields", [{"paused": True}, {"cron": ""}])
-    def test_paused_or_only_dispatched_it_has_no_slots(self, fields: dict[str, object]) -> None:
+    def test_paused_or_dispatch_only_schedule_has_no_slots(self, fields: dict[str, object]) -> None:
         row = a_schedule(fields.pop("cron", HOURLY), **fields)
         repairs = repaired(row, now=after(hours=5).timestamp())
         assert (repairs.decisions, repairs.deadlines) == ((), ())
 
-    def test_resumed_it_goes_on_with_the_next_slot(self) -> None:
-        """Resuming moves `last_slot` to that moment: what passed meanwhile was not missed."""
+    def test_resumed_schedule_continues_with_the_next_slot(self) -> None:
+        """Resuming advances `last_slot`, so the slots during the pause do not count as missed."""
         row = a_schedule(HOURLY)
         row.last_slot.CopyFrom(at(after(hours=5, minutes=10).timestamp()))
         assert decided(row, after(hours=5, minutes=59)) == []
         assert decided(row, after(hours=6)) == ["fire 18:00"]
 
-    def test_a_mass_loss_does_not_hold_it_up(self) -> None:
+    def test_mass_loss_does_not_delay_a_slot(self) -> None:
         now = after(hours=1).timestamp()
         lost = [a_cell(f"cell-{n}", Cell.MISSING, since=at(now)) for n in range(4)]
         repairs = repaired(*lost, a_schedule(HOURLY), now=now)
         assert repairs.mass_loss is not None
-        assert [said(each.action) for each in repairs.decisions] == ["fire 13:00"]
+        assert [describe(each.action) for each in repairs.decisions] == ["fire 13:00"]
 
 
 class TestLate:
@@ -104,28 +104,28 @@ class TestLate:
             (DAILY, after(days=3), ["miss 2 until 12:00"]),
         ],
     )
-    def test_the_latest_that_is_in_time_is_fired_and_older_ones_are_missed_first(
+    def test_missed_slots_are_recorded_before_the_latest_slot_fires(
         self, cron: str, now: datetime, decisions: list[str]
     ) -> None:
         assert decided(a_schedule(cron), now) == decisions
 
-    def test_after_the_missed_ones_comes_the_one_that_is_in_time(self) -> None:
+    def test_timely_slot_fires_once_missed_slots_are_recorded(self) -> None:
         row = a_schedule(HOURLY, done=after(hours=2))
         assert decided(row, after(hours=3, seconds=1)) == ["fire 15:00"]
 
-    def test_it_says_how_many_and_until_when(self) -> None:
+    def test_reason_gives_the_count_and_last_time_of_missed_slots(self) -> None:
         (decision,) = repaired(
             a_schedule(HOURLY), now=after(hours=3, minutes=30).timestamp()
         ).decisions
         assert decision.action.reason == decision.reason
         assert decision.reason == "3 runs were missed, the last at 2026-11-22T15:00:00Z"
 
-    def test_a_schedule_may_allow_more(self) -> None:
+    def test_late_ms_extends_the_time_in_which_a_slot_can_fire(self) -> None:
         row = a_schedule(HOURLY, late_ms=1_800_000)
         assert decided(row, after(hours=1, minutes=29)) == ["fire 13:00"]
         assert decided(row, after(hours=1, minutes=31)) == ["miss 1 until 13:00"]
 
-    def test_very_many_are_one_command_and_counted_up_to_a_bound(self) -> None:
+    def test_many_missed_slots_take_one_command_with_a_capped_count(self) -> None:
         (decision,) = repaired(a_schedule(MINUTELY), now=after(days=30).timestamp()).decisions
         assert decision.action.count == MISSED_COUNTED_MAX
         last = after(days=30) - timedelta(minutes=1)
@@ -136,21 +136,21 @@ class TestLate:
 class TestOverlap:
     RUNNING = a_task("report-1", Task.RUNNING, schedule_name="report", slot=at(1.0))
 
-    def test_a_slot_is_skipped_while_the_task_of_an_earlier_one_has_not_ended(self) -> None:
+    def test_slot_is_skipped_while_an_earlier_run_is_unfinished(self) -> None:
         row, now = a_schedule(HOURLY), after(hours=1).timestamp()
         (decision,) = (
             each
             for each in repaired(row, self.RUNNING, now=now).decisions
             if each.key.kind == "schedule"
         )
-        assert said(decision.action) == "skip 1 until 13:00"
+        assert describe(decision.action) == "skip 1 until 13:00"
         assert decision.reason == "task report-1 from an earlier run has not finished"
 
-    def test_unless_it_may_overlap(self) -> None:
+    def test_allow_overlap_fires_despite_an_unfinished_run(self) -> None:
         row = a_schedule(HOURLY, allow_overlap=True)
         assert decided(row, after(hours=1), self.RUNNING) == ["fire 13:00"]
 
-    def test_so_many_slots_at_a_time(self) -> None:
+    def test_max_running_limits_overlapping_runs(self) -> None:
         """The steps of one slot count once."""
         running = [
             a_task(f"report-{slot}-{step}", Task.RUNNING, schedule_name="report", slot=at(slot))
@@ -169,17 +169,17 @@ class TestOverlap:
             (a_task("x", Task.COMPLETED, schedule_name="report", slot=at(1.0)), False),
             (a_task("x", Task.RESOLVING, schedule_name="report", slot=at(1.0)), False),
             (a_task("x", Task.RUNNING, schedule_name="other", slot=at(1.0)), False),
-            (a_task("x", Task.RUNNING, schedule_name="report"), False),  # somebody dispatched it
+            (a_task("x", Task.RUNNING, schedule_name="report"), False),  # dispatched manually
             (a_task("x", Task.RUNNING), False),
         ],
     )
-    def test_only_tasks_of_its_own_slots_are_in_the_way(
+    def test_only_unfinished_tasks_of_its_own_slots_block_a_schedule(
         self, task: Task, is_in_the_way: bool
     ) -> None:
         decisions = decided(a_schedule(HOURLY), after(hours=1), task)
         assert decisions == (["skip 1 until 13:00"] if is_in_the_way else ["fire 13:00"])
 
-    def test_they_are_known_change_by_change(self) -> None:
+    def test_snapshot_tracks_unfinished_tasks_incrementally(self) -> None:
         snapshot = a_snapshot(a_schedule(HOURLY), self.RUNNING)
         assert snapshot.unfinished_of("report") == ["report-1"]
         ended = a_task("report-1", Task.COMPLETED, schedule_name="report", slot=at(1.0))
@@ -189,8 +189,8 @@ class TestOverlap:
         assert snapshot.schedules == {}
 
 
-def walked(cron: str, zone: str, begin: str, end: str) -> list[str]:
-    """What is fired from one moment to the other, in UTC, by a brain that is never late."""
+def fired_between(cron: str, zone: str, begin: str, end: str) -> list[str]:
+    """Return the slots that a punctual brain fires between two times, in UTC."""
     row, fired = a_schedule(cron, datetime.fromisoformat(f"{begin}Z"), time_zone=zone), []
     while True:
         at_next = repaired(row, now=row.last_slot.ToSeconds()).next_deadline
@@ -226,7 +226,7 @@ BERLIN, NEW_YORK, LORD_HOWE = "Europe/Berlin", "America/New_York", "Australia/Lo
             ["03-29 00:30", "03-29 01:30", "03-29 02:30"],
         ),
         ("0 3 * * *", BERLIN, "2026-03-28T12:00", "2026-03-29T12:00", ["03-29 01:00"]),
-        # 02:00–03:00 of 25 October 2026 is there twice, from 00:00 and from 01:00 UTC.
+        # 02:00–03:00 of 25 October 2026 occurs twice, from 00:00 and from 01:00 UTC.
         (
             "30 2 * * *",
             BERLIN,
@@ -245,9 +245,9 @@ BERLIN, NEW_YORK, LORD_HOWE = "Europe/Berlin", "America/New_York", "Australia/Lo
         # New York: 8 March and 1 November 2026.
         ("30 2 * * *", NEW_YORK, "2026-03-08T00:00", "2026-03-08T23:00", ["03-08 07:00"]),
         ("30 1 * * *", NEW_YORK, "2026-11-01T00:00", "2026-11-01T23:00", ["11-01 05:30"]),
-        # Lord Howe moves by half an hour: on 5 April 2026 01:30–02:00 is there twice.
+        # Lord Howe shifts by half an hour: on 5 April 2026, 01:30–02:00 occurs twice.
         ("45 1 * * *", LORD_HOWE, "2026-04-04T00:00", "2026-04-05T12:00", ["04-04 14:45"]),
-        # UTC knows nothing of all that.
+        # UTC has no daylight saving time.
         ("30 2 * * *", "", "2026-03-28T12:00", "2026-03-30T00:00", ["03-29 02:30"]),
         # A leap day is every four years, and not in 2100.
         ("0 0 29 2 *", "", "2026-01-01T00:00", "2033-01-01T00:00", ["02-29 00:00"] * 2),
@@ -256,13 +256,13 @@ BERLIN, NEW_YORK, LORD_HOWE = "Europe/Berlin", "America/New_York", "Australia/Lo
         ("@daily", "", "2026-01-01T00:00", "2026-01-02T12:00", ["01-02 00:00"]),
     ],
 )
-def test_the_clocks_of_the_world(
+def test_slots_handle_daylight_saving_time_and_leap_days(
     cron: str, zone: str, begin: str, end: str, fired: list[str]
 ) -> None:
-    assert walked(cron, zone, begin, end) == fired
+    assert fired_between(cron, zone, begin, end) == fired
 
 
-def test_a_zone_that_this_machine_does_not_know_is_said_and_harms_nothing_else() -> None:
+def test_unknown_time_zone_is_reported_and_affects_no_other_schedule() -> None:
     odd, good = a_schedule(HOURLY, time_zone="Mars/Olympus"), a_schedule(HOURLY)
     good.name = "other"
     repairs = repaired(odd, good, now=after(hours=1).timestamp())
@@ -271,7 +271,7 @@ def test_a_zone_that_this_machine_does_not_know_is_said_and_harms_nothing_else()
     assert trouble.startswith("schedule report cannot run: time_zone: ")
 
 
-def test_one_who_is_away_when_clocks_change_has_missed_what_there_was() -> None:
-    """Hourly, from 23:10 UTC to 03:10 UTC: five slots in Berlin, whatever its clocks showed."""
+def test_missed_slots_are_counted_correctly_across_a_dst_change() -> None:
+    """An hourly schedule in Berlin has five slots here, although local time repeats an hour."""
     row = a_schedule(HOURLY, datetime(2026, 10, 24, 22, 10, tzinfo=UTC), time_zone=BERLIN)
     assert decided(row, datetime(2026, 10, 25, 3, 10, tzinfo=UTC)) == ["miss 5 until 03:00"]

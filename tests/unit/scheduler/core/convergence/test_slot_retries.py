@@ -1,4 +1,4 @@
-"""When a slot that failed is made again, and what comes before it."""
+"""When a failed slot is retried, and what takes precedence over a retry."""
 
 from datetime import timedelta
 
@@ -34,13 +34,13 @@ def decided(*rows: TaskSchedule | Task, now: float = DUE) -> list[object]:
     ]
 
 
-def test_it_waits_for_its_pause() -> None:
+def test_retry_waits_for_its_backoff() -> None:
     repairs = repaired(retried(), FAILED, now=DUE - 1)
     assert decided(retried(), FAILED, now=DUE - 1) == []
     assert repairs.next_deadline == DUE
 
 
-def test_then_it_is_made_again_on_the_version_that_was_seen() -> None:
+def test_due_retry_is_decided_on_the_observed_row_revision() -> None:
     (decision,) = repaired(retried(), FAILED, now=DUE).decisions
     assert decision.action == RetrySlot(name="report", row_revision=7)
     assert decision.key == Key("schedule", "report")
@@ -50,26 +50,26 @@ def test_then_it_is_made_again_on_the_version_that_was_seen() -> None:
 @pytest.mark.parametrize(
     "row", [retried(retries_left=0), retried(paused=True), retried(last_retry=1)]
 )
-def test_not_without_a_retry_left_nor_while_it_is_paused_nor_before_a_longer_pause(
+def test_no_retry_if_exhausted_paused_or_still_backing_off(
     row: TaskSchedule,
 ) -> None:
     assert decided(row, FAILED) == []
 
 
-def test_however_late_it_is_unless_a_slot_is_due() -> None:
-    """After a standstill: the slot does the same work."""
+def test_late_retry_runs_unless_a_new_slot_is_due() -> None:
+    """This happens after an outage. The new slot does the same work as the retry."""
     assert len(decided(retried(), FAILED, now=NOON.timestamp() + 3599)) == 1
     (action,) = decided(retried(), FAILED, now=NOON.timestamp() + 3600)
     assert isinstance(action, FireSchedule)
 
 
-def test_after_slots_that_were_missed_it_is_made_all_the_same() -> None:
+def test_retry_still_runs_after_missed_slots() -> None:
     row = retried()
     row.last_slot.CopyFrom(at((NOON + timedelta(hours=3)).timestamp()))
     assert len(decided(row, FAILED, now=(NOON + timedelta(hours=3.5)).timestamp())) == 1
 
 
-def test_it_waits_until_as_few_slots_run_as_may() -> None:
+def test_retry_respects_the_concurrency_limit() -> None:
     other = of_slot("report-0", Task.RUNNING, slot=0.5, cell_id="cell-1")
     for fields, count in (
         ({}, 0),
@@ -80,7 +80,7 @@ def test_it_waits_until_as_few_slots_run_as_may() -> None:
         assert len(decided(retried(**fields), FAILED, other)) == count
 
 
-def test_the_end_of_a_task_wakes_its_schedule_if_that_makes_retries() -> None:
+def test_completed_task_wakes_its_schedule_only_if_retries_are_left() -> None:
     for row, is_woken in ((retried(), True), (retried(retries_left=0), False)):
         touched = a_snapshot(row).apply_changes([a_change(FAILED, 8)])
         assert (Key("schedule", "report") in touched.keys) == is_woken

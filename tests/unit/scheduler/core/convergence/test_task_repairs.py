@@ -1,4 +1,4 @@
-"""The life of a task as convergence sees it, in the order of Diego's task convergence."""
+"""Convergence over the lifecycle of a task, in the order of Diego's task convergence."""
 
 import pytest
 
@@ -39,7 +39,7 @@ def test_a_task_not_started_within_its_limit_fails_and_was_never_run() -> None:
     assert not task.outcome_unknown
 
 
-def test_no_time_to_start_runs_out_while_the_cluster_stands_still() -> None:
+def test_outage_does_not_count_against_the_start_deadline() -> None:
     world = a_world_with(cells=0, start_deadline_ms=60_000)
     world.wait(50)
     world.stand_still(8 * 3600.0)
@@ -53,14 +53,14 @@ def test_no_time_to_start_runs_out_while_the_cluster_stands_still() -> None:
     assert world.converge() == ["FailTask backup"]
 
 
-def test_a_task_past_its_limit_is_not_put_up_for_auction() -> None:
+def test_task_past_its_start_deadline_is_not_auctioned() -> None:
     world = a_world_with(start_deadline_ms=60_000)
     world.wait(61)
     plan = world.auction()
     assert (plan.placements, plan.refusals) == ((), ())
 
 
-def test_a_placement_not_taken_up_in_10_s_is_withdrawn() -> None:
+def test_placement_not_claimed_in_10_s_is_withdrawn() -> None:
     world = a_world_with()
     world.auction()
     assert world.repairs().next_deadline == world.board.now + 10
@@ -72,7 +72,7 @@ def test_a_placement_not_taken_up_in_10_s_is_withdrawn() -> None:
     assert world.board.history[-1].cause == "cell cell-1 did not claim it within 10 s"
 
 
-def test_a_placement_whose_cell_fetches_a_download_for_it_stays() -> None:
+def test_placement_stays_while_its_cell_downloads_its_files() -> None:
     cell = a_cell()
     cell.pulls.add(image="https://files.example.com/large.tgz", work_guid="t")
     placed = {"placed_cell_id": "cell-1", "placed_at": at(NOW - 60)}
@@ -127,7 +127,7 @@ def test_a_task_that_was_started_is_never_placed_again() -> None:
     assert not any(t.cell_id == "cell-2" for t in world.board.all(Task))
 
 
-def test_a_completed_task_is_kept_for_its_retention_and_then_goes() -> None:
+def test_completed_task_expires_after_its_retention() -> None:
     world = a_world_with(retention_ms=60_000)
     world.settle()
     world.people.complete_task("backup")
@@ -151,19 +151,19 @@ def test_converging_again_finds_nothing_new() -> None:
 
 
 class TestFailures:
-    """Each says structurally why."""
+    """Each failure has a machine-readable cause."""
 
-    def test_not_started_in_time(self) -> None:
+    def test_late_task_fails_as_not_started_in_time(self) -> None:
         (decision,) = repaired(a_task(), now=NOW + 1700).decisions
         assert decision.action.failure == Task.NOT_STARTED_IN_TIME
 
     @pytest.mark.parametrize("cells", [[], [a_cell(state=Cell.MISSING, since=at(NOW))]])
-    def test_a_cell_that_is_missing_or_was_removed(self, cells: list[Cell]) -> None:
+    def test_task_on_a_missing_or_removed_cell_fails_as_cell_lost(self, cells: list[Cell]) -> None:
         (decision,) = repaired(*cells, a_task("t", Task.RUNNING, cell_id="cell-1")).decisions
         assert decision.action.failure == Task.CELL_LOST
         assert decision.action.outcome_unknown
 
-    def test_a_mass_loss_holds_it_up_only_where_the_cell_may_come_back(self) -> None:
+    def test_mass_loss_delays_the_failure_only_if_the_cell_may_return(self) -> None:
         lost = [a_cell(f"cell-{n}", Cell.MISSING, since=at(NOW)) for n in range(1, 5)]
         lost[0].loss_accepted = True
         tasks = [a_task(f"t{n}", Task.RUNNING, cell_id=f"cell-{n}") for n in (1, 2, 9)]
@@ -171,7 +171,7 @@ class TestFailures:
         assert repairs.mass_loss is not None
         assert [decision.key.guid for decision in repairs.decisions] == ["t1", "t9"]
 
-    def test_what_outlives_the_deadline_of_a_drain(self) -> None:
+    def test_task_running_at_the_drain_deadline_fails_as_drained(self) -> None:
         cell = a_cell(cordoned=True, drain=Drain(began_at=at(NOW), deadline_at=at(NOW + 600)))
         task = a_task("t", Task.RUNNING, cell_id="cell-1")
         assert repaired(cell, task).decisions == ()
@@ -181,7 +181,7 @@ class TestFailures:
         assert decision.action.failure_reason == "its cell was drained: cell-1"
         assert not decision.action.outcome_unknown
 
-    def test_a_drain_takes_back_at_once_what_its_cell_has_not_started(self) -> None:
+    def test_drain_withdraws_unstarted_placements_at_once(self) -> None:
         cell = a_cell(cordoned=True, drain=Drain(began_at=at(NOW), deadline_at=at(NOW + 600)))
         (decision,) = repaired(cell, a_task(placed_cell_id="cell-1", placed_at=at(NOW))).decisions
         assert described(decision) == "WithdrawTask t"
@@ -189,13 +189,13 @@ class TestFailures:
 
 
 class TestCallbacks:
-    def test_the_end_is_told_at_once_and_the_record_is_kept_meanwhile(self) -> None:
+    def test_pending_callback_is_claimed_at_once_and_delays_expiry(self) -> None:
         (decision,) = repaired(completed(), now=NOW + 1_000_000).decisions
         assert described(decision) == "ClaimCallback t"
         assert decision.action.row_revision == 7
         assert decision.reason == "sending its completion callback, attempt 1"
 
-    def test_after_a_failure_it_is_tried_again_when_that_is_due(self) -> None:
+    def test_failed_callback_is_retried_at_next_try_at(self) -> None:
         task = completed(next_try_at=at(NOW + 4), tries=3)
         assert repaired(task).decisions == ()
         assert repaired(task).next_deadline == NOW + 4
@@ -203,14 +203,14 @@ class TestCallbacks:
         assert decision.reason == "sending its completion callback, attempt 4"
 
     @pytest.mark.parametrize("over", ["delivered", "given_up"])
-    def test_then_only_the_retention_counts(self, over: str) -> None:
+    def test_task_expires_once_its_callback_is_delivered_or_abandoned(self, over: str) -> None:
         task = completed(**{over: True})
         assert repaired(task).decisions == ()
         assert repaired(task).next_deadline == NOW + 50
         (decision,) = repaired(task, now=NOW + 50).decisions
         assert described(decision) == "ExpireTask t"
 
-    def test_a_policy_without_an_end_is_tried_until_the_record_goes(self) -> None:
+    def test_callback_without_a_time_limit_is_retried_until_expiry(self) -> None:
         task = completed(give_up_after_ms=0, next_try_at=at(NOW + 100))
         assert repaired(task).next_deadline == NOW + 50
         task.callback.next_try_at.CopyFrom(at(NOW + 49))
@@ -219,11 +219,11 @@ class TestCallbacks:
         (decision,) = repaired(task, now=NOW + 50).decisions
         assert described(decision) == "ExpireTask t"
 
-    def test_a_task_without_one_is_never_claimed(self) -> None:
+    def test_task_without_a_callback_is_never_claimed(self) -> None:
         task = a_task("t", Task.COMPLETED, completed_at=at(NOW - 10), retention_ms=60_000)
         assert repaired(task).decisions == ()
 
-    def test_what_is_left_alone_while_it_is_resolved_is_opened_again(self) -> None:
+    def test_task_stuck_in_resolving_is_reopened_after_30_s(self) -> None:
         task = completed()
         task.state = Task.RESOLVING
         task.since.CopyFrom(at(NOW))
@@ -232,7 +232,7 @@ class TestCallbacks:
         (decision,) = repaired(task, now=NOW + 30).decisions
         assert described(decision) == "ReopenTask t"
 
-    def test_a_mass_loss_does_not_hold_up_the_telling(self) -> None:
+    def test_mass_loss_does_not_delay_callbacks(self) -> None:
         lost = [a_cell(f"cell-{n}", Cell.MISSING, since=at(NOW)) for n in range(4)]
         repairs = repaired(*lost, completed())
         assert repairs.mass_loss is not None

@@ -1,4 +1,4 @@
-"""What is said about cells equals what a plain count says, on 500 random clusters."""
+"""The verdicts for cells match a naive evaluation, on 500 random clusters."""
 
 import random
 from collections.abc import Callable, Mapping, Sequence
@@ -50,7 +50,7 @@ def loads_of(cells: Sequence[CellStatus]) -> dict[str, CellLoad]:
 
 
 class Case:
-    """A cluster and a work, all of it by chance."""
+    """A random cluster and a random workload."""
 
     def __init__(self, seed: int) -> None:
         self._chance = random.Random(seed)
@@ -96,7 +96,7 @@ def tags_differ(s: CellStatus, w: Work) -> bool:
     return bool(required - w.placement_tags or w.placement_tags - required - allowed)
 
 
-#: Each filter once more, of one cell, as plainly as possible; in the order in which they are asked.
+#: A naive version of each filter for a single cell, in evaluation order.
 REFUSES: Mapping[str, Callable[[CellStatus, Work], bool]] = {
     "cell": lambda s, w: w.cell_id not in ("", s.cell.cell_id),
     "health": lambda s, w: s.cell.unhealthy_reason != "",
@@ -110,14 +110,14 @@ REFUSES: Mapping[str, Callable[[CellStatus, Work], bool]] = {
 
 
 def refused_by(status: CellStatus, work: Work) -> list[str]:
-    """By all filters that refuse it; a cell that is missing is asked nothing."""
+    """Return all filters that reject the cell. No filter is applied to a missing cell."""
     if status.cell.state != Cell.PRESENT:
         return [PRESENCE]
     return [name for name, refuses in REFUSES.items() if refuses(status, work)]
 
 
 @pytest.mark.parametrize("block", range(10))
-def test_every_count_is_what_a_plain_count_says(block: int) -> None:
+def test_filter_counts_match_a_naive_count(block: int) -> None:
     seen = set()
     for seed in range(block * CLUSTERS // 10, (block + 1) * CLUSTERS // 10):
         case = Case(seed)
@@ -143,7 +143,7 @@ def check_against_plain_count(view: PlacementView, case: Case) -> None:
         assert len(view.nearest_miss.reasons) == min(map(len, missed))
 
 
-def test_it_chooses_what_the_auction_chooses_and_says_what_it_says() -> None:
+def test_choice_and_error_match_the_auction() -> None:
     chosen, refused = 0, 0
     for seed in range(200):
         case = Case(seed)
@@ -169,14 +169,14 @@ def test_it_chooses_what_the_auction_chooses_and_says_what_it_says() -> None:
             refused += 1
             assert (view.choice, view.refusal) == ("", plan.refusals[0].text)
             for count in view.filters:
-                said = f"{count.first} {count.text}"
-                assert count.name == PRESENCE or not count.first or said in view.refusal
+                expected = f"{count.first} {count.text}"
+                assert count.name == PRESENCE or not count.first or expected in view.refusal
     assert chosen > 20
     assert refused > 20
 
 
 class TestNearestMiss:
-    def test_it_fails_fewest_filters(self) -> None:
+    def test_nearest_miss_fails_the_fewest_filters(self) -> None:
         cells = [
             a_status(a_cell("a", memory_mb=1000, cordoned=True)),
             a_status(a_cell("b", memory_mb=100)),
@@ -184,16 +184,16 @@ class TestNearestMiss:
         miss = explain(cells, a_work(memory_mb=1024), RULES).nearest_miss
         assert (miss.cell_id, miss.reasons) == ("b", ("lacks 924 MB of memory",))
 
-    def test_of_those_it_lacks_least(self) -> None:
+    def test_nearest_miss_has_the_smallest_shortage_among_equals(self) -> None:
         cells = [a_status(a_cell(name), memory_mb=used) for name, used in [("a", 600), ("b", 550)]]
         miss = explain(cells, a_work(memory_mb=512), RULES).nearest_miss
         assert (miss.cell_id, miss.reasons) == ("b", ("lacks 38 MB of memory",))
 
-    def test_there_is_none_where_all_are_possible(self) -> None:
+    def test_no_nearest_miss_if_all_cells_are_eligible(self) -> None:
         assert explain([a_status(a_cell("a"))], a_work(), RULES).nearest_miss is None
 
 
-def test_every_cell_says_all_its_reasons() -> None:
+def test_verdict_lists_all_reasons_for_a_cell() -> None:
     cell = a_cell(
         "c",
         memory_mb=100,
@@ -217,7 +217,7 @@ def test_every_cell_says_all_its_reasons() -> None:
     assert verdict.score is None
 
 
-def test_possible_cells_come_with_their_scores_the_best_first() -> None:
+def test_eligible_cells_are_sorted_by_score() -> None:
     cells = [a_status(a_cell("a"), memory_mb=512), a_status(a_cell("b"))]
     view = explain(cells, a_work(), RULES, instances_by_cell={"b": 1})
     assert [each.cell_id for each in view.possible] == ["a", "b"]
@@ -226,7 +226,7 @@ def test_possible_cells_come_with_their_scores_the_best_first() -> None:
 
 
 class Odd:
-    """A third party's filter, which says no more than it must."""
+    """A third-party filter that implements only the required methods."""
 
     def admits(self, cells: CellColumns, work: Work) -> Mask:
         return cells.index_in_zone % 2 == 0
@@ -235,7 +235,7 @@ class Odd:
         return "odd"
 
 
-def test_a_filter_that_says_no_more_than_it_must_is_explained_too() -> None:
+def test_filter_without_explain_one_is_still_explained() -> None:
     rules = PlacementRules({"spread": Spread()}, BUILTIN | {"even": Odd()}, "spread")
     cells = [a_status(a_cell("a")), a_status(a_cell("b"))]
     view = explain(cells, a_work(), rules)
@@ -266,12 +266,12 @@ def test_a_plugin_that_fails_is_part_of_the_explanation() -> None:
     assert [each.score for each in view.possible] == [None]
 
 
-def test_a_strategy_that_is_not_there() -> None:
+def test_unknown_strategy_is_reported() -> None:
     view = explain([a_status(a_cell("a"))], a_work(), RULES, "magic")
     assert view.refusal == 'unknown placement strategy "magic" (available on the brain: spread)'
     assert view.possible[0].score is None
 
 
-def test_no_cell_at_all() -> None:
+def test_cluster_without_cells_is_reported() -> None:
     view = explain([], a_work(), RULES)
     assert (view.cells, view.refusal) == ((), "no cells are available")

@@ -1,4 +1,4 @@
-"""What `explain` says of tasks and instances in each state."""
+"""The output of `explain` for tasks and instances in each state."""
 
 import pytest
 
@@ -48,29 +48,29 @@ DRAINING = a_cell(cordoned=True, drain=Drain(began_at=at(NOW), deadline_at=at(NO
 
 
 class TestTasks:
-    def test_one_that_no_cell_can_take(self) -> None:
+    def test_unplaceable_task_reports_the_placement_error(self) -> None:
         said = task(a_task(needs=BIG), a_cell())
         text = "0/1 cells available: 1 short of memory (nearest: cell-1 lacks 904 MB)"
         assert (said.state, said.reason) == ("PENDING", f"it cannot be placed: {text}")
         assert said.deadline == NOW - 100 + 1800
         assert said.placement.nearest_miss.reasons == ("lacks 904 MB of memory",)
 
-    def test_one_that_is_about_to_be_placed(self) -> None:
+    def test_pending_task_reports_the_chosen_cell(self) -> None:
         said = task(a_task(), a_cell())
         assert said.reason == "it is about to be placed"
         assert said.placement.choice == "cell-1"
 
-    def test_one_that_waits_for_something(self) -> None:
+    def test_task_reports_its_unmet_dependency(self) -> None:
         said = task(a_task(depends_on=[on_lrp("db")]), a_cell(), an_lrp("db"))
         assert said.reason == "it waits for lrp db: 0 of 1 healthy"
 
-    def test_one_that_is_placed(self) -> None:
+    def test_placed_task_reports_its_cell_and_claim_deadline(self) -> None:
         row = a_task(placed_cell_id="cell-1", placed_at=at(NOW - 1))
         said = task(row, a_cell(since=at(NOW - 5)))
         assert said.reason == "it is placed on cell-1, which has not claimed it yet"
         assert (said.cell_id, said.deadline) == ("cell-1", NOW + 9)
 
-    def test_one_that_runs_does_not_stand_in_its_own_way(self) -> None:
+    def test_running_task_does_not_count_against_its_own_cell(self) -> None:
         needs = PlacementNeeds(
             resources=Resources(memory_mb=4096, disk_mb=1, containers=1),
             rootfs_provider="preloaded:busybox",
@@ -88,12 +88,12 @@ class TestTasks:
         assert [each.cell_id for each in said.placement.possible] == ["cell-1"]
         assert said.placement.possible[0].score < 1
 
-    def test_one_on_a_cell_that_is_being_drained(self) -> None:
+    def test_task_on_a_draining_cell_reports_the_drain_deadline(self) -> None:
         said = task(a_task("t", Task.RUNNING, cell_id="cell-1"), DRAINING)
         assert said.reason == "it is running on cell-1, which is being drained"
         assert said.deadline == NOW + 600
 
-    def test_one_on_a_cell_that_is_missing(self) -> None:
+    def test_task_on_a_missing_cell_reports_the_due_repair(self) -> None:
         row = a_task("t", Task.RUNNING, cell_id="cell-1")
         said = task(row, a_cell(state=Cell.MISSING, since=at(NOW)))
         assert said.reason == "it was started on cell-1, which is missing"
@@ -122,7 +122,7 @@ class TestTasks:
             ({}, Callback(), "it succeeded; its callback is about to be sent"),
         ],
     )
-    def test_one_that_has_ended(
+    def test_completed_task_reports_its_result_and_callback(
         self, fields: dict[str, object], callback: Callback | None, reason: str
     ) -> None:
         row = a_task("t", Task.COMPLETED, completed_at=at(NOW), retention_ms=60_000, **fields)
@@ -132,11 +132,11 @@ class TestTasks:
         assert (said.reason, said.placement) == (reason, None)
         assert said.deadline is not None or said.due
 
-    def test_one_that_is_being_resolved(self) -> None:
+    def test_resolving_task_reports_when_it_is_reopened(self) -> None:
         said = task(a_task("t", Task.RESOLVING, since=at(NOW)))
         assert said.deadline == NOW + 30
 
-    def test_one_that_is_not_there(self) -> None:
+    def test_unknown_task_is_reported_as_not_existing(self) -> None:
         said = explain_task(snapshot_of([]), "t", RULES, NOW)
         assert (said.state, said.reason) == ("", "task t does not exist")
 
@@ -176,15 +176,17 @@ class TestInstances:
             ),
         ],
     )
-    def test_each_state_in_words(self, row: ActualLrp, state: str, reason: str) -> None:
+    def test_each_instance_state_has_a_reason(
+        self, row: ActualLrp, state: str, reason: str
+    ) -> None:
         said = instance(an_lrp("web"), row, a_cell())
         assert (said.title, said.state, said.reason) == ("web/0", state, reason)
 
-    def test_one_that_waits_for_something(self) -> None:
+    def test_task_reports_its_unmet_dependency(self) -> None:
         rows = an_lrp("web", depends_on=[on_lrp("db")]), an_instance("web", 0, ActualLrp.UNCLAIMED)
         assert instance(*rows, a_cell()).reason == "it waits for lrp db: it does not exist"
 
-    def test_one_that_crashed(self) -> None:
+    def test_crashed_instance_reports_its_crashes_and_restart_time(self) -> None:
         row = an_instance(
             "web",
             state=ActualLrp.CRASHED,
@@ -196,7 +198,7 @@ class TestInstances:
         assert said.reason == "it crashed 3 times: exit status 1"
         assert (said.deadline, said.placement, said.cell_id) == (NOW + 20, None, "")
 
-    def test_a_suspect_one_is_named_beside_its_replacement(self) -> None:
+    def test_replacement_mentions_the_suspect_at_its_index(self) -> None:
         suspect = an_instance(
             "web", presence=ActualLrp.SUSPECT, cell_id="cell-2", instance_guid="old"
         )
@@ -216,11 +218,13 @@ class TestInstances:
             ([an_lrp("web", 0, mode=LrpDefinition.GLOBAL)], 1, "it is about to be created"),
         ],
     )
-    def test_why_there_is_none(self, rows: list[Row], index: int, reason: str) -> None:
+    def test_absent_instance_reports_why_it_does_not_exist(
+        self, rows: list[Row], index: int, reason: str
+    ) -> None:
         said = instance(*rows, index=index)
         assert (said.state, said.reason) == ("", reason)
 
-    def test_its_own_instance_does_not_count_against_its_cell(self) -> None:
+    def test_instance_does_not_count_against_its_own_cell(self) -> None:
         cells = [a_cell(), a_cell("cell-2")]
         said = instance(an_lrp("web"), an_instance("web"), *cells)
         scores = {each.cell_id: each.score for each in said.placement.cells}

@@ -1,4 +1,4 @@
-"""An LRP that stops an instance before it makes its replacement stops none that would be missed."""
+"""An LRP that stops instances before replacing them stays within its availability limit."""
 
 from diegod.scheduler.core.decision import RowVersion
 from diegod.v1.definition_pb2 import UpdatePolicy
@@ -17,7 +17,7 @@ def _a_world() -> BrainWorld:
     return world
 
 
-def test_who_is_to_be_replaced_serves_on_while_another_does_not_run() -> None:
+def test_retired_instance_keeps_serving_while_another_is_down() -> None:
     world = _a_world()
     world.people.retire("web", 0)
     world.people.crash(world.instance("web", 1))
@@ -27,7 +27,7 @@ def test_who_is_to_be_replaced_serves_on_while_another_does_not_run() -> None:
     assert [state[:9] for state in world.states("web")] == ["0 RUNNING", "1 RUNNING"]
 
 
-def test_nobody_leaves_a_drained_cell_while_another_takes_no_traffic() -> None:
+def test_drain_waits_while_another_instance_is_unroutable() -> None:
     world = _a_world()
     other = world.instance("web", 1)
     world.people.run_again(other, routable=False)
@@ -37,7 +37,7 @@ def test_nobody_leaves_a_drained_cell_while_another_takes_no_traffic() -> None:
     assert world.converge() == ["RetireInstance web"]
 
 
-def test_who_takes_no_traffic_leaves_a_drained_cell_first() -> None:
+def test_unroutable_instance_leaves_a_draining_cell_at_once() -> None:
     world = _a_world()
     row = world.instance("web", 0)
     world.people.run_again(row, routable=False)
@@ -45,8 +45,8 @@ def test_who_takes_no_traffic_leaves_a_drained_cell_first() -> None:
     assert world.converge() == ["RetireInstance web"]
 
 
-def test_an_old_one_that_takes_no_traffic_counts_and_goes_first() -> None:
-    """It is missing already: while it is, the update may not make another one missing."""
+def test_update_stops_an_unroutable_old_instance_first() -> None:
+    """That instance is already unavailable, so the update must not stop a second one."""
     world = BrainWorld()
     for number in (1, 2, 3):
         world.people.cell(f"cell-{number}", zone=f"z{number}")
@@ -61,8 +61,8 @@ def test_an_old_one_that_takes_no_traffic_counts_and_goes_first() -> None:
     assert world.rollout("web") == "DONE"
 
 
-def test_who_is_about_to_end_is_missing_before_that_is_seen() -> None:
-    """A brain looks again while its first command is under way, and would choose another."""
+def test_in_flight_retirement_counts_as_unavailable() -> None:
+    """Otherwise a pass during the first command would choose another instance to stop."""
     world = _a_world()
     world.people.lrp("web", 2, definition="v2", update=_STOPS_FIRST)
     world.sent = {_about(world, "RetireInstance", 0)}
@@ -71,7 +71,7 @@ def test_who_is_about_to_end_is_missing_before_that_is_seen() -> None:
     assert world.converge() == ["RetireInstance web"]
 
 
-def test_who_is_about_to_be_replaced_counts_before_that_is_seen() -> None:
+def test_in_flight_evacuation_counts_against_max_in_flight() -> None:
     world = _a_world()
     update = UpdatePolicy(max_in_flight=1, min_healthy_ms=0)
     world.people.lrp("web", 2, definition="v2", update=update)
@@ -81,8 +81,8 @@ def test_who_is_about_to_be_replaced_counts_before_that_is_seen() -> None:
     assert world.converge() == ["EvacuateInstance web", "CreateInstance web"]
 
 
-def test_who_is_about_to_end_is_not_taken_back_before_that_is_seen() -> None:
-    """A rollout is taken back just then: its replacement is all that there is to serve."""
+def test_instance_with_a_retirement_in_flight_is_not_reinstated() -> None:
+    """If a rollback comes at that moment, only the replacement is left to serve."""
     world = _a_world()
     update = UpdatePolicy(max_in_flight=1, min_healthy_ms=0)
     world.people.lrp("web", 2, definition="v2", update=update)

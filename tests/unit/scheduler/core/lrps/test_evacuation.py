@@ -1,7 +1,6 @@
-"""Instances that serve while their replacements are made: the tables of Diego's evacuation, and
-drains.
+"""Instances that serve while their replacements start: Diego's evacuation tables, and drains.
 
-α is cell-1, where the instance evacuates; ω is cell-2.
+The instance evacuates on cell-1 (Diego's α), and its replacement goes to cell-2 (ω).
 """
 
 import pytest
@@ -14,14 +13,14 @@ DRAINED_S = 600
 
 
 def drained(instances: int = 1, cells: int = 2, **lrp: object) -> BrainWorld:
-    """Everything ran, then cell-1 is drained."""
+    """Return a world in which all instances ran, and cell-1 is now being drained."""
     world = a_world(cells=cells, instances=instances, **lrp)
     world.people.cell_is("DRAIN", "cell-1", DRAINED_S)
     return world
 
 
 def evacuated(**update: object) -> BrainWorld:
-    """The instance evacuates on α, and its replacement waits for a place."""
+    """Return a world in which the instance evacuates, and its replacement awaits placement."""
     fields = {"min_healthy_ms": 5000} | update
     world = drained(update=UpdatePolicy(**fields))
     world.converge()
@@ -29,36 +28,36 @@ def evacuated(**update: object) -> BrainWorld:
 
 
 class TestTheTable:
-    def test_running_on_a_it_evacuates_and_another_one_is_made(self) -> None:
+    def test_drain_evacuates_a_running_instance_and_creates_a_replacement(self) -> None:
         world = drained()
         assert world.converge() == ["EvacuateInstance web", "CreateInstance web"]
         assert world.states("web") == ["0 UNCLAIMED", "0 RUNNING cell-1 EVACUATING"]
         assert world.evacuating("web", 0).routable
 
-    def test_while_the_other_one_waits_for_a_place_it_serves(self) -> None:
+    def test_evacuating_instance_serves_while_its_replacement_is_pending(self) -> None:
         world = evacuated()
         self.nothing_is_done(world)
 
-    def test_while_the_other_one_can_not_be_placed_it_serves(self) -> None:
+    def test_evacuating_instance_serves_while_its_replacement_cannot_fit(self) -> None:
         world = a_world(cells=1, instances=1)
         world.people.cell_is("DRAIN", "cell-1", DRAINED_S)
         world.settle()
         assert world.instance("web", 0).placement_error
         self.nothing_is_done(world)
 
-    def test_while_the_other_one_is_claimed_it_serves(self) -> None:
+    def test_evacuating_instance_serves_while_its_replacement_is_claimed(self) -> None:
         world = evacuated()
         self.claim(world)
         self.nothing_is_done(world)
 
-    def test_while_the_other_one_runs_without_being_routable_it_serves(self) -> None:
+    def test_evacuating_instance_serves_while_its_replacement_is_unroutable(self) -> None:
         world = evacuated()
         self.claim(world)
         world.people.run(world.instance("web", 0), routable=False)
         world.wait(60)
         self.nothing_is_done(world)
 
-    def test_until_the_other_one_has_been_healthy_for_long_enough_it_serves(self) -> None:
+    def test_evacuating_instance_stops_after_min_healthy_time(self) -> None:
         world = evacuated()
         self.claim(world)
         world.people.run(world.instance("web", 0))
@@ -71,8 +70,8 @@ class TestTheTable:
         world.people.obey()
         assert world.states("web") == ["0 RUNNING cell-2"]
 
-    def test_while_the_other_one_is_crashed_it_serves(self) -> None:
-        """Diego ends it then."""
+    def test_evacuating_instance_serves_while_its_replacement_is_crashed(self) -> None:
+        """Diego stops the evacuating instance in this case."""
         world = evacuated()
         for _ in range(3):
             self.claim(world)
@@ -82,7 +81,7 @@ class TestTheTable:
         assert world.instance("web", 0).state == ActualLrp.CRASHED
         self.nothing_is_done(world)
 
-    def test_without_another_one_another_one_is_made(self) -> None:
+    def test_missing_replacement_is_created_again(self) -> None:
         world = evacuated()
         self.claim(world)
         row = world.instance("web", 0)
@@ -90,26 +89,26 @@ class TestTheTable:
         assert world.converge() == ["CreateInstance web"]
         assert world.evacuating("web", 0)
 
-    def test_that_crashes_it_goes(self) -> None:
+    def test_evacuating_instance_that_crashes_is_removed(self) -> None:
         world = evacuated()
         world.people.crash(world.evacuating("web", 0))
         assert world.states("web") == ["0 UNCLAIMED"]
         assert world.converge() == []
 
-    def test_on_a_cell_that_is_missing_it_is_dropped(self) -> None:
+    def test_evacuating_instance_on_a_missing_cell_is_removed(self) -> None:
         world = evacuated()
         world.people.lose("cell-1")
         assert world.converge() == ["RetireInstance web"]
         assert world.states("web") == ["0 UNCLAIMED"]
 
-    def test_the_cell_of_the_other_one_is_lost_and_it_serves_on(self) -> None:
+    def test_evacuating_instance_serves_if_its_replacements_cell_is_lost(self) -> None:
         world = evacuated()
         self.claim(world)
         world.people.lose("cell-2")
         assert world.converge() == ["RetireInstance web", "CreateInstance web"]
         assert world.states("web") == ["0 UNCLAIMED", "0 RUNNING cell-1 EVACUATING"]
 
-    def test_scaled_away_it_goes(self) -> None:
+    def test_scaling_to_zero_removes_evacuating_instance_and_replacement(self) -> None:
         world = evacuated()
         world.people.scale("web", 0)
         assert world.converge() == ["RetireInstance web"] * 2
@@ -129,7 +128,7 @@ class TestTheTable:
 
 
 class TestADrain:
-    def test_what_is_only_being_started_is_started_elsewhere(self) -> None:
+    def test_drain_withdraws_placed_and_stops_starting_instances(self) -> None:
         world = BrainWorld()
         world.people.cell("cell-1")
         world.people.lrp("web", 2)
@@ -140,7 +139,7 @@ class TestADrain:
         assert world.converge() == ["WithdrawInstance web", "RetireInstance web"]
 
     @pytest.mark.parametrize("max_in_flight", [1, 2, 3])
-    def test_so_many_of_a_process_at_a_time(self, max_in_flight: int) -> None:
+    def test_drain_evacuates_at_most_max_in_flight_instances(self, max_in_flight: int) -> None:
         update = UpdatePolicy(max_in_flight=max_in_flight, min_healthy_ms=0)
         world = a_world(cells=1, instances=3, update=update)
         world.people.cell("cell-2")
@@ -158,13 +157,13 @@ class TestADrain:
         ],
         ids=["stop first", "recreate"],
     )
-    def test_what_must_not_run_twice_is_stopped_one_at_a_time(self, update: UpdatePolicy) -> None:
+    def test_stop_first_instances_are_drained_one_at_a_time(self, update: UpdatePolicy) -> None:
         world = a_world(cells=1, instances=2, update=update)
         world.people.cell("cell-2")
         world.people.cell_is("DRAIN", "cell-1")
         for _ in range(2):
             assert world.converge() == ["RetireInstance web"]
-            assert world.converge() == []  # the other one stays while this one is gone
+            assert world.converge() == []  # the other one stays while this one stops
             world.people.obey()
             assert world.converge() == ["CreateInstance web"]
             world.auction()
@@ -173,7 +172,7 @@ class TestADrain:
         assert world.converge() == []
         assert [state[2:] for state in world.states("web")] == ["RUNNING cell-2"] * 2
 
-    def test_at_the_deadline_what_is_left_is_stopped(self) -> None:
+    def test_remaining_instances_stop_at_the_drain_deadline(self) -> None:
         world = a_world(cells=1, instances=2)
         world.people.cell_is("DRAIN", "cell-1", DRAINED_S)
         world.settle()
@@ -185,7 +184,7 @@ class TestADrain:
         world.people.obey()
         assert not [row for row in world.board.instances("web") if row.cell_id]
 
-    def test_called_off_what_moved_away_is_taken_back(self) -> None:
+    def test_cancelled_drain_reinstates_the_evacuating_instance(self) -> None:
         world = drained(instances=2)
         world.converge()
         world.people.cell_is("UNCORDON", "cell-1")
@@ -193,7 +192,7 @@ class TestADrain:
         assert world.states("web") == ["0 RUNNING cell-1", "1 RUNNING cell-2"]
         assert world.converge() == []
 
-    def test_called_off_while_the_other_one_is_being_started_that_one_goes_first(self) -> None:
+    def test_cancelled_drain_first_stops_a_starting_replacement(self) -> None:
         world = drained()
         world.converge()
         world.auction()
@@ -204,7 +203,7 @@ class TestADrain:
         world.people.obey()
         assert world.converge() == ["ReinstateInstance web"]
 
-    def test_a_suspect_whose_cell_is_back_to_be_drained_serves_until_another_one_runs(self) -> None:
+    def test_suspect_on_a_returned_draining_cell_serves_until_replaced(self) -> None:
         world = a_world(cells=2, instances=1)
         world.people.lose("cell-1")
         world.converge()
@@ -215,7 +214,7 @@ class TestADrain:
         world.people.obey()
         assert world.converge() == ["RetireInstance web"]
 
-    def test_a_mass_loss_holds_it_up(self) -> None:
+    def test_mass_loss_pauses_a_drain(self) -> None:
         world = a_world(cells=5, instances=5)
         world.people.cell_is("DRAIN", "cell-1")
         world.people.lose("cell-2", "cell-3", "cell-4")
@@ -223,7 +222,7 @@ class TestADrain:
 
 
 class TestAnInstanceThatAPersonRetires:
-    def test_another_one_runs_before_it_stops(self) -> None:
+    def test_retired_instance_stops_after_its_replacement_runs(self) -> None:
         world = a_world(cells=2, instances=1)
         world.people.retire("web", 0)
         assert world.converge() == ["CreateInstance web"]
@@ -232,7 +231,7 @@ class TestAnInstanceThatAPersonRetires:
         world.people.obey()
         assert world.converge() == ["RetireInstance web"]
 
-    def test_it_is_not_taken_back(self) -> None:
+    def test_instance_retired_by_a_user_is_not_reinstated(self) -> None:
         world = a_world(cells=2, instances=1)
         world.people.retire("web", 0)
         world.converge()

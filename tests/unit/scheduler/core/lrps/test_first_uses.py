@@ -14,7 +14,7 @@ def uses(names: str, *, per_instance: bool = False) -> list[VolumeUse]:
 
 
 def with_volumes(names: str, **more: dict[str, str]) -> BrainWorld:
-    """`more`: the other fields of a volume, by its name."""
+    """Return a world with these volumes. `more` holds extra fields, by volume name."""
     world = a_world(cells=3, instances=0)
     for name in names:
         volume = Volume(name=name, domain="default", size_mb=1, **more.get(name, {}))
@@ -84,7 +84,7 @@ def test_placed_with_does_not_wait_for_a_missing_cell() -> None:
     assert cells(world, "b") < {"cell-1", "cell-2"}
 
 
-def test_the_first_use_goes_where_every_user_can_run() -> None:
+def test_first_use_goes_where_all_of_the_volumes_workloads_can_run() -> None:
     world = with_volumes("a")
     world.people.lrp("pinned", 1, memory_mb=10**6, volumes=uses("a"))
     row = world.board.desired_lrp("pinned")

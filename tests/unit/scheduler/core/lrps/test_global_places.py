@@ -29,7 +29,7 @@ def on(world: BrainWorld, cell_id: str) -> ActualLrp:
     return row
 
 
-def test_one_on_each_cell_each_with_an_index_of_its_own() -> None:
+def test_each_cell_gets_one_instance_with_its_own_index() -> None:
     world = everywhere(3)
     assert where(world) == ["cell-1", "cell-2", "cell-3"]
     assert [row.index for row in world.board.instances("agent")] == [0, 1, 2]
@@ -37,7 +37,7 @@ def test_one_on_each_cell_each_with_an_index_of_its_own() -> None:
     assert world.converge() == []
 
 
-def test_a_new_cell_gets_one_and_only_the_cell_has_to_be_looked_at() -> None:
+def test_converging_only_the_new_cell_creates_its_instance() -> None:
     world = everywhere(2)
     world.snapshot()
     world.people.cell("cell-9")
@@ -48,7 +48,7 @@ def test_a_new_cell_gets_one_and_only_the_cell_has_to_be_looked_at() -> None:
     assert where(world) == ["cell-1", "cell-2", "cell-9"]
 
 
-def test_the_lowest_index_that_is_free() -> None:
+def test_new_instance_gets_the_lowest_free_index() -> None:
     world = everywhere(3)
     world.people.lose("cell-2")
     world.people.cell_is("REMOVE", "cell-2")
@@ -62,7 +62,7 @@ def test_the_lowest_index_that_is_free() -> None:
     }
 
 
-def test_only_where_it_may_run() -> None:
+def test_instances_run_only_on_eligible_cells() -> None:
     world = BrainWorld()
     world.people.cell("cell-1", placement_tags=["gpu"])
     world.people.cell("cell-2")
@@ -74,7 +74,7 @@ def test_only_where_it_may_run() -> None:
     assert [r.cell_id for r in world.board.instances("tagged")] == ["cell-1"]
 
 
-def test_a_cell_that_is_cordoned_or_unhealthy_keeps_it_and_gets_no_new_one() -> None:
+def test_cordoned_or_unhealthy_cell_keeps_its_instance_but_gets_no_new_one() -> None:
     world = everywhere(2)
     world.people.cell("cell-3", unhealthy_reason="disk full")
     world.people.cell_is("CORDON", "cell-1")
@@ -82,7 +82,7 @@ def test_a_cell_that_is_cordoned_or_unhealthy_keeps_it_and_gets_no_new_one() -> 
     assert where(world) == ["cell-1", "cell-2"]
     world.people.lrp("agent", definition="v2", mode=LrpDefinition.GLOBAL)
     world.settle()
-    # What could not be made anew there is left, and the update does not wait for it.
+    # The instance on the cordoned cell cannot be recreated, so the update skips it.
     assert where(world) == ["cell-1", "cell-2"]
     assert world.rollout("agent") == "DONE"
     world.people.cell_is("UNCORDON", "cell-1")
@@ -91,7 +91,7 @@ def test_a_cell_that_is_cordoned_or_unhealthy_keeps_it_and_gets_no_new_one() -> 
     assert {row.definition_revision for row in world.board.instances("agent")} == {wanted}
 
 
-def test_on_a_missing_cell_it_is_suspect_and_no_other_one_is_made() -> None:
+def test_instance_on_a_missing_cell_is_suspect_and_not_replaced() -> None:
     world = everywhere(4)
     world.people.lose("cell-1")
     assert world.converge() == ["SuspectInstance agent"]
@@ -101,7 +101,7 @@ def test_on_a_missing_cell_it_is_suspect_and_no_other_one_is_made() -> None:
     assert world.converge() == []
 
 
-def test_on_a_cell_that_was_removed_it_goes() -> None:
+def test_instance_on_a_removed_cell_is_retired() -> None:
     world = everywhere(4)
     world.people.lose("cell-1")
     world.converge()
@@ -110,7 +110,7 @@ def test_on_a_cell_that_was_removed_it_goes() -> None:
     assert where(world) == ["cell-2", "cell-3", "cell-4"]
 
 
-def test_on_a_cell_that_is_drained_it_goes_and_comes_back_with_it() -> None:
+def test_drain_stops_the_instance_and_uncordon_recreates_it() -> None:
     world = everywhere(2)
     world.people.cell_is("DRAIN", "cell-1")
     assert world.converge() == ["RetireInstance agent"]
@@ -121,7 +121,7 @@ def test_on_a_cell_that_is_drained_it_goes_and_comes_back_with_it() -> None:
     assert where(world) == ["cell-1", "cell-2"]
 
 
-def test_crashed_it_is_run_again_on_the_same_cell() -> None:
+def test_crashed_instance_restarts_on_the_same_cell() -> None:
     world = everywhere(2, crash_policy=CrashPolicy(immediate_restarts=5))
     world.people.crash(on(world, "cell-2"))
     assert world.converge() == ["UnclaimInstance agent"]
@@ -129,7 +129,7 @@ def test_crashed_it_is_run_again_on_the_same_cell() -> None:
     assert where(world) == ["cell-1", "cell-2"]
 
 
-def test_an_update_goes_from_cell_to_cell_and_stops_first() -> None:
+def test_update_proceeds_cell_by_cell_and_stops_first() -> None:
     world = everywhere(3)
     world.people.lrp("agent", definition="v2", mode=LrpDefinition.GLOBAL, update=AT_ONCE)
     for _ in range(3):
@@ -144,7 +144,7 @@ def test_an_update_goes_from_cell_to_cell_and_stops_first() -> None:
     assert where(world) == ["cell-1", "cell-2", "cell-3"]
 
 
-def test_what_a_person_retires_is_made_anew_on_its_cell() -> None:
+def test_retired_instance_is_recreated_on_its_cell() -> None:
     world = everywhere(2)
     before = on(world, "cell-1")
     world.people.retire("agent", before.index)
@@ -152,7 +152,7 @@ def test_what_a_person_retires_is_made_anew_on_its_cell() -> None:
     assert on(world, "cell-1").instance_guid != before.instance_guid
 
 
-def test_removed_all_of_it_goes() -> None:
+def test_removal_deletes_all_instances_and_the_lrp() -> None:
     world = everywhere(3)
     world.people.remove_lrp("agent")
     world.settle()
@@ -160,7 +160,7 @@ def test_removed_all_of_it_goes() -> None:
     assert world.board.desired_lrp("agent") is None
 
 
-def test_a_change_of_mode_moves_it_to_where_it_is_to_be() -> None:
+def test_changing_the_mode_adjusts_the_instances() -> None:
     world = everywhere(3)
     world.people.lrp("agent", 1, definition="v2")
     world.settle()
@@ -180,15 +180,15 @@ STEPS = st.tuples(st.sampled_from(EVENTS), st.integers(0, CELLS - 1), st.boolean
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(STEPS, min_size=1, max_size=20))
-def test_whatever_happens_there_is_one_on_each_cell_in_the_end(
+def test_random_events_converge_to_one_instance_per_cell(
     story: list[tuple[str, int, bool]],
 ) -> None:
     world = everywhere(CELLS, update=AT_ONCE, crash_policy=CrashPolicy(immediate_restarts=100))
     for event, number, then_converge in story:
-        _happen(world, event, f"cell-{number + 1}")
+        _apply_event(world, event, f"cell-{number + 1}")
         if then_converge:
             if any(each.startswith("Unsuspect") for each in world.converge()):
-                world.converge()  # what has returned may be replaced, or moved away
+                world.converge()  # a returned instance may need to be replaced or moved
             assert world.converge() == []
             world.auction()
         ordinary = [
@@ -208,7 +208,7 @@ def test_whatever_happens_there_is_one_on_each_cell_in_the_end(
     assert world.rollout("agent") == "DONE"
 
 
-def _happen(world: BrainWorld, event: str, cell_id: str) -> None:
+def _apply_event(world: BrainWorld, event: str, cell_id: str) -> None:
     people, snapshot = world.people, world.snapshot()
     is_known, is_present = cell_id in snapshot.cells, snapshot.is_present(cell_id)
     rows = [row for row in world.board.instances("agent") if row.cell_id == cell_id]

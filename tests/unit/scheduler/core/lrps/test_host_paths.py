@@ -48,7 +48,7 @@ def test_paths_that_are_used_together_get_one_cell(order: tuple[str, ...]) -> No
     assert cells(world, *order) == {"cell-2"}
 
 
-def test_a_first_use_goes_where_the_other_users_have_their_grants() -> None:
+def test_first_use_goes_where_the_other_workloads_have_grants() -> None:
     world = granted_world()
     grant(world, "device=/dev/dri", "cell-3")
     desire(world, "a")
@@ -67,7 +67,7 @@ def test_only_a_shared_path_lets_instances_spread_and_move(value: str, count: in
     assert bool(movable_rows(world.snapshot(), "a")) == (count == 2)
 
 
-def test_a_waiting_instance_names_its_grant_and_starts_with_it() -> None:
+def test_instance_reports_its_missing_grant_and_starts_once_granted() -> None:
     world = new_world(2)
     desire(world, "a")
     world.settle()

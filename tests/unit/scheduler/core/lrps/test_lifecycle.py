@@ -63,7 +63,7 @@ def test_an_update_waits_for_health_only_if_the_old_instance_is_healthy(
     assert world.board.desired_lrp("web").rollout.rolled_back == rolled_back
 
 
-def test_a_version_that_finishes_replaces_one_that_runs(world: BrainWorld) -> None:
+def test_finished_instance_completes_an_update(world: BrainWorld) -> None:
     start(world, "v1", "HEALTHY")
     world.settle()
     start(world, "v2", "STARTING", update=UpdatePolicy(min_healthy_ms=5000))

@@ -1,7 +1,7 @@
 """Diego's convergence, step by step and in its order: scaling, placements, crashes.
 
-All repairs go through the real rules of the BBS, which refuse what was decided wrongly. Lost cells,
-evacuations, rollouts and GLOBAL LRPs have modules of their own.
+All repairs go through the real rules of the BBS, which reject wrong decisions. Lost cells,
+evacuations, rollouts and GLOBAL LRPs have their own test modules.
 """
 
 from typing import ClassVar
@@ -25,12 +25,12 @@ class TestScaling:
         assert world.states("web") == ["0 UNCLAIMED", "1 UNCLAIMED", "2 UNCLAIMED"]
         assert world.converge() == []
 
-    def test_scaled_up_it_gets_the_missing_ones(self) -> None:
+    def test_scaling_up_creates_the_missing_instances(self) -> None:
         world = a_world(instances=1)
         world.people.scale("web", 3)
         assert world.converge() == ["CreateInstance web"] * 2
 
-    def test_scaled_down_it_loses_the_last_ones(self) -> None:
+    def test_scaling_down_stops_the_highest_indexes(self) -> None:
         world = a_world(instances=3)
         world.people.scale("web", 1)
         assert world.converge() == ["RetireInstance web"] * 2
@@ -39,7 +39,7 @@ class TestScaling:
         world.settle()
         assert world.states("web") == ["0 RUNNING cell-1"]
 
-    def test_scaled_down_and_up_again_the_index_waits_until_the_old_one_has_stopped(self) -> None:
+    def test_index_is_reused_only_after_its_old_instance_has_stopped(self) -> None:
         world = a_world(instances=2)
         world.people.scale("web", 1)
         world.converge()
@@ -48,7 +48,7 @@ class TestScaling:
         world.people.obey()
         assert world.converge() == ["CreateInstance web"]
 
-    def test_one_that_was_to_stop_goes_with_its_cell(self) -> None:
+    def test_stopping_instance_is_removed_when_its_cell_is_lost(self) -> None:
         world = a_world(instances=2)
         world.people.scale("web", 1)
         world.converge()
@@ -56,7 +56,7 @@ class TestScaling:
         assert world.converge() == ["RetireInstance web"]
         assert world.states("web") == ["0 RUNNING cell-1"]
 
-    def test_removed_everything_of_it_goes(self) -> None:
+    def test_removal_deletes_all_instances_and_the_lrp(self) -> None:
         world = a_world(instances=2)
         world.people.remove_lrp("web")
         assert world.converge() == ["RetireInstance web"] * 2
@@ -64,7 +64,7 @@ class TestScaling:
         assert world.states("web") == []
         assert world.board.desired_lrp("web") is None
 
-    def test_an_instance_that_never_ran_goes_without_its_cell_being_asked(self) -> None:
+    def test_unplaced_instance_is_removed_immediately(self) -> None:
         world = BrainWorld()
         world.people.lrp("web", 1)
         world.converge()
@@ -74,7 +74,7 @@ class TestScaling:
 
 
 class TestPlacements:
-    def test_not_taken_up_in_10_s_it_is_withdrawn(self) -> None:
+    def test_placement_not_claimed_in_10_s_is_withdrawn(self) -> None:
         world = BrainWorld()
         world.people.cell("cell-1")
         world.people.lrp("web")
@@ -85,7 +85,7 @@ class TestPlacements:
         assert world.converge() == ["WithdrawInstance web"]
         assert world.instance("web", 0).instance_guid != old
 
-    def test_claimed_in_time_it_stays(self) -> None:
+    def test_placement_claimed_in_time_stays(self) -> None:
         world = BrainWorld()
         world.people.cell("cell-1")
         world.people.lrp("web")
@@ -95,7 +95,7 @@ class TestPlacements:
         world.wait(60)
         assert world.converge() == []
 
-    def test_on_a_cell_that_is_lost_it_is_withdrawn_at_once(self) -> None:
+    def test_placement_on_a_lost_cell_is_withdrawn_at_once(self) -> None:
         world = BrainWorld()
         world.people.cell("cell-1")
         world.people.lrp("web")
@@ -120,7 +120,7 @@ class TestCrashes:
         assert world.converge() == ["UnclaimInstance web"]
         assert world.instance("web", 0).crash_count == 3
 
-    def test_it_gives_up_as_its_policy_says(self) -> None:
+    def test_restarts_stop_at_max_restarts(self) -> None:
         world = a_world(cells=1, instances=1, crash_policy=CrashPolicy(max_restarts=1))
         world.people.crash(world.instance("web", 0))
         repairs = world.repairs()
@@ -128,7 +128,7 @@ class TestCrashes:
         world.wait(1e6)
         assert world.converge() == []
 
-    def test_a_crashed_one_that_is_not_wanted_any_more_goes(self) -> None:
+    def test_crashed_instance_is_removed_when_scaled_down(self) -> None:
         world = a_world(cells=1, instances=1, crash_policy=CrashPolicy(max_restarts=1))
         world.people.crash(world.instance("web", 0))
         world.people.scale("web", 0)
@@ -165,11 +165,11 @@ class TestTheOrder:
         "UnclaimInstance i5-0",
     ]
 
-    def test_each_step_comes_after_the_one_before(self) -> None:
+    def test_steps_are_decided_in_diegos_order(self) -> None:
         assert self.decided(*self.ROWS) == self.DECISIONS
 
     @pytest.mark.parametrize("left_out", ROWS)
-    def test_a_step_is_about_nothing_but_its_own_rows(self, left_out: str) -> None:
+    def test_omitting_one_steps_rows_does_not_affect_other_steps(self, left_out: str) -> None:
         steps = [name for name in self.ROWS if name != left_out]
         indexes = {f"i{index}-" for index, *_ in self.ROWS[left_out]}
         others = [each for each in self.DECISIONS if not any(i in each for i in indexes)]
@@ -177,7 +177,7 @@ class TestTheOrder:
         assert [each for each in decided if each in others] == others
 
     @pytest.mark.parametrize("seed", range(6))
-    def test_in_whatever_order_the_rows_came(self, seed: int) -> None:
+    def test_decisions_do_not_depend_on_the_arrival_order_of_rows(self, seed: int) -> None:
         names = list(self.ROWS)
         assert self.decided(*names[seed:], *names[:seed]) == self.DECISIONS
 
@@ -224,7 +224,7 @@ def test_a_pass_over_one_process_leaves_the_others_alone() -> None:
 
 
 @pytest.mark.parametrize("instances", [0, 1, 7])
-def test_every_decision_says_why_in_one_sentence(instances: int) -> None:
+def test_every_decision_has_a_one_line_reason(instances: int) -> None:
     world = a_world(instances=3)
     world.people.scale("web", instances)
     for decision in world.repairs().decisions:

@@ -1,11 +1,10 @@
-"""What holds in whatever order things happen: random people, crashes and losses against the real
-rules of the BBS.
+"""Invariants under random user commands, crashes and cell losses, with the real BBS rules.
 
-- The BBS accepts every repair, and a second pass over what they led to finds nothing more.
-- No pass takes an index out of service that is in service, where the LRP starts first; where it
-  stops first, no more of them than the LRP allows; one that recreates never has two versions.
-- Once nothing happens any more it ends with exactly N instances, each index once, all of the
-  definition that is wanted.
+- The BBS accepts every repair, and a second pass on the result finds nothing more.
+- If the LRP starts first, no pass takes an index out of service. If it stops first, no more than
+  the LRP allows. If it recreates, it never runs two versions.
+- Once the events stop, the LRP has exactly N instances, one per index, all of the desired
+  definition.
 """
 
 import os
@@ -49,16 +48,16 @@ class Story:
     def desired(self) -> DesiredLrp:
         return self.world.board.desired_lrp("web")
 
-    def tell(self, event: str, number: int, passes: int) -> None:
-        self._happen(event, number)
-        self._one_ordinary_an_index()
+    def apply(self, event: str, number: int, passes: int) -> None:
+        self._apply_event(event, number)
+        self._check_one_ordinary_per_index()
         for _ in range(passes):
             self._converge()
             self.world.auction()
-            self._one_ordinary_an_index()
+            self._check_one_ordinary_per_index()
 
-    def end_well(self) -> None:
-        """Everybody comes back, nothing is drained, and people want one more version."""
+    def check_recovery(self) -> None:
+        """Restore and uncordon all cells, deploy one more version, and check that it completes."""
         for number in range(CELLS):
             cell = self.world.board.cell(f"cell-{number}")
             if cell is None or cell.state != Cell.PRESENT:
@@ -84,19 +83,19 @@ class Story:
         if self.update == RECREATE:
             self._one_version()
         passes = 0
-        while done := self._that_leads_on(done):
+        while done := self._needing_another_pass(done):
             passes += 1
             assert passes < 3
             done = self.world.converge()
         assert self.world.converge() == []
 
-    def _that_leads_on(self, done: list[str]) -> list[str]:
-        """What makes rows anew that are decided on then: a way back, an instance that returned."""
+    def _needing_another_pass(self, done: list[str]) -> list[str]:
+        """Return the decisions that need another pass: rollbacks and returning instances."""
         leads = ("FailRollout web", "UnsuspectInstance web", "ReinstateInstance web")
         return [each for each in done if each in leads]
 
     def _keeps_serving(self, before: set[int], after: set[int], idle: set[int]) -> None:
-        """`idle`: what ran before and took no traffic; who stops first may stop that anyway."""
+        """`idle` holds the indexes that ran without traffic, which a stop-first LRP may stop."""
         wanted = range(self.desired.instances)
         lost = [index for index in wanted if index in before - after]
         if self.update in (START_FIRST, CANARIES):
@@ -106,17 +105,19 @@ class Story:
             assert len(unserved) <= max(1, self.desired.update.max_unavailable)
 
     def _one_version(self) -> None:
-        """Of what runs on cells that are there. What was on a cell that was lost is not waited for,
-        so it may come back beside a newer one."""
+        """Check that one version runs on the present cells.
+
+        Instances on lost cells are not awaited, so one may return next to a newer version.
+        """
         rows = [row for row in self._running() if self._is_present(row.cell_id)]
         made = {r.definition_revision for r in rows if r.instance_guid not in self.came_back}
         newest = self.desired.definition_revision
-        assert newest not in made or len(made) == 1 or self._was_taken_back()
+        assert newest not in made or len(made) == 1 or self._was_rolled_back()
 
-    def _was_taken_back(self) -> bool:
+    def _was_rolled_back(self) -> bool:
         return self.desired.rollout.rolled_back
 
-    def _one_ordinary_an_index(self) -> None:
+    def _check_one_ordinary_per_index(self) -> None:
         rows = self.world.board.instances("web")
         indexes = [row.index for row in rows if row.presence == ActualLrp.ORDINARY]
         assert len(indexes) == len(set(indexes))
@@ -130,7 +131,7 @@ class Story:
         return [row for row in rows if row.state == ActualLrp.RUNNING]
 
     def _past_deadline(self) -> set[int]:
-        """What runs on cells that were to be empty by now."""
+        """Return the indexes that run on cells whose drain deadline has passed."""
         over = {
             cell.cell_id
             for cell in self.world.board.all(Cell)
@@ -151,10 +152,10 @@ class Story:
             crash_policy=CrashPolicy(backoff_ms=1000, max_backoff_ms=4000),
         )
 
-    def _happen(self, event: str, number: int) -> None:
+    def _apply_event(self, event: str, number: int) -> None:
         cell_id = f"cell-{number % CELLS}"
         cell = self.world.board.cell(cell_id)
-        rollout, running = self.desired.rollout.state, self._living()
+        rollout, running = self.desired.rollout.state, self._on_present_cells()
         is_missing = cell is not None and cell.state == Cell.MISSING
         match event:
             case "crash" if running:
@@ -202,7 +203,7 @@ class Story:
                 if row.presence == ActualLrp.ORDINARY:
                     self.people.run_again(row, routable=bool(number % 2))
 
-    def _living(self) -> list[ActualLrp]:
+    def _on_present_cells(self) -> list[ActualLrp]:
         rows = self.world.board.instances("web")
         on_cells = (ActualLrp.CLAIMED, ActualLrp.RUNNING)
         return [r for r in rows if r.state in on_cells and self._is_present(r.cell_id)]
@@ -224,13 +225,13 @@ class Story:
     [START_FIRST, CANARIES, STOP_FIRST, RECREATE],
     ids=["start first", "canaries", "stop first", "recreate"],
 )
-def test_whatever_happens(update: UpdatePolicy) -> None:
+def test_invariants_hold_under_random_events(update: UpdatePolicy) -> None:
     @settings(max_examples=EXAMPLES, deadline=None)
     @given(STORIES)
-    def told(events: list[tuple[str, int, int]]) -> None:
+    def check(events: list[tuple[str, int, int]]) -> None:
         story = Story(update)
         for event in events:
-            story.tell(*event)
-        story.end_well()
+            story.apply(*event)
+        story.check_recovery()
 
-    told()
+    check()

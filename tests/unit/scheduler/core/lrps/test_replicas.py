@@ -109,7 +109,7 @@ def test_the_brain_knows_why_a_replica_could_not_run_the_instance(world):
     assert obstacle() == "is cordoned"
 
 
-def test_a_promoted_volume_moves_on_if_its_instance_cannot_run_there(world):
+def test_promoted_volume_moves_again_if_its_instance_cannot_run_there(world):
     join(world, "b")
     assert replicas(world) == ["b"]
     report(world, "REPLICAS", replicas=[{"cell_id": "b", "state": "CURRENT"}])

@@ -1,4 +1,4 @@
-"""Updates: in which order and how many at a time, and what they come to."""
+"""Rolling updates: their order, their concurrency, and their outcomes."""
 
 import pytest
 
@@ -11,7 +11,7 @@ MOVED = ["EvacuateInstance web", "CreateInstance web"]
 
 
 def updated(instances: int = 2, cells: int = 2, **update: object) -> BrainWorld:
-    """v1 runs, and v2 has just been asked for."""
+    """Return a world in which v1 runs and v2 has just been requested."""
     policy = UpdatePolicy(**(AT_ONCE | update))
     world = a_world(cells=cells, instances=instances, update=policy)
     world.people.lrp("web", instances, definition="v2", update=policy)
@@ -30,7 +30,7 @@ def versions(world: BrainWorld) -> list[str]:
 
 
 class TestStartFirst:
-    def test_one_after_the_other_the_last_first_each_once_the_one_before_is_healthy(self) -> None:
+    def test_instances_are_replaced_one_by_one_from_the_highest_index(self) -> None:
         world = updated(instances=3)
         assert world.converge() == MOVED
         for index in (2, 1, 0):
@@ -45,12 +45,12 @@ class TestStartFirst:
         assert (world.rollout("web"), versions(world)) == ("DONE", ["STABLE", "STABLE"])
 
     @pytest.mark.parametrize("max_in_flight", [1, 2, 5])
-    def test_so_many_at_a_time(self, max_in_flight: int) -> None:
+    def test_at_most_max_in_flight_instances_are_replaced_at_once(self, max_in_flight: int) -> None:
         world = updated(instances=4, max_in_flight=max_in_flight)
         assert world.converge() == MOVED * min(4, max_in_flight)
         assert world.converge() == []
 
-    def test_the_old_one_serves_until_the_new_one_was_healthy_for_long_enough(self) -> None:
+    def test_old_instance_serves_until_the_new_one_passes_min_healthy_time(self) -> None:
         world = updated(instances=1, min_healthy_ms=10_000)
         world.converge()
         start_new(world, 0)
@@ -60,7 +60,7 @@ class TestStartFirst:
         world.wait(0.1)
         assert world.converge() == ["RetireInstance web", "FinishRollout web"]
 
-    def test_a_new_one_that_is_not_routable_holds_up_the_others(self) -> None:
+    def test_unroutable_new_instance_blocks_the_rollout(self) -> None:
         world = updated(instances=2)
         world.converge()
         world.auction()
@@ -70,7 +70,7 @@ class TestStartFirst:
         world.people.run_again(world.instance("web", 1), routable=True)
         assert world.converge() == ["RetireInstance web", *MOVED]
 
-    def test_what_does_not_run_is_replaced_at_once(self) -> None:
+    def test_crashed_old_instances_are_replaced_at_once(self) -> None:
         policy = CrashPolicy(max_restarts=1)
         world = a_world(instances=3, crash_policy=policy)
         for index in (0, 1):
@@ -81,7 +81,7 @@ class TestStartFirst:
         world.settle()
         assert world.rollout("web") == "DONE"
 
-    def test_one_that_is_only_being_started_is_replaced_at_once(self) -> None:
+    def test_starting_old_instances_are_replaced_at_once(self) -> None:
         world = BrainWorld()
         world.people.cell("cell-1")
         world.people.lrp("web", 2)
@@ -93,7 +93,7 @@ class TestStartFirst:
         assert world.converge() == ["RetireInstance web"] * 2
         assert world.converge() == []
 
-    def test_a_third_version_replaces_the_second_where_it_has_not_become_healthy(self) -> None:
+    def test_third_version_replaces_a_second_that_is_not_healthy_yet(self) -> None:
         world = updated(instances=1, min_healthy_ms=10_000)
         world.converge()
         start_new(world, 0)
@@ -111,7 +111,7 @@ class TestStartFirst:
         assert not any(row.stopping for row in world.board.instances("web"))
         assert len(world.states("web")) == 3
 
-    def test_a_restart_replaces_what_runs_of_the_same_definition(self) -> None:
+    def test_restart_replaces_all_instances_with_the_same_definition(self) -> None:
         world = a_world(instances=2)
         before = {row.instance_guid for row in world.board.instances("web")}
         world.people.control("web", "RESTART")
@@ -119,14 +119,14 @@ class TestStartFirst:
         assert not before & {row.instance_guid for row in world.board.instances("web")}
         assert world.rollout("web") == "DONE"
 
-    def test_a_mass_loss_holds_it_up(self) -> None:
+    def test_mass_loss_pauses_a_rollout(self) -> None:
         world = updated(instances=5, cells=5)
         world.people.lose("cell-1", "cell-2", "cell-3")
         assert world.converge() == []
 
 
 class TestStopFirst:
-    def test_one_stops_then_its_replacement_is_made(self) -> None:
+    def test_old_instance_stops_before_its_replacement_is_created(self) -> None:
         world = updated(instances=3, order=UpdatePolicy.STOP_FIRST)
         for index in (2, 1, 0):
             assert world.converge() == ["RetireInstance web"]
@@ -139,7 +139,7 @@ class TestStopFirst:
         assert world.converge() == ["FinishRollout web"]
 
     @pytest.mark.parametrize(("unavailable", "in_flight", "stopped"), [(2, 3, 2), (3, 2, 2)])
-    def test_no_more_than_may_be_missing(
+    def test_stops_are_limited_by_max_unavailable_and_max_in_flight(
         self, unavailable: int, in_flight: int, stopped: int
     ) -> None:
         world = updated(
@@ -150,7 +150,7 @@ class TestStopFirst:
         )
         assert world.converge() == ["RetireInstance web"] * stopped
 
-    def test_none_while_another_one_is_down(self) -> None:
+    def test_no_instance_stops_while_another_is_down(self) -> None:
         world = updated(instances=3, order=UpdatePolicy.STOP_FIRST)
         for _ in range(3):
             world.people.crash(world.instance("web", 0))
@@ -159,7 +159,7 @@ class TestStopFirst:
             world.people.claim(world.instance("web", 0))
         assert not any(row.stopping for row in world.board.instances("web"))
 
-    def test_what_a_person_retires_stops_before_another_one_is_made(self) -> None:
+    def test_retired_instance_stops_before_its_replacement_is_created(self) -> None:
         update = UpdatePolicy(order=UpdatePolicy.STOP_FIRST, min_healthy_ms=0)
         world = a_world(instances=1, update=update)
         world.people.retire("web", 0)
@@ -169,7 +169,7 @@ class TestStopFirst:
 
 
 class TestRecreate:
-    def test_all_old_ones_end_before_a_new_one_is_made(self) -> None:
+    def test_all_old_instances_stop_before_new_ones_are_created(self) -> None:
         world = updated(instances=2, strategy=UpdatePolicy.RECREATE)
         assert world.converge() == ["RetireInstance web"] * 2
         world.people.remove_row(world.instance("web", 0))
@@ -179,7 +179,7 @@ class TestRecreate:
         world.settle()
         assert world.rollout("web") == "DONE"
 
-    def test_what_is_beyond_the_number_counts_too(self) -> None:
+    def test_recreate_also_waits_for_old_instances_beyond_the_count(self) -> None:
         world = updated(instances=2, strategy=UpdatePolicy.RECREATE)
         world.people.scale("web", 1)
         world.converge()
@@ -188,7 +188,7 @@ class TestRecreate:
 
 
 class TestCanaries:
-    def test_so_many_first_then_a_person_is_asked(self) -> None:
+    def test_rollout_waits_for_promotion_after_the_canaries(self) -> None:
         world = updated(instances=3, canaries=1, max_in_flight=3)
         assert world.converge() == MOVED
         world.settle()
@@ -205,11 +205,11 @@ class TestCanaries:
         world.settle()
         assert world.rollout("web") == "DONE"
 
-    def test_a_first_version_has_none(self) -> None:
+    def test_first_version_has_no_canaries(self) -> None:
         world = a_world(instances=2, update=UpdatePolicy(canaries=1, min_healthy_ms=0))
         assert world.rollout("web") == "DONE"
 
-    def test_one_that_crashes_while_a_person_is_asked_fails_the_update(self) -> None:
+    def test_canary_that_crashes_before_promotion_fails_the_update(self) -> None:
         world = updated(instances=3, canaries=1)
         world.settle()
         crash_until_it_waits(world, 2)
@@ -233,7 +233,7 @@ class TestCanaries:
 
 
 def crash_until_it_waits(world: BrainWorld, index: int) -> None:
-    """Two crashes are followed by a restart at once, the third is not."""
+    """Crash the instance three times. Only the first two crashes restart it immediately."""
     for number in range(3):
         if world.instance("web", index).state != ActualLrp.RUNNING:
             start_new(world, index)
@@ -243,14 +243,14 @@ def crash_until_it_waits(world: BrainWorld, index: int) -> None:
 
 
 class TestAFailure:
-    def test_a_new_one_that_crashes_again_and_again(self) -> None:
+    def test_crash_looping_new_instance_causes_a_rollback(self) -> None:
         world = updated(instances=2)
         old = world.instance("web", 1).instance_guid
         world.converge()
         crash_until_it_waits(world, 1)
         assert world.converge() == ["FailRollout web"]
         assert world.board.desired_lrp("web").rollout.rolled_back
-        # What was to be replaced never stopped, and is the ordinary one again.
+        # The old instance never stopped, and becomes the ordinary one again.
         assert world.converge() == [
             "RetireInstance web",
             "ReinstateInstance web",
@@ -259,7 +259,7 @@ class TestAFailure:
         assert world.instance("web", 1).instance_guid == old
         assert versions(world) == ["STABLE", "FAILED", "STABLE"]
 
-    def test_two_crashes_are_not_enough(self) -> None:
+    def test_two_crashes_do_not_fail_the_rollout(self) -> None:
         world = updated(instances=1)
         world.converge()
         for _ in range(2):
@@ -268,7 +268,7 @@ class TestAFailure:
             assert world.converge() == ["UnclaimInstance web"]
         assert world.rollout("web") == "ROLLING"
 
-    def test_crashes_of_the_version_before_do_not_count(self) -> None:
+    def test_crashes_of_the_previous_version_do_not_count(self) -> None:
         world = a_world(instances=2)
         crash_until_it_waits(world, 1)
         world.wait(60)
@@ -281,7 +281,7 @@ class TestAFailure:
         assert world.rollout("web") == "DONE"
         assert "FAILED" not in versions(world)
 
-    def test_no_new_one_became_healthy_in_time(self) -> None:
+    def test_rollout_fails_at_the_progress_deadline(self) -> None:
         world = updated(instances=2, progress_deadline_ms=60_000)
         world.converge()
         began = world.board.now
@@ -293,7 +293,7 @@ class TestAFailure:
         world.settle()
         assert versions(world) == ["STABLE", "FAILED", "STABLE"]
 
-    def test_each_that_becomes_healthy_gives_it_the_full_time_again(self) -> None:
+    def test_each_healthy_instance_resets_the_progress_deadline(self) -> None:
         world = updated(instances=2, progress_deadline_ms=60_000)
         world.converge()
         world.wait(50)
@@ -304,7 +304,7 @@ class TestAFailure:
         world.wait(1)
         assert world.converge() == ["FailRollout web"]
 
-    def test_while_there_was_no_brain_no_time_went_by(self) -> None:
+    def test_time_without_a_brain_does_not_count_against_the_deadline(self) -> None:
         world = updated(instances=2, progress_deadline_ms=60_000)
         world.wait(300)
         world.tended_since = world.board.now
@@ -313,7 +313,7 @@ class TestAFailure:
         world.wait(60)
         assert world.converge() == ["FailRollout web"]
 
-    def test_while_the_cluster_stood_still_no_time_went_by(self) -> None:
+    def test_outage_does_not_count_against_the_progress_deadline(self) -> None:
         world = updated(instances=2, progress_deadline_ms=60_000)
         world.wait(50)
         world.stand_still(300)
@@ -321,8 +321,7 @@ class TestAFailure:
         world.wait(10)
         assert world.converge() == ["FailRollout web"]
 
-    def test_a_version_replaced_too_soon_to_be_called_stable_is_a_way_back(self) -> None:
-        """As long as it serves."""
+    def test_rollback_can_use_a_serving_version_that_was_never_stable(self) -> None:
         world = BrainWorld()
         world.people.cell("cell-1")
         world.people.lrp("web", 1)
@@ -337,7 +336,7 @@ class TestAFailure:
         assert world.instance("web", 0).instance_guid == old
         assert versions(world) == ["SUPERSEDED", "FAILED", "STABLE"]
 
-    def test_without_a_way_back_it_stops_and_says_why(self) -> None:
+    def test_failure_without_a_rollback_target_pauses_with_a_reason(self) -> None:
         world = BrainWorld()
         world.people.cell("cell-1")
         world.people.lrp("web", 1)
@@ -351,7 +350,7 @@ class TestAFailure:
         world.wait(30)
         assert world.converge() == ["UnclaimInstance web"]
 
-    def test_where_a_person_wants_to_look_it_stays_as_it_is(self) -> None:
+    def test_on_failure_pause_keeps_the_instances_unchanged(self) -> None:
         world = updated(instances=2, on_failure=UpdatePolicy.PAUSE, progress_deadline_ms=1000)
         world.converge()
         world.wait(1)
@@ -360,7 +359,7 @@ class TestAFailure:
         assert world.evacuating("web", 1).state == ActualLrp.RUNNING
         assert world.converge() == []
 
-    def test_paused_nothing_more_is_replaced_and_resumed_it_goes_on(self) -> None:
+    def test_pause_stops_replacements_and_resume_continues_them(self) -> None:
         world = updated(instances=2)
         world.converge()
         world.people.control("web", "PAUSE")

@@ -1,5 +1,4 @@
-"""Instances whose data other cells reach: they leave a cell that is lost or drained, and never
-overlap."""
+"""Instances with shared volumes leave a lost or drained cell, and never run twice."""
 
 import pytest
 
@@ -26,7 +25,7 @@ def register(world: BrainWorld, cell_id: str, *drivers: VolumeDriver) -> None:
 
 @pytest.fixture
 def world() -> BrainWorld:
-    """An LRP of one instance with data that the first two of three cells reach."""
+    """A world with one instance, whose volume the first two of three cells can mount."""
     world = a_world(cells=3, instances=0)
     for cell_id in CELLS[:2]:
         register(world, cell_id, VolumeDriver(name="nfs", shared=True))
@@ -40,7 +39,7 @@ def world() -> BrainWorld:
     return world
 
 
-def test_it_moves_when_its_cell_is_lost(world: BrainWorld) -> None:
+def test_instance_moves_when_its_cell_is_lost(world: BrainWorld) -> None:
     before = world.instance("db", 0).cell_id
     assert before in CELLS[:2]
     world.people.lose(before)
@@ -49,7 +48,7 @@ def test_it_moves_when_its_cell_is_lost(world: BrainWorld) -> None:
     assert world.instance("db", 0).cell_id == other
 
 
-def test_without_a_cell_that_has_the_driver_it_waits(world: BrainWorld) -> None:
+def test_instance_waits_if_no_cell_has_a_working_driver(world: BrainWorld) -> None:
     broken = VolumeDriver(name="nfs", shared=True, problem="nothing is mounted")
     before = world.instance("db", 0).cell_id
     [other] = {*CELLS[:2]} - {before}
@@ -62,7 +61,7 @@ def test_without_a_cell_that_has_the_driver_it_waits(world: BrainWorld) -> None:
     )
 
 
-def test_a_drain_moves_it_with_the_old_one_stopped_first(world: BrainWorld) -> None:
+def test_drain_stops_the_old_instance_before_starting_the_new_one(world: BrainWorld) -> None:
     before = world.instance("db", 0).cell_id
     world.people.cell_is("DRAIN", before, 600)
     for _ in range(20):
@@ -74,8 +73,8 @@ def test_a_drain_moves_it_with_the_old_one_stopped_first(world: BrainWorld) -> N
     assert world.instance("db", 0).cell_id not in ("", before)
 
 
-def test_until_its_data_is_made_it_is_one_cell_s(world: BrainWorld) -> None:
-    """Another one that came first would only be refused, and tasks have few tries."""
+def test_volume_is_tied_to_one_cell_until_it_is_created(world: BrainWorld) -> None:
+    """Any other cell would be rejected, and tasks have few placement attempts."""
     world.people.lrp("more", 3, volumes=[VolumeUse(volume="new", domain="default")])
     volume = Volume(name="new", domain="default", size_mb=9, driver="nfs", shared=True)
     world.board.do("user/alice", create_volume=c.CreateVolume(volume=volume))

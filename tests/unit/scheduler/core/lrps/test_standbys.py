@@ -86,7 +86,7 @@ def test_the_primary_waits_until_the_new_standby_has_been_healthy_for_long_enoug
     assert db.stopped == [1]
 
 
-def test_without_the_field_a_standby_blocks_the_update() -> None:
+def test_standby_blocks_the_update_without_allow_standbys() -> None:
     db = Database(2, allow_standbys=False)
     db.desire("v2")
     db.settle()
@@ -108,7 +108,7 @@ def test_a_version_that_never_has_a_primary_is_rolled_back(order: str) -> None:
     assert sorted(row.routable for row in db.running()) == [False, True]
 
 
-def test_an_unhealthy_instance_is_no_standby() -> None:
+def test_unhealthy_instance_does_not_count_as_a_standby() -> None:
     db = Database(1)
     db.desire("v2")
     db.world.converge()

@@ -1,6 +1,6 @@
 """Lost cells: every row of Diego's tables of suspect cells.
 
-i1 is on cell-1, which is lost; i2 replaces it.
+The suspect instance is on cell-1, which is lost.
 """
 
 from tests.unit.scheduler.core.worlds import BrainWorld, a_world
@@ -12,19 +12,19 @@ class TestALostCell:
         world.people.lose("cell-1")
         return world
 
-    def test_i1_becomes_suspect_and_i2_is_made(self) -> None:
+    def test_instance_becomes_suspect_and_a_replacement_is_created(self) -> None:
         world = self.lost()
         assert world.converge() == ["SuspectInstance web", "CreateInstance web"]
         assert world.states("web") == ["0 UNCLAIMED", "0 RUNNING cell-1 SUSPECT"]
         assert world.suspect("web", 0).routable
         assert world.converge() == []
 
-    def test_once_i2_runs_i1_is_removed(self) -> None:
+    def test_suspect_is_removed_once_its_replacement_runs(self) -> None:
         world = self.lost()
         world.settle()
         assert world.states("web") == ["0 RUNNING cell-2"]
 
-    def test_while_i2_is_only_claimed_i1_stays(self) -> None:
+    def test_suspect_stays_while_its_replacement_is_only_claimed(self) -> None:
         world = self.lost()
         world.converge()
         world.auction()
@@ -32,7 +32,7 @@ class TestALostCell:
         assert world.converge() == []
         assert world.states("web") == ["0 CLAIMED cell-2", "0 RUNNING cell-1 SUSPECT"]
 
-    def test_cell_1_is_back_before_i2_was_placed(self) -> None:
+    def test_suspect_is_restored_if_its_replacement_is_still_unplaced(self) -> None:
         world = self.lost()
         world.converge()
         world.people.cell("cell-1")
@@ -40,7 +40,7 @@ class TestALostCell:
         assert world.states("web") == ["0 RUNNING cell-1"]
         assert world.converge() == []
 
-    def test_cell_1_is_back_while_i2_is_claimed(self) -> None:
+    def test_suspect_is_restored_after_its_claimed_replacement_stops(self) -> None:
         world = self.lost()
         world.converge()
         world.auction()
@@ -52,7 +52,7 @@ class TestALostCell:
         assert world.converge() == ["UnsuspectInstance web"]
         assert world.states("web") == ["0 RUNNING cell-1"]
 
-    def test_cell_1_is_back_after_i2_ran(self) -> None:
+    def test_returning_suspect_is_retired_if_its_replacement_runs(self) -> None:
         world = self.lost()
         world.converge()
         world.auction()
@@ -62,7 +62,7 @@ class TestALostCell:
         world.settle()
         assert world.states("web") == ["0 RUNNING cell-2"]
 
-    def test_i2_starts_although_it_was_to_stop_and_i1_stays_all_the_same(self) -> None:
+    def test_suspect_is_restored_even_if_its_stopping_replacement_starts(self) -> None:
         world = self.lost()
         world.converge()
         world.auction()
@@ -74,7 +74,7 @@ class TestALostCell:
         world.people.obey()
         assert world.converge() == ["UnsuspectInstance web"]
 
-    def test_i1_is_not_called_back_once_it_was_told_to_stop(self) -> None:
+    def test_stopping_suspect_is_not_restored(self) -> None:
         world = self.lost()
         world.converge()
         world.auction()
@@ -84,13 +84,13 @@ class TestALostCell:
         world.people.crash(world.instance("web", 0))
         assert world.converge() == ["UnclaimInstance web"]
 
-    def test_i2_can_not_be_placed_and_both_stay(self) -> None:
+    def test_suspect_stays_if_its_replacement_cannot_be_placed(self) -> None:
         world = a_world(cells=1, instances=1)
         world.people.lose("cell-1")
         world.settle()
         assert world.states("web") == ["0 UNCLAIMED", "0 RUNNING cell-1 SUSPECT"]
 
-    def test_i2_crashes_and_i1_stays(self) -> None:
+    def test_suspect_stays_if_its_replacement_crashes(self) -> None:
         world = self.lost()
         world.converge()
         world.auction()
@@ -99,7 +99,7 @@ class TestALostCell:
         assert world.converge() == ["UnclaimInstance web"]
         assert world.states("web")[1:] == ["0 RUNNING cell-1 SUSPECT"]
 
-    def test_i2s_cell_is_lost_too_and_i1_stays_suspect(self) -> None:
+    def test_suspect_stays_if_its_claimed_replacement_is_lost(self) -> None:
         world = a_world(cells=6, instances=1)
         world.people.lose("cell-1")
         world.converge()
@@ -110,14 +110,14 @@ class TestALostCell:
         assert world.states("web") == ["0 UNCLAIMED", "0 RUNNING cell-1 SUSPECT"]
         assert world.converge() == []
 
-    def test_the_lrp_is_removed_while_i1_is_suspect(self) -> None:
+    def test_removing_the_lrp_retires_the_suspect_and_its_replacement(self) -> None:
         world = self.lost()
         world.converge()
         world.people.remove_lrp("web")
         assert world.converge() == ["RetireInstance web"] * 2 + ["ForgetLrp web"]
         assert world.states("web") == []
 
-    def test_an_instance_that_was_to_stop_is_not_made_suspect(self) -> None:
+    def test_stopping_instance_does_not_become_suspect(self) -> None:
         world = a_world(cells=2, instances=2)
         world.people.scale("web", 1)
         world.converge()
@@ -125,7 +125,7 @@ class TestALostCell:
         world.people.lose("cell-2")
         assert world.converge() == ["RetireInstance web", "CreateInstance web"]
 
-    def test_i1_crashes_when_its_cell_is_back_and_i2_does_not_run_yet(self) -> None:
+    def test_suspect_that_crashes_is_removed(self) -> None:
         world = self.lost()
         world.converge()
         world.people.cell("cell-1")
@@ -133,8 +133,8 @@ class TestALostCell:
         assert world.states("web") == ["0 UNCLAIMED"]
         assert world.converge() == []
 
-    def test_a_suspect_is_never_ended_before_its_replacement_runs(self) -> None:
-        """Not while it is waited for, placed, claimed or crashed."""
+    def test_suspect_is_never_retired_before_its_replacement_runs(self) -> None:
+        """The replacement is pending, placed, claimed and crashed in turn."""
         world = self.lost()
         world.converge()
         world.auction()
@@ -145,7 +145,7 @@ class TestALostCell:
         assert world.converge() == ["UnclaimInstance web"]
         assert not world.suspect("web", 0).stopping
 
-    def test_a_replacement_on_a_cell_that_is_lost_meanwhile_does_not_end_it(self) -> None:
+    def test_suspect_stays_if_its_running_replacement_is_lost(self) -> None:
         world = a_world(cells=4, instances=1)
         world.people.lose("cell-1")
         world.converge()
@@ -158,14 +158,14 @@ class TestALostCell:
 
 
 class TestALossThatIsKnown:
-    def test_removed_its_instance_is_replaced_without_being_suspect(self) -> None:
+    def test_instance_on_a_removed_cell_is_replaced_without_being_suspect(self) -> None:
         world = a_world(cells=2, instances=1)
         world.people.lose("cell-1")
         world.people.cell_is("REMOVE", "cell-1")
         assert world.converge() == ["RetireInstance web", "CreateInstance web"]
         assert world.states("web") == ["0 UNCLAIMED"]
 
-    def test_removed_later_the_suspect_goes_though_nothing_runs_in_its_place(self) -> None:
+    def test_removing_its_cell_retires_a_suspect_before_its_replacement_runs(self) -> None:
         world = a_world(cells=2, instances=1)
         world.people.lose("cell-1")
         world.converge()
@@ -173,7 +173,7 @@ class TestALossThatIsKnown:
         assert world.converge() == ["RetireInstance web"]
         assert world.states("web") == ["0 UNCLAIMED"]
 
-    def test_no_mass_loss_holds_up_what_is_on_a_cell_that_was_given_up(self) -> None:
+    def test_mass_loss_does_not_delay_repairs_after_an_accepted_loss(self) -> None:
         world = a_world(cells=4, instances=4)
         world.people.lose("cell-1", "cell-2", "cell-3", "cell-4")
         assert world.converge() == []
@@ -181,7 +181,7 @@ class TestALossThatIsKnown:
         assert world.converge() == ["SuspectInstance web", "CreateInstance web"]
         assert world.repairs().mass_loss is not None
 
-    def test_losses_that_are_accepted_are_no_mass_loss(self) -> None:
+    def test_accepted_losses_do_not_count_towards_a_mass_loss(self) -> None:
         world = a_world(cells=4, instances=4)
         world.people.lose("cell-1", "cell-2", "cell-3")
         assert world.repairs().mass_loss is not None

@@ -1,4 +1,4 @@
-"""Instances whose checks fail: who is restarted when, and what that says of a new version."""
+"""Instances whose health checks fail: when they restart, and when that fails a new version."""
 
 import pytest
 
@@ -20,7 +20,7 @@ def serving(world: BrainWorld) -> int:
 
 class TestWhoIsRestarted:
     @pytest.mark.parametrize(("max_unavailable", "at_a_time"), [(0, 1), (1, 1), (2, 2)])
-    def test_never_more_at_a_time_than_the_lrp_can_do_without(
+    def test_restarts_are_limited_by_max_unavailable(
         self, max_unavailable: int, at_a_time: int
     ) -> None:
         policy = UpdatePolicy(max_unavailable=max_unavailable, order=UpdatePolicy.STOP_FIRST)
@@ -30,7 +30,7 @@ class TestWhoIsRestarted:
         assert world.converge() == []
         assert serving(world) == 4 - at_a_time
 
-    def test_the_next_one_waits_until_the_first_takes_traffic_again(self) -> None:
+    def test_next_restart_waits_until_the_first_instance_serves_again(self) -> None:
         world = a_world(instances=2)
         all_unhealthy(world)
         world.converge()
@@ -43,7 +43,7 @@ class TestWhoIsRestarted:
         world.people.obey()
         assert world.converge() == ["RetireInstance web"]
 
-    def test_who_is_well_again_stays(self) -> None:
+    def test_recovered_instance_is_not_restarted(self) -> None:
         world = a_world(instances=2)
         all_unhealthy(world)
         world.converge()
@@ -52,7 +52,7 @@ class TestWhoIsRestarted:
         world.settle()
         assert world.instance("web", other.index).instance_guid == other.instance_guid
 
-    def test_the_only_one_is_restarted_as_after_a_crash(self) -> None:
+    def test_single_instance_is_restarted_and_counts_as_crashed(self) -> None:
         world = a_world(instances=1)
         all_unhealthy(world)
         world.settle()
@@ -63,13 +63,13 @@ class TestWhoIsRestarted:
 
 class TestAVersionIsWatched:
     def updated(self) -> BrainWorld:
-        """The first new instance runs, and nobody else was replaced."""
+        """Return a world in which the first new instance runs, and no other was replaced."""
         world = a_world(instances=3, cells=3, update=PROVEN)
         world.people.lrp("web", 3, definition="v2", update=PROVEN)
         world.settle()
         return world
 
-    def test_the_first_one_that_fails_its_checks_ends_it_and_the_others_stay(self) -> None:
+    def test_first_unhealthy_new_instance_rolls_back_the_update(self) -> None:
         world = self.updated()
         old = {row.instance_guid for row in world.board.instances("web") if row.index < 2}
         world.people.is_unhealthy(world.instance("web", 2), "status 500")
@@ -81,7 +81,7 @@ class TestAVersionIsWatched:
         assert world.rollout("web") == "DONE"
 
     @pytest.mark.parametrize(("after_s", "goes_back"), [(59, True), (61, False)])
-    def test_an_update_that_is_done_goes_back_for_a_while(
+    def test_finished_update_rolls_back_on_a_crash_within_watch_ms(
         self, after_s: int, goes_back: bool
     ) -> None:
         world = self.updated()
@@ -93,8 +93,8 @@ class TestAVersionIsWatched:
         world.settle()
         assert world.board.desired_lrp("web").rollout.rolled_back == goes_back
 
-    def test_it_ends_as_soon_where_the_version_before_was_replaced_too_soon(self) -> None:
-        """To be called stable: it serves, so it is the way back."""
+    def test_unhealthy_instance_rolls_back_to_a_version_that_was_never_stable(self) -> None:
+        """The previous version still serves, so it is a valid rollback target."""
         world = BrainWorld()
         world.people.cell("cell-1")
         world.people.lrp("web", 2, update=PROVEN)
@@ -107,7 +107,7 @@ class TestAVersionIsWatched:
         world.settle()
         assert world.board.desired_lrp("web").rollout.rolled_back
 
-    def test_the_first_version_has_no_way_back(self) -> None:
+    def test_first_version_is_not_rolled_back(self) -> None:
         world = a_world(instances=2, update=PROVEN)
         world.wait(10)
         world.people.crash(world.instance("web", 0))

@@ -1,4 +1,4 @@
-"""What nobody wants: of an LRP that is stopped, removed or not there, or beyond its number."""
+"""Instances of an LRP that is stopped, removed or unknown, or beyond its desired count."""
 
 import pytest
 
@@ -8,12 +8,12 @@ from diegod.v1.record_pb2 import ActualLrp, Cell, Change, DesiredLrp, Domain, Ro
 from tests.unit.scheduler.core.worlds import BrainWorld, a_world
 
 NOW = 1_000_000
-#: of the instance, and of the last time that a number of instances was asked for
+#: The revisions of the instance's adoption, and of a scaling request before or after it.
 ADOPTED, ASKED_BEFORE, ASKED_AFTER = 50, 40, 60
 
 
 class TestStopped:
-    def test_all_instances_go_and_none_is_made(self) -> None:
+    def test_stop_retires_all_instances_and_creates_none(self) -> None:
         world = a_world(instances=2)
         world.people.control("web", "STOP")
         assert world.converge() == ["RetireInstance web"] * 2
@@ -21,7 +21,7 @@ class TestStopped:
         assert world.states("web") == []
         assert world.repairs().decisions == ()
 
-    def test_started_again_it_has_its_instances_again(self) -> None:
+    def test_start_recreates_the_instances(self) -> None:
         world = a_world(instances=2)
         world.people.control("web", "STOP")
         world.settle()
@@ -29,7 +29,7 @@ class TestStopped:
         world.settle()
         assert [state[:9] for state in world.states("web")] == ["0 RUNNING", "1 RUNNING"]
 
-    def test_stopped_in_the_middle_of_an_update_nothing_is_said_of_the_update(self) -> None:
+    def test_stop_during_an_update_suspends_the_rollout(self) -> None:
         world = a_world(instances=2)
         world.people.lrp("web", 2, definition="v2")
         world.converge()
@@ -45,7 +45,7 @@ class TestStopped:
 
 
 class TestRemoved:
-    def test_the_row_goes_with_the_last_instance(self) -> None:
+    def test_lrp_row_is_deleted_after_the_last_instance(self) -> None:
         world = a_world(instances=2)
         world.people.remove_lrp("web")
         assert world.converge() == ["RetireInstance web"] * 2
@@ -54,14 +54,14 @@ class TestRemoved:
         assert world.converge() == ["ForgetLrp web"]
         assert world.board.desired_lrp("web") is None
 
-    def test_in_one_pass_where_no_cell_has_to_be_asked(self) -> None:
+    def test_lrp_with_only_unplaced_instances_is_deleted_in_one_pass(self) -> None:
         world = BrainWorld()
         world.people.lrp("web", 2)
         world.converge()
         world.people.remove_lrp("web")
         assert world.converge() == ["RetireInstance web"] * 2 + ["ForgetLrp web"]
 
-    def test_a_mass_loss_holds_it_up_only_for_what_is_on_lost_cells(self) -> None:
+    def test_mass_loss_delays_removal_only_on_lost_cells(self) -> None:
         world = a_world(cells=3, instances=3)
         world.people.lose("cell-1", "cell-2")
         world.people.remove_lrp("web")
@@ -74,7 +74,7 @@ class TestRemoved:
 def a_snapshot(
     desired: DesiredLrp | None, domain: str, row: Domain | None, adopted: int = 0
 ) -> ClusterSnapshot:
-    """Instances 0 and 1 of "web", as found in a domain of that name."""
+    """Return a snapshot with instances 0 and 1 of "web" in this domain."""
     rows: list[Change] = [
         Change(verb=Change.CREATED, cell=Cell(cell_id="cell-1", state=Cell.PRESENT))
     ]
@@ -99,7 +99,7 @@ def a_snapshot(
     return snapshot
 
 
-def ended(snapshot: ClusterSnapshot, now: float = NOW) -> list[str]:
+def retired(snapshot: ClusterSnapshot, now: float = NOW) -> list[str]:
     decisions = converge(snapshot, [Key(PROCESS, "web")], now).decisions
     assert all(each.about.action == "RetireInstance" for each in decisions)
     return [each.about.guid for each in decisions]
@@ -124,22 +124,22 @@ class TestFreshness:
             ("shop", a_domain(ttl_s=10, until=NOW), False),
         ],
     )
-    def test_what_no_lrp_wants_goes_while_its_domain_is_fresh(
+    def test_instances_without_an_lrp_stop_only_in_a_fresh_domain(
         self, name: str, row: Domain | None, is_fresh: bool
     ) -> None:
-        assert ended(a_snapshot(None, name, row)) == (["i0", "i1"] if is_fresh else [])
+        assert retired(a_snapshot(None, name, row)) == (["i0", "i1"] if is_fresh else [])
 
     @pytest.mark.parametrize(
         ("adopted", "scaled", "row", "goes"),
         [
             (0, ASKED_BEFORE, None, True),
-            (ADOPTED, ASKED_AFTER, None, True),  # a person saw it, and asked for fewer
-            (ADOPTED, ASKED_BEFORE, None, False),  # the number is of an older state than it is
+            (ADOPTED, ASKED_AFTER, None, True),  # the user scaled down after the adoption
+            (ADOPTED, ASKED_BEFORE, None, False),  # the count predates the adoption
             (ADOPTED, ASKED_BEFORE, a_domain(), True),
         ],
     )
     @pytest.mark.parametrize("asked", [{"instances": 1}, {"stopped": True}, {"removing": True}])
-    def test_what_is_too_much(
+    def test_extra_adopted_instance_stops_only_if_requested_or_domain_is_fresh(
         self, adopted: int, scaled: int, row: Domain | None, goes: bool, asked: dict[str, object]
     ) -> None:
         desired = DesiredLrp(
@@ -147,10 +147,10 @@ class TestFreshness:
         )
         desired.rollout.state = Rollout.DONE
         superfluous = ["i1"] if "instances" in asked else ["i0", "i1"]
-        found = ended(a_snapshot(desired, "shop", row, adopted))
+        found = retired(a_snapshot(desired, "shop", row, adopted))
         assert found == (superfluous if goes else [])
 
-    def test_a_domain_brings_up_what_waits_for_it_and_nothing_else(self) -> None:
+    def test_domain_change_reviews_only_processes_that_await_freshness(self) -> None:
         snapshot = a_snapshot(None, "shop", None)
         desired = DesiredLrp(process_guid="other", domain="shop", instances=1)
         other = ActualLrp(process_guid="other", domain="shop", instance_guid="o")

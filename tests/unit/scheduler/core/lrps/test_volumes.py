@@ -1,4 +1,4 @@
-"""Instances with data: they go where it is, wait while that cell is away, and never overlap."""
+"""Instances with volumes run where their data is, wait for that cell, and never run twice."""
 
 import pytest
 
@@ -25,7 +25,7 @@ def world() -> BrainWorld:
     return world
 
 
-def test_while_its_cell_is_away_it_waits(world: BrainWorld) -> None:
+def test_instance_waits_while_its_volumes_cell_is_missing(world: BrainWorld) -> None:
     before = world.instance("db", 0)
     world.people.lose(before.cell_id)
     world.settle()
@@ -43,7 +43,7 @@ def test_while_its_cell_is_away_it_waits(world: BrainWorld) -> None:
     assert world.instance("db", 0).instance_guid == before.instance_guid, "it ran all the while"
 
 
-def test_without_its_volume_it_waits_until_there_is_another(world: BrainWorld) -> None:
+def test_instance_waits_until_its_removed_volume_is_recreated(world: BrainWorld) -> None:
     before = world.instance("db", 0)
     world.people.lose(before.cell_id, world.instance("db", 1).cell_id)
     world.board.do("user/alice", remove_volume=c.RemoveVolume(name="data", accept_loss=True))
@@ -60,7 +60,7 @@ def test_without_its_volume_it_waits_until_there_is_another(world: BrainWorld) -
     assert world.instance("db", 0).cell_id not in ("", before.cell_id)
 
 
-def test_an_update_ends_the_old_one_first_and_goes_back_to_the_data(world: BrainWorld) -> None:
+def test_update_stops_the_old_instance_first_and_stays_on_its_cell(world: BrainWorld) -> None:
     where = world.instance("db", 0).cell_id
     world.people.lrp("db", 2, "v2", volumes=world.board.desired_lrp("db").needs.volumes)
     for _ in range(20):
@@ -74,7 +74,7 @@ def test_an_update_ends_the_old_one_first_and_goes_back_to_the_data(world: Brain
     assert len({row.definition_revision for row in rows}) == 1
 
 
-def test_a_drain_leaves_it_until_the_deadline(world: BrainWorld) -> None:
+def test_drain_leaves_an_instance_with_data_until_the_deadline(world: BrainWorld) -> None:
     cell_id = world.instance("db", 0).cell_id
     world.people.cell_is("DRAIN", cell_id, DRAINED_S)
     world.settle()

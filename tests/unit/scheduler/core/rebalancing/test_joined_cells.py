@@ -1,4 +1,4 @@
-"""A cell that joined gets its share, one instance after the other, if that is switched on."""
+"""If enabled, instances move to a newly joined cell one at a time."""
 
 from diegod.scheduler.core.rebalancing.joined_cells import SETTLED_S, JoinedCells
 from diegod.scheduler.core.snapshot import CELL, Key
@@ -8,7 +8,7 @@ from tests.unit.scheduler.core.worlds import RULES, BrainWorld
 
 
 class Sharing:
-    """A cluster, and the part of a brain that looks after cells that joined."""
+    """A cluster, and the part of a brain that rebalances after cells join."""
 
     def __init__(self, moves_max: int, cells: int = 2, apps: int = 10) -> None:
         self.world = BrainWorld()
@@ -33,7 +33,7 @@ class Sharing:
         return in_one_go(self.joined.planning(self.world.snapshot(), RULES, self.world.board.now))
 
     def moves(self) -> list[str]:
-        """All that it makes, each once the one before is over."""
+        """Make all planned moves in sequence, and return their reasons."""
         made = []
         while (move := self.joined.next_move(self.world.snapshot(), ())) is not None:
             self.world.carry_out([move])
@@ -68,13 +68,13 @@ def test_no_more_moves_than_the_setting_allows() -> None:
     assert len(sharing.moves()) == sharing.on("cell-2") == 1
 
 
-def test_nothing_moves_by_itself_unless_it_is_switched_on() -> None:
+def test_automatic_rebalancing_is_off_if_moves_max_is_zero() -> None:
     sharing = Sharing(moves_max=0)
     sharing.join("cell-2")
     assert sharing.joined.next_at is None
 
 
-def test_what_changed_after_the_plan_stays() -> None:
+def test_instances_changed_since_the_plan_are_not_moved() -> None:
     sharing = Sharing(moves_max=100)
     sharing.join("cell-2")
     assert sharing.plan()
@@ -83,13 +83,13 @@ def test_what_changed_after_the_plan_stays() -> None:
     assert sharing.joined.next_move(sharing.world.snapshot(), ()) is None
 
 
-def test_a_cell_that_says_something_new_has_not_joined_again() -> None:
+def test_update_of_a_known_cell_does_not_count_as_a_join() -> None:
     sharing = Sharing(moves_max=100)
     sharing.look("cell-0")
     assert sharing.joined.next_at is None
 
 
-def test_the_next_brain_sees_to_what_joined_just_before() -> None:
+def test_next_brain_handles_a_cell_that_joined_recently() -> None:
     sharing = Sharing(moves_max=100)
     sharing.join("cell-2")
     sharing.joined = JoinedCells(100)

@@ -1,4 +1,4 @@
-"""Few moves, each one that the brain then makes, and cells that are equally full."""
+"""Rebalancing plans need few moves, match the auction's choices, and even out the load."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -9,7 +9,7 @@ from tests.unit.scheduler.core.worlds import RULES, BrainWorld
 
 
 def grown(cells: int, more: int, apps: int, instances: int = 2, **lrp: object) -> BrainWorld:
-    """A cluster whose work came before some of its cells."""
+    """Return a cluster to which `more` cells were added after its LRPs were placed."""
     world = BrainWorld()
     for number in range(cells):
         world.people.cell(f"cell-{number}", zone=f"z{number % 2}")
@@ -25,7 +25,7 @@ def plan(world: BrainWorld, **limits: float) -> RebalancePlan:
     return rebalancing(world.snapshot(), RULES, world.board.now, **limits)
 
 
-def test_new_cells_take_their_share_with_no_more_moves_than_it_needs() -> None:
+def test_new_cells_get_their_share_with_nearly_minimal_moves() -> None:
     found = plan(grown(4, 4, 20))
     assert found.moves
     assert len(found.moves) <= found.moves_min * 1.1
@@ -44,7 +44,7 @@ def test_the_brain_makes_the_moves_as_planned() -> None:
     assert after.imbalance_before <= 0.1 + 128 / 4096
 
 
-def test_a_zone_that_came_back_gets_its_part_of_each_lrp() -> None:
+def test_returned_zone_gets_its_share_of_each_lrp() -> None:
     world = BrainWorld()
     world.people.cell("cell-0", zone="z0")
     for number in range(6):
@@ -56,16 +56,16 @@ def test_a_zone_that_came_back_gets_its_part_of_each_lrp() -> None:
     assert len(found.moves) == found.moves_min == 12
 
 
-def test_what_is_balanced_stays() -> None:
+def test_balanced_cluster_needs_no_moves() -> None:
     found = plan(grown(4, 0, 10))
     assert (found.moves, found.moves_min) == ((), 0)
 
 
-def test_no_more_moves_than_asked_for() -> None:
+def test_plan_respects_moves_max() -> None:
     assert len(plan(grown(2, 2, 10), moves_max=2).moves) == 2
 
 
-def test_what_must_not_run_twice_is_left_alone() -> None:
+def test_stop_first_and_global_lrps_are_not_moved() -> None:
     stop_first = UpdatePolicy(order=UpdatePolicy.STOP_FIRST, max_unavailable=1)
     assert not plan(grown(2, 2, 10, update=stop_first)).moves
     assert not plan(grown(2, 0, 10, 1, mode=LrpDefinition.GLOBAL)).moves
@@ -73,13 +73,15 @@ def test_what_must_not_run_twice_is_left_alone() -> None:
 
 @settings(max_examples=20, deadline=None)
 @given(st.integers(1, 4), st.integers(1, 4), st.integers(1, 12), st.integers(1, 3))
-def test_it_never_makes_things_worse(cells: int, more: int, apps: int, instances: int) -> None:
+def test_plan_never_worsens_spread_or_balance(
+    cells: int, more: int, apps: int, instances: int
+) -> None:
     found = plan(grown(cells, more, apps, instances))
     assert found.crowded_after <= found.crowded_before
     assert found.crowded_before or found.imbalance_after <= found.imbalance_before + 1e-9
 
 
-def test_of_two_that_are_crowded_alike_the_fuller_cell_gives_first() -> None:
+def test_fuller_of_two_equally_crowded_cells_is_relieved_first() -> None:
     world = BrainWorld()
     for number in range(2):
         world.people.cell(f"cell-{number}", zone=f"z{number}")

@@ -1,4 +1,4 @@
-"""Who moves aside for whom: as few as are enough, only to where there is room, and never a task."""
+"""Preemption moves as few instances as possible, only if they fit elsewhere, and never a task."""
 
 from dataclasses import replace
 from typing import Any
@@ -30,7 +30,7 @@ def cell(cell_id: str, memory_mb: int = 1000) -> Any:
 
 
 def lrp(guid: str, cell_id: str, memory_mb: int, priority: int = 50) -> list[Any]:
-    """One instance that runs and serves."""
+    """Return the rows of an LRP with one running, routable instance."""
     desired, row = an_lrp(guid), an_instance(guid, 0, ActualLrp.RUNNING, cell_id=cell_id)
     desired.rollout.state = Rollout.DONE
     row.routable = True
@@ -57,7 +57,7 @@ def movers(snapshot: ClusterSnapshot) -> list[str]:
     return sorted(snapshot.instances[each.instance_guid].process_guid for each in evacuated)
 
 
-def test_as_few_as_are_enough_move_to_where_there_is_room() -> None:
+def test_preemption_moves_the_fewest_instances_that_fit_elsewhere() -> None:
     rows = [*lrp("a", "c1", 300), *lrp("b", "c1", 200), *lrp("c", "c1", 400), *lrp("d", "c2", 300)]
     assert movers(a_snapshot(cell("c1"), cell("c2"), urgent(800), *rows)) == ["a", "c"]
     assert movers(a_snapshot(cell("c1"), cell("c2", 900), urgent(650), *rows)) == ["b", "c"]
@@ -65,12 +65,12 @@ def test_as_few_as_are_enough_move_to_where_there_is_room() -> None:
     assert movers(a_snapshot(cell("c1"), cell("c2"), urgent(650), *rows)) == ["b"]
 
 
-def test_nobody_moves_in_vain() -> None:
+def test_no_instance_moves_if_none_fits_elsewhere() -> None:
     rows = [*lrp("a", "c1", 900), *lrp("b", "c2", 900)]
     assert movers(a_snapshot(cell("c1"), cell("c2"), urgent(500), *rows)) == []
 
 
-def test_nor_for_an_equal_nor_a_task() -> None:
+def test_equal_priorities_and_tasks_are_never_preempted() -> None:
     equal = [*lrp("a", "c1", 600, priority=80), *lrp("b", "c2", 300, priority=80)]
     assert movers(a_snapshot(cell("c1"), cell("c2"), urgent(800), *equal)) == []
     task = a_task("t", Task.RUNNING, cell_id="c1")
@@ -79,7 +79,7 @@ def test_nor_for_an_equal_nor_a_task() -> None:
     assert movers(a_snapshot(cell("c1"), cell("c2"), urgent(800), task, *full)) == []
 
 
-def test_the_room_is_held_for_whom_they_moved_and_they_go_elsewhere() -> None:
+def test_freed_capacity_is_reserved_for_the_preempting_task() -> None:
     leaving = an_instance("a", 0, ActualLrp.RUNNING, cell_id="c1", makes_way_for="urgent")
     leaving.presence = ActualLrp.EVACUATING
     leaving.needs.resources.memory_mb = 400
@@ -100,7 +100,7 @@ def test_the_room_is_held_for_whom_they_moved_and_they_go_elsewhere() -> None:
     assert placed(brain.round(room_grew=True))[0] == "urgent"
 
 
-def test_nobody_moves_where_a_filter_has_failed_since_the_auction() -> None:
+def test_no_instance_moves_if_a_filter_fails_after_the_auction() -> None:
     class Failing:
         def admits(self, cells, work):
             raise TimeoutError
@@ -112,21 +112,21 @@ def test_nobody_moves_where_a_filter_has_failed_since_the_auction() -> None:
     assert preemption(snapshot, plan.refusals, rules, lambda: CellTable.of(snapshot, NOW)) == []
 
 
-def test_work_that_can_never_fit_does_not_keep_others_from_having_room_made() -> None:
+def test_task_that_can_never_fit_does_not_block_preemption_for_others() -> None:
     rows = [*lrp("a", "c1", 300), *lrp("b", "c1", 200), *lrp("d", "c2", 600)]
     giant = urgent(50_000)
     giant.task_guid, giant.needs.priority = "giant", 90
     assert movers(a_snapshot(cell("c1"), cell("c2"), giant, urgent(650), *rows)) == ["b"]
 
 
-def test_room_is_made_in_processors_too() -> None:
+def test_preemption_also_frees_cpu() -> None:
     small, rows, task = cell("c1"), lrp("a", "c1", 10), urgent(10)
     small.capacity.cpu_percent = rows[1].needs.resources.cpu_percent = 100
     task.needs.resources.cpu_percent, task.needs.cell_id = 50, "c1"
     assert movers(a_snapshot(small, cell("c2"), task, *rows)) == ["a"]
 
 
-def test_nor_does_an_lrp_of_the_same_size_that_its_own_limit_keeps_off_the_cell() -> None:
+def test_lrp_blocked_by_max_per_cell_does_not_block_an_equal_sized_one() -> None:
     rows = [*lrp("a", "c1", 600), *lrp("full", "c1", 1, 90), *lrp("d", "c2", 400, 90)]
     rows[2].instances = 2
     waiting = [an_instance("full", 1, ActualLrp.UNCLAIMED), urgent(650)]

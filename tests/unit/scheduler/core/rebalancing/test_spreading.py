@@ -1,4 +1,4 @@
-"""Instances are apart as far as room allows, whatever has happened; if not, that is told."""
+"""After any events, instances are spread as far as capacity allows, or crowding is reported."""
 
 from collections import Counter
 from random import Random
@@ -18,13 +18,13 @@ POLICIES = [
 
 
 def counts(world: BrainWorld) -> list[int]:
-    """How many instances each cell has, the most first."""
+    """Return the number of instances on each cell, in descending order."""
     on_cell = Counter(row.cell_id for row in world.board.instances("web"))
     return [count for _, count in on_cell.most_common()]
 
 
 def moved_together(instances: int, update: UpdatePolicy = POLICIES[0]) -> BrainWorld:
-    """A drain that was taken back has left all of them on one cell."""
+    """Return a world in which a cancelled drain has left all instances on one cell."""
     world = a_world(2, instances, update=update)
     world.people.cell_is("DRAIN", "cell-2")
     world.settle_in_time()
@@ -36,7 +36,9 @@ def moved_together(instances: int, update: UpdatePolicy = POLICIES[0]) -> BrainW
 
 @pytest.mark.parametrize("update", POLICIES, ids=["first", "many", "stop", "recreate"])
 @pytest.mark.parametrize("instances", [2, 3, 4, 7])
-def test_each_restart_leaves_them_on_both_cells(instances: int, update: UpdatePolicy) -> None:
+def test_each_restart_spreads_the_instances_over_both_cells(
+    instances: int, update: UpdatePolicy
+) -> None:
     world = moved_together(instances, update)
     for _ in range(3):
         world.people.control("web", "RESTART")
@@ -44,7 +46,7 @@ def test_each_restart_leaves_them_on_both_cells(instances: int, update: UpdatePo
         assert counts(world) == [instances - instances // 2, instances // 2]
 
 
-def test_that_they_are_together_is_told_with_a_cure_that_works() -> None:
+def test_crowding_is_reported_with_a_fix_that_works() -> None:
     world = moved_together(2)
     found = crowding(world.snapshot(), RULES, "web")
     assert found == Crowding("web", 1, "cell-1", 2, "cell-2")
@@ -54,18 +56,18 @@ def test_that_they_are_together_is_told_with_a_cure_that_works() -> None:
     assert crowding(world.snapshot(), RULES, "web") is None
 
 
-def test_nothing_is_told_where_there_is_no_other_place() -> None:
+def test_no_crowding_is_reported_without_another_eligible_cell() -> None:
     world = moved_together(2)
     world.people.cell_is("CORDON", "cell-2")
     assert crowding(world.snapshot(), RULES, "web") is None
 
 
 @pytest.mark.parametrize("seed", range(25))
-def test_after_any_story_they_are_apart_or_it_is_told(seed: int) -> None:
+def test_random_events_leave_instances_spread_or_report_crowding(seed: int) -> None:
     chance = Random(seed)
     world = a_world(3, 3, update=chance.choice(POLICIES))
     for _ in range(6):
-        happen(world, chance)
+        apply_random_event(world, chance)
         world.settle_in_time()
     for cell in ("cell-1", "cell-2", "cell-3"):
         world.people.cell_is("UNCORDON", cell)
@@ -81,7 +83,7 @@ def test_after_any_story_they_are_apart_or_it_is_told(seed: int) -> None:
     assert is_even(world)
 
 
-def happen(world: BrainWorld, chance: Random) -> None:
+def apply_random_event(world: BrainWorld, chance: Random) -> None:
     cell_id = f"cell-{chance.randint(1, 3)}"
     match chance.choice(["drain", "back", "scale", "restart", "crash", "new"]):
         case "drain" if cell_id != "cell-1":
