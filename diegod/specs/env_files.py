@@ -1,7 +1,7 @@
 """Parses environment files by the rules of Compose: quotes, comments, `export`, `${NAME:-default}`.
 
-docs/howto/environment-files.md has the rules. An unset variable expands to an empty string, with a
-warning. The files of a Compose project differ in a few details (`_ComposeReader`). Pure.
+docs/reference/environment-files.md has the rules. An unset variable expands to an empty string,
+with a warning. The files of a Compose project differ in a few details (`_ComposeReader`). Pure.
 """
 
 import re

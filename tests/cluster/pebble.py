@@ -89,14 +89,19 @@ class Pebble:
 
 
 @contextmanager
-def pebble(directory: Path, http_port: int, lifetime_s: int = 90 * 86_400) -> Iterator[Pebble]:
-    """It validates HTTP-01 challenges at 127.0.0.1:`http_port`. Each start creates a new root."""
+def pebble(
+    directory: Path, http_port: int, lifetime_s: int = 90 * 86_400, listen: str = "127.0.0.1"
+) -> Iterator[Pebble]:
+    """It validates HTTP-01 challenges at 127.0.0.1:`http_port`. Each start creates a new root.
+
+    Machines that reach it at `listen` must use the name `acme.test`.
+    """
     port, management, dns, dns_api = free_ports(4)
     directory.mkdir(exist_ok=True)
     own = directory / "pebble.pem"
-    own.write_text(self_signed("localhost"))
+    own.write_text(self_signed("localhost", more=("acme.test",)))
     config = {
-        "listenAddress": f"127.0.0.1:{port}",
+        "listenAddress": f"{listen}:{port}",
         "managementListenAddress": f"127.0.0.1:{management}",
         "certificate": str(own),
         "privateKey": str(own),

@@ -106,7 +106,7 @@ def test_an_upgrade_from_format_3_under_load_loses_no_request(site, old_layers, 
     m1, _, _ = site.cluster(3)
     r1 = site.boot("r1", 9)
     join(m1, r1, "router")
-    printed = upgrade_under_load(site, "### Upgrade from 0.2", r1, package)
+    printed = upgrade_under_load(site, "## Upgrade from 0.2 (format 3)", r1, package)
     assert printed[2].endswith(f"upgraded to {__version__}: m2, m3, m1, r1\n")
 
 

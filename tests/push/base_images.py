@@ -23,6 +23,14 @@ from tests.push.language_images import IMAGES
 
 #: Every test cluster has these. `PushCluster.add_images` adds others.
 NAMES = ("python:3.13", "python:3.12", "node:24", "node:22", "nginx:stable", "postgres:15")
+_POSTGRES_ENTRY = """
+chown postgres "$PGDATA"
+[ -e "$PGDATA/PG_VERSION" ] || gosu postgres sh -ec '
+    echo "$POSTGRES_PASSWORD" > /run/postgresql/password
+    initdb --pwfile /run/postgresql/password
+    echo host all all all scram-sha-256 >> "$PGDATA/pg_hba.conf"'
+exec gosu postgres postgres
+"""
 
 
 def image_source(name: str) -> str:
@@ -30,6 +38,14 @@ def image_source(name: str) -> str:
     name = name.removesuffix("-slim") if name.startswith("node:") else name
     run_once(_build_image, *name.split(":"))
     return f"oci:{LAYOUT}:{name.replace(':', '-')}"
+
+
+def postgres_with_initdb(directory: Path) -> str:
+    """Return an image that creates its database at its first start, as the official one does."""
+    image = f"{directory}/postgres:17"
+    run("skopeo", "copy", "-q", image_source("postgres:15"), f"oci:{image}")
+    run("umoci", "config", "--image", image, *flags("cmd", ["sh", "-ec", _POSTGRES_ENTRY]))
+    return f"oci:{image}"
 
 
 def _build_image(name: str, version: str) -> None:

@@ -5,8 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.images import packing
-from tests.push import base_images
+from tests.push.base_images import postgres_with_initdb
 from tests.repo.console import blocks, matches
 
 pytestmark = pytest.mark.timeout(900)
@@ -32,15 +31,6 @@ def upload():
         file.write("x")
         return str(file.tell())
 """
-
-
-def postgres_with_initdb(directory: Path) -> str:
-    """Return an image that creates its database when it starts, as the official one does."""
-    image = f"{directory}/postgres:17"
-    packing.run("skopeo", "copy", "-q", base_images.image_source("postgres:15"), f"oci:{image}")
-    command = packing.flags("cmd", ["gosu", "postgres", "sh", "-ec", "initdb; exec postgres"])
-    packing.run("umoci", "config", "--image", image, *command)
-    return f"oci:{image}"
 
 
 def shell_example(page: str, heading: str) -> str:

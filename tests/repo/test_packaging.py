@@ -29,6 +29,9 @@ TARGETS = {"demo", "test", "lint", "types", "sim", "bench", "docs", "clean"}
 SITES = re.compile(
     r"[^.]+|[\d.]+|(.+\.)?example(\.com)?|www\.(apache|w3)\.org|grpc\.io|.+\.(internal|localhost)"
     r"|(.+\.)?letsencrypt\.org"
+    # The sources of docs/comparison.md.
+    r"|docs\.(docker\.com|k3s\.io|dokploy\.com)|developer\.hashicorp\.com"
+    r"|kamal-deploy\.org|uncloud\.run|coolify\.io"
     r"|index\.docker\.io"  # the key under which credential helpers store the login for Docker Hub
 )
 #: Put together here so that this file does not hold what it looks for.
