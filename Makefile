@@ -30,7 +30,7 @@ Daily work
   make lint         run ruff, shellcheck, the import contracts and the generated code check
   make types        run mypy in strict mode
   make reference    regenerate the tables in docs/ from the code
-  make docs         check the links, paths, tables and console examples in the docs
+  make docs         build the manual as a site with search, in build/manual
   make clean        remove generated files, except .venv
 
 Before a release
@@ -87,8 +87,8 @@ types: environment
 reference: environment
 	@$(RUN) tools.reference $(ARGS)
 
-docs: machine
-	@$(TEST) tests/repo/test_docs.py tests/repo/test_reference.py $(ARGS)
+docs: environment
+	@$(RUN) tools.manual
 
 sim: environment
 	@$(RUN) tests.sim $(SIM) $(SEEDS) $(ARGS)
