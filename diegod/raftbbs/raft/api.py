@@ -26,32 +26,33 @@ from diegod.raftbbs.store.environment import ReadTransaction, WriteTransaction
 COMMAND_BYTES_MAX = 1 << 20
 """The largest payload of one proposal."""
 
-MembersOf = Callable[[ReadTransaction], Members]
-"""Returns the member list in the state, or a list with revision 0 if none is stored yet."""
+MemberListReader = Callable[[ReadTransaction], Members]
+"""A function that reads the member list from the state. The revision is 0 if none is stored."""
 
 ApplyEntry = Callable[[WriteTransaction, int, bytes], object]
-"""Applies one committed entry: (transaction, index, payload) -> result. Rejections are results. An
-exception stops the process."""
+"""A function that applies one committed entry: (transaction, index, payload) -> result. It returns
+a rejection as a result. An exception stops the process.
+"""
 
 
-class Fatal(Exception):  # noqa: N818 - it names an event: after it the process ends
-    """This member must stop at once: going on could break a promise. Says what was found."""
+class Fatal(Exception):  # noqa: N818 - named for the event that stops the process
+    """An error after which the member must stop, because continuing could violate safety."""
 
 
 class Diverged(Fatal):
-    """The leader's log lacks an entry that this member has committed. Its store must stay."""
+    """The leader's log lacks an entry that this member has committed. The store must be kept."""
 
     def __init__(self, index: int) -> None:
         super().__init__(f"the leader's log conflicts with the committed entry {index}")
         self.index = index
 
 
-class Replaced(Exception):  # noqa: N818 - it names an event: after it the process ends
-    """This member's store was replaced by a later state: its process must begin again, at once."""
+class Replaced(Exception):  # noqa: N818 - named for the event that stops the process
+    """This member's store file was replaced, so its process must restart immediately."""
 
 
-class Quarantined(Exception):  # noqa: N818 - it names an event: after it the process ends
-    """This member's state is not what a majority of the members has: it must not go on with it."""
+class Quarantined(Exception):  # noqa: N818 - named for the event that stops the process
+    """This member's state differs from the majority's, so the member must stop using it."""
 
     def __init__(self, index: int, own: bytes, agreed: bytes) -> None:
         super().__init__(
@@ -70,28 +71,31 @@ class RaftRole(StrEnum):
 
 
 class AnswerStatus(StrEnum):
-    """What became of a proposal."""
+    """The outcome of a proposal."""
 
     OK = "ok"  # applied; index and result are set
-    NOT_LEADER = "not_leader"  # definitely not applied, now or later: ask the leader
-    REFUSED = "refused"  # definitely not applied; `detail` says why
-    UNKNOWN = "unknown"  # it may or may not be applied, now or later
+    NOT_LEADER = "not_leader"  # never applied, now or later; retry on the leader
+    REFUSED = "refused"  # never applied; `detail` gives the reason
+    UNKNOWN = "unknown"  # may or may not be applied, now or later
 
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """Durations of the protocol. Rates of members' clocks may differ by a few percent."""
+    """The protocol's intervals and timeouts. Members' clock rates may differ by a few percent."""
 
     heartbeat_s: float = 0.1
-    election_min_s: float = 0.5  # also how long a member that heard a leader votes for nobody else
-    election_max_s: float = 1.0  # also how long a leader without a majority stays one
+    election_min_s: float = 0.5  # also how long a member denies votes after leader contact
+    election_max_s: float = 1.0  # a leader without a majority steps down after this time
     read_limit_s: float = 2.0  # a read or confirmation that takes longer fails
     answer_limit_s: float = 5.0  # a proposal that takes longer is answered as unknown
-    snapshot_kept_s: float = 600.0  # a copy of the state, after it was last asked for
-    snapshot_retry_s: float = 5.0  # without a piece for so long, ask again; after a failure, wait
+    snapshot_kept_s: float = 600.0  # how long a snapshot is retained after its last use
+    snapshot_retry_s: float = 5.0  # delay before a retry after a missing chunk or a failure
 
     def stretched(self, factor: int) -> "Timing":
-        """The heartbeat stays, so members with different factors work together."""
+        """Return a copy with the election, read and answer timeouts multiplied by `factor`.
+
+        The heartbeat interval is unchanged, so members with different factors work together.
+        """
         return replace(
             self,
             election_min_s=factor * self.election_min_s,
@@ -103,32 +107,32 @@ class Timing:
 
 @dataclass(frozen=True, slots=True)
 class LogLimits:
-    """Bounds that no input can pass."""
+    """Size limits for the log, replication and snapshots."""
 
-    log_entries: int = 2_000_000  # while the log has more, proposals are refused
-    log_kept_entries: int = 10_000  # applied, and kept for members that are a little behind
-    log_cut_entries: int = 512  # what else is applied is cut off in such portions, one a step
-    in_flight_bytes: int = 8 << 20  # on their way to one peer, not yet acknowledged
-    apply_entries: int = 64  # applied in one step,
-    apply_bytes: int = 512 << 10  # and not more than this: about 50 ms
-    snapshot_chunk_bytes: int = 256 << 10  # one piece of a copy of the state,
-    snapshot_chunks: int = 4  # and how many a member asks for ahead
-    learner_lag_entries: int = 1_000  # a learner that lacks no more is made a voter
+    log_entries: int = 2_000_000  # proposals are rejected while the log is this long
+    log_kept_entries: int = 10_000  # applied entries retained for lagging followers
+    log_cut_entries: int = 512  # older entries are compacted in such batches, one per step
+    in_flight_bytes: int = 8 << 20  # unacknowledged bytes per peer
+    apply_entries: int = 64  # entries applied per step
+    apply_bytes: int = 512 << 10  # bytes applied per step: about 50 ms of work
+    snapshot_chunk_bytes: int = 256 << 10  # size of one snapshot chunk
+    snapshot_chunks: int = 4  # chunks that a member requests ahead
+    learner_lag_entries: int = 1_000  # maximum lag at which a learner is promoted
 
 
 @value
 class Proposal:
-    """A payload for the log, and the caller's number for its answer."""
+    """A payload to append to the log. The caller's `id` identifies the answer."""
 
     id: int
     payload: bytes
     changes_members: bool = False
-    """It may change the member list, so no other such proposal may be in flight."""
+    """Whether the payload may change the member list. Only one such proposal may be in flight."""
 
 
 @value
 class ProposalAnswer:
-    """What became of a proposal. Each is answered exactly once."""
+    """The outcome of a proposal. Each proposal is answered exactly once."""
 
     id: int
     status: AnswerStatus
@@ -139,7 +143,7 @@ class ProposalAnswer:
 
 @value
 class Applied:
-    """An entry that was applied in this step, on this member."""
+    """An entry that this member applied in the current step."""
 
     index: int
     result: object
@@ -147,7 +151,10 @@ class Applied:
 
 @dataclass(frozen=True, slots=True)
 class ReadAnswer:
-    """`ok`: this member's state, as of now, has all that was acknowledged before the read began."""
+    """The outcome of a linearizable read request.
+
+    If `ok`, this member's state now contains every write acknowledged before the request.
+    """
 
     id: int
     ok: bool
@@ -156,7 +163,10 @@ class ReadAnswer:
 
 @dataclass(frozen=True, slots=True)
 class Confirmation:
-    """`ok`: this member was the leader at a moment after the request."""
+    """The outcome of a leadership check.
+
+    If `ok`, this member was the leader at some time after the request.
+    """
 
     id: int
     ok: bool
@@ -164,7 +174,7 @@ class Confirmation:
 
 @dataclass(frozen=True, slots=True)
 class TransferAnswer:
-    """What became of a transfer of the leadership. `ok`: this member no longer leads."""
+    """The outcome of a leadership transfer. If `ok`, this member is no longer the leader."""
 
     id: int
     ok: bool
@@ -173,7 +183,7 @@ class TransferAnswer:
 
 @dataclass(frozen=True, slots=True)
 class FrameRefusal:
-    """A frame that was not taken. The caller logs it and closes the connection."""
+    """A report of a rejected frame. The caller logs it and closes the connection."""
 
     peer: str
     reason: str
@@ -181,24 +191,24 @@ class FrameRefusal:
 
 @value
 class Leadership:
-    """What this member knows of the cluster at the end of a step."""
+    """This member's view of the cluster at the end of a step."""
 
     role: RaftRole
-    leader_id: str  # "" when it knows none
+    leader_id: str  # "" if no leader is known
     term: int
     commit_index: int
     applied_index: int
     log_first: int
     log_last: int
-    noop_applied: bool  # it leads, and has applied all that earlier leaders committed
-    round: int  # heartbeat rounds sent so far,
-    confirmed_round: int  # and the last one that a majority answered in this term
-    matches: Mapping[str, int] = field(default_factory=dict)  # of a leader: what each peer has
-    ready_learners: tuple[str, ...] = ()  # of a leader: who may be made a voter now
-    transfers_to: str = ""  # of a leader: whom it is about to give the leadership to
-    cluster_format: int = 1  # what every member could read when that was last raised,
-    readable_format: int = 0  # and what all of them can read now
-    alarms: tuple[str, ...] = ()  # what an operator should know: one sentence each
+    noop_applied: bool  # this member leads and has applied its term's no-op entry
+    round: int  # number of heartbeat rounds sent
+    confirmed_round: int  # last round that a majority acknowledged in this term
+    matches: Mapping[str, int] = field(default_factory=dict)  # leader only: match index per peer
+    ready_learners: tuple[str, ...] = ()  # leader only: learners that can be promoted
+    transfers_to: str = ""  # leader only: target of the leadership transfer in progress
+    cluster_format: int = 1  # format of the entries written to the log
+    readable_format: int = 0  # highest format that all members can read now
+    alarms: tuple[str, ...] = ()  # warnings for the operator, one sentence each
 
     @property
     def leads(self) -> bool:
@@ -207,7 +217,7 @@ class Leadership:
 
 @dataclass(slots=True)
 class StepResult:
-    """What may go out after a step. All of it was made durable before."""
+    """The outputs of a step. The state that they depend on is already durable."""
 
     leadership: Leadership
     outbox: list[tuple[str, RaftFrame]] = field(default_factory=list)
@@ -216,18 +226,19 @@ class StepResult:
     reads: list[ReadAnswer] = field(default_factory=list)
     confirmations: list[Confirmation] = field(default_factory=list)
     transfers: list[TransferAnswer] = field(default_factory=list)
-    members: Members | None = None  # the record that this member goes by, if it is another now
+    members: Members | None = None  # the new member list, if it changed in this step
     refused: list[FrameRefusal] = field(default_factory=list)
-    notices: list[str] = field(default_factory=list)  # for the operator's log
+    notices: list[str] = field(default_factory=list)  # messages for the operator's log
 
 
 BeforeFlush = Callable[[Sequence[tuple[str, RaftFrame]], Sequence[ProposalAnswer]], None]
-"""Receives the outputs that need not wait for a leader's flush (decision 0029). It must send the
-appends. It may deliver the answers to committed entries, which the step's result repeats."""
+"""A callback for the outputs that need not wait for a leader's flush (decision 0029). It must send
+the appends. It may deliver the answers to committed entries, which the step's result repeats.
+"""
 
 
 class ReplicatedLog(Protocol):
-    """A member of the replicated log."""
+    """One member of a Raft cluster."""
 
     before_flush: BeforeFlush | None
 
@@ -238,30 +249,31 @@ class ReplicatedLog(Protocol):
         reads: Sequence[int],
         now: float,
     ) -> StepResult:
-        """Take what has come in, decide, make it durable, and say what may go out.
+        """Process the inputs, persist the changes, and return the outputs.
 
-        `inbox` pairs each frame with the peer that its connection was authenticated as. Each
-        proposal becomes one entry: a caller that has many commands puts them into one.
+        `inbox` pairs each frame with the authenticated peer of its connection. Each proposal
+        becomes one entry, so a caller with many commands should batch them into one proposal.
         """
 
     def connected(self, peer: str) -> None:
-        """Frames to this peer arrive, in order, from now on."""
+        """Record that a connection to the peer is open and delivers frames in order."""
 
     def disconnected(self, peer: str) -> None:
-        """Frames to this peer may have been lost, and no more arrive."""
+        """Record that the connection to the peer is closed. Frames may have been lost."""
 
-    def request_confirmation(self, id: int) -> None:  # noqa: A002 - it is the caller's id
-        """Ask with the next step whether this member leads; answered in `confirmations`."""
+    def request_confirmation(self, id: int) -> None:  # noqa: A002 - the request id
+        """Request a leadership check in the next step. The result appears in `confirmations`."""
 
-    def request_transfer(self, id: int, peer: str) -> None:  # noqa: A002 - it is the caller's id
-        """Give the leadership to a voter, or with "" to the one that is furthest.
+    def request_transfer(self, id: int, peer: str) -> None:  # noqa: A002 - the request id
+        """Request a leadership transfer to a voter, or with "" to the most up-to-date one.
 
-        Begins with the next step; answered in `transfers`. Until then no proposal is taken.
+        The transfer starts in the next step, and its result appears in `transfers`. Proposals are
+        rejected in the meantime.
         """
 
     @property
     def members(self) -> Members:
-        """The record of members that this member goes by."""
+        """The member list that this member currently uses."""
 
     def delay_campaigns(self, delay_s: float) -> None:
         """Campaign only after this long without contact with a leader."""
@@ -270,11 +282,13 @@ class ReplicatedLog(Protocol):
         """Use this multiple of the initial timeouts. Safety does not depend on them."""
 
     def request_shrinking(self) -> None:
-        """Replace the store by a compact copy of itself at the beginning of the next step, which
-        then raises `Replaced`; where that fails, a notice says why."""
+        """Replace the store with a compacted copy at the start of the next step.
+
+        That step raises `Replaced`. If compaction fails, it reports the error in a notice instead.
+        """
 
     def next_deadline(self) -> float:
-        """When the next step is due if nothing comes in; the last `now` when one is due at once."""
+        """Return when the next step is due without new input; the last `now` if already due."""
 
     def leadership(self) -> Leadership:
-        """What the last step ended with."""
+        """Return this member's view of the cluster at the end of the last step."""

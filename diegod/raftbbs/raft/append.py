@@ -29,7 +29,7 @@ class LogView(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Take:
-    """The logs agree up to `match` once `entries` are appended behind `previous_index`."""
+    """An accepted append. The logs match up to `match` once `entries` follow `previous_index`."""
 
     previous_index: int
     previous_term: int
@@ -40,52 +40,61 @@ class Take:
 
 @dataclass(frozen=True, slots=True)
 class Retry:
-    """The logs don't agree at the previous entry; `next_index` is where to try next."""
+    """An append that failed the consistency check. The leader should retry from `next_index`."""
 
     next_index: int
 
 
 def reconcile(log: LogView, commit_index: int, message: AppendEntries) -> Take | Retry:
-    """Decide what to take. The message's own order and ranges were checked before."""
+    """Decide which entries to append, or from where the leader should retry.
+
+    The message must have passed `frames.check`. Raise Diverged if it conflicts with a committed
+    entry.
+    """
     previous = message.previous_index
     if previous > log.last_index:
         return Retry(log.last_index + 1)
-    is_cut = previous < log.first_index
-    if not is_cut and log.term_at(previous) != message.previous_term:
+    is_compacted = previous < log.first_index
+    if not is_compacted and log.term_at(previous) != message.previous_term:
         if previous <= commit_index:
             raise Diverged(previous)
         return Retry(_start_of_term(log, previous, commit_index))
-    return _take(log, commit_index, message)
+    return _accept(log, commit_index, message)
 
 
-def _take(log: LogView, commit_index: int, message: AppendEntries) -> Take:
+def _accept(log: LogView, commit_index: int, message: AppendEntries) -> Take:
     entries = message.entries
-    known = _known(log, entries)
+    known = _count_existing(log, entries)
     if known < len(entries) and entries[known].index <= commit_index:
         raise Diverged(entries[known].index)
     match = max(entries[-1].index if entries else message.previous_index, log.first_index)
-    behind = entries[known - 1] if known else None
+    last_known = entries[known - 1] if known else None
     previous, term = (
-        (behind.index, behind.term) if behind else (message.previous_index, message.previous_term)
+        (last_known.index, last_known.term)
+        if last_known
+        else (message.previous_index, message.previous_term)
     )
     if known == len(entries) and previous < log.last_index:
-        previous, term = log.last_index, log.term_at(log.last_index)  # keep what follows
+        # do not truncate the later entries
+        previous, term = log.last_index, log.term_at(log.last_index)
     return Take(previous, term, entries[known:], match, min(message.commit_index, match))
 
 
-def _known(log: LogView, entries: Sequence[LogEntry]) -> int:
-    """How many of the entries, from the first, are in the log already."""
+def _count_existing(log: LogView, entries: Sequence[LogEntry]) -> int:
+    """Return how many of the leading entries are already in the log."""
     known = 0
     for entry in entries:
-        is_cut = entry.index < log.first_index
-        if entry.index > log.last_index or not (is_cut or log.term_at(entry.index) == entry.term):
+        is_compacted = entry.index < log.first_index
+        if entry.index > log.last_index or not (
+            is_compacted or log.term_at(entry.index) == entry.term
+        ):
             break
         known += 1
     return known
 
 
 def _start_of_term(log: LogView, index: int, commit_index: int) -> int:
-    """The first entry of the term that conflicts at `index`: one step back a term, not an entry."""
+    """Return the first uncommitted index of the term at `index`, so a retry skips that term."""
     term = log.term_at(index)
     while index - 1 > commit_index and log.term_at(index - 1) == term:
         index -= 1

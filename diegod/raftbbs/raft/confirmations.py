@@ -27,7 +27,7 @@ Send = Callable[[str, RaftFrame], bool]
 
 @value
 class LeadershipView:
-    """The engine's state at one point of a step."""
+    """The engine's Raft state at one point in a step."""
 
     now: float
     leads: bool
@@ -36,7 +36,7 @@ class LeadershipView:
     commit_index: int
     applied_index: int
     noop_index: int
-    round: int  # the one that frames of this step carry
+    round: int  # the heartbeat round that this step's frames carry
 
 
 class _Purpose(Enum):
@@ -47,7 +47,10 @@ class _Purpose(Enum):
 
 @dataclass(frozen=True, slots=True)
 class _Waiting:
-    """On a leader: waits for its round, and a read for the index to be applied."""
+    """A request on the leader that waits for its heartbeat round to be confirmed.
+
+    A local read also waits until `index` is applied.
+    """
 
     purpose: _Purpose
     id: int
@@ -60,7 +63,7 @@ class _Waiting:
 
 @dataclass(frozen=True, slots=True)
 class _SharedRequest:
-    """On a follower: reads that one request to the leader serves."""
+    """A follower's pending read index request, shared by the reads in `ids`."""
 
     leader_id: str
     ids: tuple[int, ...]
@@ -68,8 +71,8 @@ class _SharedRequest:
 
 
 @dataclass(frozen=True, slots=True)
-class _Catching:
-    """On a follower: reads whose index is known, and not yet applied here."""
+class _AwaitingApply:
+    """Reads on a follower that wait until their read index is applied."""
 
     index: int
     ids: tuple[int, ...]
@@ -77,7 +80,7 @@ class _Catching:
 
 
 class Confirmations:
-    """Requests for proof, in the order in which they came."""
+    """The pending reads and leadership checks of one member, in order of arrival."""
 
     def __init__(self, peers: Peers, limit_s: float, first_request_id: int, send: Send) -> None:
         self._peers = peers
@@ -87,22 +90,22 @@ class Confirmations:
         self._echoed: dict[str, int] = {}
         self._waiting: list[_Waiting] = []
         self._asked: dict[int, _SharedRequest] = {}
-        self._catching: list[_Catching] = []
+        self._awaiting_apply: list[_AwaitingApply] = []
         self.reads: list[ReadAnswer] = []
         self.confirmations: list[Confirmation] = []
 
-    # What is asked.
+    # Requests.
 
     def read(self, ids: Sequence[int], view: LeadershipView) -> None:
-        """Linearizable reads that came in before this step."""
+        """Start linearizable reads that arrived before this step."""
         if view.leads:
             for id_ in ids:
                 self._wait(_Purpose.READ, id_, "", view)
         elif ids:
-            self._ask_leader(ids, view)
+            self._request_read_index(ids, view)
 
     def confirm(self, ids: Sequence[int], view: LeadershipView) -> None:
-        """Requests for a proof of leadership that came in before this step."""
+        """Start leadership checks that arrived before this step. They fail on a non-leader."""
         for id_ in ids:
             if view.leads:
                 self._wait(_Purpose.CONFIRMATION, id_, "", view)
@@ -110,35 +113,35 @@ class Confirmations:
                 self.confirmations.append(Confirmation(id_, ok=False))
 
     def on_request(self, peer: str, request: ReadIndexRequest, view: LeadershipView) -> None:
-        """A follower asks up to where it must have applied before it may answer a read."""
+        """Handle a follower's request for a read index."""
         if view.leads:
             self._wait(_Purpose.PEER_READ, request.id, peer, view)
         else:
             self._send(peer, frames.read_index_reply(request.id, ok=False))
 
     def on_reply(self, peer: str, reply: ReadIndexReply) -> None:
-        """The leader's answer; it counts only if it comes from the leader that was asked."""
-        asked = self._asked.get(reply.id)
-        if asked is None or asked.leader_id != peer:
+        """Handle a read index reply. Ignore it unless the request was sent to this peer."""
+        shared = self._asked.get(reply.id)
+        if shared is None or shared.leader_id != peer:
             return
         del self._asked[reply.id]
         if reply.ok:
-            self._catching.append(_Catching(reply.index, asked.ids, asked.until))
+            self._awaiting_apply.append(_AwaitingApply(reply.index, shared.ids, shared.until))
         else:
-            self._fail(asked.ids)
+            self._fail(shared.ids)
 
-    # What is known.
+    # Heartbeat rounds and peers.
 
     def begin_leadership(self) -> None:
-        """Echoes of earlier leaderships prove nothing about this one."""
+        """Discard the echoes of earlier terms, which do not confirm the new leadership."""
         self._echoed.clear()
 
     def echoed(self, peer: str, round_: int) -> None:
-        """A peer echoed a round of the current leadership."""
+        """Record that a peer echoed a heartbeat round of the current term."""
         self._echoed[peer] = max(self._echoed.get(peer, 0), round_)
 
     def confirmed_round(self, view: LeadershipView) -> int:
-        """The last round that a majority, this member among it, has echoed."""
+        """Return the last round confirmed by a majority, or 0 if this member is not the leader."""
         if not view.leads:
             return 0
         voters = self._peers.voters
@@ -148,38 +151,38 @@ class Confirmations:
         return newest_first[(len(voters) + 1) // 2 - 1]
 
     def forget(self, peer: str) -> None:
-        """It is a member no more, or with another store."""
+        """Drop the state of a peer that was removed or now has a different store."""
         self._echoed.pop(peer, None)
         self.lost(peer)
 
     def lost(self, peer: str) -> None:
-        """The connection to a peer is gone, with what it asked and what it was asked."""
+        """Drop a disconnected peer's requests, and fail the reads that wait for its reply."""
         self._waiting = [waiting for waiting in self._waiting if waiting.peer != peer]
-        for request_id, asked in list(self._asked.items()):
-            if asked.leader_id == peer:
-                self._fail(asked.ids)
+        for request_id, shared in list(self._asked.items()):
+            if shared.leader_id == peer:
+                self._fail(shared.ids)
                 del self._asked[request_id]
 
     def needs_round(self, view: LeadershipView) -> bool:
-        """Whether somebody waits for the round of this very step."""
+        """Return whether a request waits for the heartbeat round of this step."""
         return any(waiting.round == view.round for waiting in self._waiting)
 
     def next_deadline(self) -> float:
-        """When the first request runs out of time."""
+        """Return when the earliest pending request times out."""
         limits = [waiting.until for waiting in self._waiting]
-        limits += [asked.until for asked in self._asked.values()]
-        limits += [catching.until for catching in self._catching]
+        limits += [shared.until for shared in self._asked.values()]
+        limits += [pending.until for pending in self._awaiting_apply]
         return min(limits, default=float("inf"))
 
-    # What follows.
+    # Results.
 
     def settle(self, view: LeadershipView) -> None:
-        """Answer all that can be answered, fail all that can't be any more."""
+        """Answer the requests that are ready, and fail those that can no longer succeed."""
         if self._waiting:
             self._settle_waiting(view)
         if self._asked:
-            self._settle_asked(view)
-        if self._catching:
+            self._settle_shared_requests(view)
+        if self._awaiting_apply:
             self._settle_catching(view)
 
     def _settle_waiting(self, view: LeadershipView) -> None:
@@ -194,25 +197,25 @@ class Confirmations:
                 self._answer(waiting, ok=True)
         self._waiting = keep
 
-    def _settle_asked(self, view: LeadershipView) -> None:
-        for request_id, asked in list(self._asked.items()):
-            if asked.leader_id != view.leader_id or view.leads or asked.until <= view.now:
-                self._fail(asked.ids)
+    def _settle_shared_requests(self, view: LeadershipView) -> None:
+        for request_id, shared in list(self._asked.items()):
+            if shared.leader_id != view.leader_id or view.leads or shared.until <= view.now:
+                self._fail(shared.ids)
                 del self._asked[request_id]
 
     def _settle_catching(self, view: LeadershipView) -> None:
         keep = []
-        for catching in self._catching:
-            if view.applied_index >= catching.index:
-                self.reads += [ReadAnswer(id_, True, catching.index) for id_ in catching.ids]
-            elif catching.until <= view.now:
-                self._fail(catching.ids)
+        for pending in self._awaiting_apply:
+            if view.applied_index >= pending.index:
+                self.reads += [ReadAnswer(id_, True, pending.index) for id_ in pending.ids]
+            elif pending.until <= view.now:
+                self._fail(pending.ids)
             else:
-                keep.append(catching)
-        self._catching = keep
+                keep.append(pending)
+        self._awaiting_apply = keep
 
-    def _ask_leader(self, ids: Sequence[int], view: LeadershipView) -> None:
-        """One request serves all reads of a step."""
+    def _request_read_index(self, ids: Sequence[int], view: LeadershipView) -> None:
+        """Send the leader one read index request for all reads of this step."""
         self._next_request_id += 1
         if self._send(view.leader_id, frames.read_index_request(self._next_request_id)):
             until = view.now + self.limit_s
@@ -239,5 +242,5 @@ class Confirmations:
 
 
 def _is_applied(waiting: _Waiting, view: LeadershipView) -> bool:
-    """A read on this member needs the index applied here; whoever else asked waits elsewhere."""
+    """Return whether the request may proceed: only a local read waits for the applied index."""
     return waiting.purpose is not _Purpose.READ or view.applied_index >= waiting.index

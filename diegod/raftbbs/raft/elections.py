@@ -47,7 +47,7 @@ _NEVER = float("-inf")
 
 @dataclass(slots=True)
 class _PreVote:
-    """An inquiry in progress: who would vote for us in the term after this one."""
+    """A pre-vote in progress, with the peers that would vote for this member in the next term."""
 
     term: int
     until: float
@@ -55,7 +55,7 @@ class _PreVote:
 
 
 class Elections:
-    """The part of the gate that has to do with votes."""
+    """The handler for one member's votes, pre-votes and election timeouts."""
 
     def __init__(
         self, library: PySyncObjAdapter, journal: Journal, peers: Peers, timing: Timing, send: Send
@@ -65,25 +65,25 @@ class Elections:
         self._peers = peers
         self.timing = timing
         self._send = send
-        self._heard_leader_at = _NEVER
+        self._leader_contact_at = _NEVER
         self._pre_vote: _PreVote | None = None
         self._voted_term = 0
-        self._voters: set[str] = set()  # whose vote of that term was counted
-        self._called: tuple[int, float] | None = None  # to campaign: in which term, until when
+        self._voters: set[str] = set()  # voters already counted in `_voted_term`
+        self._timeout_now: tuple[int, float] | None = None  # a received TimeoutNow: (term, expiry)
         self._transfer_term = 0
-        #: How long this member leaves an election to the others. It still votes meanwhile.
+        #: How long this member waits after leader contact before it campaigns. It still votes.
         self.campaign_delay_s = 0.0
 
     def leader_id(self, now: float) -> str:
-        """The leader, if it was heard lately or is this member; else ""."""
-        fresh = now - self._heard_leader_at <= self.timing.election_max_s
+        """Return the leader's id, or "" if there has been no recent contact with a leader."""
+        fresh = now - self._leader_contact_at <= self.timing.election_max_s
         return self._library.leader_id if fresh or self._library.leads else ""
 
     def heard_leader(self, now: float) -> None:
-        """A leader of the current term has spoken."""
-        self._heard_leader_at = now
+        """Record contact with the leader of the current term."""
+        self._leader_contact_at = now
 
-    # What comes in.
+    # Incoming messages.
 
     def on_vote_request(self, peer: str, request: VoteRequest, now: float) -> None:
         library = self._library
@@ -120,16 +120,16 @@ class Elections:
             self._pre_vote.supporters.add(peer)
 
     def on_stale_term(self, peer: str, stale: StaleTerm, now: float) -> None:
-        """A peer is in a later term: follow there, and leave the campaign to others first."""
+        """Adopt a peer's higher term as a follower, and restart the election timeout."""
         if stale.term > self._library.term:
             self._library.enter_term(stale.term)
             self._library.election_deadline = now + self._library.new_election_timeout()
 
     def on_timeout_now(self, peer: str, message: TimeoutNow, now: float) -> None:
-        """Our leader gives us its leadership, as soon as we may campaign."""
+        """Accept the current leader's transfer of leadership: campaign as soon as allowed."""
         library = self._library
         if message.term == library.term and peer == library.leader_id and not library.leads:
-            self._called = message.term, now + self.timing.election_max_s
+            self._timeout_now = message.term, now + self.timing.election_max_s
 
     def on_busy(self, peer: str, busy: Busy, now: float) -> None:
         """Restart the timeout for a peer whose step is slow."""
@@ -142,75 +142,78 @@ class Elections:
             self.heard_leader(now)
             library.election_deadline = now + library.new_election_timeout()
 
-    # What goes out.
+    # Outgoing messages.
 
     def vote_request(self, message: Message) -> RaftFrame:
-        """The library's request; it says so when the leader of the last term asked for it."""
+        """Convert the library's vote request to a frame, and flag it if a transfer caused it."""
         return frames.vote_request(message, transfer=message["term"] == self._transfer_term)
 
-    # What time brings.
+    # Timeouts.
 
     def before_tick(self, now: float) -> None:
-        """Let the library campaign, or ask for pre-votes, when its deadline has passed."""
+        """Start a pre-vote if the election timeout has passed, or a campaign if one is allowed."""
         library = self._library
         if library.leads:
-            self._pre_vote = self._called = None
+            self._pre_vote = self._timeout_now = None
         elif not self._may_campaign():
             self._pre_vote = None
-            self._wait(now)
-        elif self._is_called(now):
+            self._suppress_campaign(now)
+        elif self._has_timeout_now(now):
             self._transfer_term = library.term + 1
             self._campaign(now)
         elif self._peers.is_alone:
             if library.election_deadline <= now:
                 self._campaign(now)
-        elif self._has_support(now):
+        elif self._has_won_pre_vote(now):
             self._campaign(now)
-        elif now - self._heard_leader_at < self.campaign_delay_s:
-            self._put_off(now)
+        elif now - self._leader_contact_at < self.campaign_delay_s:
+            self._restart_expired_timeout(now)
         elif library.election_deadline <= now:
             self._ask(now)
 
     def after_tick(self, now: float) -> None:
-        """A campaign that the library did not begin, with nobody connected, is put off."""
+        """Restart an expired election timeout. The library does not if no peer is connected."""
         if not self._library.leads:
-            self._put_off(now)
+            self._restart_expired_timeout(now)
 
-    def _wait(self, now: float) -> None:
-        """Keep the library from campaigning: a voter until it has applied what it has to."""
+    def _suppress_campaign(self, now: float) -> None:
+        """Prevent a campaign in this step. A voter may campaign as soon as it has caught up."""
         if self._peers.votes:
             self._library.election_deadline = max(self._library.election_deadline, now)
         else:
-            self._put_off(now)
+            self._restart_expired_timeout(now)
 
-    def _put_off(self, now: float) -> None:
+    def _restart_expired_timeout(self, now: float) -> None:
         if self._library.election_deadline <= now:
             self._library.election_deadline = now + self._library.new_election_timeout()
 
     def _may_campaign(self) -> bool:
-        """Who does not vote never does, nor does who may not know yet who votes."""
+        """Return whether this member is a voter and has applied all committed entries.
+
+        With unapplied entries, it may not know the current voters.
+        """
         library = self._library
         return self._peers.votes and library.applied_index == library.commit_index
 
-    def _is_called(self, now: float) -> bool:
-        """Whether the leader of this very term has called upon us, a moment ago."""
-        called, library = self._called, self._library
-        if called is not None and (called[0] != library.term or now > called[1]):
-            called = self._called = None
-        return called is not None
+    def _has_timeout_now(self, now: float) -> bool:
+        """Return whether an unexpired TimeoutNow of the current term is pending."""
+        request, library = self._timeout_now, self._library
+        if request is not None and (request[0] != library.term or now > request[1]):
+            request = self._timeout_now = None
+        return request is not None
 
     def _is_loyal(self, now: float) -> bool:
-        """Whether this member leads, or heard its leader so lately that it elects no other."""
-        heard_for = now - self._heard_leader_at
-        return self._library.leads or heard_for < self.timing.election_min_s
+        """Return whether this member leads, or had leader contact within `election_min_s`."""
+        since_contact_s = now - self._leader_contact_at
+        return self._library.leads or since_contact_s < self.timing.election_min_s
 
     def _is_complete(self, request: PreVoteRequest) -> bool:
-        """Whether the other log has all of ours: the rule by which a vote would be given."""
+        """Return whether the candidate's log is at least as up to date as this member's."""
         theirs = (request.last_log_term, request.last_log_index)
         return theirs >= (self._journal.last_term, self._journal.last_index)
 
-    def _has_support(self, now: float) -> bool:
-        """Whether a majority would vote for us, still."""
+    def _has_won_pre_vote(self, now: float) -> bool:
+        """Return whether a majority granted the current pre-vote. Discard it if it is stale."""
         pre_vote = self._pre_vote
         if pre_vote is None:
             return False
@@ -228,6 +231,6 @@ class Elections:
             self._send(peer, request)
 
     def _campaign(self, now: float) -> None:
-        """The library campaigns with its next tick when its deadline is in the past."""
-        self._pre_vote = self._called = None
+        """Expire the election deadline, so that the library campaigns in its next tick."""
+        self._pre_vote = self._timeout_now = None
         self._library.election_deadline = now - 1

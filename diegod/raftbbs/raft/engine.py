@@ -20,7 +20,7 @@ from diegod.raftbbs.raft.api import (
     Fatal,
     Leadership,
     LogLimits,
-    MembersOf,
+    MemberListReader,
     Proposal,
     ProposalAnswer,
     Replaced,
@@ -57,12 +57,12 @@ from diegod.raftbbs.store.rekeying import Rekeying
 from diegod.world import Ids
 
 _REQUEST_IDS = float(1 << 48)
-#: A leader that is alone need not wake for each heartbeat: nobody hears it.
-_UNHEARD_S = 0.4
+#: A leader without peers delays each heartbeat by this much, to wake up less often.
+_SOLO_HEARTBEAT_DELAY_S = 0.4
 
 
 class Engine:
-    """A `ReplicatedLog` on a store that was born as this member's."""
+    """The `ReplicatedLog` implementation. It runs on a store that was created for this member."""
 
     def __init__(
         self,
@@ -72,7 +72,7 @@ class Engine:
         ids: Ids,
         now: float,
         *,
-        members_of: MembersOf = lambda transaction: Members(),
+        members_of: MemberListReader = lambda transaction: Members(),
         timing: Timing | None = None,
         limits: LogLimits | None = None,
         background: Background = inline,
@@ -89,9 +89,9 @@ class Engine:
         self._failed = False
         self._is_due = self._members_changed = self._shrinking = False
         self._shrinking_notices: list[str] = []
-        self._asking: list[int] = []
+        self._confirmation_requests: list[int] = []
         self._transferring: list[tuple[int, str]] = []
-        self._open: dict[int, float] = {}
+        self._proposal_deadlines: dict[int, float] = {}
         self._answers: list[ProposalAnswer] = []
         self._applied: list[Applied] = []
         self._environment = environment
@@ -99,9 +99,9 @@ class Engine:
         self._transaction = StepTransaction(environment)
         self._journal = Journal(environment, self._transaction, self._limits)
         self._outbox = OutgoingFrames()
-        copying = environment, self._journal, background, self._timing, self._limits
-        self._upload = SnapshotUpload(*copying)
-        self._download = SnapshotDownload(*copying, self._outbox.send)
+        snapshot_arguments = environment, self._journal, background, self._timing, self._limits
+        self._upload = SnapshotUpload(*snapshot_arguments)
+        self._download = SnapshotDownload(*snapshot_arguments, self._outbox.send)
         self._state_comparison = StateComparison(
             identity.member_id,
             lambda: self._peers.all_voters,
@@ -109,13 +109,15 @@ class Engine:
             self._transaction,
             self._outbox.send,
         )
-        self._join(environment, identity, now)
+        self._build_components(environment, identity, now)
 
-    def _join(self, environment: Environment, identity: StoreIdentity, now: float) -> None:
-        """Make the parts, and make durable what a first start begins with."""
-        members = self._record()
+    def _build_components(
+        self, environment: Environment, identity: StoreIdentity, now: float
+    ) -> None:
+        """Build the components, and persist the state that is written at startup."""
+        members = self._load_members()
         self._peers = Peers(identity.member_id, identity.store_id, members)
-        # Request ids begin at a random number: a reply to an earlier life of this process is none.
+        # Request ids start at a random number, so replies to a previous process do not match.
         self._confirmations = Confirmations(
             self._peers,
             self._timing.read_limit_s,
@@ -156,16 +158,16 @@ class Engine:
         self._elections = self._message_filter.elections = Elections(*parts)
         self._transfer = LeadershipTransfer(*parts)
         self._membership = Membership(
-            members, self._peers, self._library, self._journal, self._limits, self._record
+            members, self._peers, self._library, self._journal, self._limits, self._load_members
         )
         self._message_filter.view = self._view
         if self._peers.is_alone:
-            self._library.election_deadline = now  # alone there is nobody to wait for
+            self._library.election_deadline = now  # a sole voter campaigns immediately
         self._journal.save()
         self._transaction.commit()
-        self._leadership = self._summary()
+        self._leadership = self._build_leadership()
 
-    # What the caller does.
+    # The `ReplicatedLog` interface.
 
     def step(
         self,
@@ -174,17 +176,17 @@ class Engine:
         reads: Sequence[int],
         now: float,
     ) -> StepResult:
-        """Take what has come in, decide, make it durable, and say what may go out."""
+        """Process the inputs, persist the changes, and return the outputs."""
         if self._failed:
             raise Fatal("this member has failed: its process must exit")
-        self._failed = True  # until the commit
+        self._failed = True  # reset after the commit
         self._now = now
         try:
-            self._replace()
+            self._replace_store_if_due()
             with frozen_time(now, self._ids.uniform):
                 self._decide(inbox, proposals, reads)
             if self._applied:
-                self._state_comparison.look(leads=self._library.leads, term=self._library.term)
+                self._state_comparison.refresh(leads=self._library.leads, term=self._library.term)
             self._journal.set_applied_index(self._library.applied_index)
             self._cut_log()
             if self.rekeying.due_at() <= now:
@@ -203,33 +205,33 @@ class Engine:
         return self._release()
 
     def close(self) -> None:
-        """Let go of files. The store is the caller's to close."""
+        """Close the snapshot files. The caller closes the store."""
         self._upload.close()
         self._download.close()
 
     def connected(self, peer: str) -> None:
-        """Frames to this peer arrive, in order, from now on; the next step says hello."""
+        """Record that a connection to the peer is open. The next step sends the hello frame."""
         self._message_filter.connected(peer)
         self._is_due = True
 
     def disconnected(self, peer: str) -> None:
-        """Frames to this peer may have been lost, and no more arrive."""
+        """Record that the connection to the peer is closed. Frames may have been lost."""
         self._message_filter.disconnected(peer)
         self._is_due = True
 
-    def request_confirmation(self, id: int) -> None:  # noqa: A002 - it is the caller's id
-        """Ask with the next step whether this member leads; answered in `confirmations`."""
-        self._asking.append(id)
+    def request_confirmation(self, id: int) -> None:  # noqa: A002 - the request id
+        """Request a leadership check in the next step. The result appears in `confirmations`."""
+        self._confirmation_requests.append(id)
         self._is_due = True
 
-    def request_transfer(self, id: int, peer: str) -> None:  # noqa: A002 - it is the caller's id
-        """Give the leadership to a voter, or with "" to the one that is furthest."""
+    def request_transfer(self, id: int, peer: str) -> None:  # noqa: A002 - the request id
+        """Request a leadership transfer to a voter, or with "" to the most up-to-date one."""
         self._transferring.append((id, peer))
         self._is_due = True
 
     @property
     def members(self) -> Members:
-        """The record of members that this member goes by."""
+        """The member list that this member currently uses."""
         return self._membership.members
 
     def stretch_timeouts(self, factor: int) -> None:
@@ -243,26 +245,26 @@ class Engine:
         self._elections.campaign_delay_s = delay_s
 
     def request_shrinking(self) -> None:
-        """Replace the store by a compact copy of itself with the next step."""
+        """Replace the store with a compacted copy in the next step."""
         self._shrinking = self._is_due = True
 
     def next_deadline(self) -> float:
-        """When the next step is due if nothing comes in; the last `now` when one is due at once."""
+        """Return when the next step is due without new input; the last `now` if already due."""
         library = self._library
         if self._is_due or self._has_work():
             return self._now
         acts_at = library.heartbeat_at if library.leads else library.election_deadline
         if library.leads and not self._peers.all and acts_at != DUE:
-            acts_at += _UNHEARD_S
-        oldest = next(iter(self._open.values()), float("inf"))
+            acts_at += _SOLO_HEARTBEAT_DELAY_S
+        oldest = next(iter(self._proposal_deadlines.values()), float("inf"))
         others = self._confirmations.next_deadline(), self.rekeying.due_at()
         return max(self._now, min(acts_at, oldest, *others))
 
     def leadership(self) -> Leadership:
-        """What the last step ended with."""
+        """Return this member's view of the cluster at the end of the last step."""
         return self._leadership
 
-    def _summary(self) -> Leadership:
+    def _build_leadership(self) -> Leadership:
         library, journal, view = self._library, self._journal, self._view()
         return Leadership(
             role=library.role,
@@ -291,7 +293,7 @@ class Engine:
             return {}
         return {peer: library.match_index(peer) for peer in self._peers.all}
 
-    # A step.
+    # The phases of a step.
 
     def _decide(
         self,
@@ -299,12 +301,12 @@ class Engine:
         proposals: Sequence[Proposal],
         reads: Sequence[int],
     ) -> None:
-        """All that is decided in a step, in the one order that is safe: inbox before deadlines."""
+        """Run the Raft logic of one step. Received frames must be handled before timeouts."""
         self._is_due = False
         for peer, frame in inbox:
             self._message_filter.receive(peer, frame, self._now)
         self._elections.before_tick(self._now)
-        self._ask_for_round(reads)
+        self._start_confirmations(reads)
         self._begin_transfers()
         for proposal in proposals:
             self._propose(proposal)
@@ -312,22 +314,22 @@ class Engine:
             self._library.heartbeat_at = DUE  # the library sends only strictly after that time
         self._library.tick()
         self._membership.end_step()
-        self._follow_members()
+        self._update_members()
         self._transfer.go_on(self._now)
         self._elections.after_tick(self._now)
         self._expire()
         self._confirmations.settle(self._view())
         self._message_filter.end_step()
 
-    def _record(self) -> Members:
-        """The record of members as of the entries that are applied."""
+    def _load_members(self) -> Members:
+        """Read the member list from the applied state."""
         return effective(self._identity, self._members_of(self._transaction.reader))
 
-    def _follow_members(self) -> None:
-        """Go by the record that entries of this step have made."""
-        members = self._membership.another()
+    def _update_members(self) -> None:
+        """Switch to the new member list if an entry applied in this step changed it."""
+        members = self._membership.reload()
         if members is not None:
-            self._message_filter.follow(members)
+            self._message_filter.set_members(members)
             self._membership.resign_if_removed()
             self._members_changed = self._is_due = True
 
@@ -336,14 +338,14 @@ class Engine:
         for id_, peer in transferring:
             self._transfer.begin(id_, peer, self._membership.refusal(), self._now)
 
-    def _replace(self) -> None:
-        """Before anything of this step: take over the leader's state when it lies ready.
+    def _replace_store_if_due(self) -> None:
+        """Install a prepared snapshot, or compact the store if requested. Then raise `Replaced`.
 
-        What this member has promised up to now is durable, so it goes with it. Nothing is said
-        after it, and nothing is written to the old store.
+        This runs first in a step, when the term and vote are durable and can be carried over to the
+        new store. After a replacement, nothing is sent and nothing is written to the old store.
         """
         if snapshot := self._download.prepared(self._now):
-            install(self._environment, self._journal.state, snapshot, self._download.folder)
+            install(self._environment, self._journal.state, snapshot, self._download.directory)
             raise Replaced(f"installed the leader's snapshot up to entry {snapshot.index}")
         if self._shrinking:
             self._shrinking = False
@@ -353,19 +355,19 @@ class Engine:
                 raise Replaced("the store was replaced by a compacted copy")
 
     def _cut_log(self) -> None:
-        """Cut off a portion of what is applied, not among the newest, and nobody's to come."""
-        self._upload.look(self._now)
+        """Compact one batch of applied entries, except recent ones and those a snapshot pins."""
+        self._upload.poll(self._now)
         journal, limits = self._journal, self._limits
-        begin = journal.state.applied_index - limits.log_kept_entries
+        retain_from = journal.state.applied_index - limits.log_kept_entries
         if self._upload.pinned_index is not None:
-            begin = min(begin, self._upload.pinned_index)
-        portion_end = journal.first_index + limits.log_cut_entries
-        if portion_end <= begin:
-            journal.cut_to(portion_end)
-            self._library.begin_log_at(portion_end)
+            retain_from = min(retain_from, self._upload.pinned_index)
+        batch_end = journal.first_index + limits.log_cut_entries
+        if batch_end <= retain_from:
+            journal.cut_to(batch_end)
+            self._library.begin_log_at(batch_end)
 
     def _leads_as_on_disk(self) -> bool:
-        """Whether its term, its members and all entries that it counts as committed are durable."""
+        """Return whether this member leads with a durable term, member list and committed log."""
         library, durable = self._library, self._leadership
         return (
             library.leads
@@ -376,11 +378,11 @@ class Engine:
         )
 
     def _release(self) -> StepResult:
-        """Hand out what the step collected: it is durable now."""
+        """Return and reset the outputs that the step collected. Call this after the commit."""
         confirmations, message_filter = self._confirmations, self._message_filter
         notices = self._upload.notices + self._download.notices + self.rekeying.notices
         notices += self._shrinking_notices
-        self._leadership = self._summary()
+        self._leadership = self._build_leadership()
         result = StepResult(
             self._leadership,
             self._outbox.take(),
@@ -414,41 +416,42 @@ class Engine:
         )
 
     def _has_work(self) -> bool:
-        """Whether a step would go on at once: entries to apply, or to commit by oneself alone."""
+        """Return whether there are entries to apply, or entries that a sole voter can commit."""
         library = self._library
         if library.applied_index < library.commit_index:
             return True
         behind = library.commit_index < self._journal.last_index
         return self._peers.is_alone and library.leads and behind
 
-    def _ask_for_round(self, reads: Sequence[int]) -> None:
-        """Begin what came before this step, with a round of heartbeats that goes out after it."""
+    def _start_confirmations(self, reads: Sequence[int]) -> None:
+        """Start the pending reads and leadership checks, and schedule heartbeats for them."""
         view = self._view()
-        asking, self._asking = self._asking, []
+        requested, self._confirmation_requests = self._confirmation_requests, []
         self._confirmations.read(reads, view)
-        self._confirmations.confirm(asking, view)
+        self._confirmations.confirm(requested, view)
         if self._confirmations.needs_round(view):
             self._library.heartbeat_at = DUE
 
     # Proposals.
 
     def _propose(self, proposal: Proposal) -> None:
-        if refusal := self._refusal(proposal):
-            self._answers.append(ProposalAnswer(proposal.id, AnswerStatus.REFUSED, detail=refusal))
+        if reason := self._refusal(proposal):
+            self._answers.append(ProposalAnswer(proposal.id, AnswerStatus.REFUSED, detail=reason))
             return
-        if proposal.changes_members and not self._library.leads:  # it could, within this step
+        # Reject it here: this member could become the leader later in this step.
+        if proposal.changes_members and not self._library.leads:
             self._answers.append(ProposalAnswer(proposal.id, AnswerStatus.NOT_LEADER))
             return
         if proposal.changes_members:
-            self._membership.proposes()
-        self._open[proposal.id] = self._now + self._timing.answer_limit_s
+            self._membership.record_proposal()
+        self._proposal_deadlines[proposal.id] = self._now + self._timing.answer_limit_s
         self._library.propose(
             REGULAR + proposal.payload,
             lambda result, reason: self._answer(proposal.id, result, reason),
         )
 
     def _refusal(self, proposal: Proposal) -> str:
-        """Why a proposal may not even be tried; "" when it may."""
+        """Return why a proposal must be rejected, or ""."""
         if len(proposal.payload) > COMMAND_BYTES_MAX:
             size = len(proposal.payload)
             return f"the command has {size} bytes; the limit is {COMMAND_BYTES_MAX}"
@@ -461,9 +464,13 @@ class Engine:
         return self._membership.refusal() if proposal.changes_members else ""
 
     def _answer(self, id_: int, result: object, reason: int) -> None:
-        """The library says what became of a proposal, while it applies the entry at its index."""
-        if self._open.pop(id_, None) is None:
-            return  # answered as unknown before
+        """Record the library's result for a proposal.
+
+        On success, the library calls this while it applies the entry, before it advances the
+        applied index.
+        """
+        if self._proposal_deadlines.pop(id_, None) is None:
+            return  # already answered as unknown
         if reason == APPLIED:
             index = self._library.applied_index + 1
             self._answers.append(ProposalAnswer(id_, AnswerStatus.OK, index, result))
@@ -473,15 +480,15 @@ class Engine:
             self._answers.append(ProposalAnswer(id_, AnswerStatus.UNKNOWN))
 
     def _expire(self) -> None:
-        """Answer proposals that took too long; they were made in the order of their limits."""
-        for id_, until in list(self._open.items()):
+        """Answer timed-out proposals as unknown. Open proposals are ordered by deadline."""
+        for id_, until in list(self._proposal_deadlines.items()):
             if until > self._now:
                 return
-            del self._open[id_]
+            del self._proposal_deadlines[id_]
             self._answers.append(ProposalAnswer(id_, AnswerStatus.UNKNOWN))
 
     def _apply(self, index: int, command: bytes) -> object:
-        """Apply a committed entry in the step's transaction; a no-op only counts."""
+        """Apply a committed entry in the step's transaction. Skip no-op entries."""
         if command[:1] != REGULAR:
             return None
         try:

@@ -28,6 +28,6 @@ class Flow:
             self._bytes -= self._frames.popleft()[1]
 
     def clear(self) -> None:
-        """Nothing is on its way: it was lost with the connection, or refused."""
+        """Forget all in-flight entries, after the connection is lost or the peer rejects them."""
         self._frames.clear()
         self._bytes = 0

@@ -14,16 +14,16 @@ from diegod.internal.v1.raft_pb2 import RaftHello
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 
 
-def reads(hello: RaftHello) -> int:
-    """The latest format that the sender can read."""
+def readable_format(hello: RaftHello) -> int:
+    """Return the highest format that the sender of the hello can read."""
     return max(hello.store_format, hello.format_max, hello.readable_format)
 
 
-def complaint(hello: RaftHello, cluster_format: int) -> str:
-    """Why a peer and this member can't both belong to the cluster; "" when they can."""
-    if reads(hello) < cluster_format:
+def compatibility_error(hello: RaftHello, cluster_format: int) -> str:
+    """Return why the peer's release is incompatible with this member's cluster, or ""."""
+    if readable_format(hello) < cluster_format:
         return (
-            f"it supports formats up to {reads(hello)}, but the cluster uses format "
+            f"it supports formats up to {readable_format(hello)}, but the cluster uses format "
             f"{cluster_format}: upgrade diegod on that member"
         )
     if hello.store_format > CLUSTER_FORMAT:

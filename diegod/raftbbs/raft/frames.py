@@ -30,22 +30,22 @@ from diegod.raftbbs.raft.journal import FIRST_INDEX, NO_OP, REGULAR, Entry
 from diegod.raftbbs.raft.snapshot import DIGEST_BYTES, StoreSnapshot
 
 FRAME_BYTES_MAX = 8 << 20
-"""The largest frame. The library's batches end below 5 MiB."""
+"""The maximum frame size. The library's batches are smaller than 5 MiB."""
 
 SNAPSHOT_CHUNK_BYTES_MAX = 1 << 20
 
-_NUMBER_MAX = 1 << 62  # of terms, indexes and rounds: no sum of them overflows 64 bits
+_NUMBER_MAX = 1 << 62  # limit for terms, indexes and rounds, so sums fit in 64 bits
 
 
-class FrameRefused(ValueError):  # noqa: N818 - a refusal, not a fault of ours
-    """A frame that no correct member sends, or not on this connection. Says what is wrong."""
+class FrameRejected(ValueError):  # noqa: N818 - rejected input, not a local error
+    """A frame that is malformed or not allowed on its connection. The message gives the reason."""
 
 
-# Out.
+# Outgoing frames.
 
 
 def append_entries(message: Mapping[str, Any], entries: Sequence[Entry], round_: int) -> RaftFrame:
-    """An append with these entries, the rest from the library's message."""
+    """Build an AppendEntries frame from the library's message and the given entries and round."""
     return RaftFrame(
         append_entries=AppendEntries(
             term=message["term"],
@@ -136,14 +136,14 @@ def quarantine(term: int, hash_index: int, digest: bytes) -> RaftFrame:
     return RaftFrame(quarantine=Quarantine(term=term, hash_index=hash_index, hash=digest))
 
 
-# In.
+# Incoming frames.
 
 
 def check(frame: RaftFrame) -> str:
-    """The kind of a frame whose numbers, order and sizes are in range."""
+    """Return a frame's kind. Raise `FrameRejected` if its numbers, order or sizes are invalid."""
     kind = frame.WhichOneof("frame")
     if kind is None:
-        raise FrameRefused("the frame is of an unknown kind")
+        raise FrameRejected("the frame is of an unknown kind")
     if kind == "append_entries":
         _check_append(frame.append_entries)
     elif kind == "append_reply":
@@ -162,10 +162,10 @@ def check(frame: RaftFrame) -> str:
         _check_offer(frame.snapshot_offer)
     elif kind == "snapshot_request":
         request = frame.snapshot_request
-        _check_piece(request.digest, request.offset, request.length)
+        _check_chunk(request.digest, request.offset, request.length)
     elif kind == "snapshot_chunk":
         chunk = frame.snapshot_chunk
-        _check_piece(chunk.digest, chunk.offset, len(chunk.data))
+        _check_chunk(chunk.digest, chunk.offset, len(chunk.data))
     elif kind == "quarantine":
         _check_numbers(frame.quarantine.term)
         _check_hash(frame.quarantine.hash_index, frame.quarantine.hash)
@@ -174,15 +174,15 @@ def check(frame: RaftFrame) -> str:
 
 def _check_numbers(*numbers: int) -> None:
     if max(numbers) > _NUMBER_MAX:
-        raise FrameRefused(f"a number is out of range: {max(numbers)}")
+        raise FrameRejected(f"a number is out of range: {max(numbers)}")
 
 
 def _check_offer(offer: SnapshotOffer) -> None:
     _check_numbers(offer.term, offer.index, offer.index_term, offer.size)
     if len(offer.digest) != DIGEST_BYTES or not offer.size:
-        raise FrameRefused("the snapshot offer has no size or no digest")
+        raise FrameRejected("the snapshot offer has no size or no digest")
     if offer.index <= FIRST_INDEX or offer.index_term > offer.term:
-        raise FrameRefused(
+        raise FrameRejected(
             f"the snapshot offer has an invalid position: entry {offer.index} of term "
             f"{offer.index_term}"
         )
@@ -191,38 +191,38 @@ def _check_offer(offer: SnapshotOffer) -> None:
 def _check_hash(index: int, digest: bytes) -> None:
     _check_numbers(index)
     if len(digest) != DIGEST_BYTES:
-        raise FrameRefused(f"the state hash has an invalid length: {len(digest)} bytes")
+        raise FrameRejected(f"the state hash has an invalid length: {len(digest)} bytes")
 
 
-def _check_piece(digest: bytes, offset: int, length: int) -> None:
+def _check_chunk(digest: bytes, offset: int, length: int) -> None:
     _check_numbers(offset)
     if len(digest) != DIGEST_BYTES or not 0 < length <= SNAPSHOT_CHUNK_BYTES_MAX:
-        raise FrameRefused(f"the snapshot chunk has an invalid digest or length ({length} bytes)")
+        raise FrameRejected(f"the snapshot chunk has an invalid digest or length ({length} bytes)")
 
 
 def _check_append(message: AppendEntries) -> None:
     _check_numbers(message.term, message.commit_index, message.previous_index, message.round)
     if not message.has_previous or message.previous_index < FIRST_INDEX:
-        raise FrameRefused(
+        raise FrameRejected(
             "the append has no previous entry: PySyncObj's own snapshots are not accepted"
         )
     if message.previous_term > message.term:
-        raise FrameRefused("the append's previous entry is from a later term")
+        raise FrameRejected("the append's previous entry is from a later term")
     index, term, size = message.previous_index, message.previous_term, 0
     for entry in message.entries:
         index += 1
         if entry.index != index or not term <= entry.term <= message.term:
-            raise FrameRefused(f"entry {entry.index} of term {entry.term} is out of order")
+            raise FrameRejected(f"entry {entry.index} of term {entry.term} is out of order")
         term = entry.term
         size += len(entry.command)
         _check_command(entry.command)
     if size > FRAME_BYTES_MAX:
-        raise FrameRefused(f"the append is too large: {size} bytes")
+        raise FrameRejected(f"the append is too large: {size} bytes")
 
 
 def _check_command(command: bytes) -> None:
     if command[:1] == REGULAR:
         if len(command) > COMMAND_BYTES_MAX + 1:
-            raise FrameRefused(f"a command is too large: {len(command)} bytes")
+            raise FrameRejected(f"a command is too large: {len(command)} bytes")
     elif command != NO_OP:
-        raise FrameRefused("a command has an unknown type")
+        raise FrameRejected("a command has an unknown type")

@@ -7,8 +7,8 @@ list, or else the first one that it reported. Every frame from a peer with anoth
 peer that is not a member, is rejected.
 
 This member's list may be out of date, if it has missed a membership change. So a peer with a newer
-list is treated as an *acquaintance*. It may be our leader and receive our vote, as Raft allows for
-any node, but frames that it sends in the name of a known member are not counted.
+list is accepted as an *unlisted peer*. It may be our leader and receive our vote, as Raft allows
+for any node, but frames that it sends in the name of a known member are not counted.
 """
 
 from collections.abc import Callable, Sequence
@@ -18,7 +18,7 @@ from diegod.internal.v1.raft_pb2 import RaftFrame, RaftHello
 from diegod.models.cluster.epochs import EPOCH_FIRST
 from diegod.raftbbs.core.formats import FIRST_RELEASE
 from diegod.raftbbs.raft import formats
-from diegod.raftbbs.raft.frames import FrameRefused
+from diegod.raftbbs.raft.frames import FrameRejected
 from diegod.raftbbs.raft.peers import Peers
 from diegod.raftbbs.raft.step_transaction import StepTransaction
 from diegod.raftbbs.raft.store_starts import StoreStarts
@@ -33,14 +33,14 @@ from diegod.raftbbs.store.identity import (
 
 NO_MEMBER = "it is not a member of this cluster, or was removed"
 
-_OF_ACQUAINTANCES = frozenset(
+_KINDS_FROM_UNLISTED_PEERS = frozenset(
     (
         "append_entries",
         "vote_request",
         "pre_vote_request",
         "stale_term",
         "timeout_now",
-        "read_index_reply",  # counts only if it was asked, as the leader
+        "read_index_reply",  # used only if the request went to this peer as the leader
         "snapshot_offer",
         "snapshot_chunk",
     )
@@ -48,7 +48,7 @@ _OF_ACQUAINTANCES = frozenset(
 
 
 class Handshake:
-    """Which peers have said who they are, and are who they were."""
+    """The hellos received from peers, and whether each peer has the expected store."""
 
     def __init__(
         self,
@@ -65,13 +65,13 @@ class Handshake:
         self._meta = environment.table(META_TABLE)
         self._transaction = transaction
         self._peers = peers
-        self._said: dict[str, RaftHello] = {}
+        self._hellos: dict[str, RaftHello] = {}
         self._members: set[str] = set()
-        self._acquaintances: set[str] = set()
-        self._complaints: dict[str, str] = {}  # of those that said something wrong
+        self._unlisted_peers: set[str] = set()
+        self._rejections: dict[str, str] = {}  # the reason for each rejected peer
 
     def hello(self) -> RaftFrame:
-        """The first frame that a peer gets from us on each connection."""
+        """Build the hello, the first frame that this member sends on each connection."""
         identity = self._identity
         return RaftFrame(
             hello=RaftHello(
@@ -88,89 +88,97 @@ class Handshake:
             )
         )
 
-    def store_of(self, peer: str) -> str:
-        """The store that a member takes part with, by the record or since it first said so."""
+    def expected_store_id(self, peer: str) -> str:
+        """Return a member's store id: from the member list, or else the first one it reported."""
         recorded = self._peers.store_id(peer)
         return recorded or known_store(self._transaction.reader, self._meta, peer)
 
-    def knows(self, peer: str) -> bool:
-        """Whether a member has said, and rightly, whose store it has."""
+    def is_verified_member(self, peer: str) -> bool:
+        """Return whether the peer is a member whose hello was accepted."""
         return peer in self._members
 
-    def reads(self, peer: str) -> int:
-        """The latest format that a peer can read; while it is not known, what every release can."""
-        return formats.reads(self._said[peer]) if self.knows(peer) else FIRST_RELEASE
+    def readable_format(self, peer: str) -> int:
+        """Return the highest format that a peer can read, or the first release's if unknown."""
+        return (
+            formats.readable_format(self._hellos[peer])
+            if self.is_verified_member(peer)
+            else FIRST_RELEASE
+        )
 
     def counts(self, peer: str, kind: str) -> bool:
-        """Whether a frame means anything from this peer. Refuses one of who has not said hello."""
+        """Return whether a frame of this kind from the peer should be processed.
+
+        Raise `FrameRejected` if the peer has no accepted hello.
+        """
         if peer in self._members:
             return True
-        if peer not in self._acquaintances and kind != "busy":  # it can overtake the hello
-            raise FrameRefused(self._complaints.get(peer, "it has not sent its hello frame"))
-        return kind in _OF_ACQUAINTANCES
+        if peer not in self._unlisted_peers and kind != "busy":  # it can precede the hello
+            raise FrameRejected(self._rejections.get(peer, "it has not sent its hello frame"))
+        return kind in _KINDS_FROM_UNLISTED_PEERS
 
     @property
-    def said(self) -> Sequence[str]:
-        """All peers that have said something, members or acquaintances."""
-        return sorted(self._said)
+    def accepted_peers(self) -> Sequence[str]:
+        """The peers whose hello was accepted, including those not in this member's list."""
+        return sorted(self._hellos)
 
     def receive(self, peer: str, hello: RaftHello) -> None:
-        """Take a hello; remember the store of a member that we meet for the first time."""
+        """Validate a hello, or raise `FrameRejected`. Record the store id of a new member."""
         self._forget(peer)
-        if complaint := self._of_another(peer, hello):
-            self._complaints[peer] = complaint  # also for frames that came right behind this one
-            raise FrameRefused(complaint)
-        self._store_starts.met(hello)
-        self._said[peer] = hello
-        self._judge(peer)
+        if reason := self._identity_error(peer, hello):
+            self._rejections[peer] = reason  # also rejects the frames that follow this one
+            raise FrameRejected(reason)
+        self._store_starts.record_start(hello)
+        self._hellos[peer] = hello
+        self._classify(peer)
 
-    def judge_again(self, peer: str) -> None:
-        """The record of members has changed: what this peer said may be right now, or wrong.
+    def revalidate(self, peer: str) -> None:
+        """Validate a peer's hello again after the member list has changed.
 
-        Then its next frame is refused: what was sent to it before still reaches it.
+        If the hello is now invalid, the error is deferred to the peer's next frame, so frames that
+        were already sent to the peer still reach it.
         """
-        with suppress(FrameRefused):
-            self._judge(peer)
+        with suppress(FrameRejected):
+            self._classify(peer)
 
     def _forget(self, peer: str) -> None:
-        self._complaints.pop(peer, None)
-        self._said.pop(peer, None)
+        self._rejections.pop(peer, None)
+        self._hellos.pop(peer, None)
         self._members.discard(peer)
-        self._acquaintances.discard(peer)
+        self._unlisted_peers.discard(peer)
 
-    def _judge(self, peer: str) -> None:
-        hello = self._said[peer]
-        complaint = self._of_no_member(peer, hello)
+    def _classify(self, peer: str) -> None:
+        hello = self._hellos[peer]
+        reason = self._of_no_member(peer, hello)
         self._members.discard(peer)
-        self._acquaintances.discard(peer)
-        if not complaint:
+        self._unlisted_peers.discard(peer)
+        if not reason:
             self._members.add(peer)
         elif hello.members_revision > self._peers.revision:
-            self._acquaintances.add(peer)
+            self._unlisted_peers.add(peer)
         else:
             self._forget(peer)
-            self._complaints[peer] = complaint
-            raise FrameRefused(complaint)
+            self._rejections[peer] = reason
+            raise FrameRejected(reason)
 
-    def _of_another(self, peer: str, hello: RaftHello) -> str:
-        """Why this can't be a store of this peer and cluster; "" when it can."""
+    def _identity_error(self, peer: str, hello: RaftHello) -> str:
+        """Return why the hello's store cannot belong to this peer and cluster, or ""."""
         if hello.cluster_id != self._identity.cluster_id:
             return f"its store belongs to the cluster {hello.cluster_id!r}"
         if hello.member_id != peer:
             return f"its store belongs to the member {hello.member_id!r}"
-        if complaint := formats.complaint(hello, self._cluster_format()):
-            return complaint
-        if complaint := _other_epoch(hello.epoch or EPOCH_FIRST, self._identity.epoch):
-            return complaint
+        if reason := formats.compatibility_error(hello, self._cluster_format()):
+            return reason
+        if reason := _other_epoch(hello.epoch or EPOCH_FIRST, self._identity.epoch):
+            return reason
         if not hello.store_id or hello.store_id == self._identity.store_id:
             return "its store has no unique id: it is a copy"
         return self._store_starts.complaint(hello)
 
     def _of_no_member(self, peer: str, hello: RaftHello) -> str:
-        """Why this is not a member that we know; "" when it is."""
+        """Return why the peer is not a known member, or "". Persist a valid member's store id."""
         if peer not in self._peers:
             return NO_MEMBER
-        known = self.store_of(peer) or hello.store_id
+        known = self.expected_store_id(peer) or hello.store_id
         if hello.store_id != known:
             return f"its store is {hello.store_id!r}, but {known!r} is expected: it must not vote"
         if known != known_store(self._transaction.reader, self._meta, peer):
@@ -179,8 +187,11 @@ class Handshake:
 
 
 def _other_epoch(theirs: int, ours: int) -> str:
-    """A store of another epoch holds what a restore or a recovery has taken back, or does not hold
-    what came after; "" when it is of ours."""
+    """Return an error if the epochs differ, or "".
+
+    A store of another epoch contains entries that a restore or recovery has discarded, or lacks the
+    entries written since.
+    """
     if theirs == ours:
         return ""
     return (

@@ -31,25 +31,26 @@ NO_OP = b"\x01"
 LOG_TABLE = "log"
 
 Entry = tuple[bytes, int, int]
-"""Command, index, term: the library's order. The first byte of a command is its type."""
+"""A log entry in the library's layout: (command, index, term). A command starts with a type byte.
+"""
 
-FIRST_INDEX = 1  # of the entry that every member is born with
+FIRST_INDEX = 1  # index of the no-op entry that starts every new log
 _FIRST_ENTRY: Entry = (NO_OP, FIRST_INDEX, 0)
 _STATE_KEY = b"raft"
 _KEY = struct.Struct(">Q")
 _RECORD = struct.Struct(">QI")  # term, checksum
 _STATE = struct.Struct(">IQQQ")  # checksum, term, commit index, applied index
 
-_READ_ENTRIES_MAX = 4096  # of one slice, for sending
+_READ_ENTRIES_MAX = 4096  # per slice that is read for sending
 _READ_BYTES_MAX = 4 << 20
 _RECENT_ENTRIES_MAX = 8192
 _RECENT_BYTES_MAX = 16 << 20
-_CHECKED_AT_START = 1000  # applied entries that are read at start, beside all that are not applied
+_CHECKED_AT_START = 1000  # applied entries verified at startup, plus all unapplied ones
 
 
 @dataclass(frozen=True, slots=True)
 class HardState:
-    """What a member promised, and how far it has come."""
+    """A member's persistent term, vote, commit index and applied index."""
 
     term: int = 0
     voted_for: str | None = None
@@ -58,34 +59,33 @@ class HardState:
 
 
 def read_hard_state(transaction: ReadTransaction, meta: Table) -> HardState | None:
-    """The hard state of a store, None when it never took part. Any thread may look."""
+    """Return a store's hard state, or None if its member has never run. Safe in any thread."""
     stored = transaction.get(meta, _STATE_KEY)
     return None if stored is None else _decode_state(stored)
 
 
 def write_hard_state(transaction: WriteTransaction, meta: Table, state: HardState) -> None:
-    """Make this what the store's member promised."""
     transaction.put(meta, _STATE_KEY, _encode_state(state))
 
 
 def read_term(transaction: ReadTransaction, log: Table, index: int) -> int:
-    """The term of an entry of a store's log."""
+    """Return the term of the entry at `index`."""
     return _decode_entry(_stored(transaction, log, index), index)[2]
 
 
 def read_entry(transaction: ReadTransaction, log: Table, index: int) -> Entry:
-    """An entry of a store's log, checked."""
+    """Return the entry at `index`. Raise Fatal if it is missing or has a wrong checksum."""
     return _decode_entry(_stored(transaction, log, index), index)
 
 
 def last_index(transaction: ReadTransaction, log: Table) -> int:
-    """Where a store's log ends; 0 where it has none."""
+    """Return the index of the last entry, or 0 if the log is empty."""
     key = transaction.last_key(log)
     return 0 if key is None else int(_KEY.unpack(key)[0])
 
 
 def keep_only(transaction: WriteTransaction, log: Table, index: int) -> None:
-    """Make one entry the whole log of a store."""
+    """Delete all entries except the one at `index`."""
     stored = _stored(transaction, log, index)
     transaction.clear(log)
     transaction.put(log, _KEY.pack(index), stored)
@@ -107,7 +107,7 @@ class Journal:
         self.state = self._saved or HardState()
         self._first = self._last = _FIRST_ENTRY
         if self._saved is None:
-            self._be_born()
+            self._bootstrap()
         else:
             self._check()
         stored = transaction.reader.get(self._meta, TERMS_KEY)
@@ -115,16 +115,16 @@ class Journal:
         if stored and not self.terms:
             self._set_terms(())
 
-    # The log, as the library reads it.
+    # The sequence interface that the library reads.
 
     def __len__(self) -> int:
         return self._last[1] - self.first_index + 1
 
     def __getitem__(self, item: int | slice) -> Entry | list[Entry]:
-        """One entry, or a bounded slice; the last entry by -1.
+        """Return one entry or a size-limited slice, by position. Position -1 is the last entry.
 
-        A slice with an end is what the library wants to apply, one without is what it wants to
-        send. Either is cut to what one step may handle; the library asks again for the rest.
+        The library reads a slice with an end to apply it, and a slice without one to send it. Both
+        are limited to what one step may handle; the library requests the rest later.
         """
         if isinstance(item, slice):
             start = self.first_index + item.start
@@ -138,7 +138,7 @@ class Journal:
 
     @property
     def first_index(self) -> int:
-        """What is before it was applied and cut off."""
+        """The index of the oldest entry. Earlier entries were applied and compacted."""
         return self._first[1]
 
     @property
@@ -150,11 +150,11 @@ class Journal:
         return self._last[2]
 
     def term_at(self, index: int) -> int:
-        """The term of an entry that is in the log."""
+        """Return the term of the entry at `index`, which must be in the log."""
         return self.entry(index)[2]
 
     def has(self, index: int, term: int) -> bool:
-        """Whether this entry of this term is in the log; then all before it agree, too."""
+        """Return whether the log has this index and term. If so, all earlier entries match too."""
         return self.first_index <= index <= self.last_index and self.term_at(index) == term
 
     def require_compacted(self, index: int, term: int) -> None:
@@ -165,13 +165,13 @@ class Journal:
                 raise Diverged(index)
 
     def entry(self, index: int) -> Entry:
-        """One entry; checked against its checksum when it comes from disk."""
+        """Return the entry at `index`. Verify its checksum if it is read from disk."""
         if index == self._last[1]:
             return self._last
         recent = self._recent.get(index)
         return recent if recent is not None else self._load(index)
 
-    # Changes. Each is durable when the step is.
+    # Changes. They become durable when the step commits.
 
     def add(self, command: bytes, index: int, term: int) -> None:
         """Append the next entry."""
@@ -185,14 +185,14 @@ class Journal:
         self._remember((command, index, term))
 
     def cut_from(self, index: int) -> None:
-        """Remove this entry and all after it."""
+        """Truncate the log from `index`, inclusive. Raise Fatal if that entry is committed."""
         if index <= self.state.commit_index:
             raise Fatal(
                 f"cannot truncate entry {index}: the commit index is {self.state.commit_index}"
             )
-        for gone in range(index, self.last_index + 1):
-            self._transaction.writer.delete(self._log, _KEY.pack(gone))
-            self._forget(gone)
+        for removed in range(index, self.last_index + 1):
+            self._transaction.writer.delete(self._log, _KEY.pack(removed))
+            self._forget(removed)
         self._last = self._recent.get(index - 1) or self._fetch(index - 1)
         self._set_terms(tuple(each for each in self.terms if each.entry < index))
 
@@ -201,20 +201,20 @@ class Journal:
         self._transaction.writer.put(self._meta, TERMS_KEY, encode_history(terms))
 
     def cut_to(self, index: int) -> None:
-        """Remove all entries before this one, which is applied: the log begins with it."""
+        """Compact the log so that it starts at `index`, which must be applied."""
         if not self.first_index <= index <= self.state.applied_index:
             raise Fatal(
                 f"cannot compact the log to entry {index}: it starts at {self.first_index} and is "
                 f"applied up to {self.state.applied_index}"
             )
         first = self.entry(index)
-        for gone in range(self.first_index, index):
-            self._transaction.writer.delete(self._log, _KEY.pack(gone))
-            self._forget(gone)
+        for removed in range(self.first_index, index):
+            self._transaction.writer.delete(self._log, _KEY.pack(removed))
+            self._forget(removed)
         self._first = first
 
     def set_term(self, term: int, voted_for: str | None) -> None:
-        """Enter a term, or vote in it."""
+        """Set the term and vote. Raise Fatal if the term decreases or a cast vote changes."""
         state = self.state
         if term < state.term:
             raise Fatal(f"the term cannot decrease from {state.term} to {term}")
@@ -238,7 +238,7 @@ class Journal:
             self.state = replace(self.state, applied_index=index)
 
     def save(self) -> None:
-        """Write term, vote and indexes when they changed; before the commit of each step."""
+        """Write the hard state if it has changed. Call this before each step commits."""
         if self.state != self._saved:
             write_hard_state(self._transaction.writer, self._meta, self.state)
             self._saved = self.state
@@ -246,7 +246,7 @@ class Journal:
     # Reading and checking.
 
     def _read(self, start: int, stop: int, entries_max: int, bytes_max: int) -> list[Entry]:
-        """Entries from start until before stop, within the bounds, but at least two if there."""
+        """Return the entries in [start, stop) within the limits, but at least two if available."""
         found: list[Entry] = []
         size = 0
         for index in range(start, stop):
@@ -278,8 +278,8 @@ class Journal:
         if entry is not None:
             self._recent_bytes -= len(entry[0])
 
-    def _be_born(self) -> None:
-        """Begin the log of a store that never took part."""
+    def _bootstrap(self) -> None:
+        """Write the first entry of a new store's log."""
         if self._transaction.reader.count(self._log):
             raise Fatal("the log has no term and vote: the store is damaged")
         command, index, term = _FIRST_ENTRY
@@ -288,7 +288,7 @@ class Journal:
         )
 
     def _check(self) -> None:
-        """Refuse a store that can't be right; read what the next steps depend on."""
+        """Load the first and last entries and verify the recent ones. Raise Fatal on damage."""
         reader = self._transaction.reader
         first_key, last_key = reader.first_key(self._log), reader.last_key(self._log)
         if first_key is None or last_key is None:

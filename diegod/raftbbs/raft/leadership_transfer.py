@@ -18,8 +18,8 @@ Send = Callable[[str, RaftFrame], bool]
 
 
 @dataclass(slots=True)
-class _Going:
-    """The transfer that is going on: to whom, in which term, and for how long it may take."""
+class _PendingTransfer:
+    """A leadership transfer in progress, with its target, term and deadline."""
 
     id: int
     to: str
@@ -29,7 +29,7 @@ class _Going:
 
 
 class LeadershipTransfer:
-    """At most one transfer at a time."""
+    """The leader's side of leadership transfers. At most one runs at a time."""
 
     def __init__(
         self, library: PySyncObjAdapter, journal: Journal, peers: Peers, timing: Timing, send: Send
@@ -39,49 +39,49 @@ class LeadershipTransfer:
         self._peers = peers
         self.timing = timing
         self._send = send
-        self._going: _Going | None = None
+        self._going: _PendingTransfer | None = None
         self.answers: list[TransferAnswer] = []
 
     @property
     def to(self) -> str:
-        """To whom the leadership is about to go; "" to nobody."""
+        """The target of the transfer in progress, or "" if there is none."""
         return "" if self._going is None else self._going.to
 
-    def begin(self, id_: int, to: str, refusal: str, now: float) -> None:
-        """Take a request, unless it must be refused."""
-        to = to or self._furthest()
-        if refusal := refusal or self._refusal(to):
-            self.answers.append(TransferAnswer(id_, False, refusal))
+    def begin(self, id_: int, to: str, rejection: str, now: float) -> None:
+        """Start a transfer. Answer with an error if it is invalid or `rejection` is set."""
+        to = to or self._most_up_to_date_voter()
+        if rejection := rejection or self._rejection_reason(to):
+            self.answers.append(TransferAnswer(id_, False, rejection))
             return
         until = now + self.timing.election_max_s
-        self._going = _Going(id_, to, self._library.term, until)
+        self._going = _PendingTransfer(id_, to, self._library.term, until)
 
     def go_on(self, now: float) -> None:
-        """Once a step, when the library has acted."""
+        """Advance or finish the transfer. Call this once per step, after the library's tick."""
         going, library = self._going, self._library
         if going is None:
             return
         if not library.leads or library.term != going.term:
-            self._end(True, "")
+            self._finish(True, "")
         elif now >= going.until or going.to not in self._peers.voters:
-            self._end(False, f"{going.to} did not take over: this member is still the leader")
+            self._finish(False, f"{going.to} did not take over: this member is still the leader")
         elif not going.told and library.match_index(going.to) == self._journal.last_index:
             going.told = self._send(going.to, frames.timeout_now(going.term))
 
-    def _end(self, ok: bool, detail: str) -> None:
+    def _finish(self, ok: bool, detail: str) -> None:
         assert self._going is not None
         self.answers.append(TransferAnswer(self._going.id, ok, detail))
         self._going = None
 
-    def _furthest(self) -> str:
-        """The connected voter with the longest log, by id among equals."""
+    def _most_up_to_date_voter(self) -> str:
+        """Return the connected voter with the highest match index (then lowest id), or ""."""
         library = self._library
         voters = [each for each in self._peers.voters if library.is_connected(each)]
         if not library.leads or not voters:
             return ""
         return max(voters, key=library.match_index)
 
-    def _refusal(self, to: str) -> str:
+    def _rejection_reason(self, to: str) -> str:
         if not self._library.leads:
             return "this member is not the leader"
         if self._going is not None:

@@ -25,7 +25,7 @@ _NEVER = 1 << 62
 
 
 class Membership:
-    """Follows the record, and lets no two changes be on their way."""
+    """The applied member list, and the guard that allows only one membership change in flight."""
 
     def __init__(
         self,
@@ -34,23 +34,23 @@ class Membership:
         library: PySyncObjAdapter,
         journal: Journal,
         limits: LogLimits,
-        record: Callable[[], Members],
+        load_members: Callable[[], Members],
     ) -> None:
         self.members = members
         self._peers = peers
         self._library = library
         self._journal = journal
         self._limits = limits
-        self._record = record
-        self._followed_index = library.applied_index
-        self._proposed = 0, 0  # in which term the last change was proposed, and up to which index
+        self._load_members = load_members
+        self._loaded_index = library.applied_index
+        self._proposed = 0, 0  # term of the last proposed change, and an upper bound of its index
 
-    def another(self) -> Members | None:
-        """The record that is applied, if it is another than the one that was followed."""
-        if self._library.applied_index == self._followed_index:
+    def reload(self) -> Members | None:
+        """Reload the member list from the applied state. Return it if changed, else None."""
+        if self._library.applied_index == self._loaded_index:
             return None
-        self._followed_index = self._library.applied_index
-        members = self._record()
+        self._loaded_index = self._library.applied_index
+        members = self._load_members()
         if members == self.members:
             return None
         self.members = members
@@ -61,29 +61,29 @@ class Membership:
             self._library.resign()
 
     def refusal(self) -> str:
-        """Why no change may be proposed now; "" when one may, or when this member can't anyway."""
+        """Return why this leader cannot propose a change now, or "". A non-leader gets ""."""
         if not self._library.leads or self._is_settled():
             return ""
         return "another membership change is in progress, or this member has just become leader"
 
-    def proposes(self) -> None:
-        """A change goes into the log with this step."""
+    def record_proposal(self) -> None:
+        """Record that a membership change is proposed in this step."""
         self._proposed = self._library.term, _NEVER
 
     def end_step(self) -> None:
-        """What was proposed in this step ends, at the latest, with the log."""
+        """Use the last log index as the upper bound for a change proposed in this step."""
         term, index = self._proposed
         if index == _NEVER:
             self._proposed = term, self._journal.last_index
 
     def ready_learners(self) -> tuple[str, ...]:
-        """Learners that have all of earlier terms and lack little of this one."""
+        """Return the learners that can be promoted: they have this term's no-op and little lag."""
         if not self._peers.learners or not self._library.leads or not self._is_settled():
             return ()
         return tuple(each for each in self._peers.learners if self._has_caught_up(each))
 
     def _is_settled(self) -> bool:
-        """Whether this leader has applied every change there is in its log."""
+        """Return whether this leader has applied every membership change in its log."""
         library, (term, index) = self._library, self._proposed
         applied = library.applied_index
         return applied >= library.noop_index and (term != library.term or applied >= index)

@@ -24,7 +24,7 @@ from diegod.raftbbs.raft.append import Retry, Take, reconcile
 from diegod.raftbbs.raft.confirmations import Confirmations, LeadershipView
 from diegod.raftbbs.raft.elections import Elections
 from diegod.raftbbs.raft.flow import Flow
-from diegod.raftbbs.raft.frames import FrameRefused
+from diegod.raftbbs.raft.frames import FrameRejected
 from diegod.raftbbs.raft.handshake import Handshake
 from diegod.raftbbs.raft.journal import FIRST_INDEX, Journal
 from diegod.raftbbs.raft.peers import Peers
@@ -36,27 +36,27 @@ from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 
 
 class OutgoingFrames:
-    """Frames of the current step, in order; only to peers that are connected."""
+    """The frames queued for connected peers in the current step, in order."""
 
     def __init__(self) -> None:
         self.connected: set[str] = set()
         self.frames: list[tuple[str, RaftFrame]] = []
 
     def send(self, peer: str, frame: RaftFrame) -> bool:
-        """Keep a frame for the end of the step; False when there is no connection for it."""
+        """Queue a frame until the end of the step. Return False if the peer is not connected."""
         if peer not in self.connected:
             return False
         self.frames.append((peer, frame))
         return True
 
     def take(self) -> list[tuple[str, RaftFrame]]:
-        """All frames, peer by peer: the library walks through sets, whose order is not ours."""
+        """Remove and return all frames, sorted by peer: the library's set order is arbitrary."""
         taken, self.frames = self.frames, []
         taken.sort(key=lambda item: item[0])
         return taken
 
     def take_appends(self) -> list[tuple[str, RaftFrame]]:
-        """Of each peer's frames those before the first that is no append: none overtakes."""
+        """Remove and return each peer's leading appends. Later ones stay, to preserve order."""
         appends: list[tuple[str, RaftFrame]] = []
         held: set[str] = set()
         for peer, frame in self.take():
@@ -67,7 +67,10 @@ class OutgoingFrames:
 
 
 class MessageFilter:
-    """The door of one member. Its first three attributes are set when all parts are made."""
+    """The filter between the library and its peers.
+
+    The engine sets `library`, `elections` and `view` after it has built all components.
+    """
 
     library: PySyncObjAdapter
     elections: Elections
@@ -94,67 +97,82 @@ class MessageFilter:
         self._upload = upload
         self._download = download
         self._state_comparison = state_comparison
-        self._behind: set[str] = set()  # peers that lack entries from before our log begins
+        self._needing_snapshot: set[str] = (
+            set()
+        )  # peers that need compacted entries, and so a snapshot
         self._flows = {peer: Flow(limits.in_flight_bytes) for peer in peers.all}
         self._rewound: dict[str, int] = {}
         self._held: list[str] = []
         self._handling: tuple[AppendEntries, Take | Retry] | None = None
         self._led_term = 0
         self.round = 0
-        """The number of the last round that was sent; frames of this step carry the next one."""
+        """The last heartbeat round that was sent. The frames of this step carry the next one."""
         self._round_used = False
         self.refused: list[FrameRefusal] = []
-        self._strangers: dict[str, str] = {}  # members whose hello was refused, and why
+        self._rejected_members: dict[
+            str, str
+        ] = {}  # members whose hello was rejected, with the reason
 
     # Connections.
 
     def connected(self, peer: str) -> None:
-        """Frames to this peer arrive again: begin with a hello."""
+        """Reset the state of a newly connected peer, and queue the hello frame."""
         self._reset(peer)
         self._outbox.connected.add(peer)
         self._outbox.send(peer, self._handshake.hello())
-        self._open(peer)
+        self._connect_if_verified(peer)
 
     def disconnected(self, peer: str) -> None:
         self._outbox.connected.discard(peer)
         self._reset(peer)
         self.library.disconnect(peer)
 
-    def _open(self, peer: str) -> None:
-        """Let the library send to a peer that is connected and known."""
-        if peer in self._outbox.connected and self._handshake.knows(peer):
+    def _connect_if_verified(self, peer: str) -> None:
+        """Let the library send to the peer if it is connected and its hello was accepted."""
+        if peer in self._outbox.connected and self._handshake.is_verified_member(peer):
             self.library.connect(peer)
 
     def _reset(self, peer: str) -> None:
         if peer in self._flows:
             self._flows[peer].clear()
         self._rewound.pop(peer, None)
-        self._behind.discard(peer)
+        self._needing_snapshot.discard(peer)
         self._download.lost(peer)
         self._confirmations.lost(peer)
         self._state_comparison.forget(peer)
 
     def readable_format(self) -> int:
-        """The latest format that every member can read, as far as all are connected and known."""
+        """Return the highest format that all members can read.
+
+        A peer that is disconnected or has sent no valid hello is treated as the first release.
+        """
         known = [
-            self._handshake.reads(peer) if peer in self._outbox.connected else FIRST_RELEASE
+            self._handshake.readable_format(peer)
+            if peer in self._outbox.connected
+            else FIRST_RELEASE
             for peer in self._flows
         ]
-        return min([CLUSTER_FORMAT, *known])  # itself, too: the others may be later releases
+        return min([CLUSTER_FORMAT, *known])  # the peers may run later releases
 
     def alarms(self) -> tuple[str, ...]:
-        """Members whose certificate is right and whose store or release is not. Who is no member
-        any more is refused without an alarm: nothing that it does would end it."""
-        return tuple(f"{peer} is rejected: {why}" for peer, why in sorted(self._strangers.items()))
+        """Return an alarm for each member with a valid certificate but a wrong store or release.
 
-    def follow(self, members: Members) -> None:
-        """Go by this record of members. Who has another store than before is another member."""
+        A removed member is rejected without an alarm, because it could never clear that alarm.
+        """
+        return tuple(
+            f"{peer} is rejected: {why}" for peer, why in sorted(self._rejected_members.items())
+        )
+
+    def set_members(self, members: Members) -> None:
+        """Switch to a new member list. A peer with a new store id is treated as a new member."""
         peers, handshake = self._peers, self._handshake
-        before = {peer: handshake.store_of(peer) for peer in peers.all}
+        before = {peer: handshake.expected_store_id(peer) for peer in peers.all}
         peers.set(members)
-        after = {peer: handshake.store_of(peer) for peer in peers.all}
+        after = {peer: handshake.expected_store_id(peer) for peer in peers.all}
         same = [peer for peer in before if after.get(peer) == before[peer]]
-        self._strangers = {peer: self._strangers[peer] for peer in same if peer in self._strangers}
+        self._rejected_members = {
+            peer: self._rejected_members[peer] for peer in same if peer in self._rejected_members
+        }
         self.library.set_peers(peers.voters, peers.learners, same)
         for peer in before:
             if peer not in same:
@@ -164,36 +182,36 @@ class MessageFilter:
         for peer in peers.all:
             self._flows.setdefault(peer, Flow(self._limits.in_flight_bytes))
         self._held = [peer for peer in self._held if peer in same]
-        for peer in handshake.said:
-            handshake.judge_again(peer)
-            if not handshake.knows(peer):
+        for peer in handshake.accepted_peers:
+            handshake.revalidate(peer)
+            if not handshake.is_verified_member(peer):
                 self.library.disconnect(peer)
             elif peer not in self._held:
-                self._open(peer)
+                self._connect_if_verified(peer)
 
-    # Inward.
+    # Incoming frames.
 
     def receive(self, peer: str, frame: RaftFrame, now: float) -> None:
-        """Take one frame of an authenticated peer, or refuse it."""
+        """Process one frame from an authenticated peer, or record its rejection."""
         try:
             kind = frames.check(frame)
             if kind == "hello":
                 self._on_hello(peer, frame)
             elif self._handshake.counts(peer, kind):
                 self._dispatch(kind, peer, frame, now)
-        except FrameRefused as refusal:
-            self.refused.append(FrameRefusal(peer, str(refusal)))
+        except FrameRejected as error:
+            self.refused.append(FrameRefusal(peer, str(error)))
 
     def _on_hello(self, peer: str, frame: RaftFrame) -> None:
         self.library.disconnect(peer)
         try:
             self._handshake.receive(peer, frame.hello)
-        except FrameRefused as refusal:
+        except FrameRejected as error:
             if peer in self._peers:
-                self._strangers[peer] = str(refusal)
+                self._rejected_members[peer] = str(error)
             raise
-        self._strangers.pop(peer, None)
-        self._open(peer)
+        self._rejected_members.pop(peer, None)
+        self._connect_if_verified(peer)
 
     def _dispatch(self, kind: str, peer: str, frame: RaftFrame, now: float) -> None:
         if kind == "append_entries":
@@ -207,8 +225,8 @@ class MessageFilter:
         elif kind == "snapshot_offer":
             self._on_offer(peer, frame.snapshot_offer, now)
         elif kind == "snapshot_request":
-            if piece := self._upload.piece(frame.snapshot_request, now):
-                self._outbox.send(peer, piece)
+            if chunk := self._upload.read_chunk(frame.snapshot_request, now):
+                self._outbox.send(peer, chunk)
         elif kind == "snapshot_chunk":
             self._download.on_chunk(peer, frame.snapshot_chunk, now)
         elif kind == "quarantine":
@@ -223,7 +241,7 @@ class MessageFilter:
             self._outbox.send(peer, frames.stale_term(library.term))
             return
         if message.term == library.term and library.leader_id not in ("", peer):
-            raise FrameRefused(f"{library.leader_id} is already the leader of term {message.term}")
+            raise FrameRejected(f"{library.leader_id} is already the leader of term {message.term}")
         self._journal.require_compacted(message.previous_index, message.previous_term)
         verdict = reconcile(self._journal, library.commit_index, message)
         self.elections.heard_leader(now)
@@ -234,16 +252,16 @@ class MessageFilter:
             self._handling = None
 
     def _on_offer(self, peer: str, offer: SnapshotOffer, now: float) -> None:
-        """Fetch only from the leader of our term; whoever else offers has not heard of it yet."""
+        """Accept a snapshot offer only from the leader of the current term. Others are stale."""
         if offer.term == self.library.term and peer == self.library.leader_id:
             self._download.on_offer(peer, offer, now)
 
-    def _on_quarantine(self, peer: str, told: Quarantine) -> None:
-        if told.term == self.library.term and peer == self.library.leader_id:
-            self._state_comparison.on_quarantine(told)
+    def _on_quarantine(self, peer: str, order: Quarantine) -> None:
+        if order.term == self.library.term and peer == self.library.leader_id:
+            self._state_comparison.on_quarantine(order)
 
     def _on_append_reply(self, peer: str, reply: AppendReply, now: float) -> None:
-        """Count a reply only in the term that it belongs to (F2)."""
+        """Handle an AppendEntries reply. Ignore it unless it is from the current term (F2)."""
         library, end = self.library, self._journal.last_index + 1
         if not library.leads or reply.term != library.term:
             return
@@ -252,11 +270,11 @@ class MessageFilter:
                 f"{peer} acknowledged entry {reply.next_index - 1}, but the log ends at {end - 1}"
             )
         if not FIRST_INDEX < reply.next_index <= end or reply.round > self.round:
-            raise FrameRefused(
+            raise FrameRejected(
                 f"the reply is out of range: index {reply.next_index}, round {reply.round}"
             )
         if reply.hash_index >= end:
-            raise FrameRefused(
+            raise FrameRejected(
                 f"the state hash is for entry {reply.hash_index}, but the log ends at {end - 1}"
             )
         self._confirmations.echoed(peer, reply.round)
@@ -269,22 +287,25 @@ class MessageFilter:
             self._advance(peer, reply)
 
     def _rewind(self, peer: str, reply: AppendReply) -> None:
-        """Go back to what the peer lacks; once, though each frame on its way gets such a reply."""
-        self._behind.discard(peer)
+        """Move the peer's next index back after a failed consistency check.
+
+        Every append that was in flight gets such a reply, so only the first one takes effect.
+        """
+        self._needing_snapshot.discard(peer)
         repeated = reply.round <= self._rewound.get(peer, -1)
         if not repeated:
             self._rewound[peer] = self.round
             self._flows[peer].clear()
-            self.library.heartbeat_at = DUE  # send what it lacks with this step
+            self.library.heartbeat_at = DUE  # send the missing entries in this step
         self.library.deliver(peer, _reply_for_library(reply, reset=not repeated))
 
     def _leave_behind(self, peer: str, reply: AppendReply, now: float) -> None:
-        """What the peer lacks is no longer in the log: nothing but heartbeats, and our state.
+        """Send only heartbeats and snapshot offers to a peer that needs compacted entries.
 
-        It counts as matching nothing until it acknowledges entries by itself (F1, F6).
+        Its match index does not advance until it acknowledges entries itself (F1, F6).
         """
         library = self.library
-        self._behind.add(peer)
+        self._needing_snapshot.add(peer)
         self._flows[peer].clear()
         library.deliver(peer, _reply_for_library(reply, reset=False))
         library.set_next_index(peer, self._journal.first_index + 1)
@@ -292,26 +313,26 @@ class MessageFilter:
             self._outbox.send(peer, offer)
 
     def _advance(self, peer: str, reply: AppendReply) -> None:
-        """Take an acknowledgement, and don't send again what is on its way behind it."""
+        """Process an acknowledgement without resending the later entries that are in flight."""
         library, flow = self.library, self._flows[peer]
-        self._behind.discard(peer)
-        sent_up_to, had_room = library.next_index(peer), flow.has_room
+        self._needing_snapshot.discard(peer)
+        sent_up_to, had_capacity = library.next_index(peer), flow.has_room
         library.deliver(peer, _reply_for_library(reply, reset=False))
         library.set_next_index(peer, max(sent_up_to, reply.next_index))
         if reply.success:
             flow.acknowledged(reply.next_index - 1)
-        if flow.has_room and not had_room:
-            library.heartbeat_at = DUE  # go on with this step
+        if flow.has_room and not had_capacity:
+            library.heartbeat_at = DUE  # resume sending in this step
 
-    # Outward.
+    # Outgoing messages.
 
     def outgoing(self, peer: str, message: Message) -> bool:
-        """The library sends: complete, correct and collect it."""
+        """Convert a message from the library to a corrected frame, and queue it."""
         kind = message["type"]
         if kind == "append_entries":
             return self._append_out(peer, message)
         if kind == "next_node_idx":
-            self._outbox.send(peer, self._state_comparison.complete(self._reply_out(message)))
+            self._outbox.send(peer, self._state_comparison.add_hash(self._reply_out(message)))
         elif kind == "request_vote":
             self._outbox.send(peer, self.elections.vote_request(message))
         elif kind == "response_vote":
@@ -326,7 +347,7 @@ class MessageFilter:
         if message["term"] != self._led_term:
             self._begin_leadership(message["term"])
         entries, flow = message["entries"], self._flows[peer]
-        if entries and (peer in self._behind or not flow.has_room):
+        if entries and (peer in self._needing_snapshot or not flow.has_room):
             self._hold(peer, entries[0][1])
             entries = []
         elif entries:
@@ -336,7 +357,7 @@ class MessageFilter:
         return True
 
     def _reply_out(self, message: Message) -> RaftFrame:
-        """A reply to the append that is being handled, with no more in it than that proved (F3)."""
+        """Build the reply to the current append. Acknowledge only what that append proved (F3)."""
         if self._handling is None:
             raise Fatal("PySyncObj sent a reply without an append to reply to")
         append, verdict = self._handling
@@ -348,14 +369,14 @@ class MessageFilter:
 
     def _begin_leadership(self, term: int) -> None:
         self._led_term = term
-        self._behind.clear()
+        self._needing_snapshot.clear()
         self._confirmations.begin_leadership()
         self._state_comparison.begin_leadership()
         for flow in self._flows.values():
             flow.clear()
 
     def _hold(self, peer: str, next_index: int) -> None:
-        """Send no more entries to a peer in this step: take the library's step forward back."""
+        """Send the peer no more entries in this step, and undo the advance of its next index."""
         self.library.set_next_index(peer, next_index)
         self.library.disconnect(peer)
         self._held.append(peer)
@@ -363,17 +384,17 @@ class MessageFilter:
     # Steps.
 
     def end_step(self) -> None:
-        """Close the round of this step, and let the library see the peers that were held."""
+        """Finish this step's heartbeat round, and reconnect the held peers in the library."""
         if self._round_used:
             self.round += 1
             self._round_used = False
         for peer in self._held:
-            self._open(peer)
+            self._connect_if_verified(peer)
         self._held.clear()
 
 
 def _for_library(message: AppendEntries, verdict: Take | Retry) -> Message:
-    """The append as the library gets it. With `Retry` it finds for itself that it can't take it."""
+    """Build the library's message for an append. For `Retry`, the library rejects it itself."""
     if isinstance(verdict, Retry):
         verdict = Take(message.previous_index, message.previous_term, (), 0, commit_index=0)
     return {

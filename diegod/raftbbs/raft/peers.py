@@ -14,7 +14,7 @@ from diegod.internal.v1.command_pb2 import Members
 
 
 class Peers:
-    """A view of the record of members from one of them."""
+    """The member list from the point of view of one member."""
 
     def __init__(self, member_id: str, store_id: str, members: Members) -> None:
         self._member_id = member_id
@@ -22,7 +22,7 @@ class Peers:
         self.set(members)
 
     def set(self, members: Members) -> None:
-        """Go by this record from now on."""
+        """Replace the member list."""
         own, others = None, []
         for member in sorted(members.members, key=lambda each: each.member_id):
             if member.member_id != self._member_id:
@@ -38,27 +38,27 @@ class Peers:
 
     @property
     def all(self) -> tuple[str, ...]:
-        """Everybody else, voters first."""
+        """All other members, voters first."""
         return self.voters + self.learners
 
     @property
     def all_voters(self) -> tuple[str, ...]:
-        """The others that vote, and this member if it does."""
+        """All voters, including this member if it is one."""
         return (*self.voters, self._member_id) if self.votes else self.voters
 
     @property
     def is_alone(self) -> bool:
-        """Whether this member's own vote is all that counts."""
+        """Whether this member is the only voter."""
         return self.votes and not self.voters
 
     def __contains__(self, peer: str) -> bool:
         return peer in self._stores
 
     def store_id(self, peer: str) -> str:
-        """The store that a peer takes part with; "" for the one it said first."""
+        """Return the peer's store id in the member list. If "", its first reported id applies."""
         return self._stores[peer]
 
     def is_majority(self, supporters: Container[str]) -> bool:
-        """Whether these and this member are more than half of the voters."""
+        """Return whether the supporters and this member form a majority of the voters."""
         count = sum(1 for voter in self.voters if voter in supporters)
         return 2 * (count + self.votes) > len(self.voters) + self.votes

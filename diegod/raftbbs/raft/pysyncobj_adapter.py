@@ -23,13 +23,14 @@ from pysyncobj.transport import Transport
 from diegod.raftbbs.raft.api import Fatal, RaftRole, Timing
 from diegod.raftbbs.raft.journal import Entry, Journal
 
-# Importing the library replaces this function of the whole process by one that only works on
-# Windows (pysyncobj/win_inet_pton.py, the last line): whoever prints an address then fails.
+# On import, the library replaces this function for the whole process with a Windows-only version
+# (last line of pysyncobj/win_inet_pton.py), which breaks all address formatting. Restore it.
 socket.inet_ntop = _socket.inet_ntop
 
 SEND_BYTES_MAX = 4 << 20
-"""The library closes a batch at this size, so its last entry may stand over. Larger than any entry,
-or else the library would cut that entry in pieces and pickle them."""
+"""The size at which the library closes a batch; the last entry may exceed it. It must be larger
+than any entry, or the library would split that entry into pickled pieces.
+"""
 
 NOT_APPLIED = frozenset(
     (
@@ -40,23 +41,23 @@ NOT_APPLIED = frozenset(
         syncobj.FAIL_REASON.REQUEST_DENIED,
     )
 )
-"""The library's reasons that mean: definitely not applied, now or later."""
+"""The library's failure reasons that guarantee that a proposal will never be applied."""
 DUE = float("-inf")
-"""As the time of a heartbeat: with the next tick."""
+"""A value for `heartbeat_at` that sends heartbeats in the next tick."""
 APPLIED = syncobj.FAIL_REASON.SUCCESS
 
 Message = dict[str, Any]
-Outlet = Callable[[str, Message], bool]
+SendMessage = Callable[[str, Message], bool]
 Done = Callable[[object, int], None]
 
 _ROLES = (RaftRole.FOLLOWER, RaftRole.CANDIDATE, RaftRole.LEADER)
-_NEVER = 10**15  # entries or seconds: compaction is not the library's business, but ours
+_NEVER = 10**15  # entries or seconds; disables the library's own compaction
 
 syncobj.PIPE_NOTIFIER_ENABLED = False  # its pipe is full after 65,536 commands (F12b)
 
 
 class PySyncObjAdapter:
-    """One member of the library's cluster. Every call is made inside `frozen_time`."""
+    """One PySyncObj node. All calls must be made inside `frozen_time`."""
 
     def __init__(
         self,
@@ -66,10 +67,10 @@ class PySyncObjAdapter:
         journal: Journal,
         timing: Timing,
         apply: Callable[[int, bytes], object],
-        outlet: Outlet,
+        send_message: SendMessage,
     ) -> None:
         self._nodes: dict[str, Node] = {}
-        core = _construct(member, journal, timing, outlet)
+        core = _construct(member, journal, timing, send_message)
         core.apply = apply
         core._poller = _NoSockets()
         core._SyncObj__serializer = _NoSnapshots()
@@ -80,22 +81,22 @@ class PySyncObjAdapter:
     def set_peers(
         self, voters: Sequence[str], learners: Sequence[str], same: Sequence[str] = ()
     ) -> None:
-        """Go by these members from now on: count voters, and send to all.
+        """Replace the peers. All of them receive entries, but only voters count for a majority.
 
-        Only of those in `same` is kept what is known: whoever else came under an id that there was
-        before has another store. A learner that becomes a voter keeps what it has acknowledged.
+        Replication progress is retained only for the peers in `same`, including promoted learners.
+        Any other peer with a known id has a new store, and starts from scratch.
         """
         for peer in [each for each in self._nodes if each not in same]:
             self._forget(self._nodes.pop(peer))
         for peer in (*voters, *learners):
             if peer not in self._nodes:
-                self._meet(peer)
+                self._add_peer(peer)
         core = self._core
         core._SyncObj__otherNodes = {self._nodes[peer] for peer in voters}
         core._SyncObj__readonlyNodes = {self._nodes[peer] for peer in learners}
 
-    def _meet(self, peer: str) -> None:
-        """A leader begins with its next entry, and gives the peer time for its first answer."""
+    def _add_peer(self, peer: str) -> None:
+        """Add a peer with its next index at the end of the log, and start its response timeout."""
         core, node = self._core, Node(peer)
         self._nodes[peer] = node
         core._SyncObj__raftNextIndex[node] = core._SyncObj__raftLog[-1][1] + 1
@@ -108,7 +109,7 @@ class PySyncObjAdapter:
         for known in ("raftNextIndex", "raftMatchIndex", "lastResponseTime"):
             getattr(core, f"_SyncObj__{known}").pop(node, None)
 
-    # What it knows.
+    # Raft state.
 
     @property
     def role(self) -> RaftRole:
@@ -137,27 +138,27 @@ class PySyncObjAdapter:
 
     @property
     def noop_index(self) -> int:
-        """The entry that a leader begins its term with; means something only while it leads."""
+        """The index of the no-op entry that started this leader's term. Valid only on a leader."""
         return int(self._core._SyncObj__noopIDx or 0)
 
     def next_index(self, peer: str) -> int:
-        """The first entry that a leader has not sent to a peer."""
+        """Return the index of the next entry that the leader will send to a peer."""
         return int(self._core._SyncObj__raftNextIndex[self._nodes[peer]])
 
     def set_next_index(self, peer: str, index: int) -> None:
         self._core._SyncObj__raftNextIndex[self._nodes[peer]] = index
 
     def begin_log_at(self, index: int) -> None:
-        """Entries up to this one are no longer sent: to whoever lacks them they'd be of no use."""
+        """Move every peer's next index past `index`, the first entry left after compaction."""
         for peer, node in self._nodes.items():
             if self._core._SyncObj__raftNextIndex.get(node, index + 1) <= index:
                 self.set_next_index(peer, index + 1)
 
     def match_index(self, peer: str) -> int:
-        """The last entry that a peer is known to have, in the eyes of a leader."""
+        """Return the highest index that the leader knows to be replicated on a peer."""
         return int(self._core._SyncObj__raftMatchIndex[self._nodes[peer]])
 
-    # When it acts.
+    # Timers.
 
     @property
     def election_deadline(self) -> float:
@@ -169,7 +170,7 @@ class PySyncObjAdapter:
 
     @property
     def heartbeat_at(self) -> float:
-        """A leader's next round of heartbeats; it comes with the first tick after that time."""
+        """The time after which the leader's next tick sends heartbeats."""
         return float(self._core._SyncObj__newAppendEntriesTime)
 
     @heartbeat_at.setter
@@ -177,24 +178,24 @@ class PySyncObjAdapter:
         self._core._SyncObj__newAppendEntriesTime = at
 
     def set_election_timeouts(self, timing: Timing) -> None:
-        """The library reads these settings each time that it needs them."""
+        """Update the election timeouts. The library rereads its settings on each use."""
         conf = self._core.conf
         conf.raftMinTimeout = timing.election_min_s
         conf.raftMaxTimeout = conf.leaderFallbackTimeout = timing.election_max_s
 
     def note_response(self, peer: str) -> None:
-        """A leader steps down when no majority has responded within the election timeout."""
+        """Record a peer's response. Without responses from a majority, a leader steps down."""
         if node := self._nodes.get(peer):
             self._core._SyncObj__lastResponseTime[node] = syncobj.monotonicTime()
 
     def new_election_timeout(self) -> float:
-        """A random duration between the bounds of an election."""
+        """Return a random duration between the minimum and maximum election timeouts."""
         return float(self._core._SyncObj__generateRaftTimeout())
 
-    # What happens to it.
+    # Inputs.
 
     def connect(self, peer: str) -> None:
-        """Send to this peer from now on."""
+        """Let the library send to this peer."""
         self._core._SyncObj__connectedNodes.add(self._nodes[peer])
 
     def disconnect(self, peer: str) -> None:
@@ -204,69 +205,69 @@ class PySyncObjAdapter:
         return Node(peer) in self._core._SyncObj__connectedNodes
 
     def deliver(self, peer: str, message: Message) -> None:
-        """Hand it a message that was checked."""
+        """Pass a validated message to the library."""
         self._core._SyncObj__onMessageReceived(self._nodes.get(peer) or Node(peer), message)
 
     def propose(self, command: bytes, done: Done) -> None:
-        """Append a command with the next tick, if this member leads; `done` says what became."""
+        """Append a command in the next tick if this member leads. `done` receives the outcome."""
         self._core._applyCommand(command, done)
 
     def tick(self) -> None:
-        """Elections, commit, apply, heartbeats, proposals: whatever is due."""
+        """Run the due elections, commits, applies, heartbeats and proposals."""
         self._core.doTick(0.0)
 
     def enter_term(self, term: int) -> None:
-        """Follow in a later term: by a vote request that nobody could grant."""
+        """Become a follower in a higher term, via a vote request that is never granted."""
         self.deliver(
             "", {"type": "request_vote", "term": term, "last_log_term": -1, "last_log_index": 0}
         )
 
     def resign(self) -> None:
-        """Stop leading. The term goes on without a leader until somebody campaigns."""
+        """Step down to follower. The term has no leader until a member campaigns."""
         core = self._core
         core._SyncObj__setState(syncobj._RAFT_STATE.FOLLOWER)
         core._SyncObj__raftLeader = None
 
 
 class _Core(syncobj.SyncObj):  # type: ignore[misc]  # the library has no types
-    """The library with its dangerous methods replaced, by their mangled names."""
+    """A SyncObj whose unsafe private methods are overridden under their mangled names."""
 
     apply: Callable[[int, bytes], object]
 
     def _SyncObj__doApplyCommand(self, command: bytes) -> object:  # noqa: N802
-        """Instead of a pickled call: our entry, with its index."""
+        """Apply the command as an opaque entry with its index, instead of unpickling a call."""
         return self.apply(self._SyncObj__raftLastApplied + 1, command)
 
     def _SyncObj__parseChangeClusterRequest(self, command: bytes) -> None:  # noqa: N802
-        """Members don't change through the library (F5)."""
+        """Do nothing: the library's own membership changes are disabled (F5)."""
 
     def _SyncObj__loadDumpFile(self, clearJournal: bool) -> None:  # noqa: N802, N803
-        """The library would go on after a failure, and acknowledge (F6)."""
+        """Raise Fatal: the library would acknowledge a snapshot even if loading fails (F6)."""
         raise Fatal("PySyncObj tried to load a snapshot, but its snapshots are disabled")
 
 
 class _Port(Transport):  # type: ignore[misc]  # the library has no types
-    """Where the library sends. It receives by `PySyncObjAdapter.deliver`."""
+    """The library's transport. It only sends; `PySyncObjAdapter.deliver` handles receiving."""
 
-    def __init__(self, outlet: Outlet) -> None:
+    def __init__(self, send_message: SendMessage) -> None:
         super().__init__(None, None, None)
-        self.outlet = outlet
+        self.send_message = send_message
         self.core: Any = None
 
     def send(self, node: Any, message: Message) -> bool:
         if message["type"] == "apply_command":
             self._refuse_forwarding(message)
             return False
-        return self.outlet(node.id, message)
+        return self.send_message(node.id, message)
 
     def _refuse_forwarding(self, message: Message) -> None:
-        """A proposal is not passed on to the leader: a lost answer would hang for ever (F7)."""
+        """Fail a proposal instead of forwarding it, which hangs if the reply is lost (F7)."""
         done: Done = self.core._SyncObj__commandsWaitingReply.pop(message["request_id"])
         done(None, syncobj.FAIL_REASON.NOT_LEADER)
 
 
 class _LibraryJournal:
-    """Our journal under the names that the library calls."""
+    """An adapter that gives `Journal` the method names that the library calls."""
 
     def __init__(self, journal: Journal) -> None:
         self._journal = journal
@@ -299,25 +300,28 @@ class _LibraryJournal:
         return self._journal.state.commit_index
 
     def onOneSecondTimer(self) -> None:  # noqa: N802
-        """Nothing is due: each step saves."""
+        """Do nothing: every step saves the journal."""
 
 
 class _NoSockets:
-    """The library's poller: there is nothing to poll, and a step never waits."""
+    """A stub for the library's poller. There are no sockets, and a step never blocks."""
 
     def poll(self, timeout: float) -> None:
-        """Return at once."""
+        """Return immediately."""
 
 
 class _NoSnapshots:
-    """The library's serializer. It never needs one: what it is to send next is always in the log.
-    Compaction and copies of the state are ours (`snapshot`)."""
+    """A stub for the library's serializer.
+
+    The library never needs it, because the next entry to send is always in the log. This package
+    implements compaction and snapshots itself (`snapshot`).
+    """
 
     def checkSerializing(self) -> tuple[int, None]:  # noqa: N802
         return syncobj.SERIALIZER_STATE.NOT_SERIALIZING, None
 
     def cancelTransmisstion(self, node: object) -> None:  # noqa: N802 - the library's spelling
-        """There is nothing to cancel."""
+        """Do nothing: no transfer is ever in progress."""
 
     def getTransmissionData(self, node: object) -> None:  # noqa: N802
         raise Fatal(f"PySyncObj tried to send a snapshot to {node}, but its snapshots are disabled")
@@ -329,8 +333,8 @@ class _NoSnapshots:
         raise Fatal("PySyncObj tried to create a snapshot, but its snapshots are disabled")
 
 
-class _Chance:
-    """The library's `random` module: chance that was handed in."""
+class _InjectedRandom:
+    """A replacement for the library's `random` module that uses an injected source."""
 
     def __init__(self, uniform: Callable[[float, float], float]) -> None:
         self._uniform = uniform
@@ -341,18 +345,18 @@ class _Chance:
 
 @contextmanager
 def frozen_time(now: float, uniform: Callable[[float, float], float]) -> Iterator[None]:
-    """Let the library see this time and this chance; time stands still inside."""
+    """Give the library a fixed time and an injected random source inside the block."""
     before = syncobj.monotonicTime, syncobj.random
-    syncobj.monotonicTime, syncobj.random = (lambda: now), _Chance(uniform)
+    syncobj.monotonicTime, syncobj.random = (lambda: now), _InjectedRandom(uniform)
     try:
         yield
     finally:
         syncobj.monotonicTime, syncobj.random = before
 
 
-def _construct(member: str, journal: Journal, timing: Timing, outlet: Outlet) -> Any:
-    """The library's object, with our journal in place of the one it would make; alone so far."""
-    port = _Port(outlet)
+def _construct(member: str, journal: Journal, timing: Timing, send_message: SendMessage) -> Any:
+    """Create the SyncObj, without peers and with `journal` in place of the library's own."""
+    port = _Port(send_message)
     make_journal = syncobj.createJournal
     syncobj.createJournal = lambda name: _LibraryJournal(journal)
     try:
@@ -368,7 +372,7 @@ def _conf(timing: Timing) -> Any:
         useFork=False,
         commandsWaitLeader=False,
         dynamicMembershipChange=False,
-        appendEntriesUseBatch=False,  # send as it appends, and again as it applies (F18)
+        appendEntriesUseBatch=False,  # send immediately on append and on apply (F18)
         appendEntriesPeriod=timing.heartbeat_s,
         appendEntriesBatchSizeBytes=SEND_BYTES_MAX,
         raftMinTimeout=timing.election_min_s,

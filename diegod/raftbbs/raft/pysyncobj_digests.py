@@ -12,8 +12,8 @@ from pathlib import Path
 
 from diegod.raftbbs.raft.api import Fatal
 
-PROVEN_VERSION = "0.3.17"
-PROVEN_FILES = {
+TESTED_VERSION = "0.3.17"
+TESTED_FILES = {
     "__init__.py": "4966a9dd893542b1b0e0fcef3d2ea44f2f40919d66b684992e5511be7503c036",
     "atomic_replace.py": "43a5252a241939b7f457cbbf39480260c91f0d2035a62b170bf1e1d20d0f9c1d",
     "config.py": "fbbc7ff9f18e4d15a7fd563376e42f5bd192956879d4b810b056d5248b955698",
@@ -37,22 +37,22 @@ PROVEN_FILES = {
 }
 
 
-def differences(folder: Path) -> list[str]:
-    """The files of a library folder that are missing or not the proven ones."""
-    return [name for name, digest in PROVEN_FILES.items() if _digest(folder / name) != digest]
+def differences(directory: Path) -> list[str]:
+    """Return the library files that are missing or differ from the tested version."""
+    return [name for name, digest in TESTED_FILES.items() if _digest(directory / name) != digest]
 
 
 @cache
 def require_proven() -> None:
-    """Refuse to go on with any other library than the proven one. Looks once a process."""
+    """Raise Fatal unless the tested PySyncObj is installed. The check runs once per process."""
     spec = find_spec("pysyncobj")
     if spec is None or not spec.submodule_search_locations:
-        raise Fatal(f"PySyncObj is not installed: install pysyncobj=={PROVEN_VERSION}")
-    folder = Path(spec.submodule_search_locations[0])
-    if found := differences(folder):
+        raise Fatal(f"PySyncObj is not installed: install pysyncobj=={TESTED_VERSION}")
+    directory = Path(spec.submodule_search_locations[0])
+    if found := differences(directory):
         raise Fatal(
-            f"PySyncObj in {folder} is not the tested version {PROVEN_VERSION} (these files "
-            f"differ: {', '.join(found)}): reinstall pysyncobj=={PROVEN_VERSION}"
+            f"PySyncObj in {directory} is not the tested version {TESTED_VERSION} (these files "
+            f"differ: {', '.join(found)}): reinstall pysyncobj=={TESTED_VERSION}"
         )
 
 

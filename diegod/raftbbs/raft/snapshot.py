@@ -10,7 +10,7 @@ identity, term, vote, peers' stores) belongs to one member, so the receiver repl
 own. The receiver opens an encrypted snapshot with its own keys. After it restarts, it re-encrypts
 the values that are not under its active key.
 
-    make      on the sender: a consistent copy, its digest, and its last entry
+    create    on the sender: makes a consistent copy, and finds its digest and last entry
     prepare   on the receiver, in the background: verifies the copy and removes the sender's data
     install   in a step of the receiver: writes its own `meta`, then one rename makes the copy the
               store. The old store is intact before the rename, and the new one after it.
@@ -46,22 +46,22 @@ from diegod.raftbbs.store.environment import DATA_FILE, Environment, StoreFailed
 from diegod.raftbbs.store.identity import META_TABLE, StoreRefused
 from diegod.raftbbs.store.key_registry import KeysRefused
 
-OUTGOING_FOLDER = "outgoing"
-INCOMING_FOLDER = "incoming"
-"""Within the folder of the store: a rename works only within one file system."""
+OUTGOING_DIRECTORY = "outgoing"
+INCOMING_DIRECTORY = "incoming"
+"""A subdirectory of the store, because a rename works only within one file system."""
 
 DIGEST_BYTES = 32
 
 T = TypeVar("T")
 
 
-class SnapshotRefused(Exception):  # noqa: N818 - a refusal, not a fault of ours
-    """A copy that must not become this member's store. Says why."""
+class SnapshotRejected(Exception):  # noqa: N818 - rejected input, not a local error
+    """A snapshot that must not be installed. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
 class StoreSnapshot:
-    """What a copy is: the last entry that it has applied, and what the file must be."""
+    """A snapshot's metadata: its last applied entry, and the size and digest of its file."""
 
     index: int
     term: int
@@ -70,13 +70,13 @@ class StoreSnapshot:
 
 
 class Background(Protocol):
-    """Does work that takes long beside the ticks."""
+    """An executor for slow jobs, which run concurrently with the steps."""
 
     def __call__(self, work: Callable[[], T], /) -> "Future[T]": ...
 
 
 def inline(work: Callable[[], T]) -> "Future[T]":
-    """A `Background` that does the work at once: for simulation."""
+    """Run the job synchronously. This is the `Background` for simulations."""
     future: Future[T] = Future()
     try:
         future.set_result(work())
@@ -85,27 +85,27 @@ def inline(work: Callable[[], T]) -> "Future[T]":
     return future
 
 
-def make(environment: Environment, folder: Path) -> StoreSnapshot:
-    """Copy what is committed now into a folder of its own. A writer may go on meanwhile."""
-    shutil.rmtree(folder, ignore_errors=True)
-    folder.mkdir(mode=0o700)
-    environment.copy(folder)
+def create(environment: Environment, directory: Path) -> StoreSnapshot:
+    """Copy the committed store into an emptied directory. Writes may continue concurrently."""
+    shutil.rmtree(directory, ignore_errors=True)
+    directory.mkdir(mode=0o700)
+    environment.copy(directory)
     failpoints.passes("mid_snapshot_copy")
-    index, term = _ends_with(folder, environment)
-    data = folder / DATA_FILE
+    index, term = _ends_with(directory, environment)
+    data = directory / DATA_FILE
     return StoreSnapshot(index, term, data.stat().st_size, digest_of(data))
 
 
-def prepare(environment: Environment, offered: StoreSnapshot, folder: Path) -> None:
-    """Verify a copy that has come, and strip it of what is another member's."""
-    data = folder / DATA_FILE
+def prepare(environment: Environment, offered: StoreSnapshot, directory: Path) -> None:
+    """Verify a downloaded snapshot, and remove the sender's metadata and extra log entries."""
+    data = directory / DATA_FILE
     if data.stat().st_size != offered.size or digest_of(data) != offered.digest:
-        raise SnapshotRefused("the received data does not match the offered digest")
-    if (ends := _ends_with(folder, environment)) != (offered.index, offered.term):
-        raise SnapshotRefused(f"it ends with entry {ends}, not {(offered.index, offered.term)}")
+        raise SnapshotRejected("the received data does not match the offered digest")
+    if (ends := _ends_with(directory, environment)) != (offered.index, offered.term):
+        raise SnapshotRejected(f"it ends with entry {ends}, not {(offered.index, offered.term)}")
     if environment.durable:
         flush_file(data)
-    with opened_like(folder, environment) as staged:
+    with opened_like(directory, environment) as staged:
         meta, log = staged.table(META_TABLE), staged.table(LOG_TABLE)
         with staged.begin_write() as transaction:
             keep_only(transaction, log, offered.index)
@@ -115,12 +115,12 @@ def prepare(environment: Environment, offered: StoreSnapshot, folder: Path) -> N
 
 
 def install(
-    environment: Environment, state: HardState, offered: StoreSnapshot, folder: Path
+    environment: Environment, state: HardState, offered: StoreSnapshot, directory: Path
 ) -> None:
-    """Make a prepared copy this member's store, with what the member promised.
+    """Replace this member's store with a prepared snapshot, retaining its own term and vote.
 
-    When it returns, the open environment is the past: nothing may be written to it any more.
-    Raises Diverged if the copy lacks an entry that this member has committed.
+    Afterwards, `environment` refers to the old file and must not be written to. Raise Diverged if
+    the snapshot lacks an entry that this member has committed.
     """
     meta, index = environment.table(META_TABLE), state.commit_index
     with environment.begin_read() as own:
@@ -128,7 +128,7 @@ def install(
         term = read_term(own, environment.table(LOG_TABLE), index)
     own_terms = decode_history(rows.pop(TERMS_KEY, None), index, term)
     state = replace(state, commit_index=offered.index, applied_index=offered.index)
-    with opened_like(folder, environment) as staged:
+    with opened_like(directory, environment) as staged:
         staged.before_commit = environment.before_commit
         staged_meta = staged.table(META_TABLE)
         with staged.begin_write() as transaction:
@@ -140,28 +140,31 @@ def install(
                 transaction.put(staged_meta, key, value)
             write_hard_state(transaction, staged_meta, state)
     failpoints.passes("mid_install")
-    os.replace(folder / DATA_FILE, environment.path / DATA_FILE)
+    os.replace(directory / DATA_FILE, environment.path / DATA_FILE)
     failpoints.passes("after_rename")
     if environment.durable:
-        flush_names((folder, environment.path))
+        flush_names((directory, environment.path))
 
 
 def digest_of(path: Path) -> bytes:
-    """The digest of a file, by which a copy is known."""
+    """Return the BLAKE2b digest of a file, which identifies a snapshot."""
     with path.open("rb") as file:
         return hashlib.file_digest(file, lambda: hashlib.blake2b(digest_size=DIGEST_BYTES)).digest()
 
 
-def _ends_with(folder: Path, environment: Environment) -> tuple[int, int]:
-    """Index and term of the last entry that a copy has applied; refuses another cluster's."""
+def _ends_with(directory: Path, environment: Environment) -> tuple[int, int]:
+    """Return the index and term of a snapshot's last applied entry.
+
+    Raise `SnapshotRejected` if it is unreadable or belongs to another cluster.
+    """
     try:
-        with opened_like(folder, environment) as copy:
+        with opened_like(directory, environment) as copy:
             store_identity, ours = identity.read(copy), identity.read(environment)
             if store_identity.cluster_id != ours.cluster_id:
-                raise SnapshotRefused(f"it belongs to the cluster {store_identity.cluster_id!r}")
+                raise SnapshotRejected(f"it belongs to the cluster {store_identity.cluster_id!r}")
             meta, log = copy.table(META_TABLE), copy.table(LOG_TABLE)
             with copy.begin_read() as transaction:
                 state = read_hard_state(transaction, meta) or HardState()
                 return state.applied_index, read_term(transaction, log, state.applied_index)
     except (StoreRefused, StoreMissing, StoreFailed, Fatal, KeysRefused, ValueError) as error:
-        raise SnapshotRefused(f"it cannot be read: {error}") from error
+        raise SnapshotRejected(f"it cannot be read: {error}") from error

@@ -19,9 +19,9 @@ from diegod.raftbbs.raft import frames
 from diegod.raftbbs.raft.api import LogLimits, Timing
 from diegod.raftbbs.raft.journal import Journal
 from diegod.raftbbs.raft.snapshot import (
-    INCOMING_FOLDER,
+    INCOMING_DIRECTORY,
     Background,
-    SnapshotRefused,
+    SnapshotRejected,
     StoreSnapshot,
     prepare,
 )
@@ -35,18 +35,18 @@ Send = Callable[[str, RaftFrame], bool]
 
 @dataclass(slots=True)
 class _Transfer:
-    """What has come of one copy, and what was asked for ahead."""
+    """A download in progress, with the numbers of bytes received and requested."""
 
     source: str
     snapshot: StoreSnapshot
     file: int
     received: int
     requested: int
-    heard_at: float
+    progress_at: float
 
 
 class SnapshotDownload:
-    """At most one transfer, or one copy that is being prepared."""
+    """The receiving side of snapshots. It downloads or prepares at most one at a time."""
 
     def __init__(
         self,
@@ -63,7 +63,7 @@ class SnapshotDownload:
         self._timing = timing
         self._limits = limits
         self._send = send
-        self.folder: Path = environment.path / INCOMING_FOLDER
+        self.directory: Path = environment.path / INCOMING_DIRECTORY
         self._transfer: _Transfer | None = None
         self._preparing: tuple[StoreSnapshot, Future[None]] | None = None
         self._not_before = _NEVER
@@ -71,65 +71,68 @@ class SnapshotDownload:
         self._keep_only(_is_part)
 
     def is_needed(self, snapshot: StoreSnapshot) -> bool:
-        """Whether it is newer than what this member knows to be committed, and holds what its log
-        does not. With its last entry in the log, others may count on what follows there."""
+        """Return whether the snapshot is past the commit index and its last entry is not logged.
+
+        If that entry is in this member's log, the leader may count on the entries after it, which
+        installing the snapshot would discard.
+        """
         journal = self._journal
         if snapshot.index <= journal.state.commit_index:
             return False
         return not journal.has(snapshot.index, snapshot.term)
 
     def on_offer(self, peer: str, offer: SnapshotOffer, now: float) -> None:
-        """The leader of the current term has a copy for us: fetch it, or go on with it."""
+        """Start or resume downloading the snapshot that the current leader offers, if needed."""
         snapshot = StoreSnapshot(offer.index, offer.index_term, offer.size, offer.digest)
         if self._preparing is not None or now < self._not_before or not self.is_needed(snapshot):
             return
         transfer = self._transfer
         if transfer is None or (transfer.source, transfer.snapshot) != (peer, snapshot):
             self._begin(peer, snapshot, now)
-        elif now - transfer.heard_at > self._timing.snapshot_retry_s:
-            transfer.requested, transfer.heard_at = transfer.received, now
-        self._go_on(now)
+        elif now - transfer.progress_at > self._timing.snapshot_retry_s:
+            transfer.requested, transfer.progress_at = transfer.received, now
+        self._advance(now)
 
     def on_chunk(self, peer: str, chunk: SnapshotChunk, now: float) -> None:
-        """A piece; one that was not asked for, or was asked for twice, is nothing."""
+        """Write a chunk to the file. Ignore unrequested, repeated and out-of-order chunks."""
         transfer = self._transfer
         if transfer is None or (transfer.source, transfer.snapshot.digest) != (peer, chunk.digest):
             return
         if chunk.offset != transfer.received:
             return
         if chunk.offset + len(chunk.data) > transfer.snapshot.size:
-            raise frames.FrameRefused("a snapshot chunk extends past the end of the snapshot")
+            raise frames.FrameRejected("a snapshot chunk extends past the end of the snapshot")
         try:
             written = os.pwrite(transfer.file, chunk.data, chunk.offset)
         except OSError as error:
-            self._give_up(f"it cannot be written: {error.strerror}", now)
+            self._abort(f"it cannot be written: {error.strerror}", now)
             return
         transfer.received += written
-        transfer.heard_at = now
-        self._go_on(now)
+        transfer.progress_at = now
+        self._advance(now)
 
     def lost(self, peer: str) -> None:
-        """The connection is gone with what was asked for; the next offer takes it up again."""
+        """Stop the download from a disconnected peer. The next offer resumes it."""
         if self._transfer is not None and self._transfer.source == peer:
             self.close()
 
     def prepared(self, now: float) -> StoreSnapshot | None:
-        """Once a step: the copy that only has to be installed."""
+        """Return the snapshot that is ready to install, if any. Call this once per step."""
         if self._preparing is None or not self._preparing[1].done():
             return None
         (snapshot, future), self._preparing = self._preparing, None
         try:
             future.result()
-        except (SnapshotRefused, StoreFailed, OSError) as error:
-            self._give_up(str(error), now)
+        except (SnapshotRejected, StoreFailed, OSError) as error:
+            self._abort(str(error), now)
             return None
         if not self.is_needed(snapshot):
-            self._give_up("it is not newer than this member's state", now)
+            self._abort("it is not newer than this member's state", now)
             return None
         return snapshot
 
     def close(self) -> None:
-        """Let go of the file; what it has is there for the next transfer of the same copy."""
+        """Close the partial file. It stays on disk, so the same snapshot can be resumed."""
         if self._transfer is not None:
             os.close(self._transfer.file)
             self._transfer = None
@@ -139,22 +142,22 @@ class SnapshotDownload:
         name = snapshot.digest.hex() + _PART
         self._keep_only(lambda found: found == name)
         try:
-            self.folder.mkdir(mode=0o700, exist_ok=True)
+            self.directory.mkdir(mode=0o700, exist_ok=True)
             flags = os.O_RDWR | os.O_CREAT | os.O_CLOEXEC
-            file = os.open(self.folder / name, flags, 0o600)
+            file = os.open(self.directory / name, flags, 0o600)
         except OSError as error:
-            self._give_up(f"it cannot be written: {error.strerror}", now)
+            self._abort(f"it cannot be written: {error.strerror}", now)
             return
-        there = min(os.fstat(file).st_size, snapshot.size)
-        self._transfer = _Transfer(peer, snapshot, file, there, there, now)
-        whence = f" from byte {there}" if there else ""
+        offset = min(os.fstat(file).st_size, snapshot.size)
+        self._transfer = _Transfer(peer, snapshot, file, offset, offset, now)
+        resumed_from = f" from byte {offset}" if offset else ""
         self.notices.append(
             f"this member is far behind: downloading a snapshot up to entry {snapshot.index} "
-            f"({snapshot.size} bytes) from {peer}{whence}"
+            f"({snapshot.size} bytes) from {peer}{resumed_from}"
         )
 
-    def _go_on(self, now: float) -> None:
-        """Ask for more, as far ahead as is allowed; when all is there, prepare it."""
+    def _advance(self, now: float) -> None:
+        """Request chunks until the window is full, or prepare the snapshot if it is complete."""
         transfer, limits = self._transfer, self._limits
         if transfer is None:
             return
@@ -172,29 +175,29 @@ class SnapshotDownload:
 
     def _complete(self, transfer: _Transfer, now: float) -> None:
         self.close()
-        snapshot, folder, environment = transfer.snapshot, self.folder, self._environment
+        snapshot, directory, environment = transfer.snapshot, self.directory, self._environment
         try:
-            os.replace(folder / (snapshot.digest.hex() + _PART), folder / DATA_FILE)
+            os.replace(directory / (snapshot.digest.hex() + _PART), directory / DATA_FILE)
         except OSError as error:
-            self._give_up(f"it cannot be moved: {error.strerror}", now)
+            self._abort(f"it cannot be moved: {error.strerror}", now)
             return
 
         self._preparing = (
             snapshot,
-            self._background(lambda: prepare(environment, snapshot, folder)),
+            self._background(lambda: prepare(environment, snapshot, directory)),
         )
 
-    def _give_up(self, why: str, now: float) -> None:
+    def _abort(self, why: str, now: float) -> None:
         self.close()
         self._keep_only(lambda found: False)
         self._not_before = now + self._timing.snapshot_retry_s
         self.notices.append(f"discarded the leader's snapshot: {why}")
 
     def _keep_only(self, wanted: Callable[[str], bool]) -> None:
-        """Remove what earlier transfers have left, except for files of these names."""
-        if not self.folder.is_dir():
+        """Delete the leftovers of earlier downloads, except files whose names are wanted."""
+        if not self.directory.is_dir():
             return
-        for entry in sorted(self.folder.iterdir()):
+        for entry in sorted(self.directory.iterdir()):
             if entry.is_dir():
                 shutil.rmtree(entry, ignore_errors=True)
             elif not wanted(entry.name):

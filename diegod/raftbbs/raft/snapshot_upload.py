@@ -16,11 +16,11 @@ from diegod.raftbbs.raft import frames
 from diegod.raftbbs.raft.api import Fatal, LogLimits, Timing
 from diegod.raftbbs.raft.journal import Journal
 from diegod.raftbbs.raft.snapshot import (
-    OUTGOING_FOLDER,
+    OUTGOING_DIRECTORY,
     Background,
-    SnapshotRefused,
+    SnapshotRejected,
     StoreSnapshot,
-    make,
+    create,
 )
 from diegod.raftbbs.store.environment import DATA_FILE, Environment, StoreFailed
 
@@ -28,7 +28,7 @@ _NEVER = float("-inf")
 
 
 class SnapshotUpload:
-    """At most one copy, and what is known of it."""
+    """The sending side of snapshots. It holds at most one snapshot."""
 
     def __init__(
         self,
@@ -43,74 +43,79 @@ class SnapshotUpload:
         self._background = background
         self._timing = timing
         self._limits = limits
-        self._folder: Path = environment.path / OUTGOING_FOLDER
-        self._making: Future[StoreSnapshot] | None = None
-        self._copy: StoreSnapshot | None = None
+        self._directory: Path = environment.path / OUTGOING_DIRECTORY
+        self._creating: Future[StoreSnapshot] | None = None
+        self._snapshot: StoreSnapshot | None = None
         self._file: int | None = None
         self._is_outdated = False
         self._used_at = _NEVER
         self._not_before = _NEVER
         self.pinned_index: int | None = None
-        """The log is kept from here, for whoever gets the copy."""
+        """The index from which the log is retained, for the peers that install the snapshot."""
         self.notices: list[str] = []
-        shutil.rmtree(self._folder, ignore_errors=True)  # an earlier life's
+        shutil.rmtree(self._directory, ignore_errors=True)  # left by a previous process
 
     def offer(self, term: int, now: float) -> RaftFrame | None:
-        """What a peer that needs a copy is told; None while there is none yet."""
+        """Return a snapshot offer. If there is no snapshot yet, start one and return None."""
         self._used_at = now
-        if self._copy is not None:
-            return frames.snapshot_offer(term, self._copy)
-        if self._making is None and now >= self._not_before:
+        if self._snapshot is not None:
+            return frames.snapshot_offer(term, self._snapshot)
+        if self._creating is None and now >= self._not_before:
             self.pinned_index = self._journal.state.applied_index
-            self._making = self._background(lambda: make(self._environment, self._folder))
+            self._creating = self._background(lambda: create(self._environment, self._directory))
         return None
 
-    def piece(self, request: SnapshotRequest, now: float) -> RaftFrame | None:
-        """A piece of the copy; None when another one was meant: the next offer tells."""
-        if self._copy is None or self._file is None or request.digest != self._copy.digest:
+    def read_chunk(self, request: SnapshotRequest, now: float) -> RaftFrame | None:
+        """Return the requested chunk, or None if the request is not for the current snapshot.
+
+        The peer learns the current digest from the next offer.
+        """
+        if self._snapshot is None or self._file is None or request.digest != self._snapshot.digest:
             return None
         self._used_at = now
         length = min(request.length, self._limits.snapshot_chunk_bytes)
         data = os.pread(self._file, length, request.offset)
         return frames.snapshot_chunk(request.digest, request.offset, data) if data else None
 
-    def look(self, now: float) -> None:
-        """Once a step: whether a copy is made, failed, or no longer wanted."""
-        if self._making is not None:
-            if self._making.done():
-                self._made(self._making, now)
-        elif self._copy is not None and (self._is_unused(now) or self._is_a_burden()):
+    def poll(self, now: float) -> None:
+        """Collect a finished snapshot, or delete an unneeded one. Call this once per step."""
+        if self._creating is not None:
+            if self._creating.done():
+                self._finish_creation(self._creating, now)
+        elif self._snapshot is not None and (self._is_unused(now) or self._is_log_half_full()):
             self._drop()
 
     def drop(self) -> None:
-        """Never serve what was copied up to now: it needs keys that are about to be dropped."""
-        self._is_outdated = self._making is not None
-        if self._copy is not None:
+        """Discard the current or pending snapshot: it needs keys that are being removed."""
+        self._is_outdated = self._creating is not None
+        if self._snapshot is not None:
             self._drop()
 
     def close(self) -> None:
-        """Let go of the file."""
+        """Close the snapshot file."""
         if self._file is not None:
             os.close(self._file)
             self._file = None
 
-    def _made(self, making: "Future[StoreSnapshot]", now: float) -> None:
-        self._making = None
+    def _finish_creation(self, future: "Future[StoreSnapshot]", now: float) -> None:
+        self._creating = None
         try:
-            copy = making.result()
-            self._file = os.open(self._folder / DATA_FILE, os.O_RDONLY | os.O_CLOEXEC)
-        except (StoreFailed, SnapshotRefused, OSError) as error:
+            snapshot = future.result()
+            self._file = os.open(self._directory / DATA_FILE, os.O_RDONLY | os.O_CLOEXEC)
+        except (StoreFailed, SnapshotRejected, OSError) as error:
             self._not_before = now + self._timing.snapshot_retry_s
             self.pinned_index = None
             self.notices.append(f"could not create a snapshot for a lagging member: {error}")
             return
-        if self.pinned_index is None or copy.index < self.pinned_index:
+        if self.pinned_index is None or snapshot.index < self.pinned_index:
             raise Fatal(
-                f"the snapshot ends at {copy.index}, but was started at {self.pinned_index}"
+                f"the snapshot ends at {snapshot.index}, but was started at {self.pinned_index}"
             )
-        self._copy, self._used_at = copy, now
-        self.pinned_index = copy.index
-        self.notices.append(f"created a snapshot up to entry {copy.index}, {copy.size} bytes")
+        self._snapshot, self._used_at = snapshot, now
+        self.pinned_index = snapshot.index
+        self.notices.append(
+            f"created a snapshot up to entry {snapshot.index}, {snapshot.size} bytes"
+        )
         if self._is_outdated:
             self._is_outdated = False
             self._drop()
@@ -118,12 +123,12 @@ class SnapshotUpload:
     def _is_unused(self, now: float) -> bool:
         return now - self._used_at > self._timing.snapshot_kept_s
 
-    def _is_a_burden(self) -> bool:
-        """Rather a new copy later than a log that is full because of an old one."""
+    def _is_log_half_full(self) -> bool:
+        """Return whether the log is over half full. A snapshot's pin must not let it fill up."""
         return len(self._journal) > self._limits.log_entries // 2
 
     def _drop(self) -> None:
         self.close()
-        self._copy = self.pinned_index = None
-        folder = self._folder
-        self._background(lambda: shutil.rmtree(folder, ignore_errors=True))
+        self._snapshot = self.pinned_index = None
+        directory = self._directory
+        self._background(lambda: shutil.rmtree(directory, ignore_errors=True))

@@ -1,4 +1,4 @@
-"""Decides when a member tells its peers that it is alive, but busy. Pure.
+"""Decides when a member reports to its peers that it is alive, but busy. Pure.
 
 A step sends nothing while it flushes, and a flush takes over a second when containers write
 heavily. Without these reports, peers would start an election. The reports affect only timeouts:

@@ -22,20 +22,20 @@ from diegod.raftbbs.store.environment import ReadTransaction
 
 
 class ReplicatedState(Protocol):
-    """What the log must know of the state that its entries make."""
+    """The queries that the log makes on the replicated state machine."""
 
     def cluster_format(self, transaction: ReadTransaction) -> int:
-        """What every member can read."""
+        """Return the cluster format, which every member can read."""
 
     def last_comparison(self, transaction: ReadTransaction) -> Comparison | None:
-        """At the last index at which states are compared; None: they are not."""
+        """Return the state hash at the last comparison index, or None if there is none."""
 
     def comparison(self, transaction: ReadTransaction, index: int) -> Comparison | None:
-        """At this index, if it is still known."""
+        """Return the state hash at `index`, or None if it is not stored."""
 
 
 class UncomparedState:
-    """A state without hashes: for tests of the log alone."""
+    """A state without hashes, for tests of the log alone."""
 
     def cluster_format(self, transaction: ReadTransaction) -> int:
         return 1
@@ -51,7 +51,7 @@ Send = Callable[[str, RaftFrame], bool]
 
 
 class StateComparison:
-    """What this member's state hashed to, and as a leader, what the others said of theirs."""
+    """This member's latest state hash and, on a leader, the hashes that followers reported."""
 
     def __init__(
         self,
@@ -71,8 +71,11 @@ class StateComparison:
         self.cluster_format = state.cluster_format(transaction.reader)
         self.last = state.last_comparison(transaction.reader)
 
-    def look(self, *, leads: bool, term: int) -> None:
-        """After entries were applied: what the state is now."""
+    def refresh(self, *, leads: bool, term: int) -> None:
+        """Reload the cluster format and state hash after entries were applied.
+
+        A leader compares a new hash with those of the followers.
+        """
         reader = self._transaction.reader
         self.cluster_format = self._state.cluster_format(reader)
         last, self.last = self.last, self._state.last_comparison(reader)
@@ -80,65 +83,65 @@ class StateComparison:
             self._agreement.says(self._member_id, self.last)
             self._judge(term)
 
-    # A follower.
+    # On a follower.
 
-    def complete(self, reply: RaftFrame) -> RaftFrame:
-        """An acknowledgement, with what this member's state hashed to."""
+    def add_hash(self, reply: RaftFrame) -> RaftFrame:
+        """Add this member's latest state hash to an AppendEntries reply, and return the reply."""
         if self.last is not None:
             reply.append_reply.hash_index = self.last.index
             reply.append_reply.hash = self.last.state_hash
         return reply
 
-    def on_quarantine(self, told: Quarantine) -> None:
-        """The leader of our term says that our state is wrong: if so, leave."""
-        own = self._state.comparison(self._transaction.reader, told.hash_index)
-        if own is not None and own.state_hash != told.hash:
-            raise Quarantined(own.index, own.state_hash, told.hash)
+    def on_quarantine(self, order: Quarantine) -> None:
+        """Handle the leader's quarantine order. Raise Quarantined if the hashes really differ."""
+        own = self._state.comparison(self._transaction.reader, order.hash_index)
+        if own is not None and own.state_hash != order.hash:
+            raise Quarantined(own.index, own.state_hash, order.hash)
 
-    # A leader.
+    # On a leader.
 
     def begin_leadership(self) -> None:
-        """What was said to an earlier leadership may be of other stores."""
+        """Discard the hashes reported in earlier terms, which may come from other stores."""
         self._agreement.clear()
         self._alarms = ()
 
     def forget(self, peer: str) -> None:
-        """The connection to a peer is gone; the next one may be to another store."""
+        """Discard a disconnected peer's hashes. It may reconnect with a different store."""
         self._agreement.forget(peer)
-        self._sum_up()
+        self._update_alarms()
 
     def on_reply(self, peer: str, reply: AppendReply, term: int) -> None:
-        """A follower said, perhaps again, what its state hashed to."""
+        """Record the state hash in a follower's reply, and compare it if it is new."""
         if not reply.hash:
             return
-        said = Comparison(reply.hash_index, reply.hash)
-        if not self._agreement.says(peer, said):
+        reported = Comparison(reply.hash_index, reply.hash)
+        if not self._agreement.says(peer, reported):
             return
-        if not self._agreement.has_heard(self._member_id, said.index):
-            own = self._state.comparison(self._transaction.reader, said.index)
+        if not self._agreement.has_heard(self._member_id, reported.index):
+            own = self._state.comparison(self._transaction.reader, reported.index)
             if own is not None:
                 self._agreement.says(self._member_id, own)
         self._judge(term)
 
     def alarms(self, *, leads: bool) -> tuple[str, ...]:
-        """What an operator should know: how members differ, at the newest index where they do."""
+        """Return a warning about the latest index at which the members' states differ, if any."""
         return self._alarms if leads else ()
 
     def _judge(self, term: int) -> None:
-        """Whoever is wrong, this member itself last, has to leave."""
-        judgements = self._sum_up()
+        """Quarantine the members that differ from the majority: followers first, then this one."""
+        judgements = self._update_alarms()
         for judgement in judgements:
             for member in judgement.wrong:
                 if member != self._member_id:
-                    told = frames.quarantine(term, judgement.index, judgement.agreed or b"")
-                    self._send(member, told)
+                    order = frames.quarantine(term, judgement.index, judgement.agreed or b"")
+                    self._send(member, order)
         for judgement in judgements:
             if self._member_id in judgement.wrong:
                 own = self._state.comparison(self._transaction.reader, judgement.index)
                 digest = own.state_hash if own is not None else b""
                 raise Quarantined(judgement.index, digest, judgement.agreed or b"")
 
-    def _sum_up(self) -> list[Judgement]:
+    def _update_alarms(self) -> list[Judgement]:
         judgements = list(self._agreement.judgements(self._voters()))
         found = [text for text in map(_alarm, judgements) if text]
         self._alarms = tuple(found[:1])

@@ -9,7 +9,7 @@ from diegod.raftbbs.store.environment import Environment, ReadTransaction, Write
 
 
 class StepTransaction:
-    """Reads and writes of one step. `commit` or `abort` ends it; the next use begins another."""
+    """The transaction of one step. After `commit` or `abort`, the next use starts a new one."""
 
     def __init__(self, environment: Environment) -> None:
         self._environment = environment
@@ -36,7 +36,7 @@ class StepTransaction:
         return self._writer is not None
 
     def commit(self) -> None:
-        """Make what the step wrote durable; nothing happens when it wrote nothing."""
+        """Commit the step's writes, if there are any, and end the transaction."""
         if self._writer is not None:
             self._writer.commit()
             self._writer = self._reader = None

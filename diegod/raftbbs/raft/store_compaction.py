@@ -15,21 +15,24 @@ SHRINKING_FOLDER = "compact"
 
 
 def shrink(environment: Environment) -> str:
-    """Why the store stays as it is; "" when it was replaced, and the open one is the past."""
-    folder = environment.path / SHRINKING_FOLDER
+    """Replace the store file with a compacted copy. Return "", or the error if copying fails.
+
+    After a success, `environment` refers to the old file. After an error, the store is unchanged.
+    """
+    directory = environment.path / SHRINKING_FOLDER
     try:
-        shutil.rmtree(folder, ignore_errors=True)
-        folder.mkdir(mode=0o700)
-        environment.copy(folder)
-        copy = folder / DATA_FILE
+        shutil.rmtree(directory, ignore_errors=True)
+        directory.mkdir(mode=0o700)
+        environment.copy(directory)
+        copy = directory / DATA_FILE
         copy.chmod(0o600)
         if environment.durable:
             flush_file(copy)
     except (StoreFailed, OSError) as error:
-        shutil.rmtree(folder, ignore_errors=True)
+        shutil.rmtree(directory, ignore_errors=True)
         return str(error)
     os.replace(copy, environment.path / DATA_FILE)
     if environment.durable:
         flush_names((environment.path,))
-    shutil.rmtree(folder, ignore_errors=True)
+    shutil.rmtree(directory, ignore_errors=True)
     return ""

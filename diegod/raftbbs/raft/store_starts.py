@@ -19,7 +19,7 @@ _KEY = b"life"
 
 
 class StoreStarts:
-    """This member's own life, and the latest that was met of each store."""
+    """This store's start count (`life`), and the latest start seen for each peer's store."""
 
     def __init__(
         self, environment: Environment, transaction: StepTransaction, process: int
@@ -29,17 +29,17 @@ class StoreStarts:
         self.life = int.from_bytes(before, "big") + 1
         self.process = process
         transaction.writer.put(meta, _KEY, self.life.to_bytes(8, "big"))
-        self._met: dict[str, tuple[int, int]] = {}
+        self._latest_starts: dict[str, tuple[int, int]] = {}
 
-    def met(self, hello: RaftHello) -> None:
-        self._met[hello.store_id] = hello.life, hello.process
+    def record_start(self, hello: RaftHello) -> None:
+        self._latest_starts[hello.store_id] = hello.life, hello.process
 
     def complaint(self, hello: RaftHello) -> str:
-        """Why this is an earlier life of a store, or another one beside it; "" when it is not.
+        """Return an error if the hello is from an earlier or duplicate start of a store, or "".
 
-        The first release does not count lives.
+        The first release does not count starts, so its hellos are accepted.
         """
-        life, process = self._met.get(hello.store_id, (0, 0))
+        life, process = self._latest_starts.get(hello.store_id, (0, 0))
         is_same = (hello.life, hello.process) == (life, process)
         if hello.life > life or is_same or not hello.life:
             return ""

@@ -19,7 +19,7 @@ class TermStart(NamedTuple):
     term: int
 
 
-#: Oldest first. Release 0.3 records none, so it can begin later than the log.
+#: The term starts, oldest first. Release 0.3 records none, so early terms can be missing.
 TermHistory = tuple[TermStart, ...]
 
 
@@ -41,7 +41,7 @@ def start_at(history: TermHistory, index: int) -> TermStart | None:
 
 
 def may_contain(history: TermHistory, own: TermHistory, index: int, term: int) -> bool:
-    """Whether a log with this history can contain an entry of this member's log."""
+    """Return whether a log with this history can contain an entry of this member's log."""
     found = start_at(history, index)
     if found is not None:
         return found.term == term and start_at(own, index) in (None, found)

@@ -1,4 +1,4 @@
-"""A member that is far behind the beginning of the others' logs."""
+"""Helpers for tests in which a member needs entries that the others have compacted."""
 
 from collections import deque
 from collections.abc import Callable
@@ -16,21 +16,21 @@ SMALL = LogLimits(
 WRITTEN = [b"%d" % number for number in range(20)]
 
 
-def leave_behind(table: Lab, who: str = "C") -> None:
-    """A leads; one member is away while the others write and cut their logs."""
-    table.elect("A", "BC")
-    table.settle()
-    table.isolate(who)
-    rest = "".join(each for each in table.ids if each != who)
+def leave_behind(cluster: Lab, who: str = "C") -> None:
+    """Elect A, then isolate one member while the others write and compact their logs."""
+    cluster.elect("A", "BC")
+    cluster.settle()
+    cluster.isolate(who)
+    rest = "".join(each for each in cluster.ids if each != who)
     for payload in WRITTEN:
-        table.step("A", payload)
-        table.settle(rest, rounds=1)
-    table.settle(rest)
-    assert table.leadership("A").log_first > table.leadership(who).log_last
+        cluster.step("A", payload)
+        cluster.settle(rest, rounds=1)
+    cluster.settle(rest)
+    assert cluster.leadership("A").log_first > cluster.leadership(who).log_last
 
 
-class Later:
-    """A `Background` that does nothing until it is told to."""
+class DeferredBackground:
+    """A `Background` that defers its jobs until `finish` is called."""
 
     def __init__(self) -> None:
         self.waiting: deque[tuple[Callable[[], Any], Future[Any]]] = deque()
@@ -46,15 +46,15 @@ class Later:
             future.set_result(work())
 
 
-def until_installed(table: Lab, who: str = "C", rounds: int = 60) -> None:
-    """Let all go on until a member's next step replaces its store."""
+def run_until_snapshot_ready(cluster: Lab, who: str = "C", rounds: int = 60) -> None:
+    """Run the cluster until the member has a snapshot that its next step will install."""
     for _ in range(rounds):
-        table.now += 0.1
-        for each in table.ids:
-            if each in table.members:
-                table.freeze()
-                table.step(each)
-                table.pump_all()
-        if (waiting := table[who]._download._preparing) and waiting[1].done():
+        cluster.now += 0.1
+        for each in cluster.ids:
+            if each in cluster.members:
+                cluster.freeze()
+                cluster.step(each)
+                cluster.pump_all()
+        if (waiting := cluster[who]._download._preparing) and waiting[1].done():
             return
     raise AssertionError("no copy was ready to be installed")

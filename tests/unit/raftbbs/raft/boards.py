@@ -1,4 +1,4 @@
-"""Members of a lab whose state is the bulletin board itself: real commands, rows and hashes."""
+"""Lab members that run the real BBS state machine, with its commands, rows and hashes."""
 
 from diegod.internal.v1.command_pb2 import (
     Batch,
@@ -17,20 +17,22 @@ from tests.sim.raft_member import MAP_SIZE
 from tests.unit.raftbbs.raft.lab import Lab, Member
 
 
-class BoardMember(Member):
-    """An engine and its disk, with a `Replica` between them."""
+class BbsMember(Member):
+    """A lab member that applies entries with a `Replica`."""
 
     replica_class: type[Replica] = Replica
 
     def __init__(self, lab: Lab, who: str) -> None:
-        self.environment, birth = load(lab.folder / who, durable=False, map_size=MAP_SIZE)
-        self.state = self.environment.table("state")  # of the lab's own kind: it stays empty
+        self.environment, store_identity = load(
+            lab.directory / who, durable=False, map_size=MAP_SIZE
+        )
+        self.state = self.environment.table("state")  # unused here, but `Lab` reads it
         self.tables = Tables.open(self.environment)
         self.replica = self.replica_class(self.tables)
         self.inbox = []
         self.engine = lab.engine_class(
             self.environment,
-            birth,
+            store_identity,
             self.apply,
             SeededIds(who),
             lab.now,
@@ -42,7 +44,7 @@ class BoardMember(Member):
         return self.replica.apply_entry(transaction, index, payload)
 
     def alter(self, task_guid: str) -> None:
-        """Change a row behind the back of everybody, under a checksum that fits."""
+        """Modify a task row outside the log, with a valid checksum."""
         with self.environment.begin_write() as transaction:
             tasks = self.tables.tasks
             row = tasks.get(transaction, task_guid)
@@ -55,14 +57,14 @@ def entry(*commands: Command) -> bytes:
     return Batch(at_ns=1, commands=commands).SerializeToString()
 
 
-def raised(cluster_format: int = 2) -> bytes:
+def raise_format_entry(cluster_format: int = 2) -> bytes:
     return entry(Command(by="bbs/A", raise_format=RaiseFormat(cluster_format=cluster_format)))
 
 
-def desired(task_guid: str) -> bytes:
+def desire_task_entry(task_guid: str) -> bytes:
     task = Task(task_guid=task_guid, domain="default")
     return entry(Command(by="user/ann", desire_task=DesireTask(task=task)))
 
 
-def cancelled(task_guid: str) -> bytes:
+def cancel_task_entry(task_guid: str) -> bytes:
     return entry(Command(by="user/ann", cancel_task=CancelTask(task_guid=task_guid)))

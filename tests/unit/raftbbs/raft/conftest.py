@@ -1,4 +1,4 @@
-"""What several of these tests begin with."""
+"""Fixtures shared by the Raft tests."""
 
 from collections.abc import Iterator
 
@@ -9,8 +9,8 @@ from tests.unit.raftbbs.raft.lab import Lab, lab
 
 
 @pytest.fixture
-def parted() -> Iterator[Lab]:
-    """C is far behind, and away."""
-    with lab(limits=SMALL) as table:
-        leave_behind(table)
-        yield table
+def lagging() -> Iterator[Lab]:
+    """A cluster in which C is isolated and needs a snapshot."""
+    with lab(limits=SMALL) as cluster:
+        leave_behind(cluster)
+        yield cluster

@@ -1,7 +1,7 @@
-"""Our engines, driven by hand: frames arrive and steps happen only when a test says so.
+"""A manually driven cluster of engines: the test delivers each frame and runs each step.
 
-Whatever a step sends waits in an ordered queue a direction until it is pumped. The disks are real
-LMDB environments in memory; `crash` keeps what was committed, `start` goes on from it.
+Sent frames wait in one ordered queue per direction until they are pumped. The stores are real LMDB
+environments in memory. `crash` retains the committed data, and `start` resumes from it.
 """
 
 from collections import deque
@@ -35,23 +35,23 @@ from tests.sim.raft_member import MAP_SIZE, disks
 
 NEVER = 1e9
 CHANGE = b"members:"
-"""Begins a payload that is a new record of members; its index becomes the record's revision."""
+"""The prefix of a payload that sets the member list. The entry's index becomes the revision."""
 
 
 class Member:
-    """An engine and its disk. Its state: index -> payload."""
+    """An engine and its store. The state machine maps each index to its payload."""
 
     def __init__(self, lab: "Lab", who: str) -> None:
         keyring = lab.keyrings.get(who, NO_KEYS)
-        self.environment, birth = load(
-            lab.folder / who, durable=False, map_size=MAP_SIZE, keyring=keyring
+        self.environment, store_identity = load(
+            lab.directory / who, durable=False, map_size=MAP_SIZE, keyring=keyring
         )
         self.state: Table = self.environment.table("state")
         self.record: Table = self.environment.table("members")
         self.inbox: list[tuple[str, RaftFrame]] = []
         self.engine = lab.engine_class(
             self.environment,
-            birth,
+            store_identity,
             self.apply,
             SeededIds(who),
             lab.now,
@@ -72,22 +72,22 @@ class Member:
 
 
 class Lab:
-    """A cluster on a table. Nobody campaigns unless a test says so."""
+    """A test cluster. No member campaigns unless the test makes it."""
 
     def __init__(
         self,
-        folder: Path,
+        directory: Path,
         ids: str = "ABC",
         *,
         engine_class: type[Engine] = Engine,
         member_class: type[Member] = Member,
-        born: str = "",
+        initial: str = "",
         keyrings: Mapping[str, Keyring] | None = None,
         **options: Any,
     ) -> None:
-        """`born`: those that there are from the beginning, if not all."""
+        """Create and start the members in `initial`, or all of `ids` if it is empty."""
         self.keyrings = dict(keyrings or {})
-        self.folder, self.ids, self.options = folder, ids, options
+        self.directory, self.ids, self.options = directory, ids, options
         self.engine_class, self.member_class = engine_class, member_class
         self.now = 1000.0
         self.members: dict[str, Member] = {}
@@ -103,12 +103,12 @@ class Lab:
         self.transfers: list[TransferAnswer] = []
         self.replaced: list[str] = []
         self._numbers = count(1)
-        born = born or ids
-        voters = tuple(Voter(each, "", "") for each in born)
-        for each in born:
-            birth = StoreIdentity("cluster", "lab", each, f"store-{each}", voters)
-            create(folder / each, birth, durable=False)
-        self.start(*born)
+        initial = initial or ids
+        voters = tuple(Voter(each, "", "") for each in initial)
+        for each in initial:
+            store_identity = StoreIdentity("cluster", "lab", each, f"store-{each}", voters)
+            create(directory / each, store_identity, durable=False)
+        self.start(*initial)
 
     def __getitem__(self, who: str) -> Engine:
         return self.members[who].engine
@@ -116,7 +116,7 @@ class Lab:
     # Members.
 
     def start(self, *who: str) -> None:
-        """Start members from their disks, and connect them with all that live."""
+        """Start members from their stores, and connect them to all running members."""
         for each in who:
             self.members[each] = self.member_class(self, each)
         self.freeze()
@@ -137,8 +137,8 @@ class Lab:
             member.engine.close()
             member.environment.close()
 
-    def bear(self, who: str, by: str, store_id: str = "") -> None:
-        """Make the store of a member as its record on another one says, and start it."""
+    def start_new_member(self, who: str, by: str, store_id: str = "") -> None:
+        """Create a new member's store from the member list of `by`, and start the member."""
         record = self[by].members
         voters, learners = (
             tuple(
@@ -149,7 +149,7 @@ class Lab:
             for learner in (False, True)
         )
         store_id = store_id or f"store-{who}"
-        birth = StoreIdentity(
+        store_identity = StoreIdentity(
             "cluster",
             "lab",
             who,
@@ -158,18 +158,18 @@ class Lab:
             learners=learners,
             members_revision=record.revision,
         )
-        create(self.folder / who, birth, durable=False)
+        create(self.directory / who, store_identity, durable=False)
         self.start(who)
 
     def lose_disk(self, who: str) -> None:
-        """End a member; its store is put aside as that of "WHO-old"."""
+        """Crash a member, and rename its store directory to "WHO-old"."""
         self.crash(who)
-        (self.folder / who).rename(self.folder / f"{who}-old")
+        (self.directory / who).rename(self.directory / f"{who}-old")
 
     def change(
         self, who: str, voters: str, learners: str = "", **stores: str
     ) -> ProposalAnswer | None:
-        """Propose a record of members; the answer, if there is one at once."""
+        """Propose a member list. Return the answer if it arrives in the same step."""
         members = [
             MemberRow(member_id=each, learner=each in learners, store_id=stores.get(each, ""))
             for each in sorted(voters + learners)
@@ -180,11 +180,11 @@ class Lab:
         return self.answers.get(number)
 
     def voters(self, who: str) -> str:
-        """Who votes in the eyes of a member."""
+        """Return the voters in a member's own member list."""
         return "".join(each.member_id for each in self[who].members.members if not each.learner)
 
     def freeze(self) -> None:
-        """Keep everybody from campaigning, except a member that is alone."""
+        """Disable the election timeouts, except in a single-member cluster."""
         for member in self.members.values():
             if len(self.ids) > 1:
                 member.engine._library.election_deadline = self.now + NEVER
@@ -193,13 +193,13 @@ class Lab:
         return self[who].leadership()
 
     def applied(self, who: str) -> list[bytes]:
-        """The payloads in a member's state, in the order of their indexes."""
+        """Return the payloads that a member has applied, in index order."""
         member = self.members[who]
         with member.environment.begin_read() as transaction:
             return [payload for _, payload in transaction.scan(member.state)]
 
     def log(self, who: str) -> list[tuple[int, int]]:
-        """(index, term) of each entry of a member's log."""
+        """Return the (index, term) of each entry in a member's log."""
         journal = self[who]._journal
         indexes = range(journal.first_index, journal.last_index + 1)
         return [(index, journal.term_at(index)) for index in indexes]
@@ -207,13 +207,13 @@ class Lab:
     # Connections.
 
     def link(self, a: str, b: str) -> None:
-        """Let frames go from one member to another, from now on."""
+        """Open the one-way connection from `a` to `b`."""
         if (a, b) not in self.up:
             self.up.add((a, b))
             self[a].connected(b)
 
     def cut(self, a: str, b: str) -> None:
-        """Lose what is on its way from one member to another, and let nothing more go."""
+        """Close the one-way connection from `a` to `b`, and drop its queued frames."""
         if (a, b) in self.up:
             self.up.remove((a, b))
             self.queues[a, b].clear()
@@ -231,7 +231,7 @@ class Lab:
                 self.link(a, b)
 
     def pump(self, a: str, b: str, frames: int = 10**9) -> None:
-        """Let frames arrive; they are taken with the next step."""
+        """Move queued frames from `a` to the inbox of `b`, which reads them in its next step."""
         queue = self.queues[a, b]
         while queue and frames:
             frames -= 1
@@ -243,7 +243,7 @@ class Lab:
                 self.pump(a, b)
 
     def kinds(self, a: str, b: str) -> list[str | None]:
-        """What is on its way from one member to another."""
+        """Return the kinds of the frames queued from `a` to `b`."""
         return [frame.WhichOneof("frame") for frame in self.queues[a, b]]
 
     # Steps.
@@ -256,7 +256,7 @@ class Lab:
         seconds: float = 0.0,
         proposals: Sequence[Proposal] = (),
     ) -> StepResult:
-        """One step of a member; what it sends waits, what it answers is kept."""
+        """Run one step of a member, queue its frames, and record its results."""
         self.now += seconds
         member = self.members[who]
         inbox, member.inbox = member.inbox, []
@@ -270,26 +270,26 @@ class Lab:
         self.answers.update((answer.id, answer) for answer in result.answers)
         self.reads.update((read.id, read) for read in result.reads)
         self.confirmations.update((each.id, each) for each in result.confirmations)
-        self.refused += [(who, refusal) for refusal in result.refused]
+        self.refused += [(who, rejection) for rejection in result.refused]
         self.notices += result.notices
         return result
 
     def settle(self, who: str | None = None, rounds: int = 8) -> None:
-        """Heartbeats and all that follows from them, among some members."""
+        """Run several rounds of heartbeats and replication among the given members."""
         chosen = [each for each in who or self.ids if each in self.members]
         for _ in range(rounds):
             self.now += 0.1
             for each in chosen:
                 self.freeze()
-                self._step_or_begin_again(each)
+                self._step_or_restart(each)
             for a, b in self.queues:
                 if a in chosen and b in chosen:
                     self.pump(a, b)
         for each in chosen:
-            self._step_or_begin_again(each)
+            self._step_or_restart(each)
 
-    def _step_or_begin_again(self, who: str) -> None:
-        """A member whose store was replaced is started again, as its supervisor would do."""
+    def _step_or_restart(self, who: str) -> None:
+        """Run a step. If the store was replaced, restart the member as its supervisor would."""
         try:
             self.step(who)
         except Replaced:
@@ -298,12 +298,12 @@ class Lab:
             self.start(who)
 
     def expire(self, who: str) -> None:
-        """Let a member's election deadline pass, long after it heard a leader."""
+        """Advance the clock past any leader contact, and expire a member's election timeout."""
         self.now += 2.0
         self[who]._library.election_deadline = self.now
 
     def campaign(self, who: str) -> Leadership:
-        """Let a member campaign as if all others had promised their votes."""
+        """Make a member campaign as if all others had granted its pre-vote."""
         self.expire(who)
         supporters = set(self.ids) - {who}
         term = self.leadership(who).term
@@ -311,7 +311,7 @@ class Lab:
         return self.step(who).leadership
 
     def elect(self, who: str, voters: str) -> None:
-        """Make a member leader with the votes of some others; they hear nothing else."""
+        """Elect a member with the votes of `voters`. The other members receive nothing."""
         self.expire(who)
         for _ in range(3):
             self.step(who)
@@ -325,10 +325,10 @@ class Lab:
 
 @contextmanager
 def lab(ids: str = "ABC", **options: Any) -> Iterator[Lab]:
-    """A lab, closed at the end."""
-    with disks() as folder:
-        table = Lab(folder, ids, **options)
+    """Yield a lab, and stop its members afterwards."""
+    with disks() as directory:
+        cluster = Lab(directory, ids, **options)
         try:
-            yield table
+            yield cluster
         finally:
-            table.crash(*list(table.members))
+            cluster.crash(*list(cluster.members))

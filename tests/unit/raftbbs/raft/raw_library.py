@@ -1,6 +1,7 @@
-"""The installed PySyncObj as it is shipped, driven by hand: to show which flaws it has.
+"""A manually driven cluster of unmodified PySyncObj nodes, to demonstrate the library's flaws.
 
-A simulated clock, ordered connections that deliver when told to, no sockets and no threads.
+It has a simulated clock and ordered connections that deliver on request. It uses no sockets or
+threads.
 """
 
 import pickle
@@ -29,7 +30,7 @@ class RawTransport(Transport):  # type: ignore[misc]
 
 
 class RawMember(SyncObj):  # type: ignore[misc]
-    """Applies opaque commands to a list, as ours does; otherwise the library as it is."""
+    """An unmodified PySyncObj node, except that it appends opaque commands to a list."""
 
     def __init__(self, cluster: "RawCluster", me: str, others: list[str], conf: Any) -> None:
         self.applied: list[bytes] = []
@@ -62,7 +63,7 @@ class RawMember(SyncObj):  # type: ignore[misc]
 
 
 class RawCluster:
-    """Members of the raw library; nobody campaigns unless a test says so."""
+    """A cluster of unmodified PySyncObj nodes. No node campaigns unless the test makes it."""
 
     def __init__(self, ids: str = "ABC", member: type[RawMember] = RawMember, **conf: Any) -> None:
         self.now = 1000.0
@@ -135,7 +136,7 @@ class RawCluster:
 def raw_cluster(
     ids: str = "ABC", member: type[RawMember] = RawMember, **conf: Any
 ) -> Iterator[RawCluster]:
-    """A raw cluster; while it lives the library reads its clock."""
+    """Yield a `RawCluster`, and make the library use the cluster's clock meanwhile."""
     before = syncobj.monotonicTime
     clock = [1000.0]
     syncobj.monotonicTime = lambda: clock[0]

@@ -1,113 +1,113 @@
-"""Histories that took a flaw of the raw library to its end, on our engines.
+"""Scenarios that would trigger a flaw of the unmodified library, run on diegod's engines.
 
-Each returns what the flaw would have broken; tests assert that it holds, and that mutants break it.
+Each returns a value that the flaw would change. Tests assert on it, and mutants must fail them.
 """
 
 from tests.unit.raftbbs.raft.lab import Lab
 
 
-def acknowledge_late(table: Lab) -> int:
-    """F2: an acknowledgement of term 1 arrives in term 3, at the same leader. Five members.
+def acknowledge_late(cluster: Lab) -> int:
+    """Deliver an acknowledgement from term 1 to the same leader in term 3 (F2). Needs five members.
 
-    Returns how many of the two writes of term 3, which two of five members have, are committed.
+    Term 3 has two writes that only two members store. Return how many of them are committed.
     """
-    table.elect("A", "BCDE")
-    table.settle()
+    cluster.elect("A", "BCDE")
+    cluster.settle()
     for number in range(5):
-        table.step("A", b"first%d" % number)
-    table.pump("A", "B")
-    table.step("B")
-    late = list(table.queues["B", "A"])
+        cluster.step("A", b"first%d" % number)
+    cluster.pump("A", "B")
+    cluster.step("B")
+    late = list(cluster.queues["B", "A"])
     for other in "BCDE":
-        table.cut("A", other)
-        table.cut(other, "A")
-    table.elect("C", "DE")
-    table.step("C", b"second")
-    table.join("A")
-    table.settle()
-    table.elect("A", "DE")
-    table.step("A")
+        cluster.cut("A", other)
+        cluster.cut(other, "A")
+    cluster.elect("C", "DE")
+    cluster.step("C", b"second")
+    cluster.join("A")
+    cluster.settle()
+    cluster.elect("A", "DE")
+    cluster.step("A")
     for other in "BCE":
-        table.queues["A", other].clear()
-    before = table.leadership("A").commit_index
-    table.step("A", b"third")
-    table.step("A", b"fourth")
+        cluster.queues["A", other].clear()
+    before = cluster.leadership("A").commit_index
+    cluster.step("A", b"third")
+    cluster.step("A", b"fourth")
     for _ in range(3):
-        table.pump("A", "D")
-        table.step("D")
-        table.pump("D", "A")
-        table.step("A")
-    assert table.leadership("A").commit_index == before
-    table.members["A"].inbox += [("B", frame) for frame in late]
-    table.step("A")
-    return table.leadership("A").commit_index - before
+        cluster.pump("A", "D")
+        cluster.step("D")
+        cluster.pump("D", "A")
+        cluster.step("A")
+    assert cluster.leadership("A").commit_index == before
+    cluster.members["A"].inbox += [("B", frame) for frame in late]
+    cluster.step("A")
+    return cluster.leadership("A").commit_index - before
 
 
-def part_in_campaign(table: Lab) -> float:
-    """One of two members has the longer log and the lower term. Three members.
+def elect_with_longer_log_in_lower_term(cluster: Lab) -> float:
+    """Leave two of three members running, one with the longer log and the lower term.
 
-    Returns after how many seconds the two of them have a leader; 60 when they have none by then.
+    Return the seconds until they elect a leader, or 60 if they fail to.
     """
-    table.elect("A", "BC")
-    table.settle()
-    table.isolate("A")
-    table.step("A", b"only here")
-    table.expire("B")
-    table.step("B")
-    table.pump("B", "C")
-    table.step("C")
-    table.pump("C", "B")
-    assert table.step("B").leadership.term == 2
-    table.crash("C")
-    table.join("A")
+    cluster.elect("A", "BC")
+    cluster.settle()
+    cluster.isolate("A")
+    cluster.step("A", b"only here")
+    cluster.expire("B")
+    cluster.step("B")
+    cluster.pump("B", "C")
+    cluster.step("C")
+    cluster.pump("C", "B")
+    assert cluster.step("B").leadership.term == 2
+    cluster.crash("C")
+    cluster.join("A")
     for who in "AB":
-        table[who]._library.election_deadline = table.now
+        cluster[who]._library.election_deadline = cluster.now
     for tenth in range(600):
-        table.now += 0.1
+        cluster.now += 0.1
         for who in "AB":
-            table.step(who)
-        table.pump_all()
-        if any(table.leadership(who).noop_applied for who in "AB"):
+            cluster.step(who)
+        cluster.pump_all()
+        if any(cluster.leadership(who).noop_applied for who in "AB"):
             return tenth / 10
     return 60.0
 
 
-def restart_between_votes(table: Lab) -> set[str]:
-    """A member votes, crashes once its vote is out, and is asked again in the same term.
+def restart_between_votes(cluster: Lab) -> set[str]:
+    """Crash a member after it votes, then request its vote again in the same term.
 
-    Returns who led in that term: B, C, or both. Three members.
+    Return the leaders of that term: B, C or both. Needs three members.
     """
     leaders = set()
     for candidate, other in (("B", "C"), ("C", "B")):
-        table.campaign(candidate)
-        table.queues[candidate, other].clear()
-        table.pump(candidate, "A")
-        table.step("A")
-        table.pump("A", candidate)
-        if table.step(candidate).leadership.leads:
+        cluster.campaign(candidate)
+        cluster.queues[candidate, other].clear()
+        cluster.pump(candidate, "A")
+        cluster.step("A")
+        cluster.pump("A", candidate)
+        if cluster.step(candidate).leadership.leads:
             leaders.add(candidate)
-        assert table.leadership(candidate).term == 1
-        table.isolate(candidate)
-        table.crash("A")
-        table.start("A")
+        assert cluster.leadership(candidate).term == 1
+        cluster.isolate(candidate)
+        cluster.crash("A")
+        cluster.start("A")
     return leaders
 
 
-def lose_power_after_answer(table: Lab) -> list[bytes]:
-    """A write is acknowledged, then all members lose power and come back.
+def lose_power_after_answer(cluster: Lab) -> list[bytes]:
+    """Crash and restart all three members after a write is acknowledged.
 
-    Returns what the members have then. Three members.
+    Return the payloads that the new leader has applied.
     """
-    table.elect("A", "BC")
-    table.settle()
-    table.step("A", b"acknowledged")
+    cluster.elect("A", "BC")
+    cluster.settle()
+    cluster.step("A", b"acknowledged")
     for _ in range(3):
-        table.pump_all()
+        cluster.pump_all()
         for who in "BCA":
-            table.step(who)
-    assert [answer.result for answer in table.answers.values()] == [b"acknowledged"]
-    table.crash(*"ABC")
-    table.start(*"ABC")
-    table.elect("B", "AC")
-    table.settle()
-    return table.applied("B")
+            cluster.step(who)
+    assert [answer.result for answer in cluster.answers.values()] == [b"acknowledged"]
+    cluster.crash(*"ABC")
+    cluster.start(*"ABC")
+    cluster.elect("B", "AC")
+    cluster.settle()
+    return cluster.applied("B")

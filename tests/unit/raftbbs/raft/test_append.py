@@ -1,4 +1,4 @@
-"""What a follower takes from an append, and the flaws F3 and F12d of the raw library."""
+"""How a follower handles AppendEntries, and the flaws F3 and F12d of the unmodified library."""
 
 from dataclasses import dataclass
 
@@ -13,7 +13,7 @@ from tests.unit.raftbbs.raft.raw_library import SUCCESS, raw_cluster
 
 @dataclass
 class Log:
-    """The terms of the entries 1, 2, …; those before `first_index` can't be looked at."""
+    """A fake log with the terms of entries 1, 2, …. Those before `first_index` are compacted."""
 
     terms: list[int]
     first_index: int = 1
@@ -42,7 +42,7 @@ def message(previous: int, previous_term: int, *terms: int, commit: int = 0) -> 
 
 
 def summary(verdict: Take | Retry) -> tuple[int, ...]:
-    """Previous index and term, how many entries, match, commit index; or where to retry."""
+    """Return (previous index, previous term, entries, match, commit index) or (retry index,)."""
     if isinstance(verdict, Retry):
         return (verdict.next_index,)
     return (
@@ -79,14 +79,14 @@ def summary(verdict: Take | Retry) -> tuple[int, ...]:
         "but never below what is committed",
     ],
 )
-def test_a_follower_takes_what_is_proven(
+def test_follower_accepts_only_entries_that_the_append_proves(
     terms: list[int], commit: int, sent: AppendEntries, expected: tuple[int, ...]
 ) -> None:
     assert summary(reconcile(Log(terms), commit, sent)) == expected
 
 
 @pytest.mark.parametrize("sent", [message(2, 2), message(1, 0, 2), message(1, 0, 1, 2)])
-def test_a_conflict_with_what_is_committed_ends_the_member(sent: AppendEntries) -> None:
+def test_conflict_with_a_committed_entry_is_fatal(sent: AppendEntries) -> None:
     with pytest.raises(Fatal, match="committed"):
         reconcile(Log([0, 1, 1]), 3, sent)
 
@@ -108,12 +108,14 @@ def test_a_conflict_with_what_is_committed_ends_the_member(sent: AppendEntries) 
         "where it begins",
     ],
 )
-def test_what_was_cut_off_agrees(sent: AppendEntries, expected: tuple[int, ...]) -> None:
+def test_compacted_entries_are_treated_as_matching(
+    sent: AppendEntries, expected: tuple[int, ...]
+) -> None:
     log = Log([0, 1, 1, 1, 1, 1], first_index=4)
     assert summary(reconcile(log, 5, sent)) == expected
 
 
-def test_raw_a_resent_range_removes_acknowledged_entries() -> None:
+def test_raw_resent_range_removes_acknowledged_entries() -> None:
     """F3: with one lost connection and two outstanding resets, 14 committed entries vanish."""
     with raw_cluster(appendEntriesBatchSizeBytes=400) as raw:
         raw.elect("A", "BC")
@@ -151,15 +153,15 @@ def test_raw_a_resent_range_removes_acknowledged_entries() -> None:
         assert len(set(acknowledged) - set(raw["C"].applied)) > 10
 
 
-def test_a_resent_range_removes_nothing() -> None:
-    with lab() as table:
-        table.elect("A", "BC")
-        table.settle()
+def test_resent_range_does_not_truncate_the_log() -> None:
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
         for number in range(12):
-            table.step("A", b"%d" % number)
-        table.settle()
-        follower, end = table["B"], table.leadership("B").log_last
-        old = table["A"]._journal.entry(end - 9)
+            cluster.step("A", b"%d" % number)
+        cluster.settle()
+        follower, end = cluster["B"], cluster.leadership("B").log_last
+        old = cluster["A"]._journal.entry(end - 9)
         resent = AppendEntries(
             term=1,
             commit_index=1 << 40,
@@ -168,14 +170,14 @@ def test_a_resent_range_removes_nothing() -> None:
             previous_term=old[2],
             entries=[
                 LogEntry(index=i, term=t, command=c)
-                for c, i, t in (table["A"]._journal.entry(end - n) for n in range(8, 4, -1))
+                for c, i, t in (cluster["A"]._journal.entry(end - n) for n in range(8, 4, -1))
             ],
             round=1,
         )
-        table.queues["A", "B"].clear()
-        table.queues["A", "B"].append(RaftFrame(append_entries=resent))
-        table.pump("A", "B")
-        result = table.step("B")
+        cluster.queues["A", "B"].clear()
+        cluster.queues["A", "B"].append(RaftFrame(append_entries=resent))
+        cluster.pump("A", "B")
+        result = cluster.step("B")
         assert follower.leadership().log_last == end
         [(_, reply)] = result.outbox
         assert reply.append_reply.success
@@ -183,31 +185,31 @@ def test_a_resent_range_removes_nothing() -> None:
 
 
 def _conflict(entries: int) -> int:
-    """Heartbeats until a member with so many lost entries agrees with the new leader."""
-    with lab() as table:
-        table.elect("A", "BC")
-        table.settle()
-        table.isolate("A")
+    """Return the heartbeats that a member with this many conflicting entries needs to catch up."""
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
+        cluster.isolate("A")
         for number in range(entries):
-            table.step("A", b"lost%d" % number)
-        table.elect("B", "C")
+            cluster.step("A", b"lost%d" % number)
+        cluster.elect("B", "C")
         for number in range(entries + 20):
-            table.step("B", b"kept%d" % number)
-        table.settle("BC")
-        while table.step("B", seconds=0.3).leadership.leads:
-            table.queues["B", "C"].clear()
-        table.elect("C", "B")  # who begins to send at its own end, beyond A's
-        table.settle("BC")
-        table.join("A")
+            cluster.step("B", b"kept%d" % number)
+        cluster.settle("BC")
+        while cluster.step("B", seconds=0.3).leadership.leads:
+            cluster.queues["B", "C"].clear()
+        cluster.elect("C", "B")  # C starts sending from its last index, which is past A's
+        cluster.settle("BC")
+        cluster.join("A")
         for heartbeats in range(100):
-            if table.applied("A") == table.applied("B") and len(table.applied("A")) > entries:
+            if cluster.applied("A") == cluster.applied("B") and len(cluster.applied("A")) > entries:
                 return heartbeats
-            table.settle(rounds=1)
-        raise AssertionError(table.leadership("A"))
+            cluster.settle(rounds=1)
+        raise AssertionError(cluster.leadership("A"))
 
 
-def test_raw_a_conflict_is_walked_back_one_entry_a_heartbeat() -> None:
-    """F12d: 100 conflicting entries take more than 100 heartbeats to heal."""
+def test_raw_conflict_backtracks_one_entry_per_heartbeat() -> None:
+    """F12d: 100 conflicting entries take more than 100 heartbeats to resolve."""
     with raw_cluster() as raw:
         raw.elect("A", "BC")
         raw.settle("ABC")
@@ -228,5 +230,5 @@ def test_raw_a_conflict_is_walked_back_one_entry_a_heartbeat() -> None:
         assert raw["A"].applied != raw["B"].applied
 
 
-def test_a_conflict_is_walked_back_one_term_a_heartbeat() -> None:
+def test_conflict_backtracks_one_term_per_heartbeat() -> None:
     assert _conflict(100) < 10

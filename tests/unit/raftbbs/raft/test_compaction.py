@@ -1,4 +1,4 @@
-"""Logs that are cut behind what is applied."""
+"""Log compaction of applied entries."""
 
 from itertools import pairwise
 
@@ -10,75 +10,75 @@ from tests.unit.raftbbs.raft.lab import Lab, lab
 from tests.unit.raftbbs.raft.raw_library import raw_cluster
 
 
-def test_a_log_keeps_its_newest_entries_and_is_cut_in_portions() -> None:
-    with lab("A", limits=LogLimits(log_kept_entries=10, log_cut_entries=4)) as table:
+def test_log_is_compacted_in_batches_and_retains_recent_entries() -> None:
+    with lab("A", limits=LogLimits(log_kept_entries=10, log_cut_entries=4)) as cluster:
         firsts = []
         for number in range(30):
-            table.step("A", b"%d" % number)
-            table.settle(rounds=1)
-            view = table.leadership("A")
+            cluster.step("A", b"%d" % number)
+            cluster.settle(rounds=1)
+            view = cluster.leadership("A")
             firsts.append(view.log_first)
             assert view.applied_index - view.log_first >= 10 or view.log_first == 1
         assert sorted(set(firsts)) == [1, 5, 9, 13, 17, 21]
-        table.crash("A")
-        table.start("A")
-        assert table.leadership("A").log_first == 21
-        assert len(table.applied("A")) == 30
+        cluster.crash("A")
+        cluster.start("A")
+        assert cluster.leadership("A").log_first == 21
+        assert len(cluster.applied("A")) == 30
 
 
-def test_a_backlog_is_cut_by_one_portion_a_step() -> None:
-    with lab("A", limits=LogLimits(log_kept_entries=4, log_cut_entries=4)) as table:
-        table.settle()
-        table.step("A", *(b"%d" % number for number in range(40)))
+def test_backlog_is_compacted_by_one_batch_per_step() -> None:
+    with lab("A", limits=LogLimits(log_kept_entries=4, log_cut_entries=4)) as cluster:
+        cluster.settle()
+        cluster.step("A", *(b"%d" % number for number in range(40)))
         firsts = []
         for _ in range(12):
-            table.step("A")
-            firsts.append(table.leadership("A").log_first)
+            cluster.step("A")
+            firsts.append(cluster.leadership("A").log_first)
         assert {after - before for before, after in pairwise(firsts)} == {0, 4}
         assert firsts[-1] > 30
 
 
-def test_a_cut_is_in_the_transaction_of_its_step() -> None:
-    with lab("A", limits=LogLimits(log_kept_entries=4, log_cut_entries=1)) as table:
-        table.settle()
+def test_compaction_rolls_back_with_a_failed_step() -> None:
+    with lab("A", limits=LogLimits(log_kept_entries=4, log_cut_entries=1)) as cluster:
+        cluster.settle()
         for number in range(9):
-            table.step("A", b"%d" % number)
-        before = table.leadership("A").log_first
-        table.members["A"].environment.before_commit = lambda: 1 / 0  # type: ignore[assignment]
+            cluster.step("A", b"%d" % number)
+        before = cluster.leadership("A").log_first
+        cluster.members["A"].environment.before_commit = lambda: 1 / 0  # type: ignore[assignment]
         with pytest.raises(ZeroDivisionError):
-            table.step("A", b"lost")
-        assert table["A"]._journal.first_index > before > 1
-        table.crash("A")
-        table.members["A"] = table.member_class(table, "A")
-        assert table.leadership("A").log_first == before
+            cluster.step("A", b"lost")
+        assert cluster["A"]._journal.first_index > before > 1
+        cluster.crash("A")
+        cluster.members["A"] = cluster.member_class(cluster, "A")
+        assert cluster.leadership("A").log_first == before
 
 
-def test_what_is_not_applied_is_never_cut() -> None:
+def test_unapplied_entries_are_never_compacted() -> None:
     limits = LogLimits(log_kept_entries=0, log_cut_entries=1, apply_entries=1)
-    with lab("A", limits=limits) as table:
-        table.settle()
-        table.step("A", *(b"%d" % number for number in range(9)))
+    with lab("A", limits=limits) as cluster:
+        cluster.settle()
+        cluster.step("A", *(b"%d" % number for number in range(9)))
         for _ in range(12):
-            view = table.step("A").leadership
+            view = cluster.step("A").leadership
             assert view.log_first <= view.applied_index
-        assert len(table.applied("A")) == 9
+        assert len(cluster.applied("A")) == 9
 
 
-def test_a_member_that_lacks_only_what_is_kept_needs_no_copy() -> None:
-    with lab(limits=LogLimits(log_kept_entries=50, log_cut_entries=2)) as table:
-        table.elect("A", "BC")
-        table.settle()
-        table.isolate("C")
+def test_follower_that_lacks_only_retained_entries_needs_no_snapshot() -> None:
+    with lab(limits=LogLimits(log_kept_entries=50, log_cut_entries=2)) as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
+        cluster.isolate("C")
         for payload in WRITTEN:
-            table.step("A", payload)
-        table.settle("AB")
-        table.join("C")
-        table.settle()
-        assert table.applied("C") == WRITTEN
-        assert table.notices == table.replaced == []
+            cluster.step("A", payload)
+        cluster.settle("AB")
+        cluster.join("C")
+        cluster.settle()
+        assert cluster.applied("C") == WRITTEN
+        assert cluster.notices == cluster.replaced == []
 
 
-def test_raw_a_member_that_lacks_two_entries_needs_everything() -> None:
+def test_raw_follower_two_entries_behind_needs_a_snapshot() -> None:
     """F16: compaction keeps two entries."""
     with raw_cluster() as raw:
         raw.elect("A", "BC")
@@ -96,38 +96,38 @@ def test_raw_a_member_that_lacks_two_entries_needs_everything() -> None:
         assert all("serialized" in message for message in sent)
 
 
-def test_a_copy_is_dropped_when_nobody_uses_it_and_the_log_goes_on(parted: Lab) -> None:
-    parted.join("C")
-    parted.settle(rounds=60)
-    pinned = parted["A"]._upload.pinned_index
+def test_unused_snapshot_is_deleted_and_compaction_resumes(lagging: Lab) -> None:
+    lagging.join("C")
+    lagging.settle(rounds=60)
+    pinned = lagging["A"]._upload.pinned_index
     assert pinned is not None
     for number in range(30):
-        parted.step("A", b"more%d" % number)
-        parted.settle(rounds=1)
-    assert parted.leadership("A").log_first <= pinned < parted.leadership("B").log_first
-    assert parted["A"]._upload._folder.exists()
-    parted.now += Timing().snapshot_kept_s
-    parted.settle()
-    assert parted["A"]._upload.pinned_index is None
-    assert not parted["A"]._upload._folder.exists()
+        lagging.step("A", b"more%d" % number)
+        lagging.settle(rounds=1)
+    assert lagging.leadership("A").log_first <= pinned < lagging.leadership("B").log_first
+    assert lagging["A"]._upload._directory.exists()
+    lagging.now += Timing().snapshot_kept_s
+    lagging.settle()
+    assert lagging["A"]._upload.pinned_index is None
+    assert not lagging["A"]._upload._directory.exists()
     for number in range(20):
-        parted.step("A", b"still more%d" % number)
-        parted.settle(rounds=1)
-    assert parted.leadership("A").log_first > pinned
+        lagging.step("A", b"still more%d" % number)
+        lagging.settle(rounds=1)
+    assert lagging.leadership("A").log_first > pinned
 
 
-def test_a_log_that_is_half_full_is_not_kept_for_a_copy() -> None:
+def test_snapshot_stops_pinning_a_half_full_log() -> None:
     limits = LogLimits(40, 4, 2, snapshot_chunk_bytes=8 << 10)
-    with lab(limits=limits) as table:
-        leave_behind(table)
-        table.join("C")
-        table.settle(rounds=3)
-        table.crash("C")
+    with lab(limits=limits) as cluster:
+        leave_behind(cluster)
+        cluster.join("C")
+        cluster.settle(rounds=3)
+        cluster.crash("C")
         for number in range(60):
-            table.step("A", b"more%d" % number)
-            table.settle("AB", rounds=1)
-        assert {answer.status for answer in table.answers.values()} == {AnswerStatus.OK}
-        table.start("C")
-        table.settle(rounds=90)
-        assert table.replaced == ["C"]
-        assert len(table.applied("C")) == 80
+            cluster.step("A", b"more%d" % number)
+            cluster.settle("AB", rounds=1)
+        assert {answer.status for answer in cluster.answers.values()} == {AnswerStatus.OK}
+        cluster.start("C")
+        cluster.settle(rounds=90)
+        assert cluster.replaced == ["C"]
+        assert len(cluster.applied("C")) == 80

@@ -1,9 +1,8 @@
-"""Histories under faults in which one member's state goes wrong: it leaves, and only it.
+"""Simulations with faults in which one member's state diverges. Only that member is quarantined.
 
-The state of a member is that of the simulation, with a chain of hashes over it as the bulletin
-board has one. From a moment chosen by chance one member applies every entry wrongly, also to a
-state that it takes over from another. After the faults a majority of the others must make
-progress, and all of them agree, as in every history.
+Each member has the simulation's state plus a hash chain like that of the BBS. From a random time
+on, one member applies every entry incorrectly, even after it installs a snapshot. After the faults,
+a majority of the others must make progress and all of them must agree, as in every simulation.
 """
 
 import hashlib
@@ -28,12 +27,12 @@ _LAST = b"last"
 
 
 class Chain:
-    """A `ReplicatedState`: each entry's hash is of the one before it and of the entry."""
+    """A `ReplicatedState` in which each hash covers the previous hash and the entry."""
 
     def __init__(self, environment: Environment) -> None:
         self._table = environment.table("chain")
 
-    def goes_on(self, transaction: WriteTransaction, index: int, command: bytes) -> None:
+    def extend(self, transaction: WriteTransaction, index: int, command: bytes) -> None:
         before = transaction.get(self._table, _LAST) or b""
         digest = hashlib.blake2b(before + b"%d " % index + command, digest_size=32).digest()
         transaction.put(self._table, _LAST, digest)
@@ -56,20 +55,20 @@ class Chain:
         return int.from_bytes(keys[-1], "big") if keys else 0
 
 
-class Compared(World):
-    """A world whose members compare their states."""
+class ComparingWorld(World):
+    """A simulated cluster whose members compare state hashes."""
 
-    def __init__(self, seed: int, folder: Path, members: int = 3) -> None:
+    def __init__(self, seed: int, directory: Path, members: int = 3) -> None:
         self.chains: dict[Environment, Chain] = {}
         self.wrong = ""
-        """Who applies wrongly by now."""
-        super().__init__(seed, folder, members=members, engine_class=self._engine)  # type: ignore[arg-type]
+        """The member that applies entries incorrectly, or "" while there is none."""
+        super().__init__(seed, directory, members=members, engine_class=self._engine)  # type: ignore[arg-type]
 
     def _engine(
-        self, environment: Environment, birth: StoreIdentity, *rest: Any, **options: Any
+        self, environment: Environment, store_identity: StoreIdentity, *rest: Any, **options: Any
     ) -> Engine:
         chain = self.chains[environment] = Chain(environment)
-        return Engine(environment, birth, *rest, state=chain, **options)
+        return Engine(environment, store_identity, *rest, state=chain, **options)
 
     def _applier(self, member: Member) -> Callable[[WriteTransaction, int, bytes], bytes]:
         apply = super()._applier(member)
@@ -78,39 +77,39 @@ class Compared(World):
             assert member.environment is not None
             is_wrong = member is self.members.get(self.wrong)
             seen = command + b"altered" if is_wrong else command
-            self.chains[member.environment].goes_on(transaction, index, seen)
+            self.chains[member.environment].extend(transaction, index, seen)
             return apply(transaction, index, command)
 
         return applied
 
-    def go_wrong(self, who: str) -> None:
+    def diverge(self, who: str) -> None:
         self.wrong = who
 
     def check_agreement(self) -> None:
-        """Whoever was dead all the time has not applied enough yet to be found out."""
+        """Keep writing until a quarantine occurs: a member that was down has applied too little."""
         self.heal(tuple(sorted(self.members)))
         self._try_until(lambda: bool(self.quarantined), self._propose_to_leader)
         super().check_agreement()
 
 
 @pytest.fixture
-def folder() -> Iterator[Path]:
-    with disks() as folder:
-        yield folder
+def directory() -> Iterator[Path]:
+    with disks() as directory:
+        yield directory
 
 
-def seeds(quick: int, *all_of_them: int) -> list[object]:
-    """The first few in each run, the others where it may take long."""
-    others = (pytest.param(seed, marks=pytest.mark.long) for seed in all_of_them[quick:])
-    return [*all_of_them[:quick], *others]
+def seeds(quick: int, *all_seeds: int) -> list[object]:
+    """Return the seeds as parameters. All but the first `quick` ones are marked `long`."""
+    others = (pytest.param(seed, marks=pytest.mark.long) for seed in all_seeds[quick:])
+    return [*all_seeds[:quick], *others]
 
 
 @pytest.mark.parametrize("seed", seeds(3, *range(10)))
-def test_the_member_whose_state_goes_wrong_leaves_and_only_it(folder: Path, seed: int) -> None:
-    chance = random.Random(seed)
-    world = Compared(seed, folder, members=chance.choice((3, 5)))
-    wrong = chance.choice(sorted(world.members))
-    world.at(chance.uniform(1.0, SECONDS / 2), lambda: world.go_wrong(wrong))
+def test_only_the_diverged_member_is_quarantined(directory: Path, seed: int) -> None:
+    rng = random.Random(seed)
+    world = ComparingWorld(seed, directory, members=rng.choice((3, 5)))
+    wrong = rng.choice(sorted(world.members))
+    world.at(rng.uniform(1.0, SECONDS / 2), lambda: world.diverge(wrong))
     world.run(SECONDS)
     assert world.violations == []
     assert list(world.quarantined) == [wrong]
@@ -118,8 +117,8 @@ def test_the_member_whose_state_goes_wrong_leaves_and_only_it(folder: Path, seed
 
 
 @pytest.mark.parametrize("seed", seeds(1, *range(100, 106)))
-def test_members_that_apply_the_same_never_leave(folder: Path, seed: int) -> None:
-    world = Compared(seed, folder).run(SECONDS, Faults())
+def test_members_with_equal_states_are_never_quarantined(directory: Path, seed: int) -> None:
+    world = ComparingWorld(seed, directory).run(SECONDS, Faults())
     assert world.violations == []
     assert world.quarantined == {}
     assert world.chains

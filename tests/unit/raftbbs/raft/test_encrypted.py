@@ -1,4 +1,4 @@
-"""Members whose stores are encrypted: the log, copies between them, and a change of the key."""
+"""Members with encrypted stores: the log, snapshots and key rotation."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -7,12 +7,12 @@ from itertools import count
 import pytest
 
 from diegod.raftbbs.raft.engine import Engine
-from diegod.raftbbs.raft.snapshot import INCOMING_FOLDER
+from diegod.raftbbs.raft.snapshot import INCOMING_DIRECTORY
 from diegod.raftbbs.store import rekeying
 from diegod.raftbbs.store.environment import DATA_FILE
 from diegod.raftbbs.store.rekeying import NEVER, RekeyingProgress, Slice
 from diegod.security.at_rest import NO_KEYS, Keyring
-from tests.unit.raftbbs.raft.behind import SMALL, WRITTEN, Later, leave_behind
+from tests.unit.raftbbs.raft.behind import SMALL, WRITTEN, DeferredBackground, leave_behind
 from tests.unit.raftbbs.raft.lab import Lab, lab
 from tests.unit.raftbbs.store.keyrings import ring
 
@@ -21,46 +21,46 @@ PAUSE_S = Slice().pause_s
 
 
 @contextmanager
-def parted(**keyrings: Keyring) -> Iterator[Lab]:
-    """C is far behind, and away; every member has its own keys."""
-    with lab(limits=SMALL, keyrings=keyrings) as table:
-        leave_behind(table)
-        yield table
+def lagging(**keyrings: Keyring) -> Iterator[Lab]:
+    """Yield a cluster in which C is isolated and needs a snapshot. Each member has its own keys."""
+    with lab(limits=SMALL, keyrings=keyrings) as cluster:
+        leave_behind(cluster)
+        yield cluster
 
 
-def on_disk(table: Lab, who: str) -> bytes:
-    return (table.folder / who / DATA_FILE).read_bytes()
+def on_disk(cluster: Lab, who: str) -> bytes:
+    return (cluster.directory / who / DATA_FILE).read_bytes()
 
 
-def restart(table: Lab, who: str, keyring: Keyring) -> None:
-    table.crash(who)
-    table.keyrings[who] = keyring
-    table.start(who)
+def restart(cluster: Lab, who: str, keyring: Keyring) -> None:
+    cluster.crash(who)
+    cluster.keyrings[who] = keyring
+    cluster.start(who)
 
 
-def test_nothing_of_a_command_is_readable_on_disk() -> None:
+def test_encrypted_store_contains_no_plaintext_commands() -> None:
     for keyring, is_found in ((A, False), (NO_KEYS, True)):
-        with lab(keyrings=dict.fromkeys("ABC", keyring)) as table:
-            table.elect("A", "BC")
-            table.step("A", b"a canary in the log and in the state")
-            table.settle()
-            assert table.applied("B")[-1] == b"a canary in the log and in the state"
+        with lab(keyrings=dict.fromkeys("ABC", keyring)) as cluster:
+            cluster.elect("A", "BC")
+            cluster.step("A", b"a canary in the log and in the state")
+            cluster.settle()
+            assert cluster.applied("B")[-1] == b"a canary in the log and in the state"
             for each in "ABC":
-                assert (b"canary in the log" in on_disk(table, each)) == is_found
+                assert (b"canary in the log" in on_disk(cluster, each)) == is_found
 
 
-def test_members_with_different_keys_are_one_cluster() -> None:
-    with lab(keyrings={"A": A, "B": B}) as table:
-        table.elect("A", "BC")
-        table.step("A", b"one")
-        table.settle()
+def test_members_with_different_keys_replicate_to_each_other() -> None:
+    with lab(keyrings={"A": A, "B": B}) as cluster:
+        cluster.elect("A", "BC")
+        cluster.step("A", b"one")
+        cluster.settle()
         for who, keyring in (("B", ring("B")), ("C", A)):
-            restart(table, who, keyring)
-        table.settle()
-        table.step("A", b"two")
-        table.settle()
+            restart(cluster, who, keyring)
+        cluster.settle()
+        cluster.step("A", b"two")
+        cluster.settle()
         for each in "ABC":
-            assert table.applied(each) == [b"one", b"two"]
+            assert cluster.applied(each) == [b"one", b"two"]
 
 
 @pytest.mark.parametrize(
@@ -73,87 +73,87 @@ def test_members_with_different_keys_are_one_cluster() -> None:
         (ring("B"), ring("A", "B"), ("A",)),
     ],
 )
-def test_a_copy_is_taken_over_and_comes_under_the_receivers_key(
+def test_installed_snapshot_is_reencrypted_with_the_receivers_key(
     maker: Keyring, receiver: Keyring, needed: tuple[str, ...]
 ) -> None:
-    with parted(A=maker, B=maker, C=receiver) as table:
-        table.join("C")
-        table.settle(rounds=60)
-        assert table.replaced == ["C"]
-        assert table.applied("C") == WRITTEN
-        assert table["C"].rekeying.progress == RekeyingProgress(100, receiver.active, needed)
-        restart(table, "C", ring(receiver.active))
-        table.step("A", b"after")
-        table.settle()
-        assert table.applied("C") == [*WRITTEN, b"after"]
+    with lagging(A=maker, B=maker, C=receiver) as cluster:
+        cluster.join("C")
+        cluster.settle(rounds=60)
+        assert cluster.replaced == ["C"]
+        assert cluster.applied("C") == WRITTEN
+        assert cluster["C"].rekeying.progress == RekeyingProgress(100, receiver.active, needed)
+        restart(cluster, "C", ring(receiver.active))
+        cluster.step("A", b"after")
+        cluster.settle()
+        assert cluster.applied("C") == [*WRITTEN, b"after"]
 
 
 @pytest.mark.parametrize("receiver", [NO_KEYS, ring("B")])
-def test_a_copy_whose_key_is_not_at_hand_is_refused(receiver: Keyring) -> None:
-    with parted(A=A, B=A, C=receiver) as table:
-        table.join("C")
-        table.settle(rounds=60)
-        assert table.replaced == []
-        refusal = 'it cannot be read: the store is encrypted with the key "A"'
-        assert any(refusal in said for said in table.notices)
-        assert not (table.folder / "C" / INCOMING_FOLDER / DATA_FILE).exists()
-        restart(table, "C", ring(receiver.active, "A"))
-        table.settle(rounds=60)
-        assert table.replaced == ["C"]
-        assert table.applied("C") == WRITTEN
+def test_snapshot_with_an_unknown_key_is_rejected(receiver: Keyring) -> None:
+    with lagging(A=A, B=A, C=receiver) as cluster:
+        cluster.join("C")
+        cluster.settle(rounds=60)
+        assert cluster.replaced == []
+        expected = 'it cannot be read: the store is encrypted with the key "A"'
+        assert any(expected in notice for notice in cluster.notices)
+        assert not (cluster.directory / "C" / INCOMING_DIRECTORY / DATA_FILE).exists()
+        restart(cluster, "C", ring(receiver.active, "A"))
+        cluster.settle(rounds=60)
+        assert cluster.replaced == ["C"]
+        assert cluster.applied("C") == WRITTEN
 
 
-def test_a_copy_under_an_old_key_is_served_no_more() -> None:
-    """A and B have left the key A behind; C was never told of it."""
-    with parted(A=A, B=A, C=ring("B")) as table:
-        table.join("C")
-        table.settle("AC", rounds=4)
-        assert table["A"]._upload._copy is not None
-        table.isolate("C")
-        restart(table, "A", B)
-        table.elect("A", "B")
-        table.join("C")
-        table.settle(rounds=60)
-        assert table.replaced == ["C"]
-        assert table.applied("C") == WRITTEN
+def test_snapshot_with_an_old_key_is_not_served_after_rotation() -> None:
+    """The leader rotates from key A to key B. Member C never had key A."""
+    with lagging(A=A, B=A, C=ring("B")) as cluster:
+        cluster.join("C")
+        cluster.settle("AC", rounds=4)
+        assert cluster["A"]._upload._snapshot is not None
+        cluster.isolate("C")
+        restart(cluster, "A", B)
+        cluster.elect("A", "B")
+        cluster.join("C")
+        cluster.settle(rounds=60)
+        assert cluster.replaced == ["C"]
+        assert cluster.applied("C") == WRITTEN
 
 
 @pytest.mark.parametrize("is_made_before_the_end", [False, True])
-def test_a_copy_that_needs_the_old_key_too_goes_with_it(
+def test_snapshot_started_during_key_rotation_is_dropped_afterwards(
     monkeypatch: pytest.MonkeyPatch, is_made_before_the_end: bool
 ) -> None:
     monkeypatch.setattr(rekeying, "Slice", lambda: Slice(values=3, pause_s=0.3))
-    later = Later()
-    with lab(limits=SMALL, keyrings={"A": A, "B": A, "C": ring("B")}, background=later) as table:
-        leave_behind(table)
-        restart(table, "A", B)
-        table.elect("A", "B")
-        table.join("C")
-        table.settle("AC", rounds=2)
+    later = DeferredBackground()
+    with lab(limits=SMALL, keyrings={"A": A, "B": A, "C": ring("B")}, background=later) as cluster:
+        leave_behind(cluster)
+        restart(cluster, "A", B)
+        cluster.elect("A", "B")
+        cluster.join("C")
+        cluster.settle("AC", rounds=2)
         assert later.waiting
         if is_made_before_the_end:
             later.finish()
-            table.settle("AB", rounds=1)
-            assert table["A"]._upload._copy is not None
-        assert table["A"].rekeying.due_at() != NEVER
-        table.settle("AB", rounds=80)
-        assert table["A"].rekeying.due_at() == NEVER
+            cluster.settle("AB", rounds=1)
+            assert cluster["A"]._upload._snapshot is not None
+        assert cluster["A"].rekeying.due_at() != NEVER
+        cluster.settle("AB", rounds=80)
+        assert cluster["A"].rekeying.due_at() == NEVER
         later.finish()
-        table.settle("AB", rounds=1)
-        assert table["A"]._upload._copy is None
+        cluster.settle("AB", rounds=1)
+        assert cluster["A"]._upload._snapshot is None
 
 
 @pytest.fixture
 def alone() -> Iterator[Lab]:
-    with lab("A") as table:
+    with lab("A") as cluster:
         for number in range(100):
-            table.step("A", b"%d" % number)
-            table.step("A")
-        yield table
+            cluster.step("A", b"%d" % number)
+            cluster.step("A")
+        yield cluster
 
 
 def until_done(engine: Engine, now: float) -> tuple[float, int]:
-    """Step when a step is due, until no more slice is: (then, steps)."""
+    """Step at each deadline until rekeying finishes. Return the time and the number of steps."""
     for steps in count():
         if engine.rekeying.due_at() == NEVER:
             return now, steps
@@ -162,7 +162,7 @@ def until_done(engine: Engine, now: float) -> tuple[float, int]:
     raise AssertionError
 
 
-def test_a_change_of_the_key_is_made_beside_the_ticks_and_then_is_over(
+def test_key_rotation_runs_in_slices_and_leaves_the_member_idle(
     alone: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(rekeying, "Slice", lambda: Slice(values=10))
@@ -175,15 +175,15 @@ def test_a_change_of_the_key_is_made_beside_the_ticks_and_then_is_over(
     assert 10 <= steps <= 40
     assert then - alone.now == pytest.approx(steps * PAUSE_S, abs=0.2)
     began, steps = then, 0
-    while then < began + 1.0:  # an idle member has its heartbeats, and nothing else to do
+    while then < began + 1.0:  # an idle member wakes only for heartbeats
         then, steps = max(then, engine.next_deadline()), steps + 1
         engine.step([], [], [], then)
     assert steps <= 13
     assert alone.applied("A") == expected
 
 
-class Crashed(Exception):  # noqa: N818 - it names an event
-    """Raised where a process would be gone."""
+class Crashed(Exception):  # noqa: N818 - named for the event
+    """A simulated process crash."""
 
 
 def crash_at(number: int) -> Callable[[], None]:
@@ -196,7 +196,7 @@ def crash_at(number: int) -> Callable[[], None]:
     return before_commit
 
 
-def test_it_goes_on_after_a_crash_at_any_commit(
+def test_key_rotation_resumes_after_a_crash_at_any_commit(
     alone: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(rekeying, "Slice", lambda: Slice(values=25))

@@ -1,4 +1,4 @@
-"""Members of different epochs refuse one another."""
+"""Members of different epochs reject each other."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -12,74 +12,78 @@ from tests.unit.raftbbs.raft.lab import Lab, lab
 
 
 @pytest.fixture
-def table() -> Iterator[Lab]:
-    with lab() as table:
-        table.elect("A", "BC")
-        table.step("A", b"one")
-        table.settle()
-        yield table
+def cluster() -> Iterator[Lab]:
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.step("A", b"one")
+        cluster.settle()
+        yield cluster
 
 
-def _put_into_epoch(table: Lab, who: str, epoch: int) -> None:
-    """As after a recovery that still names all three: nobody else stands in the way."""
-    table.crash(who)
-    environment, birth = identity.load(table.folder / who, durable=False)
+def _restart_in_epoch(cluster: Lab, who: str, epoch: int) -> None:
+    """Restart a member in another epoch, as after a recovery that retains all three members."""
+    cluster.crash(who)
+    environment, store_identity = identity.load(cluster.directory / who, durable=False)
     meta = environment.table(META_TABLE)
     with environment.begin_write() as transaction:
-        identity.write(transaction, meta, replace(birth, epoch=epoch))
+        identity.write(transaction, meta, replace(store_identity, epoch=epoch))
     environment.close()
-    table.start(who)
+    cluster.start(who)
 
 
-def _reasons(table: Lab, who: str, peer: str) -> set[str]:
-    return {refusal.reason for by, refusal in table.refused if (by, refusal.peer) == (who, peer)}
+def _reasons(cluster: Lab, who: str, peer: str) -> set[str]:
+    return {
+        rejection.reason for by, rejection in cluster.refused if (by, rejection.peer) == (who, peer)
+    }
 
 
-def test_each_refuses_the_other_and_says_why(table: Lab) -> None:
-    _put_into_epoch(table, "B", 2)
-    table.settle()
+def test_members_of_different_epochs_reject_each_other_with_a_reason(cluster: Lab) -> None:
+    _restart_in_epoch(cluster, "B", 2)
+    cluster.settle()
     assert any(
-        "its store has epoch 2, but this member has epoch 1" in r for r in _reasons(table, "A", "B")
+        "its store has epoch 2, but this member has epoch 1" in r
+        for r in _reasons(cluster, "A", "B")
     )
     assert any(
-        "its store has epoch 1, but this member has epoch 2" in r for r in _reasons(table, "B", "A")
+        "its store has epoch 1, but this member has epoch 2" in r
+        for r in _reasons(cluster, "B", "A")
     )
-    assert any("join again (diegod bbs join)" in reason for reason in _reasons(table, "B", "C"))
+    assert any("join again (diegod bbs join)" in reason for reason in _reasons(cluster, "B", "C"))
 
 
-def test_nothing_is_replicated_between_epochs(table: Lab) -> None:
-    _put_into_epoch(table, "B", 2)
-    before = table.applied("B")
-    table.step("A", b"two")
-    table.settle()
-    assert table.applied("A")[-1] == b"two"  # A and C are a majority of their epoch
-    assert table.applied("B") == before
+def test_nothing_is_replicated_between_epochs(cluster: Lab) -> None:
+    _restart_in_epoch(cluster, "B", 2)
+    before = cluster.applied("B")
+    cluster.step("A", b"two")
+    cluster.settle()
+    assert cluster.applied("A")[-1] == b"two"  # A and C are a majority of their epoch
+    assert cluster.applied("B") == before
 
 
-def test_one_of_a_later_epoch_gets_no_vote(table: Lab) -> None:
-    _put_into_epoch(table, "B", 2)
-    table.crash("A")
-    table.expire("B")
+def test_candidate_of_a_later_epoch_gets_no_vote(cluster: Lab) -> None:
+    _restart_in_epoch(cluster, "B", 2)
+    cluster.crash("A")
+    cluster.expire("B")
     for _ in range(4):
-        table.step("B")
-        table.pump("B", "C")
-        table.step("C")
-        table.pump("C", "B")
-    assert not table.step("B").leadership.leads
+        cluster.step("B")
+        cluster.pump("B", "C")
+        cluster.step("C")
+        cluster.pump("C", "B")
+    assert not cluster.step("B").leadership.leads
 
 
-def test_a_member_that_says_no_epoch_is_of_the_first(table: Lab) -> None:
-    """The release before this one knows of none."""
+def test_hello_without_an_epoch_is_treated_as_the_first_epoch(cluster: Lab) -> None:
+    """Older releases do not send an epoch."""
     hello = RaftHello(cluster_id="cluster", member_id="B", store_id="store-B", store_format=2)
-    table.refused.clear()
-    table.members["A"].inbox.append(("B", RaftFrame(hello=hello)))
-    table.step("A")
-    assert _reasons(table, "A", "B") == set()
+    cluster.refused.clear()
+    cluster.members["A"].inbox.append(("B", RaftFrame(hello=hello)))
+    cluster.step("A")
+    assert _reasons(cluster, "A", "B") == set()
 
 
-def test_its_own_epoch_is_in_its_hello(table: Lab) -> None:
-    _put_into_epoch(table, "B", 7)
-    table.isolate("B")
-    table.link("B", "A")
-    (hello,) = [f.hello for _, f in table.step("B").outbox if f.HasField("hello")]
+def test_hello_contains_the_members_epoch(cluster: Lab) -> None:
+    _restart_in_epoch(cluster, "B", 7)
+    cluster.isolate("B")
+    cluster.link("B", "A")
+    (hello,) = [f.hello for _, f in cluster.step("B").outbox if f.HasField("hello")]
     assert hello.epoch == 7

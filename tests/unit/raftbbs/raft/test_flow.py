@@ -1,9 +1,9 @@
-"""How much may be on its way to one peer."""
+"""Flow control for the entries in flight to one peer."""
 
 from diegod.raftbbs.raft.flow import Flow
 
 
-def test_room_ends_when_the_bound_is_reached_and_comes_back() -> None:
+def test_window_closes_at_the_limit_and_reopens_on_acknowledgement() -> None:
     flow = Flow(100)
     flow.sent(5, 60)
     assert flow.has_room

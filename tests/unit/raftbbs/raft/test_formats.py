@@ -1,4 +1,4 @@
-"""Members of different releases: who understands whom, and when the format may be raised."""
+"""Compatibility between members of different releases, and raising the cluster format."""
 
 from collections.abc import Iterator
 
@@ -6,88 +6,88 @@ import pytest
 
 from diegod.internal.v1.raft_pb2 import RaftFrame, RaftHello
 from diegod.raftbbs.core.formats import FIRST_RELEASE
-from diegod.raftbbs.raft.formats import complaint
+from diegod.raftbbs.raft.formats import compatibility_error
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT as LATEST
-from tests.unit.raftbbs.raft.boards import BoardMember, raised
+from tests.unit.raftbbs.raft.boards import BbsMember, raise_format_entry
 from tests.unit.raftbbs.raft.lab import Lab, lab
 
 
 @pytest.fixture
-def table() -> Iterator[Lab]:
-    with lab(member_class=BoardMember) as table:
-        table.elect("A", "BC")
-        table.settle()
-        yield table
+def cluster() -> Iterator[Lab]:
+    with lab(member_class=BbsMember) as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
+        yield cluster
 
 
 @pytest.mark.parametrize(
-    ("store_format", "format_max", "cluster_format", "says"),
+    ("store_format", "format_max", "cluster_format", "expected"),
     [
         (1, 2, 1, ""),
-        (1, 2, 2, ""),  # it has not applied the raise yet
-        (2, 2, 1, ""),  # we have not
+        (1, 2, 2, ""),  # the peer has not applied the new format yet
+        (2, 2, 1, ""),  # this member has not applied it yet
         (2, 3, 2, ""),
         (2, 2, 3, "it supports formats up to 2, but the cluster uses format 3: "),
         (LATEST + 1, LATEST + 1, LATEST, f"it reports cluster format {LATEST + 1}, but "),
     ],
 )
-def test_who_understands_whom(
-    store_format: int, format_max: int, cluster_format: int, says: str
+def test_peer_is_rejected_only_if_formats_are_incompatible(
+    store_format: int, format_max: int, cluster_format: int, expected: str
 ) -> None:
     hello = RaftHello(store_format=store_format, format_max=format_max)
-    found = complaint(hello, cluster_format)
-    assert found.startswith(says)
-    assert bool(found) == bool(says)
+    found = compatibility_error(hello, cluster_format)
+    assert found.startswith(expected)
+    assert bool(found) == bool(expected)
 
 
-def test_a_hello_says_what_the_cluster_has_and_what_could_be(table: Lab) -> None:
-    def said() -> tuple[int, int]:
-        table.isolate("B")
-        table.join("B")
-        hello = table.step("B").outbox[0][1].hello
-        table.settle()
-        assert hello.format_max == FIRST_RELEASE  # whatever a leader of that release would raise
+def test_hello_reports_the_cluster_format_and_the_readable_format(cluster: Lab) -> None:
+    def reported_formats() -> tuple[int, int]:
+        cluster.isolate("B")
+        cluster.join("B")
+        hello = cluster.step("B").outbox[0][1].hello
+        cluster.settle()
+        assert hello.format_max == FIRST_RELEASE  # a first-release leader raises to this value
         return hello.store_format, hello.readable_format
 
-    assert said() == (1, LATEST)
-    table.step("A", raised())
-    table.settle()
-    assert said() == (2, LATEST)
+    assert reported_formats() == (1, LATEST)
+    cluster.step("A", raise_format_entry())
+    cluster.settle()
+    assert reported_formats() == (2, LATEST)
 
 
-def test_what_all_can_read_needs_all(table: Lab) -> None:
-    assert table.leadership("A").readable_format == LATEST
-    table.isolate("C")
-    table.step("A")
-    assert table.leadership("A").readable_format == FIRST_RELEASE
-    table.join("C")
-    table.settle()
-    assert table.leadership("A").readable_format == LATEST
+def test_readable_format_requires_all_members_to_be_connected(cluster: Lab) -> None:
+    assert cluster.leadership("A").readable_format == LATEST
+    cluster.isolate("C")
+    cluster.step("A")
+    assert cluster.leadership("A").readable_format == FIRST_RELEASE
+    cluster.join("C")
+    cluster.settle()
+    assert cluster.leadership("A").readable_format == LATEST
 
 
-def test_a_member_of_the_first_release_keeps_the_format_and_later_is_refused(table: Lab) -> None:
+def test_first_release_member_limits_the_format_and_is_rejected_once_raised(cluster: Lab) -> None:
     hello = RaftHello(
         cluster_id="cluster", member_id="B", store_id="store-B", store_format=2, format_max=2
     )
-    table.members["A"].inbox.append(("B", RaftFrame(hello=hello)))
-    assert table.step("A").refused == []
-    assert table.leadership("A").readable_format == FIRST_RELEASE
+    cluster.members["A"].inbox.append(("B", RaftFrame(hello=hello)))
+    assert cluster.step("A").refused == []
+    assert cluster.leadership("A").readable_format == FIRST_RELEASE
     for following in (2, 3):
-        table.step("A", raised(following))
-        table.settle()
-    table.members["A"].inbox.append(("B", RaftFrame(hello=hello)))
-    (refusal,) = table.step("A").refused
-    assert refusal.reason == (
+        cluster.step("A", raise_format_entry(following))
+        cluster.settle()
+    cluster.members["A"].inbox.append(("B", RaftFrame(hello=hello)))
+    (rejection,) = cluster.step("A").refused
+    assert rejection.reason == (
         "it supports formats up to 2, but the cluster uses format 3: upgrade diegod on that member"
     )
 
 
-def test_a_leader_raises_nothing_beyond_what_it_reads_itself(table: Lab) -> None:
+def test_readable_format_never_exceeds_the_leaders_own(cluster: Lab) -> None:
     for peer in "BC":
         later = RaftHello(
             cluster_id="cluster", member_id=peer, store_id=f"store-{peer}", store_format=2
         )
         later.readable_format = LATEST + 1
-        table.members["A"].inbox.append((peer, RaftFrame(hello=later)))
-    table.step("A")
-    assert table.leadership("A").readable_format == LATEST
+        cluster.members["A"].inbox.append((peer, RaftFrame(hello=later)))
+    cluster.step("A")
+    assert cluster.leadership("A").readable_format == LATEST

@@ -1,4 +1,4 @@
-"""What may come in as a frame."""
+"""Validation of received frames."""
 
 from typing import Any
 
@@ -21,7 +21,7 @@ from diegod.internal.v1.raft_pb2 import (
 from diegod.raftbbs.raft.api import COMMAND_BYTES_MAX
 from diegod.raftbbs.raft.frames import (
     SNAPSHOT_CHUNK_BYTES_MAX,
-    FrameRefused,
+    FrameRejected,
     append_entries,
     check,
     snapshot_chunk,
@@ -69,12 +69,12 @@ def entry(index: int, term: int = 3, command: bytes = b"\0x") -> LogEntry:
         snapshot_chunk(DIGEST, 1 << 40, b"x" * SNAPSHOT_CHUNK_BYTES_MAX),
     ],
 )
-def test_what_members_send_is_taken(frame: RaftFrame) -> None:
+def test_valid_frames_are_accepted(frame: RaftFrame) -> None:
     assert check(RaftFrame.FromString(frame.SerializeToString())) == frame.WhichOneof("frame")
 
 
 @pytest.mark.parametrize(
-    ("frame", "complaint"),
+    ("frame", "error"),
     [
         (RaftFrame(), "unknown kind"),
         (append(has_previous=False), "snapshots are not accepted"),
@@ -108,13 +108,13 @@ def test_what_members_send_is_taken(frame: RaftFrame) -> None:
         (RaftFrame(read_index_reply=ReadIndexReply(index=HUGE)), "out of range"),
     ],
 )
-def test_what_no_member_sends_is_refused(frame: RaftFrame, complaint: str) -> None:
-    """F4c, F5, F12c, F15: other commands, gaps, pieces and giants don't reach the library."""
-    with pytest.raises(FrameRefused, match=complaint):
+def test_invalid_frames_are_rejected(frame: RaftFrame, error: str) -> None:
+    """F4c, F5, F12c, F15: unknown commands, gaps and split or huge entries are filtered out."""
+    with pytest.raises(FrameRejected, match=error):
         check(frame)
 
 
-def test_an_append_says_all_that_the_library_said_and_the_round() -> None:
+def test_append_frame_contains_the_librarys_fields_and_the_round() -> None:
     message = {"term": 3, "commit_index": 4, "prevLogIdx": 5, "prevLogTerm": 2}
     frame = append_entries(message, [(b"\0x", 6, 3)], 9)
     assert frame == append(entry(6), commit_index=4, round=9)

@@ -1,4 +1,4 @@
-"""Whose store speaks: the guard against a member that lost its disk."""
+"""The hello check, which rejects a member that has lost its disk."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -15,14 +15,14 @@ HELLO = RaftHello(cluster_id="cluster", member_id="B", store_id="store-B", store
 
 
 @pytest.fixture
-def table() -> Iterator[Lab]:
-    with lab() as table:
-        table.elect("A", "BC")
-        table.settle()
-        yield table
+def cluster() -> Iterator[Lab]:
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
+        yield cluster
 
 
-def _changed(**fields: object) -> RaftHello:
+def _hello_with(**fields: object) -> RaftHello:
     hello = RaftHello()
     hello.CopyFrom(HELLO)
     for name, value in fields.items():
@@ -33,63 +33,63 @@ def _changed(**fields: object) -> RaftHello:
 @pytest.mark.parametrize(
     ("hello", "reason"),
     [
-        (_changed(cluster_id="other"), "its store belongs to the cluster 'other'"),
-        (_changed(member_id="C"), "its store belongs to the member 'C'"),
+        (_hello_with(cluster_id="other"), "its store belongs to the cluster 'other'"),
+        (_hello_with(member_id="C"), "its store belongs to the member 'C'"),
         (
-            _changed(store_format=CLUSTER_FORMAT + 1),
+            _hello_with(store_format=CLUSTER_FORMAT + 1),
             f"it reports cluster format {CLUSTER_FORMAT + 1}, but this version supports "
             f"formats up to {CLUSTER_FORMAT}: upgrade diegod on this member",
         ),
-        (_changed(store_id=""), "its store has no unique id: it is a copy"),
-        (_changed(store_id="store-A"), "its store has no unique id: it is a copy"),
+        (_hello_with(store_id=""), "its store has no unique id: it is a copy"),
+        (_hello_with(store_id="store-A"), "its store has no unique id: it is a copy"),
         (
-            _changed(store_id="new"),
+            _hello_with(store_id="new"),
             "its store is 'new', but 'store-B' is expected: it must not vote",
         ),
     ],
 )
-def test_another_store_is_refused_with_all_that_it_sends(
-    table: Lab, hello: RaftHello, reason: str
+def test_peer_with_a_wrong_store_is_rejected_with_all_its_frames(
+    cluster: Lab, hello: RaftHello, reason: str
 ) -> None:
-    table.queues["A", "B"].clear()
-    table.members["A"].inbox.append(("B", RaftFrame(hello=hello)))
-    assert table.step("A").refused == [FrameRefusal("B", reason)]
-    table.step("B", reads=1)
-    table.pump("B", "A")
-    refused = table.step("A", seconds=0.1).refused
-    assert {refusal.reason for refusal in refused} == {reason}
-    assert table.kinds("A", "B") == []
-    table.members["A"].inbox.append(("B", RaftFrame(hello=HELLO)))
-    table.step("A", seconds=0.1)
-    assert table.kinds("A", "B") == ["append_entries"]
+    cluster.queues["A", "B"].clear()
+    cluster.members["A"].inbox.append(("B", RaftFrame(hello=hello)))
+    assert cluster.step("A").refused == [FrameRefusal("B", reason)]
+    cluster.step("B", reads=1)
+    cluster.pump("B", "A")
+    refused = cluster.step("A", seconds=0.1).refused
+    assert {rejection.reason for rejection in refused} == {reason}
+    assert cluster.kinds("A", "B") == []
+    cluster.members["A"].inbox.append(("B", RaftFrame(hello=HELLO)))
+    cluster.step("A", seconds=0.1)
+    assert cluster.kinds("A", "B") == ["append_entries"]
 
 
-def test_a_voter_that_lost_its_disk_does_not_vote(table: Lab) -> None:
-    """It has forgotten what it promised; an acknowledged write could be lost with its help."""
-    table.step("A", b"acknowledged")
-    table.isolate("C")
-    table.settle("AB")
-    birth = read(table.members["B"].environment)
-    table.crash("B")
-    table.folder = table.folder / "new"
-    create(table.folder / "B", replace(birth, store_id="new"), durable=False)
-    table.isolate("A")
-    table.start("B")
-    table.join("C")
-    table.cut("A", "C")
-    table.cut("C", "A")
+def test_a_voter_that_lost_its_disk_does_not_vote(cluster: Lab) -> None:
+    """The voter has forgotten its entries, so its vote could lose an acknowledged write."""
+    cluster.step("A", b"acknowledged")
+    cluster.isolate("C")
+    cluster.settle("AB")
+    store_identity = read(cluster.members["B"].environment)
+    cluster.crash("B")
+    cluster.directory = cluster.directory / "new"
+    create(cluster.directory / "B", replace(store_identity, store_id="new"), durable=False)
+    cluster.isolate("A")
+    cluster.start("B")
+    cluster.join("C")
+    cluster.cut("A", "C")
+    cluster.cut("C", "A")
     for _ in range(40):
         for who in "BC":
-            table[who]._library.election_deadline = table.now
-            table.step(who, seconds=0.2)
-        table.pump_all()
-        assert not table.leadership("B").leads
-        assert not table.leadership("C").leads
+            cluster[who]._library.election_deadline = cluster.now
+            cluster.step(who, seconds=0.2)
+        cluster.pump_all()
+        assert not cluster.leadership("B").leads
+        assert not cluster.leadership("C").leads
 
 
-def test_a_store_is_known_over_a_restart(table: Lab) -> None:
-    table.crash("A")
-    table.members["A"] = table.member_class(table, "A")
-    hello = _changed(store_id="new")
-    table.members["A"].inbox.append(("B", RaftFrame(hello=hello)))
-    assert "but 'store-B' is expected" in table.step("A").refused[0].reason
+def test_peer_store_id_is_remembered_across_a_restart(cluster: Lab) -> None:
+    cluster.crash("A")
+    cluster.members["A"] = cluster.member_class(cluster, "A")
+    hello = _hello_with(store_id="new")
+    cluster.members["A"].inbox.append(("B", RaftFrame(hello=hello)))
+    assert "but 'store-B' is expected" in cluster.step("A").refused[0].reason

@@ -1,4 +1,4 @@
-"""What importing the library does to the process it is imported into."""
+"""The side effects of importing PySyncObj."""
 
 import socket
 import subprocess
@@ -13,17 +13,17 @@ def _python(program: str) -> "subprocess.CompletedProcess[str]":
     )
 
 
-def test_raw_it_breaks_the_addresses_of_everybody() -> None:
+def test_raw_import_breaks_inet_ntop() -> None:
     assert "TypeError" in _python(f"import pysyncobj; {_SHOW}").stderr
 
 
-def test_ours_leaves_the_process_as_it_was() -> None:
+def test_importing_the_engine_restores_inet_ntop() -> None:
     for first in ("", "import pysyncobj; "):
         shown = _python(f"{first}import diegod.raftbbs.raft.engine; {_SHOW}")
         assert shown.stdout == "10.0.0.1\n", shown.stderr
 
 
-def test_in_this_process_too() -> None:
-    import diegod.raftbbs.raft.engine  # noqa: F401 - whatever was imported before
+def test_inet_ntop_works_in_the_test_process() -> None:
+    import diegod.raftbbs.raft.engine  # noqa: F401 - imported for its side effect
 
     assert socket.inet_ntop(socket.AF_INET, bytes((10, 0, 0, 1))) == "10.0.0.1"

@@ -1,4 +1,4 @@
-"""The log, the vote and the indexes on disk, and the flaws F10 and F21 of the raw library."""
+"""The persistent log and hard state, and the flaws F10 and F21 of the unmodified library."""
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -15,15 +15,15 @@ Damage = Callable[[bytes], bytes]
 
 
 class Disk:
-    """A store that is opened and closed, and a journal on it."""
+    """A journal on a store that can be closed and reopened."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
         self.open(create=True)
 
     def open(self, create: bool = False, **limits: int) -> Journal:
         self.environment = Environment.open(
-            self.folder, create=create, durable=False, map_size=16 << 20
+            self.directory, create=create, durable=False, map_size=16 << 20
         )
         self.transaction = StepTransaction(self.environment)
         self.journal = Journal(self.environment, self.transaction, LogLimits(**limits))
@@ -42,7 +42,7 @@ class Disk:
         self.environment.close()
 
     def damage(self, table: str, key: bytes, how: Damage | None) -> None:
-        """Change a stored value behind everybody's back; None removes it."""
+        """Modify a stored value without the journal, or delete it if `how` is None."""
         handle = self.environment.table(table)
         with self.environment.begin_write() as transaction:
             stored = transaction.get(handle, key)
@@ -62,7 +62,7 @@ def disk(tmp_path: Path) -> Iterator[Disk]:
 
 @pytest.fixture
 def full(disk: Disk) -> Disk:
-    """Ten entries of term 1, five of them committed, three applied; a vote in term 2."""
+    """A log of ten entries, five committed and three applied, with a vote in term 2."""
     disk.journal.set_term(1, "B")
     for index in range(2, 11):
         disk.journal.add(b"\0entry %d" % index, index, 1)
@@ -77,14 +77,14 @@ def key(index: int) -> bytes:
     return index.to_bytes(8, "big")
 
 
-def test_a_new_log_has_the_entry_that_all_are_born_with(disk: Disk) -> None:
+def test_new_log_contains_only_the_initial_noop(disk: Disk) -> None:
     assert disk.journal[0] == disk.journal[-1] == (NO_OP, 1, 0)
     assert disk.journal.state == HardState()
     disk.save()
     assert len(disk.reopen()) == 1
 
 
-def test_everything_is_there_after_a_restart(full: Disk) -> None:
+def test_log_and_hard_state_survive_a_restart(full: Disk) -> None:
     journal = full.reopen()
     assert journal.state == HardState(2, "C", 5, 3)
     assert [journal.entry(index)[0] for index in range(2, 11)] == [
@@ -98,7 +98,7 @@ def test_everything_is_there_after_a_restart(full: Disk) -> None:
     )
 
 
-def test_what_was_not_committed_to_disk_is_not_there(full: Disk) -> None:
+def test_uncommitted_transaction_is_lost_on_restart(full: Disk) -> None:
     full.journal.add(b"\0lost", 11, 1)
     full.journal.set_term(9, "A")
     full.journal.save()
@@ -106,7 +106,7 @@ def test_what_was_not_committed_to_disk_is_not_there(full: Disk) -> None:
     assert (journal.last_index, journal.state.term) == (10, 2)
 
 
-def test_a_tail_that_is_cut_is_gone(full: Disk) -> None:
+def test_truncation_survives_a_restart(full: Disk) -> None:
     full.journal.cut_from(7)
     full.journal.add(b"\0other", 7, 2)
     full.save()
@@ -114,7 +114,7 @@ def test_a_tail_that_is_cut_is_gone(full: Disk) -> None:
     assert [entry[1:] for entry in journal[4:]] == [(5, 1), (6, 1), (7, 2)]  # type: ignore[index]
 
 
-def test_a_beginning_that_is_cut_is_gone(full: Disk) -> None:
+def test_compaction_survives_a_restart(full: Disk) -> None:
     full.journal.cut_to(3)
     assert (full.journal.first_index, len(full.journal)) == (3, 8)
     full.save()
@@ -129,12 +129,12 @@ def test_a_beginning_that_is_cut_is_gone(full: Disk) -> None:
         journal.entry(2)
 
 
-def test_a_cut_that_was_not_committed_to_disk_never_was(full: Disk) -> None:
+def test_uncommitted_compaction_is_rolled_back(full: Disk) -> None:
     full.journal.cut_to(3)
     assert full.reopen().first_index == 1
 
 
-def test_a_log_that_begins_behind_what_is_applied_does_not_start(full: Disk) -> None:
+def test_log_starting_after_the_applied_index_fails_to_open(full: Disk) -> None:
     for index in range(1, 4):
         full.damage("log", key(index), None)
     with pytest.raises(Fatal, match="does not match a log that starts at 4"):
@@ -142,7 +142,7 @@ def test_a_log_that_begins_behind_what_is_applied_does_not_start(full: Disk) -> 
 
 
 @pytest.mark.parametrize(
-    ("change", "complaint"),
+    ("change", "error"),
     [
         (
             lambda journal: journal.cut_to(4),
@@ -165,10 +165,10 @@ def test_a_log_that_begins_behind_what_is_applied_does_not_start(full: Disk) -> 
         (lambda journal: journal.set_applied_index(6), "cannot be 6"),
     ],
 )
-def test_what_must_not_happen_ends_the_member(
-    full: Disk, change: Callable[[Journal], None], complaint: str
+def test_changes_that_violate_raft_invariants_are_fatal(
+    full: Disk, change: Callable[[Journal], None], error: str
 ) -> None:
-    with pytest.raises(Fatal, match=complaint):
+    with pytest.raises(Fatal, match=error):
         change(full.journal)
 
 
@@ -199,7 +199,7 @@ def flip_last(stored: bytes) -> bytes:
 
 
 @pytest.mark.parametrize(
-    ("table", "at", "how", "complaint"),
+    ("table", "at", "how", "error"),
     [
         ("log", key(4), flip_last, "entry 4 of the log has a wrong checksum"),
         ("log", key(10), flip_last, "entry 10 of the log has a wrong checksum"),
@@ -210,19 +210,19 @@ def flip_last(stored: bytes) -> bytes:
         ("meta", b"raft", None, "the log has no term and vote"),
     ],
 )
-def test_a_damaged_store_does_not_start(
-    full: Disk, table: str, at: bytes, how: Damage | None, complaint: str | None
+def test_damaged_store_fails_to_open(
+    full: Disk, table: str, at: bytes, how: Damage | None, error: str | None
 ) -> None:
-    """F10c, F10d. A last entry that is gone can't be seen here: the state hash of members can."""
+    """F10c, F10d. The journal cannot detect a missing last entry; comparing state hashes can."""
     full.damage(table, at, how)
-    if complaint is None:
+    if error is None:
         assert full.reopen().last_index == 9
     else:
-        with pytest.raises(Fatal, match=complaint):
+        with pytest.raises(Fatal, match=error):
             full.reopen()
 
 
-def test_an_entry_in_the_place_of_another_is_noticed(full: Disk) -> None:
+def test_entry_stored_at_the_wrong_index_fails_its_checksum(full: Disk) -> None:
     with full.environment.begin_read() as transaction:
         other = transaction.get(full.environment.table("log"), key(5))
     full.damage("log", key(6), lambda stored: other or b"")
@@ -231,22 +231,22 @@ def test_an_entry_in_the_place_of_another_is_noticed(full: Disk) -> None:
 
 
 @pytest.mark.parametrize("from_index", [2, 5])
-def test_a_commit_index_beyond_the_log_does_not_start(full: Disk, from_index: int) -> None:
-    """F21: fresh entries would count as committed."""
+def test_commit_index_beyond_the_log_fails_to_open(full: Disk, from_index: int) -> None:
+    """F21: new entries would be treated as committed."""
     for index in range(from_index, 11):
         full.damage("log", key(index), None)
     with pytest.raises(Fatal, match=f"does not match a log that ends at {from_index - 1}"):
         full.reopen()
 
 
-def test_an_empty_log_of_a_member_that_took_part_does_not_start(full: Disk) -> None:
+def test_empty_log_of_a_member_that_has_run_fails_to_open(full: Disk) -> None:
     for index in range(1, 11):
         full.damage("log", key(index), None)
     with pytest.raises(Fatal, match="the log is empty, but this member has run before"):
         full.reopen()
 
 
-def test_raw_a_crash_in_compaction_loses_entries(tmp_path: Path) -> None:
+def test_raw_crash_during_compaction_loses_entries(tmp_path: Path) -> None:
     """F10a: the file is emptied and written again in place."""
     journal = FileJournal(str(tmp_path / "journal"))
     for index in range(1, 101):
@@ -264,11 +264,11 @@ def test_raw_a_crash_in_compaction_loses_entries(tmp_path: Path) -> None:
     with pytest.raises(KeyboardInterrupt):
         journal.deleteEntriesTo(10)
     journal._destroy()
-    assert len(FileJournal(str(tmp_path / "journal"))) == 30  # of 90
+    assert len(FileJournal(str(tmp_path / "journal"))) == 30  # 90 entries should remain
 
 
-def test_raw_a_damaged_file_is_believed(tmp_path: Path) -> None:
-    """F10c, F10d: no checksum, and a vote that can't be read was never given."""
+def test_raw_damaged_journal_is_not_detected(tmp_path: Path) -> None:
+    """F10c, F10d: there is no checksum, and an unreadable vote is treated as never cast."""
     path = tmp_path / "journal"
     journal = FileJournal(str(path))
     journal.add(b"good", 1, 7)

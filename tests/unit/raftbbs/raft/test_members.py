@@ -1,4 +1,4 @@
-"""Changes of members, one after the other, and what a member may do before it knows of them."""
+"""Membership changes, one at a time, and the behaviour of members that have missed a change."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -10,555 +10,560 @@ from diegod.raftbbs.raft.api import AnswerStatus, LogLimits, RaftRole
 from diegod.raftbbs.raft.elections import Elections
 from tests.unit.raftbbs.raft.lab import Lab, lab
 
-ON_ITS_WAY = "another membership change is in progress, or this member has just become leader"
+CHANGE_IN_FLIGHT = "another membership change is in progress, or this member has just become leader"
 
 
-def _led(table: Lab, who: str = "A", voters: str = "BC") -> None:
-    table.elect(who, voters)
-    table.settle()
+def _elect_and_settle(cluster: Lab, who: str = "A", voters: str = "BC") -> None:
+    cluster.elect(who, voters)
+    cluster.settle()
 
 
-def _add_learner(table: Lab, who: str, voters: str, store_id: str = "") -> None:
-    """A adds a learner with an empty store."""
+def _add_learner(cluster: Lab, who: str, voters: str, store_id: str = "") -> None:
+    """Add a learner with an empty store through the leader A."""
     store_id = store_id or f"store-{who}"
-    table.change("A", voters, who, **{who: store_id})
-    table.settle()
-    table.bear(who, by="A", store_id=store_id)
-    table.settle()
+    cluster.change("A", voters, who, **{who: store_id})
+    cluster.settle()
+    cluster.start_new_member(who, by="A", store_id=store_id)
+    cluster.settle()
 
 
-# One at a time.
+# One change at a time.
 
 
-def test_a_second_change_is_refused_while_one_is_on_its_way() -> None:
-    """F5: the raw library takes four, and believes in a cluster without a common majority."""
-    with lab() as table:
-        _led(table)
-        table.isolate("A")
-        assert table.change("A", "ABC", "D") is None
+def test_second_change_is_rejected_while_one_is_in_flight() -> None:
+    """F5: the unmodified library accepts four, which leaves no overlap between the majorities."""
+    with lab() as cluster:
+        _elect_and_settle(cluster)
+        cluster.isolate("A")
+        assert cluster.change("A", "ABC", "D") is None
         for voters in ("AC", "AB", "AD"):
-            answer = table.change("A", voters)
+            answer = cluster.change("A", voters)
             assert answer is not None
-            assert (answer.status, answer.detail) == (AnswerStatus.REFUSED, ON_ITS_WAY)
-        assert table.voters("A") == "ABC"
-        table.join("A")
-        table.settle()
-        assert table.change("A", "AB", "D") is None
+            assert (answer.status, answer.detail) == (AnswerStatus.REFUSED, CHANGE_IN_FLIGHT)
+        assert cluster.voters("A") == "ABC"
+        cluster.join("A")
+        cluster.settle()
+        assert cluster.change("A", "AB", "D") is None
 
 
-def test_a_new_leader_changes_nothing_before_its_first_entry_is_applied() -> None:
-    with lab() as table:
-        table.elect("A", "BC")
-        table.isolate("A")
-        answer = table.change("A", "AB")
+def test_new_leader_rejects_changes_until_its_noop_is_applied() -> None:
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.isolate("A")
+        answer = cluster.change("A", "AB")
         assert answer is not None
-        assert answer.detail == ON_ITS_WAY
-        table.join("A")
-        table.settle()
-        assert table.change("A", "AB") is None
+        assert answer.detail == CHANGE_IN_FLIGHT
+        cluster.join("A")
+        cluster.settle()
+        assert cluster.change("A", "AB") is None
 
 
-def test_who_does_not_lead_changes_nothing() -> None:
-    with lab() as table:
-        _led(table)
-        answer = table.change("B", "AB")
+def test_follower_rejects_a_membership_change() -> None:
+    with lab() as cluster:
+        _elect_and_settle(cluster)
+        answer = cluster.change("B", "AB")
         assert answer is not None
         assert answer.status is AnswerStatus.NOT_LEADER
 
 
 @pytest.mark.parametrize("learners", [{}, {"C": "another"}], ids=["removed", "replaced"])
-def test_an_alarm_goes_with_the_member_that_it_is_about(learners: dict[str, str]) -> None:
-    with lab() as table:
-        _led(table)
+def test_alarm_is_cleared_when_its_member_is_removed_or_replaced(learners: dict[str, str]) -> None:
+    with lab() as cluster:
+        _elect_and_settle(cluster)
         foreign = RaftHello(cluster_id="cluster", member_id="C", store_id="lost", store_format=2)
-        table.members["A"].inbox.append(("C", RaftFrame(hello=foreign)))
-        table.step("A")
-        (alarm,) = table.leadership("A").alarms
+        cluster.members["A"].inbox.append(("C", RaftFrame(hello=foreign)))
+        cluster.step("A")
+        (alarm,) = cluster.leadership("A").alarms
         assert alarm.startswith("C is rejected: its store is 'lost'")
-        table.crash("C")
-        assert table.change("A", "AB", "".join(learners), **learners) is None
-        table.settle()
-        assert table.leadership("A").alarms == ()
-        table.members["A"].inbox.append(("C", RaftFrame(hello=foreign)))
-        assert len(table.step("A").refused) == 1
-        assert len(table.leadership("A").alarms) == len(learners)
+        cluster.crash("C")
+        assert cluster.change("A", "AB", "".join(learners), **learners) is None
+        cluster.settle()
+        assert cluster.leadership("A").alarms == ()
+        cluster.members["A"].inbox.append(("C", RaftFrame(hello=foreign)))
+        assert len(cluster.step("A").refused) == 1
+        assert len(cluster.leadership("A").alarms) == len(learners)
 
 
 def test_a_change_takes_effect_when_it_is_applied() -> None:
-    with lab() as table:
-        _led(table)
-        table.change("A", "AB")
-        assert table.voters("A") == "ABC"
-        table.settle()
-        assert [table.voters(who) for who in "AB"] == ["AB", "AB"]
-        table.crash(*"AB")
-        table.start(*"AB")
-        assert [table.voters(who) for who in "AB"] == ["AB", "AB"]
+    with lab() as cluster:
+        _elect_and_settle(cluster)
+        cluster.change("A", "AB")
+        assert cluster.voters("A") == "ABC"
+        cluster.settle()
+        assert [cluster.voters(who) for who in "AB"] == ["AB", "AB"]
+        cluster.crash(*"AB")
+        cluster.start(*"AB")
+        assert [cluster.voters(who) for who in "AB"] == ["AB", "AB"]
 
 
-# Who may campaign.
+# Campaigning.
 
 
-def _two_steps_apart(table: Lab) -> None:
-    """A removes C, then B, with B's help, and is alone; B knows the first change to be committed,
-    and C, that heard of nothing, would vote for it."""
-    _led(table)
-    table.isolate("C")
-    table.step("A", *(b"%d" % number for number in range(40)))
-    table.change("A", "AB")
-    _exchange(table)
-    _apply_all(table, "A")
-    assert table.voters("A") == "AB"
-    table.change("A", "A")
-    _exchange(table)
-    _apply_all(table, "A")
-    assert table.voters("A") == "A"
-    assert table.leadership("B").log_last == table.leadership("A").log_last
-    assert table.voters("B") == "ABC"
-    table.isolate("A")
-    table.link("B", "C")
-    table.link("C", "B")
-    _campaign(table, "B", "C")
+def _campaign_two_changes_behind(cluster: Lab) -> None:
+    """Make A remove C and then B, and let B campaign while it is two changes behind.
+
+    B has both changes in its log and knows that the first is committed. C has received neither, and
+    would vote for B.
+    """
+    _elect_and_settle(cluster)
+    cluster.isolate("C")
+    cluster.step("A", *(b"%d" % number for number in range(40)))
+    cluster.change("A", "AB")
+    _exchange(cluster)
+    _apply_all(cluster, "A")
+    assert cluster.voters("A") == "AB"
+    cluster.change("A", "A")
+    _exchange(cluster)
+    _apply_all(cluster, "A")
+    assert cluster.voters("A") == "A"
+    assert cluster.leadership("B").log_last == cluster.leadership("A").log_last
+    assert cluster.voters("B") == "ABC"
+    cluster.isolate("A")
+    cluster.link("B", "C")
+    cluster.link("C", "B")
+    _campaign(cluster, "B", "C")
 
 
-def _exchange(table: Lab) -> None:
-    """One step of B, and back."""
-    table.pump("A", "B")
-    table.step("B")
-    table.pump("B", "A")
-    table.step("A")
+def _exchange(cluster: Lab) -> None:
+    """Deliver A's frames to B and B's replies to A, with one step each."""
+    cluster.pump("A", "B")
+    cluster.step("B")
+    cluster.pump("B", "A")
+    cluster.step("A")
 
 
-def _apply_all(table: Lab, who: str) -> None:
-    while table.leadership(who).applied_index < table.leadership(who).commit_index:
-        table.step(who)
+def _apply_all(cluster: Lab, who: str) -> None:
+    while cluster.leadership(who).applied_index < cluster.leadership(who).commit_index:
+        cluster.step(who)
 
 
-def _campaign(table: Lab, who: str, voter: str) -> None:
-    """One attempt, with the answers of one voter, long after anybody heard a leader."""
-    table.expire(who)
+def _campaign(cluster: Lab, who: str, voter: str) -> None:
+    """Expire the election timeout of `who`, and run one election attempt with one voter."""
+    cluster.expire(who)
     for _ in range(4):
-        table.step(who)
-        table.pump(who, voter)
-        table.step(voter)
-        table.pump(voter, who)
-    table.freeze()
+        cluster.step(who)
+        cluster.pump(who, voter)
+        cluster.step(voter)
+        cluster.pump(voter, who)
+    cluster.freeze()
 
 
 SLOW = LogLimits(apply_entries=2)
 
 
-def test_who_is_two_changes_behind_does_not_campaign() -> None:
-    with lab(limits=SLOW) as table:
-        _two_steps_apart(table)
-        assert table.leadership("B").role is RaftRole.FOLLOWER
-        assert table.leadership("A").leads
-        _apply_all(table, "B")
-        assert table.voters("B") in ("AB", "A")
-        _campaign(table, "B", "C")
-        assert not table.leadership("B").leads
+def test_member_two_changes_behind_does_not_campaign() -> None:
+    with lab(limits=SLOW) as cluster:
+        _campaign_two_changes_behind(cluster)
+        assert cluster.leadership("B").role is RaftRole.FOLLOWER
+        assert cluster.leadership("A").leads
+        _apply_all(cluster, "B")
+        assert cluster.voters("B") in ("AB", "A")
+        _campaign(cluster, "B", "C")
+        assert not cluster.leadership("B").leads
 
 
-def test_without_that_rule_two_would_lead(monkeypatch: pytest.MonkeyPatch) -> None:
-    """That the test above can fail."""
+def test_campaigning_with_unapplied_changes_would_elect_two_leaders(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Show that the previous test can fail."""
     monkeypatch.setattr(Elections, "_may_campaign", lambda elections: True)
-    with lab(limits=SLOW) as table:
-        _two_steps_apart(table)
-        assert table.leadership("B").leads
-        assert table.leadership("A").leads
+    with lab(limits=SLOW) as cluster:
+        _campaign_two_changes_behind(cluster)
+        assert cluster.leadership("B").leads
+        assert cluster.leadership("A").leads
 
 
-def test_a_change_that_nobody_committed_stops_no_election() -> None:
-    """A majority has it in the log when all lose power: one of them must be able to lead."""
-    with lab() as table:
-        _led(table)
-        table.change("A", "AB")
-        table.pump("A", "B")
-        table.step("B")
-        table.crash(*"ABC")
-        table.start(*"ABC")
-        assert table.voters("B") == "ABC"
-        table.elect("B", "AC")
-        table.settle("AB")
-        assert table.voters("B") == "AB"
+def test_uncommitted_change_does_not_block_an_election() -> None:
+    """A majority has the change in its log when all crash. One of them must be able to lead."""
+    with lab() as cluster:
+        _elect_and_settle(cluster)
+        cluster.change("A", "AB")
+        cluster.pump("A", "B")
+        cluster.step("B")
+        cluster.crash(*"ABC")
+        cluster.start(*"ABC")
+        assert cluster.voters("B") == "ABC"
+        cluster.elect("B", "AC")
+        cluster.settle("AB")
+        assert cluster.voters("B") == "AB"
 
 
 # Learners.
 
 
-def test_a_learner_gets_everything_and_is_not_counted() -> None:
-    with lab("ABC", born="AB") as table:
-        _led(table, voters="B")
-        _add_learner(table, "C", "AB")
-        table.step("A", b"for all")
-        table.settle()
-        assert table.applied("C")[-1] == b"for all"
-        table.isolate("B")
-        before = table.leadership("A").commit_index
-        table.step("A", b"of one")
-        table.settle("AC", rounds=3)
-        assert table.leadership("A").matches["C"] == table.leadership("A").log_last
-        assert table.leadership("A").commit_index == before
-        assert not table["A"]._peers.is_majority({"C"})
+def test_learner_receives_entries_but_does_not_count_for_commits() -> None:
+    with lab("ABC", initial="AB") as cluster:
+        _elect_and_settle(cluster, voters="B")
+        _add_learner(cluster, "C", "AB")
+        cluster.step("A", b"for all")
+        cluster.settle()
+        assert cluster.applied("C")[-1] == b"for all"
+        cluster.isolate("B")
+        before = cluster.leadership("A").commit_index
+        cluster.step("A", b"of one")
+        cluster.settle("AC", rounds=3)
+        assert cluster.leadership("A").matches["C"] == cluster.leadership("A").log_last
+        assert cluster.leadership("A").commit_index == before
+        assert not cluster["A"]._peers.is_majority({"C"})
 
 
-def test_a_leader_with_none_but_learners_steps_down() -> None:
-    with lab("ABC", born="AB") as table:
-        _led(table, voters="B")
-        _add_learner(table, "C", "AB")
-        table.isolate("B")
-        assert table.leadership("A").leads
-        table.settle("AC", rounds=12)
-        assert not table.leadership("A").leads
+def test_leader_that_reaches_only_learners_steps_down() -> None:
+    with lab("ABC", initial="AB") as cluster:
+        _elect_and_settle(cluster, voters="B")
+        _add_learner(cluster, "C", "AB")
+        cluster.isolate("B")
+        assert cluster.leadership("A").leads
+        cluster.settle("AC", rounds=12)
+        assert not cluster.leadership("A").leads
 
 
-def test_a_round_that_learners_echo_is_not_confirmed() -> None:
-    with lab("ABC", born="AB") as table:
-        _led(table, voters="B")
-        _add_learner(table, "C", "AB")
-        table.isolate("B")
-        table["A"].request_confirmation(7)
-        table.settle("AC", rounds=3)
-        assert 7 not in table.confirmations
+def test_learner_echoes_do_not_confirm_leadership() -> None:
+    with lab("ABC", initial="AB") as cluster:
+        _elect_and_settle(cluster, voters="B")
+        _add_learner(cluster, "C", "AB")
+        cluster.isolate("B")
+        cluster["A"].request_confirmation(7)
+        cluster.settle("AC", rounds=3)
+        assert 7 not in cluster.confirmations
 
 
-def test_a_learner_reads_what_the_leader_has() -> None:
-    with lab("ABC", born="AB") as table:
-        _led(table, voters="B")
-        _add_learner(table, "C", "AB")
-        table.step("A", b"written")
-        table.step("C", reads=1)
-        table.settle()
-        [read] = table.reads.values()
+def test_learner_serves_linearizable_reads() -> None:
+    with lab("ABC", initial="AB") as cluster:
+        _elect_and_settle(cluster, voters="B")
+        _add_learner(cluster, "C", "AB")
+        cluster.step("A", b"written")
+        cluster.step("C", reads=1)
+        cluster.settle()
+        [read] = cluster.reads.values()
         assert read.ok
-        assert table.applied("C")[-1] == b"written"
+        assert cluster.applied("C")[-1] == b"written"
 
 
 def test_a_learner_does_not_campaign() -> None:
-    with lab("ABC", born="AB") as table:
-        _led(table, voters="B")
-        _add_learner(table, "C", "AB")
+    with lab("ABC", initial="AB") as cluster:
+        _elect_and_settle(cluster, voters="B")
+        _add_learner(cluster, "C", "AB")
         for _ in range(20):
-            table.expire("C")
-            assert table.step("C").leadership.role is RaftRole.FOLLOWER
-            assert table["C"].next_deadline() > table.now + 0.4
-        assert "pre_vote_request" not in table.kinds("C", "A")
-        assert table.leadership("C").term == 1
+            cluster.expire("C")
+            assert cluster.step("C").leadership.role is RaftRole.FOLLOWER
+            assert cluster["C"].next_deadline() > cluster.now + 0.4
+        assert "pre_vote_request" not in cluster.kinds("C", "A")
+        assert cluster.leadership("C").term == 1
 
 
 def test_the_vote_of_a_learner_is_not_counted() -> None:
-    with lab("ABC", born="AB") as table:
-        _led(table, voters="B")
-        _add_learner(table, "C", "AB")
-        table.isolate("B")
-        table.crash("A")
-        table.start("A")
+    with lab("ABC", initial="AB") as cluster:
+        _elect_and_settle(cluster, voters="B")
+        _add_learner(cluster, "C", "AB")
+        cluster.isolate("B")
+        cluster.crash("A")
+        cluster.start("A")
         for _ in range(3):
-            _campaign(table, "A", "C")
-        assert not table.leadership("A").leads
-        assert table.leadership("A").term == 1
+            _campaign(cluster, "A", "C")
+        assert not cluster.leadership("A").leads
+        assert cluster.leadership("A").term == 1
 
 
-def test_who_does_not_know_yet_that_it_votes_is_no_obstacle() -> None:
-    """The only voter made it one, and lost power before it could say so."""
-    with lab("AB", born="A") as table:
-        table.elect("A", "")
-        table.settle()
-        _add_learner(table, "B", "A")
-        table.change("A", "AB", B="store-B")
-        table.settle("A")
-        assert (table.voters("A"), table.voters("B")) == ("AB", "A")
-        table.crash("A")
-        table.start("A")
-        table.elect("A", "B")
-        table.settle()
-        assert table.voters("B") == "AB"
+def test_learner_unaware_of_its_promotion_still_votes() -> None:
+    """The only voter promotes the learner, and crashes before the learner is notified."""
+    with lab("AB", initial="A") as cluster:
+        cluster.elect("A", "")
+        cluster.settle()
+        _add_learner(cluster, "B", "A")
+        cluster.change("A", "AB", B="store-B")
+        cluster.settle("A")
+        assert (cluster.voters("A"), cluster.voters("B")) == ("AB", "A")
+        cluster.crash("A")
+        cluster.start("A")
+        cluster.elect("A", "B")
+        cluster.settle()
+        assert cluster.voters("B") == "AB"
 
 
 def test_a_learner_is_ready_when_it_has_caught_up() -> None:
-    with lab("ABC", born="AB", limits=LogLimits(learner_lag_entries=3)) as table:
-        _led(table, voters="B")
-        table.change("A", "AB", "C", C="store-C")
-        table.settle()
-        assert table.leadership("A").ready_learners == ()
-        table.bear("C", by="A")
-        table.settle()
-        assert table.leadership("A").ready_learners == ("C",)
-        assert table.leadership("B").ready_learners == ()
-        table.step("A", *(b"%d" % number for number in range(4)))
-        assert table.leadership("A").ready_learners == ()
-        table.settle()
-        assert table.leadership("A").ready_learners == ("C",)
-        table.isolate("C")
-        table.step("A")
-        assert table.leadership("A").ready_learners == ()
+    with lab("ABC", initial="AB", limits=LogLimits(learner_lag_entries=3)) as cluster:
+        _elect_and_settle(cluster, voters="B")
+        cluster.change("A", "AB", "C", C="store-C")
+        cluster.settle()
+        assert cluster.leadership("A").ready_learners == ()
+        cluster.start_new_member("C", by="A")
+        cluster.settle()
+        assert cluster.leadership("A").ready_learners == ("C",)
+        assert cluster.leadership("B").ready_learners == ()
+        cluster.step("A", *(b"%d" % number for number in range(4)))
+        assert cluster.leadership("A").ready_learners == ()
+        cluster.settle()
+        assert cluster.leadership("A").ready_learners == ("C",)
+        cluster.isolate("C")
+        cluster.step("A")
+        assert cluster.leadership("A").ready_learners == ()
 
 
-def test_a_learner_is_made_a_voter_and_then_counts() -> None:
-    with lab("ABC", born="AB") as table:
-        _led(table, voters="B")
-        _add_learner(table, "C", "AB")
-        table.change("A", "ABC", C="store-C")
-        table.settle()
-        assert [table.voters(who) for who in "ABC"] == ["ABC"] * 3
-        table.isolate("B")
-        table.step("A", b"of two")
-        table.settle("AC")
-        assert table.applied("A")[-1] == table.applied("C")[-1] == b"of two"
-        table.crash("A")
-        table.join("B")
-        table.elect("C", "B")
+def test_promoted_learner_counts_for_commits_and_can_lead() -> None:
+    with lab("ABC", initial="AB") as cluster:
+        _elect_and_settle(cluster, voters="B")
+        _add_learner(cluster, "C", "AB")
+        cluster.change("A", "ABC", C="store-C")
+        cluster.settle()
+        assert [cluster.voters(who) for who in "ABC"] == ["ABC"] * 3
+        cluster.isolate("B")
+        cluster.step("A", b"of two")
+        cluster.settle("AC")
+        assert cluster.applied("A")[-1] == cluster.applied("C")[-1] == b"of two"
+        cluster.crash("A")
+        cluster.join("B")
+        cluster.elect("C", "B")
 
 
-# Another disk.
+# Replaced disks.
 
 
-def _replace_disk_of_b(table: Lab) -> None:
-    """B's disk is lost; A and C go by a record that knows it as a learner with a new store."""
-    _led(table)
-    table.lose_disk("B")
-    table.change("A", "AC", "B", B="new")
-    table.settle("AC")
-    assert table.voters("A") == table.voters("C") == "AC"
+def _replace_disk_of_b(cluster: Lab) -> None:
+    """Lose B's disk, and make A and C list B as a learner with a new store."""
+    _elect_and_settle(cluster)
+    cluster.lose_disk("B")
+    cluster.change("A", "AC", "B", B="new")
+    cluster.settle("AC")
+    assert cluster.voters("A") == cluster.voters("C") == "AC"
 
 
 def test_the_old_disk_of_a_replaced_voter_does_not_vote() -> None:
-    with lab() as table:
-        _replace_disk_of_b(table)
-        (table.folder / "B-old").rename(table.folder / "B")
-        table.crash("A")
-        table.start("B")
+    with lab() as cluster:
+        _replace_disk_of_b(cluster)
+        (cluster.directory / "B-old").rename(cluster.directory / "B")
+        cluster.crash("A")
+        cluster.start("B")
         for _ in range(4):
-            _campaign(table, "C", "B")
-            _campaign(table, "B", "C")
-        assert not table.leadership("C").leads
-        assert not table.leadership("B").leads
+            _campaign(cluster, "C", "B")
+            _campaign(cluster, "B", "C")
+        assert not cluster.leadership("C").leads
+        assert not cluster.leadership("B").leads
         known = "its store is 'store-B', but 'new' is expected: it must not vote"
-        assert known in {refusal.reason for _, refusal in table.refused}
+        assert known in {rejection.reason for _, rejection in cluster.refused}
 
 
-def test_the_new_disk_of_a_replaced_voter_votes_when_it_was_made_a_voter() -> None:
-    with lab() as table:
-        _replace_disk_of_b(table)
-        table.bear("B", by="A", store_id="new")
-        table.settle()
-        assert table.applied("B") == table.applied("A")
-        table.change("A", "ABC", B="new")
-        table.settle()
-        table.crash("A")
-        table.elect("C", "B")
+def test_new_disk_of_a_replaced_voter_votes_after_promotion() -> None:
+    with lab() as cluster:
+        _replace_disk_of_b(cluster)
+        cluster.start_new_member("B", by="A", store_id="new")
+        cluster.settle()
+        assert cluster.applied("B") == cluster.applied("A")
+        cluster.change("A", "ABC", B="new")
+        cluster.settle()
+        cluster.crash("A")
+        cluster.elect("C", "B")
 
 
-def test_what_the_old_disk_acknowledged_is_not_counted_for_the_new_one() -> None:
-    with lab() as table:
-        _led(table)
-        table.step("A", b"acknowledged by the old disk")
-        table.settle()
-        assert table.leadership("A").matches["B"] == table.leadership("A").log_last
-        table.lose_disk("B")
-        table.change("A", "AC", "B", B="new")
-        table.settle("AC")
-        assert table.leadership("A").matches["B"] == 0
-        assert table.leadership("A").ready_learners == ()
+def test_match_index_is_reset_when_a_disk_is_replaced() -> None:
+    with lab() as cluster:
+        _elect_and_settle(cluster)
+        cluster.step("A", b"acknowledged by the old disk")
+        cluster.settle()
+        assert cluster.leadership("A").matches["B"] == cluster.leadership("A").log_last
+        cluster.lose_disk("B")
+        cluster.change("A", "AC", "B", B="new")
+        cluster.settle("AC")
+        assert cluster.leadership("A").matches["B"] == 0
+        assert cluster.leadership("A").ready_learners == ()
 
 
 @contextmanager
 def _new_disk_unknown_to_e() -> Iterator[Lab]:
-    """B has a new disk and votes with it; E was away, and goes by the first record."""
-    with lab("ABCDE") as table:
-        _led(table, voters="BCDE")
-        table.isolate("E")
-        table.lose_disk("B")
-        table.change("A", "ACDE", "B", B="new")
-        table.settle("ACD")
-        table.bear("B", by="A", store_id="new")
-        table.isolate("E")
-        table.settle("ABCD")
-        table.change("A", "ABCDE", B="new")
-        table.settle("ABCD")
-        assert table["B"].members.revision > table["E"].members.revision == 0
-        yield table
+    """Yield a cluster in which B votes with a new disk, and E still has the first member list."""
+    with lab("ABCDE") as cluster:
+        _elect_and_settle(cluster, voters="BCDE")
+        cluster.isolate("E")
+        cluster.lose_disk("B")
+        cluster.change("A", "ACDE", "B", B="new")
+        cluster.settle("ACD")
+        cluster.start_new_member("B", by="A", store_id="new")
+        cluster.isolate("E")
+        cluster.settle("ABCD")
+        cluster.change("A", "ABCDE", B="new")
+        cluster.settle("ABCD")
+        assert cluster["B"].members.revision > cluster["E"].members.revision == 0
+        yield cluster
 
 
-def test_who_has_not_heard_of_a_new_disk_does_not_count_its_votes() -> None:
-    with _new_disk_unknown_to_e() as table:
-        table.crash("A")
-        table.join("E")
-        table.queues["B", "E"].clear()
-        table["B"]._library.resign()
-        table.campaign("E")
-        term = table.leadership("E").term
+def test_outdated_member_does_not_count_votes_from_a_new_disk() -> None:
+    with _new_disk_unknown_to_e() as cluster:
+        cluster.crash("A")
+        cluster.join("E")
+        cluster.queues["B", "E"].clear()
+        cluster["B"]._library.resign()
+        cluster.campaign("E")
+        term = cluster.leadership("E").term
         for voter in "BC":
             vote = RaftFrame(vote_reply=VoteReply(term=term))
-            table.members["E"].inbox += [(voter, vote), (voter, vote)]
-        assert table.step("E").leadership.role is RaftRole.CANDIDATE
-        assert not [each for _, each in table.refused if "vote_reply" in each.reason]
+            cluster.members["E"].inbox += [(voter, vote), (voter, vote)]
+        assert cluster.step("E").leadership.role is RaftRole.CANDIDATE
+        assert not [each for _, each in cluster.refused if "vote_reply" in each.reason]
 
 
-def test_who_has_not_heard_of_a_new_disk_follows_and_elects_it() -> None:
-    with _new_disk_unknown_to_e() as table:
-        table.crash("A")
-        table.crash("D")
-        table.join("E")
+def test_outdated_member_elects_and_follows_a_peer_with_a_new_disk() -> None:
+    with _new_disk_unknown_to_e() as cluster:
+        cluster.crash("A")
+        cluster.crash("D")
+        cluster.join("E")
         for source, target in (("B", "E"), ("E", "B")):
-            table.pump(source, target)
-        table.step("E")
-        table.elect("B", "CE")
-        table.settle()
-        assert table["E"].members == table["B"].members
-        assert table.applied("E") == table.applied("B")
+            cluster.pump(source, target)
+        cluster.step("E")
+        cluster.elect("B", "CE")
+        cluster.settle()
+        assert cluster["E"].members == cluster["B"].members
+        assert cluster.applied("E") == cluster.applied("B")
 
 
 # Removed members.
 
 
-def test_a_removed_member_does_not_disturb() -> None:
-    with lab() as table:
-        _led(table)
-        table.cut("A", "C")
-        table.change("A", "AB")
-        table.settle()
-        assert table.voters("A") == table.voters("B") == "AB"
-        table.join("C")
+def test_removed_member_does_not_disrupt_the_leader() -> None:
+    with lab() as cluster:
+        _elect_and_settle(cluster)
+        cluster.cut("A", "C")
+        cluster.change("A", "AB")
+        cluster.settle()
+        assert cluster.voters("A") == cluster.voters("B") == "AB"
+        cluster.join("C")
         for _ in range(10):
-            table["C"]._library.election_deadline = table.now
-            table.step("C")
-            table.settle(rounds=1)
-        assert table.leadership("A").leads
-        assert table.leadership("A").term == table.leadership("B").term == 1
-        reasons = {(who, refusal.reason) for who, refusal in table.refused}
+            cluster["C"]._library.election_deadline = cluster.now
+            cluster.step("C")
+            cluster.settle(rounds=1)
+        assert cluster.leadership("A").leads
+        assert cluster.leadership("A").term == cluster.leadership("B").term == 1
+        reasons = {(who, rejection.reason) for who, rejection in cluster.refused}
         assert ("A", "it is not a member of this cluster, or was removed") in reasons
         assert ("B", "it is not a member of this cluster, or was removed") in reasons
 
 
-def test_a_leader_that_finds_itself_removed_stops_and_lets_the_others_go_on() -> None:
-    """It was elected with the change in its log. The other needs its vote, and gets it."""
-    with lab("AB") as table:
-        _led(table, voters="B")
-        table.change("A", "A")
-        table.pump("A", "B")
-        table.step("B")
-        table.crash(*"AB")
-        table.start(*"AB")
-        table.elect("B", "A")
-        while table.leadership("B").leads:
-            table.pump("B", "A")
-            table.step("A")
-            table.pump("A", "B")
-            table.step("B")
-        table.queues["B", "A"].clear()
-        assert (table.voters("A"), table.voters("B")) == ("AB", "A")
-        table.elect("A", "B")
-        table.settle()
-        assert table.voters("A") == "A"
-        assert table.leadership("A").leads
+def test_removed_leader_steps_down_and_votes_for_the_remaining_member() -> None:
+    """B is elected with its own removal in its log. A then needs B's vote, and gets it."""
+    with lab("AB") as cluster:
+        _elect_and_settle(cluster, voters="B")
+        cluster.change("A", "A")
+        cluster.pump("A", "B")
+        cluster.step("B")
+        cluster.crash(*"AB")
+        cluster.start(*"AB")
+        cluster.elect("B", "A")
+        while cluster.leadership("B").leads:
+            cluster.pump("B", "A")
+            cluster.step("A")
+            cluster.pump("A", "B")
+            cluster.step("B")
+        cluster.queues["B", "A"].clear()
+        assert (cluster.voters("A"), cluster.voters("B")) == ("AB", "A")
+        cluster.elect("A", "B")
+        cluster.settle()
+        assert cluster.voters("A") == "A"
+        assert cluster.leadership("A").leads
 
 
-def test_a_member_follows_a_leader_that_it_has_not_heard_of() -> None:
-    """D became a member while C was away; then it is the only one that can lead."""
-    with lab("ABCD", born="ABC") as table:
-        _led(table)
-        table.isolate("C")
-        table.change("A", "ABC", "D", D="store-D")
-        table.settle("AB")
-        table.bear("D", by="A")
-        table.isolate("C")
-        table.settle("ABD")
-        table.change("A", "ABCD", D="store-D")
-        table.settle("ABD")
-        table.isolate("B")
-        table.step("A", b"only with D")
-        table.settle("AD", rounds=2)
-        table.crash("A")
-        table.join("B")
-        table.join("C")
-        assert (table.voters("B"), table.voters("C")) == ("ABCD", "ABC")
-        table.elect("D", "BC")
-        table.settle()
-        assert table.voters("C") == "ABCD"
-        assert table.applied("C") == table.applied("D")
+def test_member_follows_a_leader_missing_from_its_member_list() -> None:
+    """D joins while C is isolated, and is then the only member that can win an election."""
+    with lab("ABCD", initial="ABC") as cluster:
+        _elect_and_settle(cluster)
+        cluster.isolate("C")
+        cluster.change("A", "ABC", "D", D="store-D")
+        cluster.settle("AB")
+        cluster.start_new_member("D", by="A")
+        cluster.isolate("C")
+        cluster.settle("ABD")
+        cluster.change("A", "ABCD", D="store-D")
+        cluster.settle("ABD")
+        cluster.isolate("B")
+        cluster.step("A", b"only with D")
+        cluster.settle("AD", rounds=2)
+        cluster.crash("A")
+        cluster.join("B")
+        cluster.join("C")
+        assert (cluster.voters("B"), cluster.voters("C")) == ("ABCD", "ABC")
+        cluster.elect("D", "BC")
+        cluster.settle()
+        assert cluster.voters("C") == "ABCD"
+        assert cluster.applied("C") == cluster.applied("D")
 
 
-# Transfer.
+# Leadership transfer.
 
 
-def test_the_leadership_is_given_to_a_voter_though_all_hear_their_leader() -> None:
-    with lab() as table:
-        _led(table)
-        table.step("A", b"before")
-        table["A"].request_transfer(1, "B")
+def test_transfer_elects_the_target_despite_a_live_leader() -> None:
+    with lab() as cluster:
+        _elect_and_settle(cluster)
+        cluster.step("A", b"before")
+        cluster["A"].request_transfer(1, "B")
         for _ in range(8):
-            table.now += 0.01
+            cluster.now += 0.01
             for who in "ABC":
-                table.step(who)
-            table.pump_all()
-        assert table.leadership("B").leads
-        assert table.leadership("B").term == 2
-        [answer] = table.transfers
+                cluster.step(who)
+            cluster.pump_all()
+        assert cluster.leadership("B").leads
+        assert cluster.leadership("B").term == 2
+        [answer] = cluster.transfers
         assert (answer.id, answer.ok) == (1, True)
-        table.settle()
-        assert all(b"before" in table.applied(who) for who in "ABC")
+        cluster.settle()
+        assert all(b"before" in cluster.applied(who) for who in "ABC")
 
 
-def test_without_a_name_the_furthest_voter_gets_it() -> None:
-    with lab() as table:
-        _led(table)
-        table.cut("A", "B")
-        table.step("A", b"B lacks it")
-        table.settle("AC", rounds=2)
-        table.link("A", "B")
-        table["A"].request_transfer(1, "")
-        assert table.step("A").leadership.transfers_to == "C"
+def test_transfer_without_a_target_picks_the_most_up_to_date_voter() -> None:
+    with lab() as cluster:
+        _elect_and_settle(cluster)
+        cluster.cut("A", "B")
+        cluster.step("A", b"B lacks it")
+        cluster.settle("AC", rounds=2)
+        cluster.link("A", "B")
+        cluster["A"].request_transfer(1, "")
+        assert cluster.step("A").leadership.transfers_to == "C"
 
 
-def test_while_the_leadership_is_given_away_nothing_is_taken() -> None:
-    with lab() as table:
-        _led(table)
-        table.cut("B", "A")
-        table["A"].request_transfer(1, "B")
-        result = table.step("A", b"too late")
+def test_proposals_are_rejected_during_a_transfer() -> None:
+    with lab() as cluster:
+        _elect_and_settle(cluster)
+        cluster.cut("B", "A")
+        cluster["A"].request_transfer(1, "B")
+        result = cluster.step("A", b"too late")
         assert result.answers[0].status is AnswerStatus.REFUSED
         assert result.answers[0].detail == "leadership is being transferred to B"
-        table.change("A", "AB")
-        assert table.voters("A") == "ABC"
+        cluster.change("A", "AB")
+        assert cluster.voters("A") == "ABC"
 
 
-def test_a_transfer_that_comes_to_nothing_ends_and_the_leader_goes_on() -> None:
-    with lab() as table:
-        _led(table)
-        table.cut("B", "A")
-        table["A"].request_transfer(1, "B")
-        table.step("A", b"B never acknowledges it")
-        table.settle("AC", rounds=12)
-        [answer] = table.transfers
+def test_transfer_times_out_and_the_leader_resumes() -> None:
+    with lab() as cluster:
+        _elect_and_settle(cluster)
+        cluster.cut("B", "A")
+        cluster["A"].request_transfer(1, "B")
+        cluster.step("A", b"B never acknowledges it")
+        cluster.settle("AC", rounds=12)
+        [answer] = cluster.transfers
         assert not answer.ok
         assert answer.detail == "B did not take over: this member is still the leader"
-        table.step("A", b"after")
-        table.settle("AC")
-        assert table.applied("A")[-1] == b"after"
-        assert table.leadership("A").term == 1
+        cluster.step("A", b"after")
+        cluster.settle("AC")
+        assert cluster.applied("A")[-1] == b"after"
+        assert cluster.leadership("A").term == 1
 
 
-def test_who_lacks_an_entry_is_not_called_upon() -> None:
-    with lab() as table:
-        _led(table)
-        table.cut("B", "A")
-        table.step("A", b"B has not acknowledged it")
-        table["A"].request_transfer(1, "B")
-        table.step("A")
-        table.step("A", seconds=0.1)
-        assert table.leadership("A").transfers_to == "B"
-        assert "timeout_now" not in table.kinds("A", "B")
-        table.pump("A", "B")
-        table.link("B", "A")
+def test_timeout_now_is_sent_only_after_the_target_catches_up() -> None:
+    with lab() as cluster:
+        _elect_and_settle(cluster)
+        cluster.cut("B", "A")
+        cluster.step("A", b"B has not acknowledged it")
+        cluster["A"].request_transfer(1, "B")
+        cluster.step("A")
+        cluster.step("A", seconds=0.1)
+        assert cluster.leadership("A").transfers_to == "B"
+        assert "timeout_now" not in cluster.kinds("A", "B")
+        cluster.pump("A", "B")
+        cluster.link("B", "A")
         for _ in range(4):
-            table.step("B", seconds=0.05)
-            table.pump("B", "A")
-            table.step("A", seconds=0.05)
-            if "timeout_now" in table.kinds("A", "B"):
+            cluster.step("B", seconds=0.05)
+            cluster.pump("B", "A")
+            cluster.step("A", seconds=0.05)
+            if "timeout_now" in cluster.kinds("A", "B"):
                 break
-            table.pump("A", "B")
-        assert "timeout_now" in table.kinds("A", "B")
+            cluster.pump("A", "B")
+        assert "timeout_now" in cluster.kinds("A", "B")
 
 
 @pytest.mark.parametrize(
@@ -569,42 +574,42 @@ def test_who_lacks_an_entry_is_not_called_upon() -> None:
         ("C", "C is not connected"),
     ],
 )
-def test_whom_the_leadership_is_not_given_to(to: str, why: str) -> None:
-    with lab("ABCD", born="ABC") as table:
-        _led(table)
-        _add_learner(table, "D", "ABC")
-        table.isolate("C")
-        table["A"].request_transfer(1, to)
-        table.step("A")
-        [answer] = table.transfers
+def test_transfer_to_an_invalid_target_is_rejected(to: str, why: str) -> None:
+    with lab("ABCD", initial="ABC") as cluster:
+        _elect_and_settle(cluster)
+        _add_learner(cluster, "D", "ABC")
+        cluster.isolate("C")
+        cluster["A"].request_transfer(1, to)
+        cluster.step("A")
+        [answer] = cluster.transfers
         assert (answer.ok, answer.detail) == (False, why)
 
 
-def test_nothing_is_given_away_while_members_change_nor_by_who_has_it_not() -> None:
-    with lab() as table:
-        _led(table)
-        table.isolate("A")
-        table.change("A", "AB")
-        table["A"].request_transfer(1, "B")
-        table["B"].request_transfer(2, "C")
-        table.step("A")
-        table.step("B")
-        assert [(each.id, each.ok, each.detail) for each in table.transfers] == [
-            (1, False, ON_ITS_WAY),
+def test_transfer_is_rejected_on_a_follower_or_during_a_membership_change() -> None:
+    with lab() as cluster:
+        _elect_and_settle(cluster)
+        cluster.isolate("A")
+        cluster.change("A", "AB")
+        cluster["A"].request_transfer(1, "B")
+        cluster["B"].request_transfer(2, "C")
+        cluster.step("A")
+        cluster.step("B")
+        assert [(each.id, each.ok, each.detail) for each in cluster.transfers] == [
+            (1, False, CHANGE_IN_FLIGHT),
             (2, False, "this member is not the leader"),
         ]
 
 
-def test_who_is_called_upon_campaigns_only_in_that_term() -> None:
-    with lab() as table:
-        _led(table)
-        table["A"].request_transfer(1, "B")
-        table.step("A")
-        late = list(table.queues["A", "B"])
-        table.cut("A", "B")
-        table.elect("C", "B")
-        table.members["B"].inbox += [("A", frame) for frame in late]
-        table.settle("BC", rounds=3)
-        assert table.leadership("C").leads
-        assert table.leadership("B").role is RaftRole.FOLLOWER
-        assert table.leadership("B").term == 2
+def test_timeout_now_from_an_earlier_term_is_ignored() -> None:
+    with lab() as cluster:
+        _elect_and_settle(cluster)
+        cluster["A"].request_transfer(1, "B")
+        cluster.step("A")
+        late = list(cluster.queues["A", "B"])
+        cluster.cut("A", "B")
+        cluster.elect("C", "B")
+        cluster.members["B"].inbox += [("A", frame) for frame in late]
+        cluster.settle("BC", rounds=3)
+        assert cluster.leadership("C").leads
+        assert cluster.leadership("B").role is RaftRole.FOLLOWER
+        assert cluster.leadership("B").term == 2

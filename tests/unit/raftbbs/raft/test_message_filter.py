@@ -1,4 +1,4 @@
-"""What passes between the library and its peers; the raw library's flaws F1, F2, F6 and F12c."""
+"""The message filter, and the flaws F1, F2, F6 and F12c of the unmodified library."""
 
 import pytest
 
@@ -17,8 +17,8 @@ from tests.unit.raftbbs.raft.raw_library import SUCCESS, RawCluster, raw_cluster
 from tests.unit.raftbbs.raft.scenarios import acknowledge_late
 
 
-def _part_and_compact(raw: RawCluster, answers: list[tuple[bytes, int]]) -> None:
-    """A leads and keeps writing alone; B and C go on and compact their logs."""
+def _partition_and_compact(raw: RawCluster, answers: list[tuple[bytes, int]]) -> None:
+    """Partition the leader A, which keeps writing. B and C elect B, which compacts its log."""
     raw.elect("A", "BC")
     raw.settle("ABC")
     raw["A"].put(b"base")
@@ -36,78 +36,78 @@ def _part_and_compact(raw: RawCluster, answers: list[tuple[bytes, int]]) -> None
     raw.settle("BC")
 
 
-def test_raw_a_snapshot_commits_lost_entries() -> None:
+def test_raw_snapshot_commits_lost_entries() -> None:
     """F1: a follower that is sent a snapshot answers success for entries that no majority has."""
     answers: list[tuple[bytes, int]] = []
     with raw_cluster() as raw:
-        _part_and_compact(raw, answers)
+        _partition_and_compact(raw, answers)
         raw.link("A", "B")
         for _ in range(6):
             raw.tick("B")
             raw.pump("B", "A", 1)
             raw.tick("A")
             raw.pump("A", "B")
-        told = {result for result, why in answers if why == SUCCESS}
-        assert told
-        assert not told & set(raw["B"].applied)
+        acknowledged = {result for result, why in answers if why == SUCCESS}
+        assert acknowledged
+        assert not acknowledged & set(raw["B"].applied)
 
 
-def test_entries_that_no_majority_has_are_never_acknowledged() -> None:
-    with lab() as table:
-        table.elect("A", "BC")
-        table.settle()
-        table.isolate("A")
-        table.step("A", b"lost0")
-        table.step("A", b"lost1")
-        table.elect("B", "C")
+def test_entries_without_a_majority_are_never_acknowledged() -> None:
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
+        cluster.isolate("A")
+        cluster.step("A", b"lost0")
+        cluster.step("A", b"lost1")
+        cluster.elect("B", "C")
         for number in range(6):
-            table.step("B", b"kept%d" % number)
-        table.settle("BC")
-        table.join("A")
-        table.settle()
-        assert table.applied("A") == table.applied("B") == [b"kept%d" % n for n in range(6)]
-        lost = [table.answers[1].status, table.answers[2].status]
+            cluster.step("B", b"kept%d" % number)
+        cluster.settle("BC")
+        cluster.join("A")
+        cluster.settle()
+        assert cluster.applied("A") == cluster.applied("B") == [b"kept%d" % n for n in range(6)]
+        lost = [cluster.answers[1].status, cluster.answers[2].status]
         assert lost == [AnswerStatus.NOT_LEADER] * 2
 
 
-def test_an_append_without_a_previous_entry_is_refused() -> None:
-    """F1, F6, F14: what would begin a snapshot does not get in."""
-    with lab() as table:
-        table.elect("A", "BC")
-        table.settle()
+def test_append_without_a_previous_entry_is_rejected() -> None:
+    """F1, F6, F14: such an append would start one of the library's own snapshots."""
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
         snapshot = RaftFrame(append_entries=AppendEntries(term=1, commit_index=99, round=1))
-        table.members["B"].inbox.append(("A", snapshot))
-        result = table.step("B")
+        cluster.members["B"].inbox.append(("A", snapshot))
+        result = cluster.step("B")
         assert "snapshots are not accepted" in result.refused[0].reason
         assert result.leadership.commit_index == 2
 
 
-def test_raw_a_snapshot_that_does_not_load_is_acknowledged() -> None:
+def test_raw_snapshot_that_fails_to_load_is_acknowledged() -> None:
     """F6: the leader then commits with a majority that does not exist."""
 
     def no_space() -> None:
         raise OSError(28, "No space left on device")
 
     with raw_cluster() as raw:
-        _part_and_compact(raw, [])
+        _partition_and_compact(raw, [])
         for number in range(8):
             raw["A"].put(b"more%d" % number)
         raw.settle("A")
         raw.link("B", "C", up=False)
         raw["A"].get("serializer").deserialize = no_space
         raw.link("A", "B")
-        told: list[int] = []
-        raw["B"].put(b"acknowledged", lambda result, why: told.append(why))
+        reasons: list[int] = []
+        raw["B"].put(b"acknowledged", lambda result, why: reasons.append(why))
         for _ in range(8):
             raw.tick("B")
             raw.pump("B", "A")
             raw.pump("A", "B")
-        assert told == [SUCCESS]
+        assert reasons == [SUCCESS]
         assert b"acknowledged" not in [entry[0][1:] for entry in raw["A"].get("raftLog")[:]]
 
 
-def test_raw_an_acknowledgement_of_an_earlier_term_counts() -> None:
-    """F2: the reply carries no term, so any leadership of the same member believes it."""
+def test_raw_acknowledgement_from_an_earlier_term_is_counted() -> None:
+    """F2: the reply has no term, so the same leader accepts it in any later term."""
     with raw_cluster() as raw:
         raw.elect("A", "BC")
         raw.settle("ABC")
@@ -121,20 +121,20 @@ def test_raw_an_acknowledgement_of_an_earlier_term_counts() -> None:
 
 
 def test_an_acknowledgement_of_an_earlier_term_does_not_count() -> None:
-    with lab("ABCDE") as table:
-        assert acknowledge_late(table) == 0
+    with lab("ABCDE") as cluster:
+        assert acknowledge_late(cluster) == 0
 
 
-def test_an_acknowledgement_beyond_the_log_ends_the_leader() -> None:
-    with lab() as table:
-        table.elect("A", "BC")
-        table.settle()
+def test_acknowledgement_beyond_the_log_is_fatal_for_the_leader() -> None:
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
         reply = RaftFrame(append_reply=AppendReply(term=1, next_index=99, success=True, round=1))
-        table.members["A"].inbox.append(("B", reply))
+        cluster.members["A"].inbox.append(("B", reply))
         with pytest.raises(Fatal, match="B acknowledged entry 98, but the log ends at 2"):
-            table.step("A")
+            cluster.step("A")
         with pytest.raises(Fatal, match="its process must exit"):
-            table.step("A")
+            cluster.step("A")
 
 
 @pytest.mark.parametrize(
@@ -147,46 +147,46 @@ def test_an_acknowledgement_beyond_the_log_ends_the_leader() -> None:
     ],
     ids=["before the log", "zero", "behind the log", "a round that was never sent"],
 )
-def test_a_reply_that_no_follower_sends_is_refused(reply: AppendReply) -> None:
-    with lab() as table:
-        table.elect("A", "BC")
-        table.settle()
-        table.members["A"].inbox.append(("B", RaftFrame(append_reply=reply)))
-        assert len(table.step("A").refused) == 1
+def test_out_of_range_append_reply_is_rejected(reply: AppendReply) -> None:
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
+        cluster.members["A"].inbox.append(("B", RaftFrame(append_reply=reply)))
+        assert len(cluster.step("A").refused) == 1
 
 
-def test_a_second_leader_of_a_term_is_refused() -> None:
-    with lab() as table:
-        table.elect("A", "BC")
-        table.settle()
+def test_second_leader_of_a_term_is_rejected() -> None:
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
         usurper = AppendEntries(term=1, has_previous=True, previous_index=2, previous_term=1)
         for who in "AB":
-            table.members[who].inbox.append(("C", RaftFrame(append_entries=usurper)))
-            refusal = table.step(who).refused[0]
-            assert refusal.reason == "A is already the leader of term 1"
-        assert table.leadership("A").leads
+            cluster.members[who].inbox.append(("C", RaftFrame(append_entries=usurper)))
+            rejection = cluster.step(who).refused[0]
+            assert rejection.reason == "A is already the leader of term 1"
+        assert cluster.leadership("A").leads
 
 
 @pytest.mark.parametrize("peer", ["D", ""])
-def test_a_stranger_is_refused(peer: str) -> None:
-    with lab() as table:
+def test_hello_from_a_non_member_is_rejected(peer: str) -> None:
+    with lab() as cluster:
         hello = RaftHello(cluster_id="cluster", member_id=peer, store_id="new", store_format=2)
-        table.members["A"].inbox.append((peer, RaftFrame(hello=hello)))
+        cluster.members["A"].inbox.append((peer, RaftFrame(hello=hello)))
         reason = "it is not a member of this cluster, or was removed"
-        assert table.step("A").refused[0].reason == reason
+        assert cluster.step("A").refused[0].reason == reason
 
 
-def test_a_frame_before_the_hello_is_refused() -> None:
-    with lab() as table:
-        table.crash("A")
-        table.members["A"] = table.member_class(table, "A")
+def test_frame_before_the_hello_is_rejected() -> None:
+    with lab() as cluster:
+        cluster.crash("A")
+        cluster.members["A"] = cluster.member_class(cluster, "A")
         request = RaftFrame(read_index_request=ReadIndexRequest(id=1))
-        table.members["A"].inbox.append(("B", request))
-        assert table.step("A").refused[0].reason == "it has not sent its hello frame"
+        cluster.members["A"].inbox.append(("B", request))
+        assert cluster.step("A").refused[0].reason == "it has not sent its hello frame"
 
 
-def test_raw_an_entry_a_little_larger_than_a_batch_breaks_the_receiver() -> None:
-    """F12c: the end of a large entry is judged by the wrong length."""
+def test_raw_entry_slightly_larger_than_a_batch_crashes_the_receiver() -> None:
+    """F12c: the library uses the wrong length to find the end of a large entry."""
     with raw_cluster("AB", appendEntriesBatchSizeBytes=65536) as raw:
         raw.elect("A", "B")
         raw.settle("AB")
@@ -195,93 +195,95 @@ def test_raw_an_entry_a_little_larger_than_a_batch_breaks_the_receiver() -> None
             raw.settle("AB")
 
 
-def test_the_largest_command_arrives_whole() -> None:
+def test_largest_command_is_replicated_intact() -> None:
     largest = b"y" * COMMAND_BYTES_MAX
-    with lab() as table:
-        table.elect("A", "BC")
-        table.settle()
-        table.step("A", largest, largest, largest, largest, largest, b"last")
-        table.settle()
-        assert table.applied("B") == table.applied("C") == [largest] * 5 + [b"last"]
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
+        cluster.step("A", largest, largest, largest, largest, largest, b"last")
+        cluster.settle()
+        assert cluster.applied("B") == cluster.applied("C") == [largest] * 5 + [b"last"]
 
 
-def _entries_on_the_way(table: Lab, peer: str) -> list[int]:
+def _entries_in_flight(cluster: Lab, peer: str) -> list[int]:
     return [
-        entry.index for frame in table.queues["A", peer] for entry in frame.append_entries.entries
+        entry.index for frame in cluster.queues["A", peer] for entry in frame.append_entries.entries
     ]
 
 
-def test_entries_on_their_way_are_not_sent_again() -> None:
-    """The library goes back to each acknowledgement, and would send the rest once more."""
-    with lab() as table:
-        table.elect("A", "BC")
-        table.settle()
+def test_in_flight_entries_are_not_resent() -> None:
+    """The library rewinds to each acknowledgement, and would resend the entries after it."""
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
         sent = []
         for number in range(3):
-            table.step("A", b"%d" % number)
-            sent += _entries_on_the_way(table, "B")
-            table.pump("A", "B")
+            cluster.step("A", b"%d" % number)
+            sent += _entries_in_flight(cluster, "B")
+            cluster.pump("A", "B")
         for _ in range(4):
-            table.step("B")
-            table.pump("B", "A")
-            table.step("A", seconds=0.1)
-            sent += _entries_on_the_way(table, "B")
-            table.pump("A", "B")
+            cluster.step("B")
+            cluster.pump("B", "A")
+            cluster.step("A", seconds=0.1)
+            sent += _entries_in_flight(cluster, "B")
+            cluster.pump("A", "B")
         assert sent == [3, 4, 5]
 
 
-def test_a_member_that_lacks_much_gets_it_in_portions(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lagging_follower_catches_up_within_the_in_flight_limit(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(journal, "_READ_BYTES_MAX", 5000)
-    with lab(limits=LogLimits(in_flight_bytes=20_000)) as table:
-        table.elect("A", "BC")
-        table.settle()
-        table.isolate("C")
+    with lab(limits=LogLimits(in_flight_bytes=20_000)) as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
+        cluster.isolate("C")
         for _ in range(200):
-            table.step("A", b"x" * 1000)
-        table.settle("AB")
-        table.join("C")
+            cluster.step("A", b"x" * 1000)
+        cluster.settle("AB")
+        cluster.join("C")
         most = 0
         for _ in range(60):
-            table.settle(rounds=1)
-            table.step("A", seconds=0.1)
-            waiting = _entries_on_the_way(table, "C")
+            cluster.settle(rounds=1)
+            cluster.step("A", seconds=0.1)
+            waiting = _entries_in_flight(cluster, "C")
             most = max(most, len(waiting))
         assert 0 < most <= 25
-        assert len(table.applied("C")) == 200
+        assert len(cluster.applied("C")) == 200
 
 
-def test_one_reset_is_followed_by_one_resending() -> None:
-    """Each frame on its way to a member that lost one gets a reset: the first is enough."""
-    with lab() as table:
-        table.elect("A", "BC")
-        table.settle()
-        table.queues["B", "A"].clear()
-        table.step("A", b"lost on its way")
-        table.queues["A", "B"].clear()
+def test_repeated_resets_cause_only_one_resend() -> None:
+    """After a lost frame, the follower answers every append in flight with a reset."""
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
+        cluster.queues["B", "A"].clear()
+        cluster.step("A", b"lost on its way")
+        cluster.queues["A", "B"].clear()
         for _ in range(4):
-            table.step("A", seconds=0.1)
-        table.pump("A", "B")
-        table.step("B")
-        assert table.kinds("B", "A").count("append_reply") == 4
+            cluster.step("A", seconds=0.1)
+        cluster.pump("A", "B")
+        cluster.step("B")
+        assert cluster.kinds("B", "A").count("append_reply") == 4
         sent = []
         for _ in range(4):
-            table.pump("B", "A", 1)
-            table.step("A")
-            sent += _entries_on_the_way(table, "B")
-            table.pump("A", "B")
+            cluster.pump("B", "A", 1)
+            cluster.step("A")
+            sent += _entries_in_flight(cluster, "B")
+            cluster.pump("A", "B")
         assert sent == [3]
 
 
-def test_a_leader_of_an_old_term_is_told_so() -> None:
-    """It hears of the new one from whomever it sends to, and its entries are not taken."""
-    with lab() as table:
-        table.elect("A", "BC")
-        table.settle()
-        table.isolate("A")
-        table.elect("B", "C")
-        table.settle("BC")
-        table.queues["C", "A"].clear()
-        end = table.leadership("C").log_last
+def test_append_from_an_old_term_gets_a_stale_term_reply() -> None:
+    """Any follower reports the new term to the old leader, and ignores its entries."""
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
+        cluster.isolate("A")
+        cluster.elect("B", "C")
+        cluster.settle("BC")
+        cluster.queues["C", "A"].clear()
+        end = cluster.leadership("C").log_last
         late = AppendEntries(
             term=1,
             has_previous=True,
@@ -289,9 +291,9 @@ def test_a_leader_of_an_old_term_is_told_so() -> None:
             previous_term=1,
             entries=[LogEntry(index=end + 1, term=1, command=b"\0late")],
         )
-        table.link("C", "A")
-        table.members["C"].inbox.append(("A", RaftFrame(append_entries=late)))
-        table.step("C")
-        [told] = [frame for frame in table.queues["C", "A"] if frame.HasField("stale_term")]
-        assert told.stale_term.term == 2
-        assert table.leadership("C").log_last == end
+        cluster.link("C", "A")
+        cluster.members["C"].inbox.append(("A", RaftFrame(append_entries=late)))
+        cluster.step("C")
+        [reply] = [frame for frame in cluster.queues["C", "A"] if frame.HasField("stale_term")]
+        assert reply.stale_term.term == 2
+        assert cluster.leadership("C").log_last == end

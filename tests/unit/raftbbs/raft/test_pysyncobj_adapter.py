@@ -1,4 +1,4 @@
-"""What is cut off from the library, and the flaws F4, F5 and F15 of the raw one."""
+"""The disabled parts of PySyncObj, and the flaws F4, F5 and F15 of the unmodified library."""
 
 import os
 import pickle
@@ -21,16 +21,16 @@ from tests.unit.raftbbs.raft.raw_library import RawMember, RawTransport, raw_clu
 
 
 class Evil:
-    """Makes a folder where it is unpickled."""
+    """An object that creates a directory when it is unpickled."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
 
     def __reduce__(self) -> tuple[Any, tuple[str]]:
-        return os.mkdir, (str(self.folder),)
+        return os.mkdir, (str(self.directory),)
 
 
-def test_raw_a_command_runs_code(tmp_path: Path) -> None:
+def test_raw_command_can_execute_code(tmp_path: Path) -> None:
     """F15: commands, large entries and snapshots are pickles."""
     with raw_cluster() as raw:
         transport = RawTransport(raw, "A")
@@ -42,23 +42,23 @@ def test_raw_a_command_runs_code(tmp_path: Path) -> None:
         assert (tmp_path / "ran").exists()
 
 
-def test_a_command_is_bytes_and_nothing_else(
+def test_commands_are_never_pickled_or_unpickled(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    def refuse(*args: object) -> None:
+    def fail(*args: object) -> None:
         raise AssertionError("the library pickles")
 
     for name in ("loads", "load", "dumps", "dump"):
-        monkeypatch.setattr(pysyncobj.pickle, name, refuse)
+        monkeypatch.setattr(pysyncobj.pickle, name, fail)
     evil = pickle.dumps(Evil(tmp_path / "ran"))
-    with lab() as table:
-        table.elect("A", "BC")
-        table.settle()
-        table.step("A", evil, b"x" * (1 << 20))
-        table.crash("C")
-        table.start("C")
-        table.settle()
-        assert table.applied("C") == [evil, b"x" * (1 << 20)]
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        cluster.settle()
+        cluster.step("A", evil, b"x" * (1 << 20))
+        cluster.crash("C")
+        cluster.start("C")
+        cluster.settle()
+        assert cluster.applied("C") == [evil, b"x" * (1 << 20)]
     assert not (tmp_path / "ran").exists()
 
 
@@ -70,8 +70,8 @@ class Poisoned(RawMember):
         return super()._SyncObj__doApplyCommand(command)
 
 
-def test_raw_an_exception_in_an_entry_repeats_it_for_ever() -> None:
-    """F4a: and nothing behind it is applied. Ours ends the member: see test_engine."""
+def test_raw_entry_that_raises_is_retried_forever() -> None:
+    """F4a: later entries are never applied. The engine stops the member instead (test_engine)."""
     with raw_cluster("A", member=Poisoned) as raw:
         raw.elect("A", "")
         raw["A"].put(b"poison")
@@ -83,8 +83,8 @@ def test_raw_an_exception_in_an_entry_repeats_it_for_ever() -> None:
         assert b"behind" not in raw["A"].applied
 
 
-def test_raw_an_exception_in_an_answer_applies_the_entry_twice() -> None:
-    """F4b: on that member only. Ours collects answers, and releases them after the commit."""
+def test_raw_callback_that_raises_applies_the_entry_twice() -> None:
+    """F4b: this affects one member only. The engine releases answers after the commit instead."""
 
     def fail(result: object, why: int) -> None:
         raise ZeroDivisionError
@@ -99,8 +99,8 @@ def test_raw_an_exception_in_an_answer_applies_the_entry_twice() -> None:
         assert raw["A"].applied == [b"once", b"once"]
 
 
-def test_raw_changes_of_members_are_not_one_at_a_time() -> None:
-    """F5: four in flight, and the leader believes in a cluster that has no majority in common."""
+def test_raw_membership_changes_are_not_serialized() -> None:
+    """F5: four changes are in flight, and the old and new majorities do not overlap."""
     with raw_cluster(dynamicMembershipChange=True) as raw:
         raw.elect("A", "BC")
         raw.settle("ABC")
@@ -114,9 +114,9 @@ def test_raw_changes_of_members_are_not_one_at_a_time() -> None:
         assert sorted(node.id for node in raw["A"].otherNodes) == ["D", "E"]
 
 
-def test_members_do_not_change_through_the_library() -> None:
-    with lab() as table:
-        core = table["A"]._library._core
+def test_library_membership_changes_are_disabled() -> None:
+    with lab() as cluster:
+        core = cluster["A"]._library._core
         with pytest.raises(Exception, match="dynamicMembershipChange is disabled"):
             core.addNodeToCluster(Node("D"))
         change = b"\2" + pickle.dumps(["add", "D"])
@@ -134,27 +134,27 @@ def test_members_do_not_change_through_the_library() -> None:
         lambda core: core._SyncObj__raftLog.deleteEntriesTo(1),
     ],
 )
-def test_the_library_can_not_cut_or_replace_the_log(call: Any) -> None:
-    """F1, F6, F13, F14, F16."""
-    with lab() as table, pytest.raises(Fatal):
-        call(table["A"]._library._core)
+def test_library_cannot_compact_or_replace_the_log(call: Any) -> None:
+    """Guard against flaws F1, F6, F13, F14 and F16."""
+    with lab() as cluster, pytest.raises(Fatal):
+        call(cluster["A"]._library._core)
 
 
 def test_the_library_has_no_socket_and_no_pipe(monkeypatch: pytest.MonkeyPatch) -> None:
-    """F12b, F15."""
+    """Guard against flaws F12b and F15."""
 
-    def refuse(*args: object) -> None:
+    def fail(*args: object) -> None:
         raise AssertionError("a socket or a pipe")
 
-    monkeypatch.setattr(socket, "socket", refuse)
-    monkeypatch.setattr("os.pipe", refuse)
-    with lab() as table:
-        table.elect("A", "BC")
-        assert not hasattr(table["A"]._library._core, "_SyncObj__pipeNotifier")
+    monkeypatch.setattr(socket, "socket", fail)
+    monkeypatch.setattr("os.pipe", fail)
+    with lab() as cluster:
+        cluster.elect("A", "BC")
+        assert not hasattr(cluster["A"]._library._core, "_SyncObj__pipeNotifier")
     assert syncobj.PIPE_NOTIFIER_ENABLED is False
 
 
-def test_the_library_sees_the_time_and_the_chance_that_are_handed_in() -> None:
+def test_library_uses_the_injected_time_and_randomness() -> None:
     with pysyncobj_adapter.frozen_time(42.0, lambda low, high: 0.25):
         assert syncobj.monotonicTime() == 42.0
         assert syncobj.random.random() == 0.25
@@ -165,11 +165,11 @@ def test_the_library_sees_the_time_and_the_chance_that_are_handed_in() -> None:
     assert syncobj.random is random
 
 
-def test_a_step_that_fails_gives_the_clock_back() -> None:
-    with lab() as table:
-        table.members["A"].environment.before_commit = lambda: 1 / 0  # type: ignore[assignment]
-        table.expire("A")
-        table["A"]._journal.set_term(5, None)
+def test_failed_step_restores_the_librarys_globals() -> None:
+    with lab() as cluster:
+        cluster.members["A"].environment.before_commit = lambda: 1 / 0  # type: ignore[assignment]
+        cluster.expire("A")
+        cluster["A"]._journal.set_term(5, None)
         with pytest.raises(ZeroDivisionError):
-            table.step("A")
+            cluster.step("A")
     assert syncobj.random is random

@@ -1,7 +1,7 @@
-"""Seeded histories in which an operator changes the members all the time.
+"""Seeded simulations in which an operator changes the membership continuously.
 
-Every promise of the log holds as it does without him; and in the end, when he stops, whatever he
-began has come to its end, a majority of the voters makes progress, and all agree.
+All guarantees of the log must hold throughout. After the operator stops, every started change must
+finish, a majority of the voters must make progress, and all members must agree.
 """
 
 import pytest
@@ -18,18 +18,18 @@ pytestmark = pytest.mark.long
 SECONDS = 15.0
 SEEDS = [range(first, first + 4) for first in range(0, 16, 4)]
 SLOW = LogLimits(apply_entries=2)
-"""Whoever was away for a moment knows for a while of changes that it has not applied."""
+"""Limits under which a briefly absent member has unapplied membership changes for a while."""
 
 
-def _story(seed: int) -> World:
-    """One to four first members and as many spare ones as make five; some in storms, some slow."""
+def _simulate(seed: int) -> World:
+    """Simulate one to four members plus spares, five in all. Some seeds add storms or lag."""
     members = 3 if seed % 3 else 1 + seed % 4
     is_storm = seed % 4 == 3
     limits = {1: SLOW, 3: STORM_LIMITS}.get(seed % 4)
-    with disks() as folder:
+    with disks() as directory:
         world = World(
             f"members-{seed}",
-            folder,
+            directory,
             members=members,
             spares=5 - members,
             limits=limits,
@@ -39,10 +39,10 @@ def _story(seed: int) -> World:
 
 
 @pytest.mark.parametrize("seeds", SEEDS, ids=lambda seeds: f"{seeds[0]}..{seeds[-1]}")
-def test_changing_members_keep_the_promises(seeds: range) -> None:
+def test_membership_changes_preserve_the_safety_guarantees(seeds: range) -> None:
     changes = 0
     for seed in seeds:
-        world = _story(seed)
+        world = _simulate(seed)
         assert world.violations == [], f"seed {seed}"
         assert world.promises.acknowledged, f"seed {seed}"
         assert world.record.revision, f"seed {seed}"
@@ -50,25 +50,25 @@ def test_changing_members_keep_the_promises(seeds: range) -> None:
     assert changes >= 2 * len(seeds)
 
 
-def test_a_calm_cluster_grows_and_its_members_change_all_the_time() -> None:
-    with disks() as folder:
-        world = World("growth", folder, members=1, spares=4).change_members()
+def test_fault_free_cluster_grows_and_replaces_members() -> None:
+    with disks() as directory:
+        world = World("growth", directory, members=1, spares=4).change_members()
         world.run(SECONDS, Faults(0, 0, 0, 0, 0, 0, 0))
     assert world.violations == []
     assert world.record.revision > 0
     assert len({store for store in world.stores.values() if store.startswith("new-")}) >= 2
 
 
-def test_a_seed_is_a_history() -> None:
-    first, second = _story(3), _story(3)
+def test_membership_simulation_is_deterministic_for_a_seed() -> None:
+    first, second = _simulate(3), _simulate(3)
     assert first.promises == second.promises
     assert (first.record, first.stores, first.now) == (second.record, second.stores, second.now)
 
 
-def test_a_cluster_that_waits_for_a_change_that_is_not_committed_may_wait_for_ever(
+def test_blocking_campaigns_on_uncommitted_changes_can_deadlock(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """Why only what is known to be committed keeps a member from campaigning."""
+    """This is why only entries that are known to be committed prevent a campaign."""
     allowed = Elections._may_campaign
 
     def with_no_change_in_its_log(elections: Elections) -> bool:
@@ -78,4 +78,4 @@ def test_a_cluster_that_waits_for_a_change_that_is_not_committed_may_wait_for_ev
         return is_free and allowed(elections)
 
     monkeypatch.setattr(Elections, "_may_campaign", with_no_change_in_its_log)
-    assert any("members do not settle" in each for each in _story(4).violations)
+    assert any("members do not settle" in each for each in _simulate(4).violations)

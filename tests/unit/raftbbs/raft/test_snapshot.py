@@ -1,4 +1,4 @@
-"""A copy of a store: made, verified, and put in place of another, whatever crashes; F13."""
+"""Creating, verifying and installing snapshots, with crashes at any point. Covers flaw F13."""
 
 import threading
 from collections.abc import Callable, Iterator
@@ -11,11 +11,11 @@ from pysyncobj import SyncObjConf
 from diegod.raftbbs.raft import snapshot
 from diegod.raftbbs.raft.journal import LOG_TABLE, HardState, read_hard_state
 from diegod.raftbbs.raft.snapshot import (
-    SnapshotRefused,
+    SnapshotRejected,
     StoreSnapshot,
+    create,
     digest_of,
     install,
-    make,
     prepare,
 )
 from diegod.raftbbs.store import identity
@@ -26,19 +26,19 @@ from tests.unit.raftbbs.raft.raw_library import SUCCESS, RawMember, raw_cluster
 
 
 class Stores:
-    """Two stores of one cluster, one of them ahead; and a copy of it beside the other."""
+    """Two members' stores, one ahead of the other, and the directory for an incoming snapshot."""
 
-    def __init__(self, folder: Path, cluster_id: str = "cluster") -> None:
+    def __init__(self, directory: Path, cluster_id: str = "cluster") -> None:
         voters = tuple(Voter(each, "", "") for each in "AB")
         for who, cluster in (("A", cluster_id), ("B", "cluster")):
-            birth = StoreIdentity(cluster, "lab", who, f"store-{who}", voters)
-            identity.create(folder / who, birth, durable=False)
-        self.folder = folder
+            store_identity = StoreIdentity(cluster, "lab", who, f"store-{who}", voters)
+            identity.create(directory / who, store_identity, durable=False)
+        self.directory = directory
         self.ahead, self.behind = self.open("A"), self.open("B")
-        self.incoming = folder / "B" / "incoming"
+        self.incoming = directory / "B" / "incoming"
 
     def open(self, who: str) -> Environment:
-        return identity.load(self.folder / who, durable=False, map_size=MAP_SIZE)[0]
+        return identity.load(self.directory / who, durable=False, map_size=MAP_SIZE)[0]
 
     def close(self) -> None:
         self.ahead.close()
@@ -62,26 +62,26 @@ def _entry(index: int) -> bytes:
 
 @pytest.fixture
 def stores() -> Iterator[Stores]:
-    with disks() as folder:
-        stores = Stores(folder)
+    with disks() as directory:
+        stores = Stores(directory)
         _write(stores.ahead, HardState(3, "A", 50, 50), b"new")
         _write(stores.behind, HardState(7, "B", 5, 5), b"old")
         yield stores
         stores.close()
 
 
-def test_another_clusters_copy_is_refused() -> None:
-    with disks() as folder:
-        stores = Stores(folder, cluster_id="another")
+def test_snapshot_of_another_cluster_is_rejected() -> None:
+    with disks() as directory:
+        stores = Stores(directory, cluster_id="another")
         _write(stores.ahead, HardState(3, "A", 50, 50), b"new")
-        copy = make(stores.ahead, stores.incoming)
-        with pytest.raises(SnapshotRefused, match="it belongs to the cluster 'another'"):
+        copy = create(stores.ahead, stores.incoming)
+        with pytest.raises(SnapshotRejected, match="it belongs to the cluster 'another'"):
             prepare(stores.behind, copy, stores.incoming)
         stores.close()
 
 
 @pytest.mark.parametrize(
-    ("offered", "complaint"),
+    ("offered", "error"),
     [
         (lambda copy: StoreSnapshot(51, 1, copy.size, copy.digest), "ends with entry"),
         (lambda copy: StoreSnapshot(50, 2, copy.size, copy.digest), "ends with entry"),
@@ -90,38 +90,38 @@ def test_another_clusters_copy_is_refused() -> None:
     ],
     ids=["another index", "another term", "another size", "offered digest"],
 )
-def test_a_copy_that_is_not_what_was_offered_is_refused(
-    stores: Stores, offered: Callable[[StoreSnapshot], StoreSnapshot], complaint: str
+def test_snapshot_that_differs_from_its_offer_is_rejected(
+    stores: Stores, offered: Callable[[StoreSnapshot], StoreSnapshot], error: str
 ) -> None:
-    copy = make(stores.ahead, stores.incoming)
-    with pytest.raises(SnapshotRefused, match=complaint):
+    copy = create(stores.ahead, stores.incoming)
+    with pytest.raises(SnapshotRejected, match=error):
         prepare(stores.behind, offered(copy), stores.incoming)
 
 
-def test_a_file_that_is_no_store_is_refused(stores: Stores) -> None:
+def test_snapshot_that_is_not_an_lmdb_file_is_rejected(stores: Stores) -> None:
     stores.incoming.mkdir()
     data = stores.incoming / DATA_FILE
     data.write_bytes(b"no store" * 4096)
     offered = StoreSnapshot(50, 1, data.stat().st_size, digest_of(data))
-    with pytest.raises(SnapshotRefused, match="it cannot be read"):
+    with pytest.raises(SnapshotRejected, match="it cannot be read"):
         prepare(stores.behind, offered, stores.incoming)
 
 
-def test_a_copy_is_consistent_while_others_write(stores: Stores) -> None:
-    """It has the state of exactly the entry that it says it ends with."""
+def test_snapshot_is_consistent_during_concurrent_writes(stores: Stores) -> None:
+    """The snapshot contains exactly the state at the last index that it reports."""
     stop = threading.Event()
 
-    def go_on_writing() -> None:
+    def keep_writing() -> None:
         index = 50
         while not stop.is_set():
             index += 1
             _write(stores.ahead, HardState(3, "A", index, index), b"%d" % index)
 
     stores.ahead.table("state")
-    writer = threading.Thread(target=go_on_writing)
+    writer = threading.Thread(target=keep_writing)
     writer.start()
     try:
-        copies = [make(stores.ahead, stores.incoming) for _ in range(20)]
+        copies = [create(stores.ahead, stores.incoming) for _ in range(20)]
     finally:
         stop.set()
         writer.join()
@@ -138,8 +138,8 @@ def test_a_copy_is_consistent_while_others_write(stores: Stores) -> None:
 # A crash at any moment.
 
 
-class Dead(Exception):  # noqa: N818 - it names an event
-    """The process dies here."""
+class Dead(Exception):  # noqa: N818 - named for the event
+    """A simulated process crash."""
 
 
 def _die(*args: object, **more: object) -> None:
@@ -147,13 +147,13 @@ def _die(*args: object, **more: object) -> None:
 
 
 def _describe(environment: Environment) -> tuple[HardState | None, bytes | None, str, int]:
-    birth = identity.read(environment)
+    store_identity = identity.read(environment)
     meta, log, state = (environment.table(name) for name in (META_TABLE, LOG_TABLE, "state"))
     with environment.begin_read() as transaction:
         return (
             read_hard_state(transaction, meta),
             transaction.get(state, b"state"),
-            birth.store_id,
+            store_identity.store_id,
             transaction.count(log),
         )
 
@@ -178,11 +178,11 @@ NEW = (HardState(7, "B", 50, 50), b"new", "store-B", 1)
 def test_a_crash_leaves_the_old_store_or_the_new_one(
     stores: Stores, monkeypatch: pytest.MonkeyPatch, point: str, expected: object
 ) -> None:
-    """F13: never something in between."""
-    copy = make(stores.ahead, stores.incoming)
+    """F13: a crash never leaves a mix of the two."""
+    copy = create(stores.ahead, stores.incoming)
     with monkeypatch.context() as patch:
         if point == "commit":
-            stores.behind.before_commit = _die  # the store that is prepared is watched with it
+            stores.behind.before_commit = _die  # `install` copies this hook to the staged store
         elif point == "replace":
             patch.setattr(snapshot.os, "replace", _die)
         elif point == "after the rename":
@@ -202,8 +202,8 @@ def test_a_crash_leaves_the_old_store_or_the_new_one(
     assert _describe(stores.behind) == expected
 
 
-def test_raw_a_crash_between_dump_and_log_clears_the_log(tmp_path: Path) -> None:
-    """F13: what was acknowledged since the dump began is gone."""
+def test_raw_crash_between_dump_and_log_clears_the_log(tmp_path: Path) -> None:
+    """F13: the entries acknowledged since the dump started are lost."""
 
     class Durable(RawMember):
         def __init__(self, cluster: Any, me: str, others: list[str], conf: Any) -> None:
@@ -222,7 +222,7 @@ def test_raw_a_crash_between_dump_and_log_clears_the_log(tmp_path: Path) -> None
         raw.settle("ABC")
         b = raw["B"]
         entries = [b.get("raftLog")[b.raftLastApplied - each] for each in (1, 2)]
-        b.get("serializer").serialize(({}, *entries, set()), entries[1][1])  # and then it dies
+        b.get("serializer").serialize(({}, *entries, set()), entries[1][1])  # B crashes after this
         acknowledged: list[int] = []
         raw["A"].put(b"new", lambda result, why: acknowledged.append(why))
         for _ in range(4):

@@ -1,4 +1,4 @@
-"""The transaction of a step is begun when it is needed."""
+"""A step's transaction starts on first use."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -30,7 +30,9 @@ def test_a_step_that_writes_nothing_commits_nothing(environment: Environment) ->
     assert commits == [1]
 
 
-def test_a_step_reads_what_it_wrote_and_others_only_after_it(environment: Environment) -> None:
+def test_step_sees_its_own_writes_and_others_see_them_after_commit(
+    environment: Environment,
+) -> None:
     table = environment.table("t")
     step = StepTransaction(environment)
     assert step.reader.get(table, b"k") is None
@@ -43,7 +45,7 @@ def test_a_step_reads_what_it_wrote_and_others_only_after_it(environment: Enviro
     step.abort()
 
 
-def test_an_aborted_step_never_was(environment: Environment) -> None:
+def test_aborted_step_discards_its_writes(environment: Environment) -> None:
     table = environment.table("t")
     step = StepTransaction(environment)
     step.writer.put(table, b"k", b"v")

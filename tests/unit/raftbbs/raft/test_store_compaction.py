@@ -1,4 +1,4 @@
-"""A store replaced by a compact copy of itself within a step."""
+"""Store compaction, which replaces the store with a compacted copy within a step."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,18 +12,18 @@ from tests.unit.raftbbs.raft.lab import Lab, lab
 
 
 @pytest.fixture
-def table() -> Iterator[Lab]:
-    with lab() as table:
-        table.elect("A", "BC")
+def cluster() -> Iterator[Lab]:
+    with lab() as cluster:
+        cluster.elect("A", "BC")
         for number in range(20):
-            table.step("A", b"%d" % number * 1000)
-        table.settle()
-        yield table
+            cluster.step("A", b"%d" % number * 1000)
+        cluster.settle()
+        yield cluster
 
 
-def _free_pages(table: Lab, who: str) -> Environment:
+def _free_pages(cluster: Lab, who: str) -> Environment:
     """Fill the store and empty it again."""
-    environment = table.members[who].environment
+    environment = cluster.members[who].environment
     other = environment.table("other")
     with environment.begin_write() as transaction:
         for number in range(2000):
@@ -33,55 +33,57 @@ def _free_pages(table: Lab, who: str) -> Environment:
     return environment
 
 
-def test_free_pages_go_and_nothing_else(table: Lab) -> None:
-    environment = _free_pages(table, "B")
+def test_compaction_removes_free_pages_and_preserves_the_data(cluster: Lab) -> None:
+    environment = _free_pages(cluster, "B")
     before, needed = environment.used_bytes(), environment.needed_bytes()
-    log, applied = table.log("B"), table.applied("B")
-    table["B"].request_shrinking()
+    log, applied = cluster.log("B"), cluster.applied("B")
+    cluster["B"].request_shrinking()
     with pytest.raises(Replaced, match="compacted copy"):
-        table.step("B")
-    table.crash("B")
-    table.start("B")
-    after = table.members["B"].environment.used_bytes()
+        cluster.step("B")
+    cluster.crash("B")
+    cluster.start("B")
+    after = cluster.members["B"].environment.used_bytes()
     assert needed <= after <= needed + needed // 2 < before
-    assert (table.log("B"), table.applied("B")) == (log, applied)
+    assert (cluster.log("B"), cluster.applied("B")) == (log, applied)
 
 
-def test_it_votes_and_follows_as_before(table: Lab) -> None:
-    _free_pages(table, "B")
-    term = table.leadership("B").term
-    table["B"].request_shrinking()
-    table._step_or_begin_again("B")
-    assert table.replaced == ["B"]
-    assert table.leadership("B").term == term
-    table.step("A", b"after")
-    table.settle()
-    assert table.applied("B")[-1] == b"after"
+def test_member_retains_its_term_and_replicates_after_compaction(cluster: Lab) -> None:
+    _free_pages(cluster, "B")
+    term = cluster.leadership("B").term
+    cluster["B"].request_shrinking()
+    cluster._step_or_restart("B")
+    assert cluster.replaced == ["B"]
+    assert cluster.leadership("B").term == term
+    cluster.step("A", b"after")
+    cluster.settle()
+    assert cluster.applied("B")[-1] == b"after"
 
 
-def test_the_file_is_its_owners_and_no_copy_stays(table: Lab) -> None:
-    environment = _free_pages(table, "B")
-    table["B"].request_shrinking()
+def test_compacted_file_has_mode_0600_and_no_copy_remains(cluster: Lab) -> None:
+    environment = _free_pages(cluster, "B")
+    cluster["B"].request_shrinking()
     with pytest.raises(Replaced):
-        table.step("B")
+        cluster.step("B")
     assert (environment.path / "data.mdb").stat().st_mode & 0o777 == 0o600
     assert list((environment.path / store_compaction.SHRINKING_FOLDER).glob("data.mdb")) == []
 
 
-def test_where_there_is_no_room_it_goes_on(table: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    environment = table.members["B"].environment
+def test_member_continues_when_compaction_runs_out_of_disk_space(
+    cluster: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    environment = cluster.members["B"].environment
 
-    def full(folder: Path) -> None:
-        (folder / "data.mdb").write_bytes(b"half")
+    def full(directory: Path) -> None:
+        (directory / "data.mdb").write_bytes(b"half")
         raise StoreFailed("the store can't copy: no space left on device")
 
     monkeypatch.setattr(environment, "copy", full)
-    table["B"].request_shrinking()
-    result = table.step("B")
+    cluster["B"].request_shrinking()
+    result = cluster.step("B")
     assert result.notices == [
         "could not compact the store: the store can't copy: no space left on device"
     ]
     assert not (environment.path / store_compaction.SHRINKING_FOLDER).exists()
-    table.step("A", b"after")
-    table.settle()
-    assert table.applied("B")[-1] == b"after"
+    cluster.step("A", b"after")
+    cluster.settle()
+    assert cluster.applied("B")[-1] == b"after"
