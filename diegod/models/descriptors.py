@@ -11,7 +11,7 @@ def field_named(message: Message, name: str) -> FieldDescriptor | None:
 
 
 def fields(message: Message) -> list[FieldDescriptor]:
-    """In the order of the proto."""
+    """Return the message's fields in the order of the .proto file."""
     return cast(list[FieldDescriptor], list(message.DESCRIPTOR.fields))
 
 

@@ -19,7 +19,7 @@ def memory_mb(text: str) -> int:
 
 
 def age(seconds: float) -> str:
-    """`12s`, `3m`, `4h`, `2d`: the largest unit that is filled."""
+    """Format an age in its largest whole unit: `12s`, `3m`, `4h`, `2d`."""
     for unit_s, unit in _AGES:
         if seconds >= unit_s:
             return f"{int(seconds // unit_s)}{unit}"
@@ -27,7 +27,7 @@ def age(seconds: float) -> str:
 
 
 def amount_mb(mb: int) -> str:
-    """`512 MB`, `52.4 GB`."""
+    """Format a size in MB as `512 MB` or `52.4 GB`."""
     return f"{mb} MB" if mb < 10_000 else f"{mb / 1024:.1f} GB"
 
 
@@ -35,7 +35,7 @@ _UNITS = ("B", "KB", "MB", "GB", "TB")
 
 
 def amount(size: int | None) -> str:
-    """`512 KB`, `3.4 GB`; nothing where it is not known."""
+    """Format a size in bytes as `512 KB` or `3.4 GB`. Return "" for None."""
     if size is None:
         return ""
     value, unit = float(size), _UNITS[0]

@@ -10,7 +10,7 @@ def stamp(at_ns: int) -> Timestamp:
 
 
 def set_stamp(field: Timestamp, at_ns: int) -> None:
-    """In place: half the work of copying a `stamp`."""
+    """Set a timestamp in place, which is twice as fast as copying the result of `stamp`."""
     field.seconds, field.nanos = divmod(at_ns, NS_PER_S)
 
 
@@ -19,5 +19,5 @@ def nanoseconds(at: Timestamp) -> int:
 
 
 def seconds(at: Timestamp) -> float:
-    """For deadlines and ages; what is compared for equality is compared in nanoseconds."""
+    """Convert a timestamp to seconds, for deadlines and ages. Test equality in nanoseconds."""
     return at.seconds + at.nanos / NS_PER_S

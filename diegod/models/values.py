@@ -8,6 +8,9 @@ T = TypeVar("T")
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
 def value(cls: type[T]) -> type[T]:
-    """Frozen to the type checker alone: one that is frozen at run time takes four times as long to
-    make. Not for what plugins or clients are handed, whose code we do not check."""
+    """Create a dataclass that only the type checker treats as frozen.
+
+    A class that is frozen at run time takes four times as long to instantiate. Do not use this for
+    objects that plugins or clients receive, because their code is not type-checked.
+    """
     return dataclass(slots=True, unsafe_hash=True)(cls)

@@ -38,7 +38,7 @@ def element_definition(array_definition: bytes, element: Task) -> TaskDefinition
 
 
 def submittable_definition(task: Task) -> TaskDefinition:
-    """Return a copy of a task's definition. That of an element becomes an array of one index."""
+    """Return a copy of a task's definition. For an element, return an array with that one index."""
     definition = TaskDefinition()
     definition.CopyFrom(task.definition)
     if task.HasField("element"):

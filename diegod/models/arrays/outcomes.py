@@ -9,7 +9,7 @@ from diegod.v1.record_pb2 import ArrayStatus, Task
 
 
 class ElementOutcome(IntEnum):
-    """The values are stored, and cannot change."""
+    """The outcome of one element. The numbers are stored, so they must not change."""
 
     UNFINISHED = 0
     SUCCEEDED = 1
@@ -28,10 +28,10 @@ def outcome_of(task: Task) -> ElementOutcome:
     return ElementOutcome.FAILED if task.failed else ElementOutcome.SUCCEEDED
 
 
-def update_counts(array: Task, of_created: bytes | bytearray) -> None:
+def update_counts(array: Task, created_outcomes: bytes | bytearray) -> None:
     """Set the counts in the array's row from the outcomes of the elements created so far."""
-    status, outcomes = array.array, _of_all(array, of_created)
-    status.active = of_created.count(ElementOutcome.UNFINISHED)
+    status, outcomes = array.array, _all_outcomes(array, created_outcomes)
+    status.active = created_outcomes.count(ElementOutcome.UNFINISHED)
     status.waiting = outcomes.count(ElementOutcome.UNFINISHED) - status.active
     status.succeeded = outcomes.count(ElementOutcome.SUCCEEDED)
     status.failed = outcomes.count(ElementOutcome.FAILED)
@@ -39,17 +39,18 @@ def update_counts(array: Task, of_created: bytes | bytearray) -> None:
     status.unknown = outcomes.count(ElementOutcome.UNKNOWN)
 
 
-def add_index_lists(array: Task, of_created: bytes) -> None:
-    """List the indexes that did not succeed, in a row that has its definition."""
-    indexes, outcomes = parse_indexes(array.definition.array.indexes), _of_all(array, of_created)
+def add_index_lists(array: Task, created_outcomes: bytes) -> None:
+    """Set the lists of unsuccessful indexes in the array's row, which must have its definition."""
+    indexes = parse_indexes(array.definition.array.indexes)
+    outcomes = _all_outcomes(array, created_outcomes)
 
-    def having(outcome: ElementOutcome) -> str:
+    def indexes_with(outcome: ElementOutcome) -> str:
         pairs = zip(indexes, outcomes, strict=True) if outcome in outcomes else ()
         return format_indexes(index for index, each in pairs if each == outcome)
 
-    array.array.failed_indexes = having(ElementOutcome.FAILED)
-    array.array.cancelled_indexes = having(ElementOutcome.CANCELLED)
-    array.array.unknown_indexes = having(ElementOutcome.UNKNOWN)
+    array.array.failed_indexes = indexes_with(ElementOutcome.FAILED)
+    array.array.cancelled_indexes = indexes_with(ElementOutcome.CANCELLED)
+    array.array.unknown_indexes = indexes_with(ElementOutcome.UNKNOWN)
 
 
 def unsuccessful_indexes(array: Task) -> Sequence[int]:
@@ -70,6 +71,6 @@ def summary_text(status: ArrayStatus) -> str:
     return ", ".join(parts) + ("; being deleted" if status.removing else "")
 
 
-def _of_all(array: Task, of_created: bytes | bytearray) -> bytes:
-    """An element that was not created has the outcome of the array itself."""
-    return bytes(of_created).ljust(array.array.size, bytes([outcome_of(array)]))
+def _all_outcomes(array: Task, created_outcomes: bytes | bytearray) -> bytes:
+    """Return the outcomes of all elements. Uncreated ones have the outcome of the array itself."""
+    return bytes(created_outcomes).ljust(array.array.size, bytes([outcome_of(array)]))

@@ -22,8 +22,9 @@ class BackupPolicy:
     ) -> list[str]:
         """Return the ids of the backups to delete, after the backup `just_verified` succeeded.
 
-        That one is never deleted, even if a wrong clock makes it look old. Age alone deletes none.
-        A damaged backup expires like any other, but displaces no intact one.
+        `just_verified` is never deleted, even if a wrong clock makes it look old. No backup is
+        deleted for its age alone. A damaged backup expires like any other, but does not displace an
+        intact one.
         """
         if any(each in taken_at_s for each in damaged):
             intact = {name: at for name, at in taken_at_s.items() if name not in damaged}
@@ -39,7 +40,7 @@ class BackupPolicy:
 
 
 def policy_from(value_of: Callable[[str], str]) -> BackupPolicy:
-    """`value_of` returns the value of a cluster setting, or "" if it is not set."""
+    """Build the policy. `value_of` returns a cluster setting's value, or "" if it is not set."""
     return BackupPolicy(
         float(value_of(EVERY_H) or BackupPolicy.every_h),
         int(value_of(KEEP) or BackupPolicy.keep),

@@ -42,7 +42,7 @@ def encode_recovery(recovery: RecoveryData) -> str:
 
 
 def decode_recovery(text: str) -> RecoveryData:
-    """Raises ValueError with a message that follows the file's name."""
+    """Parse a recovery file. Raise ValueError with a message to print after the file's name."""
     _, *parts = _BEGIN.split(_IGNORED.sub("", text))
     if not parts:
         raise ValueError("is not a recovery file: it has no line BEGIN DIEGOD RECOVERY")
@@ -59,7 +59,10 @@ def decode_recovery(text: str) -> RecoveryData:
 
 
 def fingerprints_of(recovery: RecoveryData) -> list[str]:
-    """A saved file is outdated if it lacks one of the current fingerprints."""
+    """Return the fingerprints of the destination and the keys.
+
+    A saved file is outdated if it lacks one of the current fingerprints.
+    """
     destination = _digest(recovery.destination.SerializeToString(deterministic=True))
     return [destination, *map(key_fingerprint, recovery.keys)]
 

@@ -15,25 +15,28 @@ _ID = re.compile(r"[0-9a-f]{8,64}")
 
 
 def is_well_formed(state: RepositoryState) -> bool:
-    """The ids come from a cell, and appear in alarms."""
+    """Check the number and the form of the ids, which come from a cell and appear in alarms."""
     ids, packs = state.damaged_ids, state.corrupt_packs
     is_short = len(ids) <= DAMAGED_IDS_MAX and len(packs) <= CORRUPT_PACKS_MAX
     return is_short and all(map(_ID.fullmatch, (*ids, *packs)))
 
 
 def is_check_due(state: RepositoryState, every_s: float, now: float) -> bool:
-    """The volumes of a domain are backed up at different times, and share the checks."""
+    """Return whether the repository must be checked now.
+
+    The volumes of a domain are backed up at different times, and share the checks.
+    """
     return state.needs_full_read or abs(now - seconds(state.checked_at)) >= every_s / 2
 
 
 def mark_unrestorable(state: RepositoryState, backup_id: str) -> None:
-    """The next check removes the mark if it finds the backup intact."""
+    """Mark a backup as damaged. The next check removes the mark if it finds the backup intact."""
     if backup_id and backup_id not in state.damaged_ids:
         state.damaged_ids[:] = [backup_id, *state.damaged_ids][:DAMAGED_IDS_MAX]
 
 
 def note_failed_restore(state: RepositoryState, backup_id: str, now_ns: int) -> None:
-    """Repeated failures cause at most one complete download a day."""
+    """Mark the backup as damaged, and request a full read of the repository at most once a day."""
     mark_unrestorable(state, backup_id)
     if abs(now_ns / NS_PER_S - seconds(state.damaged_at)) >= _FULL_READ_EVERY_S:
         state.needs_full_read = True

@@ -9,7 +9,7 @@ _GRACE_S = 3600.0
 
 
 def is_due(state: BackupState, every_s: float, now: float) -> bool:
-    """A time in the future, from a wrong clock, does not suspend the backups."""
+    """Return whether a backup is due. A future time from a wrong clock does not delay backups."""
     is_old = abs(now - seconds(state.verified_backup_at)) >= every_s
     return is_old and abs(now - seconds(state.attempted_at)) >= min(RETRY_S, every_s)
 

@@ -18,7 +18,7 @@ class SftpServer(NamedTuple):
 
 
 def sftp_server(address: str) -> SftpServer | None:
-    """Return None unless it is sftp:USER@HOST:PATH or sftp://USER@HOST[:PORT]/PATH."""
+    """Parse sftp:USER@HOST:PATH or sftp://USER@HOST[:PORT]/PATH. Return None for other text."""
     for form in _FORMS:
         if found := re.fullmatch(form, address, re.ASCII):
             port = int(found.groupdict().get("port") or 22)

@@ -42,7 +42,11 @@ def expired(
     policy: BackupPolicy,
     damaged: Collection[str] = (),
 ) -> list[str]:
-    """A backup displaces only its own kind, so empty or inconsistent ones displace no good one."""
+    """Return the ids of the backups to delete after the backup `new_id`.
+
+    A backup displaces only backups of its own kind, so an empty or inconsistent backup never
+    displaces a good one.
+    """
     new = next((each for each in backups if each.id.startswith(new_id)), None)
     if new is None:
         return []
@@ -57,7 +61,7 @@ def _kind(backup: VolumeBackup) -> tuple[str, str, bool, bool]:
 def history(
     backups: Sequence[VolumeBackup], folder: VolumeFolder, cluster_id: str
 ) -> list[VolumeBackup]:
-    """Omit the backups of other data, and those that a copy of this cluster has taken."""
+    """Return the directory's backups, without those of other data or of a copy of this cluster."""
     recorded = folder.backup.cluster_id
     return [
         each

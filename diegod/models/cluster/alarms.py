@@ -4,7 +4,7 @@ from diegod.v1.cluster_pb2 import Alarm
 
 
 def fix_text(fix: str, command: str, node_id: str) -> str:
-    """The command comes last, so that users can copy the rest of the line."""
+    """Format a fix. The command comes last, so that users can copy the rest of the line."""
     if not command:
         return f"To fix: {fix}" if fix else ""
     run = f"run on {node_id}: {command}" if node_id else f"run: {command}"

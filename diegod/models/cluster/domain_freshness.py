@@ -11,7 +11,7 @@ from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Domain
 
 
 def is_fresh(name: str, row: Domain | None, now_ns: int) -> bool:
-    """The default domain always is; a row without a length of life is as long as it is there."""
+    """Return whether a domain is fresh. The default domain and a row without a TTL always are."""
     if name == DEFAULT_DOMAIN:
         return True
     if row is None:
@@ -21,10 +21,10 @@ def is_fresh(name: str, row: Domain | None, now_ns: int) -> bool:
 
 
 def waits_for_freshness(row: ActualLrp, desired: DesiredLrp | None) -> bool:
-    """Whether nobody desires this instance, and nobody has asked for it to go either.
+    """Return whether this instance is undesired, although no client requested its removal.
 
-    What was there when the number was last asked for is removed by that very request; what was
-    found running only later, after a restore, is not.
+    A request to scale, stop or remove an LRP applies to the instances that were known at that time.
+    It does not apply to an instance that was adopted later, after a restore.
     """
     if desired is None:
         return True

@@ -12,10 +12,9 @@ EPOCH_MAX = 1 << 24
 
 
 def epoch_of(revision: int) -> int:
-    """The epoch in which a revision was given out."""
+    """Return the epoch in which a revision was issued."""
     return revision // EPOCH_REVISIONS + EPOCH_FIRST
 
 
 def first_revision(epoch: int) -> int:
-    """What revisions of an epoch begin with."""
     return (epoch - EPOCH_FIRST) * EPOCH_REVISIONS

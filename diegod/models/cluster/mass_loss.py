@@ -14,7 +14,7 @@ from diegod.models.cluster.outages import Standstill, deadline
 
 @dataclass(frozen=True)
 class MassLossLimits:
-    """Which loss of cells is a mass loss, and for how long it holds."""
+    """The thresholds that define a mass loss, and the duration of its hold period."""
 
     lease_ttl_s: float = 10.0  # losses this close together count as one
     mass_loss_percent: int = 50  # losing more cells than this at once pauses replacements
@@ -24,12 +24,12 @@ class MassLossLimits:
 
 @dataclass(frozen=True)
 class MassLoss:
-    """In force: only what neither ends nor replaces anything is converged."""
+    """An active mass loss. Convergence makes only the repairs that stop and replace nothing."""
 
     lost: int
     of: int
     until: float
-    cell_ids: tuple[str, ...]  # that were lost, the first one first
+    cell_ids: tuple[str, ...]  # the lost cells, in the order of their loss
 
     @property
     def reason(self) -> str:
@@ -46,12 +46,12 @@ def mass_loss(
     limits: MassLossLimits,
     standstills: Sequence[Standstill] = (),
 ) -> MassLoss | None:
-    """The mass loss whose hold lasts longest, if one is in force.
+    """Return the active mass loss whose hold period ends last, or None.
 
-    `missing` is when each missing cell was lost, in the order of loss, without those whose loss an
-    operator has accepted. Cells that have come back count as not lost, so the hold ends with the
-    return of enough of them. Cells that were missing long before count neither as lost nor as
-    there.
+    `missing` has the time of loss and the id of each missing cell, oldest first. It excludes the
+    cells whose loss an operator has accepted. A cell that has returned no longer counts as lost, so
+    the hold ends once enough cells return. Cells that were lost long before count neither as lost
+    nor toward the total.
     """
     for last in reversed(range(len(missing))):
         lost_at = missing[last][0]
@@ -66,5 +66,5 @@ def mass_loss(
     return None
 
 
-def _is_mass(lost: int, of: int, limits: MassLossLimits) -> bool:
-    return of >= limits.mass_loss_cells_min and lost * 100 > of * limits.mass_loss_percent
+def _is_mass(lost: int, total: int, limits: MassLossLimits) -> bool:
+    return total >= limits.mass_loss_cells_min and lost * 100 > total * limits.mass_loss_percent

@@ -13,14 +13,17 @@ from diegod.v1 import event_pb2 as api
 
 @dataclass(frozen=True, slots=True)
 class Standstill:
-    """In cluster time, in seconds."""
+    """An outage of the cluster. The times are replicated time, in seconds."""
 
     began_at: float
     ended_at: float
 
 
 def deadline(since: float, after_s: float, standstills: Sequence[Standstill]) -> float:
-    """When the cluster has run for so long since then. `standstills`: the oldest first."""
+    """Return the time at which the cluster has been up for `after_s` seconds after `since`.
+
+    `standstills` must be sorted oldest first.
+    """
     at = since + after_s
     for each in standstills:
         began_at = max(each.began_at, since)
@@ -30,7 +33,7 @@ def deadline(since: float, after_s: float, standstills: Sequence[Standstill]) ->
 
 
 def told(standstills: Iterable[Standstill]) -> list[api.Standstill]:
-    """As messages."""
+    """Convert outages to API messages."""
     return [
         api.Standstill(
             began_at=stamp(round(each.began_at * NS_PER_S)),

@@ -13,7 +13,7 @@ from diegod.v1.record_pb2 import DesiredLrp, PlacementNeeds
 
 
 class LrpUse(NamedTuple):
-    """What an LRP, or all of a domain, takes of a quota."""
+    """The quota usage of one LRP, or of all LRPs of a domain."""
 
     memory_mb: int = 0
     instances: int = 0
@@ -28,8 +28,10 @@ NOTHING = LrpUse()
 
 
 def use_of(desired: DesiredLrp) -> LrpUse:
-    """A stopped one takes nothing. One that is on every cell counts once: how many cells there are
-    is not for its domain to say."""
+    """Return the quota usage of an LRP, which is zero while it is stopped or being removed.
+
+    A global LRP counts as one instance, because its domain does not control the number of cells.
+    """
     if desired.stopped or desired.removing:
         return NOTHING
     count = 1 if desired.mode == LrpDefinition.GLOBAL else desired.instances
@@ -37,7 +39,7 @@ def use_of(desired: DesiredLrp) -> LrpUse:
 
 
 def holding(own: DomainQuota | None, default: DomainQuota) -> DomainQuota:
-    """What holds for a domain: its own words, and the cluster's where it has none."""
+    """Return a domain's effective quota: its own limits, and the cluster's default for the rest."""
     found = DomainQuota()
     found.CopyFrom(default)
     if own is not None:
@@ -61,17 +63,19 @@ def lrp_refusal(domain: str, quota: DomainQuota, used: LrpUse, more: LrpUse) -> 
             f"{used.instances} of {quota.instances} instances are in use, and "
             f"{more.instances} more would be added"
         )
-    return _no_more(domain, "; ".join(found)) if found else ""
+    return _exceeded_message(domain, "; ".join(found)) if found else ""
 
 
 def task_refusal(domain: str, quota: DomainQuota, pending: int, memory_mb: int) -> str:
     """Return why the domain's quota rejects a task, or "" if the task is accepted."""
     if quota.memory_mb and memory_mb > quota.memory_mb:
-        return _no_more(
+        return _exceeded_message(
             domain, f"the task needs {memory_mb} MB, but the limit is {quota.memory_mb} MB"
         )
     if quota.tasks_pending and pending >= quota.tasks_pending:
-        return _no_more(domain, f"the limit of {quota.tasks_pending} pending tasks is reached")
+        return _exceeded_message(
+            domain, f"the limit of {quota.tasks_pending} pending tasks is reached"
+        )
     return ""
 
 
@@ -95,5 +99,5 @@ def task_waits(domain: str, quota: DomainQuota, used_mb: int, memory_mb: int) ->
     )
 
 
-def _no_more(domain: str, what: str) -> str:
-    return f"the quota of domain {domain} would be exceeded: {what}"
+def _exceeded_message(domain: str, detail: str) -> str:
+    return f"the quota of domain {domain} would be exceeded: {detail}"

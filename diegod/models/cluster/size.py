@@ -22,7 +22,7 @@ def is_large(cells: int) -> bool:
 
 
 def progress_interval_s(shortest_s: float, streams: int) -> float:
-    """Return the time between the progress marks of an idle stream, if a member has so many."""
+    """Return the time between progress marks on an idle stream, given a member's stream count."""
     if not is_large(streams):
         return shortest_s
     return max(shortest_s, min(_PROGRESS_S_MAX, streams / _PROGRESS_MARKS_PER_S))

@@ -11,36 +11,36 @@ from diegod.v1.definition_pb2 import (
     TaskDefinition,
 )
 
-#: Those that hold one action, and those that hold several.
-_OF_ONE = frozenset({"timeout", "try", "emit_progress"})
-OF_SEVERAL = frozenset({"parallel", "serial", "codependent"})
+#: The kinds of action that contain one action, and the kinds that contain a list of actions.
+_WRAPPER_KINDS = frozenset({"timeout", "try", "emit_progress"})
+GROUP_KINDS = frozenset({"parallel", "serial", "codependent"})
 
 
 def kind_of(action: Action) -> str:
-    """ "run", "serial" …; empty: it says nothing."""
+    """Return the action's kind, such as "run" or "serial", or "" if none is set."""
     return action.WhichOneof("action") or ""
 
 
 def within(action: Action) -> list[tuple[str, Action]]:
-    """The actions that it holds itself, each with its path in the definition."""
+    """Return the direct children of an action, each with its field path relative to the action."""
     kind = kind_of(action)
-    if kind in _OF_ONE:
+    if kind in _WRAPPER_KINDS:
         return [(f"{kind}.action", getattr(action, kind).action)]
-    if kind in OF_SEVERAL:
-        held = getattr(action, kind).actions
-        return [(f"{kind}.actions[{number}]", each) for number, each in enumerate(held)]
+    if kind in GROUP_KINDS:
+        nested = getattr(action, kind).actions
+        return [(f"{kind}.actions[{number}]", each) for number, each in enumerate(nested)]
     return []
 
 
 def walk(action: Action, path: str = "action") -> Iterator[tuple[str, Action]]:
-    """It, and all that it holds: the outer before the inner, each in its order."""
+    """Yield an action and all its descendants in pre-order, each with its field path."""
     yield path, action
-    for step, held in within(action):
-        yield from walk(held, f"{path}.{step}")
+    for step, child in within(action):
+        yield from walk(child, f"{path}.{step}")
 
 
-def of_definition(definition: TaskDefinition | LrpDefinition) -> Iterator[tuple[str, Action]]:
-    """All that it names, wherever it stands."""
+def all_actions(definition: TaskDefinition | LrpDefinition) -> Iterator[tuple[str, Action]]:
+    """Yield every action in a definition's `action`, `setup` and sidecars, with its field path."""
     yield from walk(definition.action)
     if isinstance(definition, LrpDefinition):
         if definition.HasField("setup"):
@@ -52,20 +52,20 @@ def of_definition(definition: TaskDefinition | LrpDefinition) -> Iterator[tuple[
 def secret_headers(
     definition: TaskDefinition | LrpDefinition,
 ) -> Iterator[tuple[str, SecretHeader]]:
-    """Of its downloads and uploads, each with its path."""
-    for path, action in of_definition(definition):
+    """Yield the secret headers of all downloads and uploads, each with its field path."""
+    for path, action in all_actions(definition):
         if (kind := kind_of(action)) in ("download", "upload"):
             for number, each in enumerate(getattr(action, kind).secret_headers):
                 yield f"{path}.{kind}.secret_headers[{number}]", each
 
 
 def id_of_value(header: SecretHeader) -> str:
-    """Neither part has a slash in it."""
+    """Return NAME/KEY, the id of the header's secret value. Neither part can contain a slash."""
     return f"{header.name}/{header.key}"
 
 
 def programs(definition: TaskDefinition | LrpDefinition) -> Iterator[tuple[str, RunAction]]:
-    for path, action in of_definition(definition):
+    for path, action in all_actions(definition):
         if kind_of(action) == "run":
             yield f"{path}.run", action.run
 
@@ -75,7 +75,7 @@ def sidecars(definition: TaskDefinition | LrpDefinition) -> list[Sidecar]:
 
 
 def memory_mb(definition: TaskDefinition | LrpDefinition) -> int:
-    """Of the whole container."""
+    """Return the memory reservation of the container, including its sidecars."""
     return definition.memory_mb + sum(each.memory_mb for each in sidecars(definition))
 
 
@@ -84,7 +84,7 @@ def disk_mb(definition: TaskDefinition | LrpDefinition) -> int:
 
 
 def text_of(action: Action) -> str:
-    """For a person who looks for what runs: all on one line, as a shell would have it."""
+    """Format an action tree as one line in shell syntax, for display."""
     kind = kind_of(action)
     if kind == "run":
         return " ".join([action.run.path, *action.run.args])
@@ -92,6 +92,6 @@ def text_of(action: Action) -> str:
         return f"download {getattr(action.download, 'from')}"
     if kind == "upload":
         return f"upload {getattr(action.upload, 'from')}"
-    between = "; " if kind == "serial" else " & "
-    texts = [text_of(held) for _, held in within(action)]
-    return between.join(f"({text})" if " & " in text else text for text in texts)
+    separator = "; " if kind == "serial" else " & "
+    texts = [text_of(child) for _, child in within(action)]
+    return separator.join(f"({text})" if " & " in text else text for text in texts)

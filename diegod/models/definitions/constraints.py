@@ -18,7 +18,7 @@ _COMPARED = re.compile(r"([^\s=!<>]+)\s*(==?|!=|>=|<=|>|<)\s*(\S+)")
 _LISTED = re.compile(r"(\S+)\s+(in|not in)\s+(\S.*)")
 _EXISTING = re.compile(r"(\S+)\s+(exists|not exists)")
 _BRACKETED = re.compile(r"\[(.+)\]|\((.+)\)", re.DOTALL)
-_VERSIONS = (">=", "<=", ">", "<")
+_VERSION_OPERATORS = (">=", "<=", ">", "<")
 _FORMS = (
     '"zone = z1" (also !=, >=, <=, >, <), "zone in z1, z2" (also not in) or "tag.gpu exists" '
     "(also not exists)"
@@ -31,12 +31,15 @@ class Constraint(NamedTuple):
     values: tuple[str, ...]  # one to compare with, any number for `in`, none for `exists`
 
     def holds(self, attributes: Mapping[str, str]) -> bool:
-        """What a cell does not have is equal to nothing, and no version."""
+        """Evaluate the constraint for a cell's attributes.
+
+        A missing attribute equals no value, and fails every version comparison.
+        """
         value = attributes.get(self.attribute)
         if self.operator in ("exists", "not exists"):
             return (value is not None) == (self.operator == "exists")
-        if self.operator in _VERSIONS:
-            return value is not None and _is_in_order(value, self.operator, self.values[0])
+        if self.operator in _VERSION_OPERATORS:
+            return value is not None and _compare_versions(value, self.operator, self.values[0])
         is_among = value in self.values or (
             value is not None and any(f"{self.attribute}={v}" in attributes for v in self.values)
         )
@@ -45,7 +48,7 @@ class Constraint(NamedTuple):
 
 @lru_cache(maxsize=10_000)
 def parsed(text: str) -> Constraint:
-    """Raises ValueError, with a message for a person."""
+    """Parse a constraint. Raise ValueError with a message for the user."""
     words = text.strip()
     if match := _EXISTING.fullmatch(words):
         found = Constraint(match[1], match[2], ())
@@ -62,13 +65,13 @@ def parsed(text: str) -> Constraint:
         near = closest(found.attribute, ATTRIBUTES)
         hint = f"; did you mean {near}?" if near else f": use {', '.join(ATTRIBUTES)} or tag.NAME"
         raise ValueError(f'"{found.attribute}" is not a cell attribute{hint}')
-    if found.operator in _VERSIONS and not _numbers(found.values[0]):
+    if found.operator in _VERSION_OPERATORS and not _numbers(found.values[0]):
         raise ValueError(f'"{found.values[0]}" is not a version number')
     return found
 
 
 def _values(listed: str) -> tuple[str, ...]:
-    """`a, b`, or as other tools have it: `(a b)`, `["a", "b"]`."""
+    """Split a list such as `a, b`. Also accept the syntax of other tools: `(a b)`, `["a", "b"]`."""
     if match := _BRACKETED.fullmatch(listed):
         listed = match[1] or match[2] or ""
     return tuple(_unquoted(word) for part in listed.split(",") for word in part.split() or [""])
@@ -80,8 +83,11 @@ def _unquoted(word: str) -> str:
 
 
 def attributes_of(cell: Cell) -> Mapping[str, str]:
-    """A tag may have a value: `disk=ssd`. Of several the last is its value, and each other one is
-    an attribute of its own: `tag.disk=hdd`."""
+    """Return the attributes of a cell that constraints can refer to.
+
+    A tag can have a value, such as `disk=ssd`. If it has several, the last is the value of
+    `tag.disk`, and each earlier one becomes a separate attribute, such as `tag.disk=hdd`.
+    """
     found = {"cell": cell.cell_id, "zone": cell.zone}
     found |= {"os": cell.os, "os_version": cell.os_version, "arch": cell.arch}
     found = {name: value for name, value in found.items() if value}
@@ -93,7 +99,7 @@ def attributes_of(cell: Cell) -> Mapping[str, str]:
     return found
 
 
-def _is_in_order(value: str, operator: str, other: str) -> bool:
+def _compare_versions(value: str, operator: str, other: str) -> bool:
     left, right = _numbers(value), _numbers(other)
     if not left:
         return False
@@ -103,7 +109,10 @@ def _is_in_order(value: str, operator: str, other: str) -> bool:
 
 
 def _numbers(version: str) -> list[int]:
-    """`6.1.0-18` is 6, 1, 0, 18, and 6.1 is as much as 6.1.0."""
+    """Return a version's numbers without trailing zeros, so that 6.1 equals 6.1.0.
+
+    For example, `6.1.0-18` gives 6, 1, 0, 18.
+    """
     numbers = [int(each) for each in re.findall(r"[0-9]{1,18}", version)]
     while numbers and not numbers[-1]:
         numbers.pop()

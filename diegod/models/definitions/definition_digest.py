@@ -8,10 +8,10 @@ _DIGEST_BYTES = 16
 
 
 def digest_of(definition: LrpDefinition) -> bytes:
-    """Of a definition that somebody has opened."""
+    """Return the digest of a decoded definition."""
     return digest_of_encoded(definition.SerializeToString(deterministic=True))
 
 
 def digest_of_encoded(definition: bytes) -> bytes:
-    """Of a definition as it is stored: serialised deterministically."""
+    """Return the digest of a definition in its stored, deterministically serialized form."""
     return hashlib.blake2b(definition, digest_size=_DIGEST_BYTES).digest()

@@ -15,7 +15,7 @@ from diegod.v1.record_pb2 import Cell
 
 Definition = TaskDefinition | LrpDefinition
 
-#: The cell applies the host restrictions of work that an admin did not submit (`host_access`).
+#: The cell applies the host restrictions of workloads that non-admins submit (`host_access`).
 HOST_ACCESS = "host-access"
 #: The cell applies the user and the working directory of an exec request.
 EXEC_OVERRIDES = "exec-overrides"
@@ -73,15 +73,15 @@ DRAIN_TIMEOUT = "drain-timeout"
 #: The cell applies `host`, `headers` and `statuses` of an HTTP check.
 HTTP_CHECK_OPTIONS = "http-check-options"
 
-#: The cell rejects outsiders at private host ports.
+#: The cell rejects connections to private host ports from outside the cluster.
 PORT_FILTER = "port-filter"
 #: The cell connects containers to the networks of other domains.
 SHARED_NETWORKS = "shared-networks"
-#: Of a brain: it stops the instances of a plain volume for a move.
+#: The brain stops the instances of a plain volume for a move.
 VOLUME_MOVES = "volume-moves"
 
 #: Field of a task or LRP definition -> the feature that it needs whenever it is set.
-_OF_FIELD: Mapping[str, str] = {
+_FEATURE_BY_FIELD: Mapping[str, str] = {
     "container": "container-options",
     "secrets": "secrets",
     "volume_mounts": "mounts",
@@ -161,7 +161,7 @@ def _has_separate_limits(definition: Definition) -> bool:
     )
 
 
-#: Features that depend on what is inside a field.
+#: Feature -> its predicate, for the features that depend on the value of a field.
 _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
     "action-trees": _has_action_tree,
     "port-options": _has_port_options,
@@ -186,7 +186,7 @@ _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
 }
 
 #: Field of a route -> the feature that a router needs to serve a route that sets it.
-_OF_ROUTE_FIELD: Mapping[str, str] = {
+_FEATURE_BY_ROUTE_FIELD: Mapping[str, str] = {
     "proxy_protocol": "proxy-protocol",
     **dict.fromkeys(
         (
@@ -199,40 +199,40 @@ _OF_ROUTE_FIELD: Mapping[str, str] = {
     ),
 }
 
-#: What the nodes of this release report.
+#: The features that the nodes of this release report.
 CELL_FEATURES = frozenset(
     {
-        *_OF_FIELD.values(),
+        *_FEATURE_BY_FIELD.values(),
         VOLUME_REFILLS,
         *_OF_CONTENT,
         *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS, PORT_FILTER),
         *(DETACHED_EXEC, FILE_CONTENT),
     }
 )
-ROUTER_FEATURES = frozenset({*_OF_ROUTE_FIELD.values(), CANARY_SHARE})
+ROUTER_FEATURES = frozenset({*_FEATURE_BY_ROUTE_FIELD.values(), CANARY_SHARE})
 #: A router reports this if it reserves the host name of the dashboard.
 DASHBOARD_ROUTE = "dashboard"
 
 # Nodes of cluster format 3 report no features. These two sets never change.
-_CELL_OF_FORMAT_3 = frozenset(
+_FORMAT_3_CELL_FEATURES = frozenset(
     {
         *("container-options", "secrets", "mounts", "egress-rules", "action-trees"),
         *("run-before", "standard-input", "port-options", "grpc-and-plugin-checks"),
     }
 )
-_ROUTER_OF_FORMAT_3 = frozenset({"proxy-protocol"})
+_FORMAT_3_ROUTER_FEATURES = frozenset({"proxy-protocol"})
 
 
 def used_by(definition: Definition) -> list[str]:
-    """Return the features that a cell needs to run this work, sorted."""
+    """Return the features that a cell needs to run this workload, sorted."""
     names = (field.name for field, _ in definition.ListFields())
-    used = {_OF_FIELD[name] for name in names if name in _OF_FIELD}
+    used = {_FEATURE_BY_FIELD[name] for name in names if name in _FEATURE_BY_FIELD}
     used.update(feature for feature, is_used in _OF_CONTENT.items() if is_used(definition))
     return sorted(used)
 
 
 def used_by_exec(begin: ExecBeginning) -> list[str]:
-    """Return the features that a cell needs to serve this request as it is meant."""
+    """Return the features that a cell needs to serve this exec request."""
     used = {
         PORT_FORWARD: begin.HasField("forward"),
         EXEC_OVERRIDES: begin.user or begin.working_dir,
@@ -243,14 +243,14 @@ def used_by_exec(begin: ExecBeginning) -> list[str]:
 
 
 def of_cell(cell: Cell) -> frozenset[str]:
-    """Return the features of a cell. One of format 3 reports its `os`; one of format 2 does not."""
+    """Return the features of a cell. A format 3 cell reports its `os`; a format 2 cell does not."""
     if cell.features:
         return frozenset(cell.features)
-    return _CELL_OF_FORMAT_3 if cell.os else frozenset()
+    return _FORMAT_3_CELL_FEATURES if cell.os else frozenset()
 
 
 def lacking(supported: Collection[str], used: Iterable[str]) -> str:
-    """Return why a cell can't run work that uses these features, or "" if it can."""
+    """Return why a cell cannot run a workload that uses these features, or "" if it can."""
     missing = sorted(feature for feature in used if feature not in supported)
     if missing and FILE_LAYERS in supported and {OUTPUT_IMAGES, CACHE_MOUNTS}.issuperset(missing):
         return f"has no backend that supports {', '.join(missing)}: use runc or docker"
@@ -258,8 +258,8 @@ def lacking(supported: Collection[str], used: Iterable[str]) -> str:
 
 
 def of_router(reported: Collection[str]) -> frozenset[str]:
-    """Return the features of a router that reported these."""
-    return frozenset(reported) or _ROUTER_OF_FORMAT_3
+    """Return the features of a router. A router that reports none has those of format 3."""
+    return frozenset(reported) or _FORMAT_3_ROUTER_FEATURES
 
 
 def unsupported_fields(fields: Iterable[str], supported: Collection[str]) -> list[str]:
@@ -267,5 +267,5 @@ def unsupported_fields(fields: Iterable[str], supported: Collection[str]) -> lis
     return [
         name
         for name in fields
-        if name in _OF_ROUTE_FIELD and _OF_ROUTE_FIELD[name] not in supported
+        if name in _FEATURE_BY_ROUTE_FIELD and _FEATURE_BY_ROUTE_FIELD[name] not in supported
     ]

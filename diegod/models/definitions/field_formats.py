@@ -1,7 +1,7 @@
-"""Which field of a definition needs which cluster format. Pure.
+"""Maps the fields of a definition to the cluster format that they need. Pure.
 
 A BBS of an earlier format would store such a field and ignore it. So the BBS, the client and the
-plans all reject it first, by this table.
+plans all use this table to reject it first.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -11,7 +11,7 @@ from google.protobuf.message import Message
 
 from diegod.models.definitions import features
 from diegod.models.definitions.features import Definition
-from diegod.models.network.exposure import EXPOSURE_FORMAT, asks_for_privacy
+from diegod.models.network.exposure import EXPOSURE_FORMAT, disables_public_access
 from diegod.models.network.reachability import SHARED_NETWORKS_FORMAT, is_shared
 from diegod.models.network.route_options import has_options
 from diegod.v1.definition_pb2 import (
@@ -52,7 +52,7 @@ class NewerFields(NamedTuple):
         return f"{why}: upgrade every BBS member first"
 
 
-def _of_lrp(is_used: Callable[[LrpDefinition], object]) -> Callable[[Definition], object]:
+def _lrp_only(is_used: Callable[[LrpDefinition], object]) -> Callable[[Definition], object]:
     return lambda each: isinstance(each, LrpDefinition) and is_used(each)
 
 
@@ -65,13 +65,17 @@ _OTHERS: Sequence[tuple[int, str, Callable[[Definition], object]]] = (
     (4, "task arrays", lambda each: isinstance(each, TaskDefinition) and each.HasField("array")),
     (4, "values for app", lambda each: each.app),
     (4, "optional dependencies and the condition STARTED", _has_newer_dependency),
-    (4, "values for update.max_crashes", _of_lrp(lambda each: each.update.max_crashes)),
-    (4, "route options", _of_lrp(lambda each: has_options(each.routes))),
-    (4, "values for update.canary_percent", _of_lrp(lambda e: e.update.HasField("canary_percent"))),
-    (4, "autoscaling policies", _of_lrp(lambda each: each.HasField("autoscale"))),
-    (EXPOSURE_FORMAT, "`public: false` and `automatic_hostname: false`", asks_for_privacy),
+    (4, "values for update.max_crashes", _lrp_only(lambda each: each.update.max_crashes)),
+    (4, "route options", _lrp_only(lambda each: has_options(each.routes))),
+    (
+        4,
+        "values for update.canary_percent",
+        _lrp_only(lambda e: e.update.HasField("canary_percent")),
+    ),
+    (4, "autoscaling policies", _lrp_only(lambda each: each.HasField("autoscale"))),
+    (EXPOSURE_FORMAT, "`public: false` and `automatic_hostname: false`", disables_public_access),
     (SHARED_NETWORKS_FORMAT, "shared networks", lambda each: any(map(is_shared, each.networks))),
-    (SHARED_NETWORKS_FORMAT, "values for dns_mode", _of_lrp(lambda each: each.dns_mode)),
+    (SHARED_NETWORKS_FORMAT, "values for dns_mode", _lrp_only(lambda each: each.dns_mode)),
 )
 
 

@@ -36,7 +36,7 @@ def header(domain: str) -> bytes:
 
 
 def manifest(blobs: Sequence[tuple[str, int]]) -> bytes:
-    """`blobs` has the digest and the size of each blob."""
+    """Encode the manifest of a layer. `blobs` has the digest and the size of each blob."""
     config = {
         "mediaType": "application/vnd.oci.empty.v1+json",
         "digest": f"sha256:{sha256(CONFIG).hexdigest()}",

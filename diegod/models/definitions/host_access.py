@@ -10,7 +10,7 @@ import posixpath
 from typing import NamedTuple
 
 from diegod.models.definitions import features
-from diegod.models.definitions.actions import kind_of, of_definition
+from diegod.models.definitions.actions import all_actions, kind_of
 from diegod.models.definitions.image_reference import FILE_SCHEMES, SCHEMES
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 from diegod.v1.record_pb2 import Cell, Domain, HostFolder, PlacementNeeds
@@ -28,7 +28,7 @@ class HostAccess(NamedTuple):
 
 
 def access_of(needs: PlacementNeeds) -> HostAccess | None:
-    """Return the restriction that admission recorded, or None for unrestricted work."""
+    """Return the restriction that admission recorded, or None for an unrestricted workload."""
     if not needs.restricted_domain:
         return None
     return HostAccess(needs.restricted_domain, needs.rootfs_path)
@@ -37,13 +37,13 @@ def access_of(needs: PlacementNeeds) -> HostAccess | None:
 def restrict(
     needs: PlacementNeeds, definition: TaskDefinition | LrpDefinition, domain: Domain | None
 ) -> None:
-    """Record that a user other than an admin submitted this work. `domain`: its domain's row."""
+    """Record that a non-admin user submitted this workload. `domain` is its domain's row."""
     needs.restricted_domain, needs.rootfs_path = definition.domain, host_path(definition.rootfs)
     # Only the cell checks a fixed host port, and applies egress rules to downloads and uploads.
     has_limited_transfers = (
         domain is not None
         and domain.egress_rules
-        and any(kind_of(each) in ("download", "upload") for _, each in of_definition(definition))
+        and any(kind_of(each) in ("download", "upload") for _, each in all_actions(definition))
     )
     if (needs.host_ports or has_limited_transfers) and features.HOST_ACCESS not in needs.features:
         needs.features.append(features.HOST_ACCESS)
@@ -54,15 +54,15 @@ def host_path(rootfs: str) -> str:
     scheme, _, rest = rootfs.partition(":")
     if scheme == "dir":
         return rest
-    # As skopeo reads it: a tag may follow the first colon.
+    # Parse the path like skopeo: a tag may follow the first colon.
     return rest.partition(":")[0] if scheme in FILE_SCHEMES else ""
 
 
 def refusal(cell: Cell, rootfs_provider: str, access: HostAccess | None) -> str:
-    """Return why the cell does not run this work, or "" if it does."""
+    """Return why the cell rejects this workload, or "" if it accepts it."""
     if access is None:
         return ""
-    if _runs_on_host(cell, rootfs_provider) and not _names(cell, access.domain):
+    if _runs_on_host(cell, rootfs_provider) and not _lists_exec_domain(cell, access.domain):
         return (
             f"would run it without a container, and does not list domain {access.domain} in "
             "[cell] exec_domains"
@@ -77,17 +77,17 @@ def refusal(cell: Cell, rootfs_provider: str, access: HostAccess | None) -> str:
 
 
 def listed_for(cell: Cell, domain: str) -> list[HostFolder]:
-    """Return the directories from which work of this domain may take a root file system."""
+    """Return the host directories that can contain a root file system for this domain."""
     return [each for each in cell.rootfs_paths if not each.domains or domain in each.domains]
 
 
 def is_within(path: str, directory: str) -> bool:
-    """Whether `path` is `directory` or below it, going by the text of both."""
+    """Return whether `path` is `directory` or below it. Symbolic links are not resolved."""
     top = posixpath.normpath(directory).rstrip("/")
     return f"{posixpath.normpath(path)}/".startswith(f"{top}/")
 
 
-def _names(cell: Cell, domain: str) -> bool:
+def _lists_exec_domain(cell: Cell, domain: str) -> bool:
     return domain in cell.exec_domains or ANY_DOMAIN in cell.exec_domains
 
 

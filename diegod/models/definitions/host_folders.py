@@ -11,7 +11,7 @@ from diegod.v1.record_pb2 import HostFolder, HostFolderUse
 
 
 def find(offered: Iterable[HostFolder], folder: str) -> HostFolder | None:
-    """The folder that a name or a path means on a cell."""
+    """Return the offered directory that has this name or path, or None."""
     for each in offered:
         is_path = folder.startswith("/")
         if place_of(folder) == place_of(each.path) if is_path else folder == each.name:
@@ -20,17 +20,17 @@ def find(offered: Iterable[HostFolder], folder: str) -> HostFolder | None:
 
 
 def domain_directory(domain: str) -> str:
-    """The name of a domain's subdirectory. The prefix matters: ".." is a valid domain name."""
+    """Return the name of a domain's subdirectory, prefixed because ".." is a valid domain."""
     return f"domain-{domain or DEFAULT_DOMAIN}"
 
 
 def path_for(folder: HostFolder, domain: str) -> str:
-    """The directory of the host that a container of this domain gets."""
+    """Return the host path that is mounted into a container of this domain."""
     return f"{folder.path}/{domain_directory(domain)}" if folder.per_domain else folder.path
 
 
 def refusal(offered: Iterable[HostFolder], use: HostFolderUse) -> str:
-    """Why a cell does not give the folder to this work; empty: it does."""
+    """Return why the cell denies the workload this directory, or "" if it allows it."""
     found = find(offered, use.folder)
     if found is None:
         return f"does not offer host directory {use.folder}"

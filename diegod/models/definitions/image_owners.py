@@ -11,7 +11,7 @@ def owners_of(image: ImportedImage, name: str) -> Sequence[str] | None:
 
 
 def is_for(image: ImportedImage, name: str, domains: Collection[str]) -> bool:
-    """Whether the name means this image for the work of one of these domains."""
+    """Return whether the name resolves to this image in one of these domains."""
     owners = owners_of(image, name)
     return name in image.names and (not owners or any(domain in owners for domain in domains))
 
@@ -21,5 +21,5 @@ def visible_names(image: ImportedImage, domains: Collection[str]) -> list[str]:
 
 
 def digest_of(images: Iterable[ImportedImage], name: str, domains: Collection[str]) -> str | None:
-    """Return the digest that the name means for these domains, or None if it is not imported."""
+    """Return the digest that the name resolves to in these domains, or None if not imported."""
     return next((image.digest for image in images if is_for(image, name, domains)), None)

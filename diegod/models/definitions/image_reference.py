@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from diegod.models.errors import Problem
 
 DOCKER = "docker"
-#: Where a cell finds the image among its own files.
+#: The schemes of images that a cell reads from its local files.
 FILE_SCHEMES = ("oci", "oci-archive", "docker-archive")
 SCHEMES = (DOCKER, *FILE_SCHEMES)
 
@@ -35,19 +35,22 @@ _NAME_CHARS_MAX = 255  # of a host, and of a path
 
 @dataclass(frozen=True)
 class RegistryImage:
-    """`host` and `path` as the registry is asked for them: docker.io, library/nginx."""
+    """A parsed registry reference. `host` and `path` are expanded: docker.io, library/nginx."""
 
     host: str
     path: str
     tag: str = ""  # empty: none was given
-    digest: str = ""  # sha256:…; it decides, whatever the tag says
+    digest: str = ""  # sha256:…; it takes precedence over the tag
 
     @property
     def name(self) -> str:
         return f"{self.host}/{self.path}"
 
     def __str__(self) -> str:
-        """For a registry client. Beside a digest the tag says nothing, and some refuse both."""
+        """Format the reference for a registry client.
+
+        With a digest, the tag is omitted: it has no effect, and some clients reject both together.
+        """
         if self.digest:
             return f"{self.name}@{self.digest}"
         return f"{self.name}:{self.tag or DEFAULT_TAG}"
@@ -58,12 +61,12 @@ def scheme_of(rootfs: str) -> str:
 
 
 def is_image(rootfs: str) -> bool:
-    """Whether it is something that a cell has to fetch or unpack first."""
+    """Return whether the rootfs is an image, which a cell must pull or unpack first."""
     return ":" in rootfs and scheme_of(rootfs) in SCHEMES
 
 
 def registry_image(rootfs: str) -> RegistryImage | None:
-    """What `docker://…` names; None: it is no such name."""
+    """Parse a `docker://…` reference. Return None if the rootfs is not a valid one."""
     scheme, _, rest = rootfs.partition("://")
     if scheme != DOCKER:
         return None
@@ -86,7 +89,7 @@ def registry_image(rootfs: str) -> RegistryImage | None:
 
 
 def registry_host(name: str) -> str:
-    """HOST[:PORT] of what a login names, perhaps by an address. Docker's own has one name."""
+    """Return HOST[:PORT] for a registry's name or URL. Docker Hub's aliases become docker.io."""
     host = name.removeprefix("https://").removeprefix("http://").partition("/")[0].lower()
     return DEFAULT_HOST if host in _ALIASES else host
 
@@ -96,7 +99,7 @@ def is_registry_host(host: str) -> bool:
 
 
 def full_name(name: str) -> str:
-    """HOST/PATH:TAG of what people call an image; empty: it is no such name, or has a digest."""
+    """Expand an image name to HOST/PATH:TAG. Return "" if it is invalid or has a digest."""
     image = registry_image(f"{DOCKER}://{name}")
     return "" if image is None or image.digest else str(image)
 
@@ -106,26 +109,25 @@ def is_digest(text: str) -> bool:
 
 
 def without_digest(rootfs: str) -> str:
-    """The name alone, as a person wrote it."""
     return rootfs.partition("@")[0]
 
 
 def with_digest(rootfs: str, digest: str) -> str:
-    """The same name, resolved: it stays what a person wrote, and means one image for ever."""
+    """Pin a reference to a digest, and retain the name as the user wrote it."""
     return f"{without_digest(rootfs)}@{digest}"
 
 
 def needs_resolving(rootfs: str) -> bool:
-    """A name of a registry without a digest: what it means may change there."""
+    """Return whether this is a registry reference without a digest, whose image can change."""
     image = registry_image(rootfs)
     return image is not None and not image.digest
 
 
-def is_same_image(stored: str, asked: str) -> bool:
-    """Whether `stored` is `asked`, resolved. A digest that is asked for has to be the same."""
-    if stored == asked:
+def is_same_image(stored: str, requested: str) -> bool:
+    """Return whether `stored` is a resolved form of `requested`. A requested digest must match."""
+    if stored == requested:
         return True
-    one, other = registry_image(stored), registry_image(asked)
+    one, other = registry_image(stored), registry_image(requested)
     if one is None or other is None or other.digest:
         return one is not None and one == other
     tag = other.tag or DEFAULT_TAG
@@ -133,7 +135,10 @@ def is_same_image(stored: str, asked: str) -> bool:
 
 
 def from_flag(reference: str) -> str:
-    """What `--image REFERENCE` means: `nginx` is `docker://nginx`, a rootfs is itself."""
+    """Convert `--image REFERENCE` to a rootfs: `nginx` becomes `docker://nginx`.
+
+    A reference that is already a rootfs is returned unchanged.
+    """
     is_rootfs = scheme_of(reference) in (*SCHEMES, "preloaded", "dir") and ":" in reference
     if is_rootfs and not _is_short_name(reference):
         return reference
@@ -141,13 +146,13 @@ def from_flag(reference: str) -> str:
 
 
 def _is_short_name(reference: str) -> bool:
-    """`docker:27` and `dir:1` are names of images with a tag, too; a folder begins with a slash."""
+    """Return whether this is NAME:TAG, like `docker:27` or `dir:1`. A path starts with a slash."""
     scheme, _, rest = reference.partition(":")
     return scheme in (DOCKER, *FILE_SCHEMES, "dir") and not rest.startswith("/")
 
 
 def problems(path: str, rootfs: str) -> Iterator[Problem]:
-    """What is wrong with the name of an image."""
+    """Yield the problems of an image reference."""
     scheme, _, rest = rootfs.partition(":")
     if scheme == DOCKER:
         yield from _registry_problems(path, rootfs)

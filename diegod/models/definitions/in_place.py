@@ -25,7 +25,7 @@ FIELDS = (
 )
 
 
-def _fields_of(definition: LrpDefinition) -> tuple[str, ...]:
+def _in_place_fields(definition: LrpDefinition) -> tuple[str, ...]:
     """Return the fields that change in place. `resolve_to_self` puts the aliases in /etc/hosts."""
     return FIELDS if definition.resolve_to_self else (*FIELDS, "aliases")
 
@@ -33,30 +33,33 @@ def _fields_of(definition: LrpDefinition) -> tuple[str, ...]:
 def is_in_place(definition: LrpDefinition, path: str) -> bool:
     """Whether a field, such as `routes.http[0].port`, changes without replacing instances."""
     field = re.split(r"[.\[]", path)[0]
-    return field in _fields_of(definition) or (field == "ports" and path.endswith(".public"))
+    return field in _in_place_fields(definition) or (field == "ports" and path.endswith(".public"))
 
 
-def changed_in_place(stored: LrpDefinition, asked: LrpDefinition) -> LrpDefinition | None:
-    """`stored` with what else `asked` says, completed; None: that takes other instances. `asked` is
-    as a person wrote it."""
-    made = _part(stored, is_seen=True)
-    if not is_same_document(made, _part(asked, is_seen=True)):
+def changed_in_place(stored: LrpDefinition, requested: LrpDefinition) -> LrpDefinition | None:
+    """Return `stored` with the in-place fields of `requested`, and with defaults filled in.
+
+    Return None if the change requires new instances. `requested` is the definition as the user
+    wrote it, without defaults.
+    """
+    result = _select_fields(stored, container_fields=True)
+    if not is_same_document(result, _select_fields(requested, container_fields=True)):
         return None
-    made.MergeFrom(_part(asked, is_seen=False))
-    for port, given in zip(made.ports, asked.ports, strict=True):
+    result.MergeFrom(_select_fields(requested, container_fields=False))
+    for port, given in zip(result.ports, requested.ports, strict=True):
         if given.HasField("public"):
             port.public = given.public
-    fill_defaults(made)
-    return made
+    fill_defaults(result)
+    return result
 
 
-def _part(definition: LrpDefinition, *, is_seen: bool) -> LrpDefinition:
-    """What containers see of it, or the rest."""
-    made = LrpDefinition()
-    made.CopyFrom(definition)
+def _select_fields(definition: LrpDefinition, *, container_fields: bool) -> LrpDefinition:
+    """Return a copy with only the fields that containers depend on, or only the other fields."""
+    result = LrpDefinition()
+    result.CopyFrom(definition)
     for name in LrpDefinition.DESCRIPTOR.fields_by_name:
-        if is_seen is (name in _fields_of(definition)):
-            made.ClearField(name)  # type: ignore[arg-type]
-    for port in made.ports:
+        if container_fields is (name in _in_place_fields(definition)):
+            result.ClearField(name)  # type: ignore[arg-type]
+    for port in result.ports:
         port.ClearField("public")
-    return made
+    return result

@@ -32,6 +32,9 @@ def memory_limit_mb(definition: Definition, cell_mb: int, quota_mb: int = 0) -> 
 
 
 def oom_score_adj(definition: Definition) -> int:
-    """The result is never negative, so no container ranks with the host's own processes."""
+    """Return the OOM score adjustment.
+
+    It is never negative, so no container ranks with the host's own processes.
+    """
     base = _OOM_SCORE_ABOVE_RESERVATION if may_exceed_reservation(definition) else 0
     return max(0, min(OOM_SCORE_ADJ_MAX, base + definition.container.oom_score_adj))

@@ -12,13 +12,13 @@ from diegod.models.definitions.resource_limits import may_exceed_reservation
 from diegod.models.network.network_modes import requested_host_ports, uses_host_network
 from diegod.models.network.reachability import network_domains
 from diegod.models.network.workload_names import aliases_of
-from diegod.models.settings.needed_grants import of_options
+from diegod.models.settings.needed_grants import grants_for_options
 from diegod.models.validation.defaults import DEFAULT_MAX_PIDS, DEFAULT_PRIORITY
 from diegod.v1 import definition_pb2, record_pb2
 
 
 def task_row(definition: definition_pb2.TaskDefinition) -> record_pb2.Task:
-    """The row of a new task. The definition has been admitted and its defaults are filled in."""
+    """Build the row of a new task from a validated definition that has its defaults."""
     return record_pb2.Task(
         task_guid=definition.task_guid,
         domain=definition.domain,
@@ -43,7 +43,7 @@ def _array_status(array: definition_pb2.ArrayDefinition) -> record_pb2.ArrayStat
 
 
 def schedule_row(definition: definition_pb2.TaskScheduleDefinition) -> record_pb2.TaskSchedule:
-    """The row of a schedule, with what the rows of its tasks have in common."""
+    """Build the row of a schedule, including the fields that the rows of its tasks share."""
     steps = [task_row(step.task) for step in definition.steps]
     for row, step in zip(steps, definition.steps, strict=True):
         row.task_guid = step.name
@@ -77,7 +77,7 @@ def _callback(definition: definition_pb2.TaskDefinition) -> record_pb2.Callback 
 
 
 def lrp_row(definition: definition_pb2.LrpDefinition) -> record_pb2.DesiredLrp:
-    """The row of a desired LRP. The definition has been admitted and its defaults are filled in."""
+    """Build the row of a desired LRP from a validated definition that has its defaults."""
     return record_pb2.DesiredLrp(
         process_guid=definition.process_guid,
         domain=definition.domain,
@@ -126,11 +126,11 @@ def _needs(
     if definition.placement_tags:
         needs.placement_tags.extend(sorted(definition.placement_tags))
     if definition.HasField("placement"):
-        asked = definition.placement
-        needs.strategy, needs.cell_id = asked.strategy, asked.cell_id
-        needs.max_per_cell, needs.max_per_zone = asked.max_per_cell, asked.max_per_zone
-        needs.constraints.extend(asked.constraints)
-        needs.preferences.extend(asked.preferences)
+        placement = definition.placement
+        needs.strategy, needs.cell_id = placement.strategy, placement.cell_id
+        needs.max_per_cell, needs.max_per_zone = placement.max_per_cell, placement.max_per_zone
+        needs.constraints.extend(placement.constraints)
+        needs.preferences.extend(placement.preferences)
     if constraints := platform_constraints(definition.rootfs):
         needs.constraints.extend(constraints)
     if definition.volume_mounts:
@@ -139,7 +139,7 @@ def _needs(
         needs.writes_host_path = isinstance(definition, definition_pb2.LrpDefinition) and any(
             use.written and use.folder.startswith("/") for use in needs.host_folders
         )
-    if definition.HasField("container") and (grants := of_options(definition.container)):
+    if definition.HasField("container") and (grants := grants_for_options(definition.container)):
         needs.grants.extend(sorted({*map(str, grants)}))
         needs.grant_domain = definition.domain
     if definition.networks:
@@ -167,7 +167,7 @@ def _volumes(
 def _priority(
     definition: definition_pb2.TaskDefinition | definition_pb2.LrpDefinition,
 ) -> int | None:
-    """The default is left out: so rows of an earlier release are as those of today."""
+    """Return the priority, or None for the default, to match the rows of earlier releases."""
     is_default = not definition.HasField("priority") or definition.priority == DEFAULT_PRIORITY
     return None if is_default else definition.priority
 
@@ -185,6 +185,9 @@ def _host_folders(
 
 
 def rootfs_provider(rootfs: str) -> str:
-    """What a cell must offer to run it: "preloaded:busybox" by name, "dir" for any directory."""
+    """Return the provider that a cell must offer for this rootfs.
+
+    That is the full name of a preloaded rootfs ("preloaded:busybox"), or else the scheme ("dir").
+    """
     scheme = rootfs.partition(":")[0]
     return rootfs if scheme == "preloaded" else scheme

@@ -13,7 +13,7 @@ from diegod.models.replication.text import unavailable_state
 from diegod.v1.record_pb2 import ActualLrp, PlacementNeeds, Volume, VolumeDriver, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
-#: The driver that every cell has: a folder of its own. Rows name it by an empty text.
+#: The driver that every cell has, which uses a local directory. Rows store it as "".
 LOCAL = "local"
 #: The root file system of the tasks that back up and restore volumes.
 RESTIC_ROOTFS = "preloaded:restic"
@@ -22,18 +22,18 @@ _GENERATION_DIGITS = 12
 
 @dataclass(frozen=True, order=True)
 class VolumeNeed:
-    """A folder of a volume that work asks for."""
+    """One directory of a volume that a workload mounts."""
 
     volume: str
-    index: int  # of the instance, where each has its own; else 0
+    index: int  # the instance's index for a per-instance mount, otherwise 0
     domain: str
 
 
 class VolumePlace(NamedTuple):
-    cell_id: str = ""  # empty: any
-    problem: str = ""  # why it is nowhere
-    driver: str = ""  # that the cell needs for it; empty: none but its own
-    is_made: bool = False  # `cell_id` is making the data; should it be lost, another one does
+    cell_id: str = ""  # empty: any cell
+    problem: str = ""  # why the directory is unavailable on every cell
+    driver: str = ""  # the driver that the cell needs; empty: the local driver
+    is_made: bool = False  # `cell_id` is creating the data; another cell takes over if it is lost
     needs_pool: bool = False  # it is the first use of a replicated volume
 
 
@@ -76,7 +76,7 @@ def refill_state(folder: VolumeFolder) -> str:
 
 
 def recover_command(volume: Volume, index: int) -> str:
-    """Without --index, the command applies to all lost directories."""
+    """Return the command that recovers a directory. Without --index, it recovers all lost ones."""
     is_per_instance = index or len(volume.folders) > 1
     return f"diegod volume recover {volume.name}" + (f" --index {index}" if is_per_instance else "")
 
@@ -119,9 +119,9 @@ def directory_cell(volume: Volume, index: int) -> str:
 
 
 def reserved_cells(volumes: Mapping[str, Volume], need: VolumeNeed, max_per_cell: int) -> set[str]:
-    """Return the cells that the directories of other indexes fill, if this index has none yet.
+    """Return the cells that other indexes' directories fill, if this index has no directory yet.
 
-    Those instances can run nowhere else, so they keep their places while they restart.
+    Those instances can run nowhere else, so their cells stay reserved while they restart.
     """
     volume = volumes.get(need.volume)
     if not max_per_cell or volume is None or volume.shared or place_of(volumes, need).cell_id:
@@ -131,30 +131,34 @@ def reserved_cells(volumes: Mapping[str, Volume], need: VolumeNeed, max_per_cell
 
 
 def generation_of(folder: VolumeFolder) -> str:
-    """Identifies a folder's data from its first use until it is lost or removed; a move keeps it.
+    """Return the id of a directory's data, from its first use until it is lost or removed.
 
-    Folder ids are random, so a volume of the same name that starts empty has another generation:
-    after re-creation, in another cluster, and after a restore of the store.
+    A move does not change it. Directory ids are random, so a volume of the same name that starts
+    empty has another generation: after re-creation, in another cluster, and after a restore of the
+    store.
     """
     return (folder.first_folder_id or folder.folder_id)[:_GENERATION_DIGITS]
 
 
 def intact_folders(status: VolumeStatus) -> list[VolumeFolder]:
-    """The folders that may still have their data. A cell that has lost one folder is among the
-    absent cells, although it may be present and have the others."""
+    """Return the directories that may still have their data.
+
+    A cell that has lost one directory is listed in `absent_cells`, although it may be present and
+    have the others.
+    """
     folders = status.volume.folders
     missing = set(status.absent_cells) - {each.cell_id for each in folders if each.lost}
-    missing.update(status.missing_cells)  # which an earlier release does not report
+    missing.update(status.missing_cells)  # an earlier release does not report this field
     return [each for each in folders if not each.lost and each.cell_id not in missing]
 
 
 def has_driver(drivers: Iterable[VolumeDriver], name: str) -> bool:
-    """Whether they are those of a cell that knows this one, usable or not."""
+    """Return whether a cell with these drivers has the named one, even if it is unusable."""
     return not name or any(each.name == name for each in drivers)
 
 
 def driver_problem(drivers: Iterable[VolumeDriver], name: str) -> str:
-    """Why a cell with these drivers can't have a volume of that one; empty: it can."""
+    """Return why a cell with these drivers cannot use the named one, or "" if it can."""
     if not name:
         return ""
     for each in drivers:
@@ -164,6 +168,6 @@ def driver_problem(drivers: Iterable[VolumeDriver], name: str) -> str:
 
 
 def is_tied(volumes: Mapping[str, Volume], needs: PlacementNeeds) -> bool:
-    """Whether work has data that it finds on one cell alone."""
+    """Return whether a workload mounts a volume whose data is on only one cell."""
     found = (volumes.get(use.volume) for use in needs.volumes)
     return any(volume is None or not volume.shared for volume in found)

@@ -21,30 +21,33 @@ _MEGABYTES = {
     **dict.fromkeys(["g", "gb", "gi", "gib"], Fraction(1024)),
     **dict.fromkeys(["t", "tb", "ti", "tib"], Fraction(1024 * 1024)),
 }
-#: By the end of a field's name: what each unit is worth in the field's own.
+#: Suffix of a field's name -> the factor that converts each unit to the field's unit.
 _UNITS = {
     "_ms": _MILLISECONDS,
-    "_s": {name: worth / 1000 for name, worth in _MILLISECONDS.items()},
-    "_h": {name: worth / 3_600_000 for name, worth in _MILLISECONDS.items()},
+    "_s": {name: factor / 1000 for name, factor in _MILLISECONDS.items()},
+    "_h": {name: factor / 3_600_000 for name, factor in _MILLISECONDS.items()},
     "_mb": _MEGABYTES,
 }
 
 
 def number_for(field: str, text: str) -> int | None:
-    """`1m30s` for a field called …_ms is 90000. None: the text is no such amount."""
+    """Convert an amount to the field's unit, rounded up. Return None if the text is not an amount.
+
+    For example, `1m30s` is 90000 for a field whose name ends in `_ms`.
+    """
     exact = exact_number_for(field, text)
     return None if exact is None else ceil(exact)
 
 
 def exact_number_for(field: str, text: str) -> Fraction | None:
-    """The same as `number_for`, but not rounded up."""
+    """Convert an amount like `number_for`, but without rounding."""
     units = next((units for end, units in _UNITS.items() if field.endswith(end)), None)
     if units is None or len(text) > 60:
         return None
     total, rest = Fraction(0), text.strip()
     while part := _PART.match(rest):
-        worth = units.get(part[2].lower())
-        if worth is None:
+        factor = units.get(part[2].lower())
+        if factor is None:
             return None
-        total, rest = total + Fraction(part[1]) * worth, rest[part.end() :]
+        total, rest = total + Fraction(part[1]) * factor, rest[part.end() :]
     return total if total and not rest else None

@@ -17,12 +17,15 @@ TaskLookup = Callable[[str], Task | None]
 
 
 def app_key(domain: str, name: str) -> str:
-    """Neither part can contain a slash."""
+    """Return DOMAIN/NAME. Neither part can contain a slash."""
     return f"{domain}/{name}"
 
 
 def unfinished_task(app: App, guid: str, find: TaskLookup) -> Task | None:
-    """The guid of a deleted task can be reused, so this checks that the task is the app's."""
+    """Return the app's pending or running task with this guid, or None.
+
+    The guid of a deleted task can be reused, so this checks that the task belongs to the app.
+    """
     task = find(guid)
     if task is None or (task.domain, task.app) != (app.domain, app.name):
         return None
@@ -50,7 +53,7 @@ def is_locked(app: App, now: float) -> bool:
 
 
 def unreleased_until(app: App) -> float | None:
-    """Return when an app without any release is forgotten, or None if it has a release."""
+    """Return when an app without any release is removed, or None if it has a release."""
     if app.last_release:
         return None
     return max(seconds(app.unlocked_at), seconds(app.lock.expires_at)) + UNRELEASED_RETAINED_S

@@ -8,37 +8,38 @@ from diegod.models.timestamps import nanoseconds
 from diegod.v1.record_pb2 import Callback, Task
 
 _MS = 1_000_000
-#: More doublings than this of a millisecond are longer than any longest back-off.
+#: After this many doublings, even a delay of 1 ms exceeds every allowed maximum.
 _DOUBLINGS_MAX = 40
 
 
 def is_open(task: Task) -> bool:
-    """Whether somebody still has to be told of this task's end."""
+    """Return whether the task has a callback that is neither delivered nor abandoned."""
     callback = task.callback
     return task.HasField("callback") and not (callback.delivered or callback.given_up)
 
 
 def due_at_ns(task: Task) -> int:
-    """When the next try may be made, in replicated time; 0 is at once."""
+    """Return the replicated time at which the next attempt is due, or 0 for immediately."""
     return nanoseconds(task.callback.next_try_at)
 
 
 def holds_record(task: Task) -> bool:
-    """Whether the record must outlive its retention, because its end is not yet told.
+    """Return whether a pending callback keeps the task's record beyond its retention period.
 
-    A policy without an end of its own goes on until the record goes, and so can't keep it.
+    A callback without a time limit is retried until the record is deleted, so it cannot keep the
+    record.
     """
     return is_open(task) and task.callback.give_up_after_ms != 0
 
 
 def next_try_ns(callback: Callback, at_ns: int) -> int:
-    """After a try that failed; `tries` counts that one too."""
+    """Return the time of the next attempt after a failure at `at_ns`, which `tries` includes."""
     doublings = min(max(callback.tries - 1, 0), _DOUBLINGS_MAX)
     wait_ms = min(callback.max_backoff_ms, callback.backoff_ms << doublings)
     return at_ns + wait_ms * _MS
 
 
 def is_over(task: Task, at_ns: int) -> bool:
-    """Whether its own policy has given up by now."""
+    """Return whether the callback's `give_up_after_ms` has elapsed since the task completed."""
     after_ms = task.callback.give_up_after_ms
     return after_ms != 0 and at_ns >= nanoseconds(task.completed_at) + after_ms * _MS

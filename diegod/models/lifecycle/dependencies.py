@@ -42,7 +42,7 @@ _MISSING = DependencyStatus(DependencyState.ABSENT, "it does not exist")
 
 
 def first_gates(desired: DesiredLrp) -> Collection[Dependency]:
-    """Return what the instances of an LRP wait for: nothing, once a version has been stable.
+    """Return the dependencies that an LRP's instances wait for: none once a version was stable.
 
     Later versions wait in `DesiredLrp.waiting`, before they have any instance.
     """
@@ -76,7 +76,10 @@ def has_completed(task: Task) -> bool:
 def task_status(
     dependency: Dependency, task: Task | None, job: Job | None, domain: str
 ) -> DependencyStatus:
-    """`job` has the result of a task that is gone. `domain` is that of the waiting workload."""
+    """Return the status of a dependency on a task.
+
+    `job` has the result of a task that was deleted. `domain` is the domain of the waiting workload.
+    """
     if task is None:
         return _MET if job is not None and job.succeeded else _unless_optional(dependency, _MISSING)
     if dependency.condition == Dependency.STARTED and task.HasField("started_at"):
@@ -89,7 +92,10 @@ def task_status(
 
 
 def failure_suffix(task: Task, domain: str) -> str:
-    """A failure reason may quote a URL or an image, so it stays within its own domain."""
+    """Return the failure reason as a suffix for a message.
+
+    The reason may quote a URL or an image, so other domains see only the name of the task's domain.
+    """
     return f": {task.failure_reason}" if task.domain == domain else f" in domain {task.domain}"
 
 
@@ -101,9 +107,10 @@ def lrp_status(
     needs_latest: bool,
     since_ns: int | None = None,
 ) -> DependencyStatus:
-    """`needs_latest`: only instances of the LRP's latest version satisfy the dependency.
+    """Return the status of a dependency on an LRP.
 
-    `since_ns`: an update that was rolled back after this time fails the dependency.
+    With `needs_latest`, only instances of the LRP's latest version satisfy the dependency. An
+    update that was rolled back after `since_ns` fails the dependency.
     """
     if desired is None:
         return _unless_optional(dependency, _MISSING)
@@ -115,7 +122,9 @@ def lrp_status(
     rollout = desired.rollout
     if since_ns is not None and rollout.rolled_back and nanoseconds(rollout.began_at) > since_ns:
         return _unless_optional(dependency, _failed("its update failed and was rolled back"))
-    return _unless_optional(dependency, _of_instances(dependency, desired, rows, needs_latest))
+    return _unless_optional(
+        dependency, _status_from_instances(dependency, desired, rows, needs_latest)
+    )
 
 
 def satisfies(row: ActualLrp, dependency: Dependency, desired: DesiredLrp) -> bool:
@@ -132,11 +141,15 @@ def satisfies(row: ActualLrp, dependency: Dependency, desired: DesiredLrp) -> bo
 
 
 def needs_latest(task: Task, domain: Domain | None) -> bool:
-    """A job is part of a deployment. Other tasks, such as backups, accept any version."""
+    """Return whether a task waits for the latest version of the LRPs that it depends on.
+
+    A job does, because it is part of a deployment. Other tasks, such as backups, accept any
+    version.
+    """
     return job_of(domain, name_of(task)) is not None
 
 
-def _of_instances(
+def _status_from_instances(
     dependency: Dependency, desired: DesiredLrp, rows: Collection[ActualLrp], needs_latest: bool
 ) -> DependencyStatus:
     ordinary = [row for row in rows if row.presence == ActualLrp.ORDINARY and not row.stopping]
@@ -172,5 +185,5 @@ def _failed(detail: str) -> DependencyStatus:
 
 
 def _unless_optional(dependency: Dependency, status: DependencyStatus) -> DependencyStatus:
-    """An optional dependency delays the workload only while it is in progress."""
+    """Treat an optional dependency as met unless it is still in progress."""
     return _MET if dependency.optional and status.state is not DependencyState.PENDING else status

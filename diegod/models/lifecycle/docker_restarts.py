@@ -4,7 +4,7 @@ from diegod.models import limits
 from diegod.v1.definition_pb2 import CrashPolicy, LrpDefinition
 
 POLICIES = ("no", "always", "unless-stopped", "on-failure")
-#: The delays before this crash add up to 25 s, in which a database that it needs can start.
+#: The delays before this crash add up to 25 s, enough for a database dependency to start.
 _CRASHES_PER_UPDATE = 9
 
 
@@ -19,10 +19,11 @@ def parse_restart(text: str) -> tuple[str, int]:
 
 
 def set_restart(definition: LrpDefinition, policy: str, restarts: int = 0) -> None:
-    """Docker's delay doubles from 100 ms to a minute, and is reset after a run of 10 s.
+    """Set the crash policy that corresponds to one of Docker's restart policies.
 
-    Docker never resets the count that `restarts` limits. An instance whose cell is lost is
-    replaced under every policy.
+    Docker's delay doubles from 100 ms to a minute, and is reset after a run of 10 s. Docker never
+    resets the count that `restarts` limits. An instance whose cell is lost is replaced under every
+    policy.
     """
     is_always = policy in ("always", "unless-stopped")
     crashes = 1 if policy == "no" else restarts and min(restarts + 1, limits.RESTARTS_MAX)

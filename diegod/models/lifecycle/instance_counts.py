@@ -28,7 +28,7 @@ def instance_counts(instances: Iterable[ActualLrp]) -> InstanceCounts:
 
 
 def counts_of(conditions: Iterable[tuple[InstanceCondition, int]]) -> InstanceCounts:
-    """An instance that is being replaced, or whose cell is missing, is counted only as that."""
+    """Sum the counts by state. A suspect or evacuating instance is counted in no other category."""
     counts = InstanceCounts()
     for condition, count in conditions:
         if condition.presence == ActualLrp.SUSPECT:

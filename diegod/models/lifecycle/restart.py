@@ -18,32 +18,32 @@ from diegod.models.validation.defaults import value_of
 from diegod.v1.definition_pb2 import CrashPolicy
 from diegod.v1.record_pb2 import DesiredLrp
 
-#: Doubling beyond this changes nothing: any back-off of 1 ms or more has passed any ceiling.
+#: After this many doublings, even a delay of 1 ms exceeds every allowed maximum.
 _DOUBLINGS_MAX = 64
 
 
 @dataclass(frozen=True)
 class RestartNow:
-    """Its time has come."""
+    """The decision to restart the instance now, because its back-off has elapsed."""
 
 
 @dataclass(frozen=True)
 class RestartAt:
-    """Its time is still to come."""
+    """The decision to restart the instance at a later time."""
 
     at: float
 
 
 @dataclass(frozen=True)
 class NeverAgain:
-    """It crashed as often as its policy allows."""
+    """The decision not to restart the instance, because it has reached `max_restarts`."""
 
 
 Restart: TypeAlias = RestartNow | RestartAt | NeverAgain
 
 
 def restart(policy: CrashPolicy, crash_count: int, crashed_at: float, now: float) -> Restart:
-    """What becomes of an instance that crashed at `crashed_at`, for the `crash_count`th time."""
+    """Decide whether and when to restart an instance after its `crash_count`th crash."""
     max_restarts = value_of(policy, "max_restarts")
     if max_restarts and crash_count >= max_restarts:
         return NeverAgain()
@@ -61,7 +61,7 @@ def fails_update(desired: DesiredLrp, crash_count: int) -> bool:
 
 
 def backoff_s(policy: CrashPolicy, crash_count: int) -> float:
-    """How long the instance stays down after this crash."""
+    """Return the delay before the restart that follows this crash."""
     doublings = crash_count - immediate_restarts(policy) - 1
     if doublings < 0:
         return 0.0
@@ -70,5 +70,5 @@ def backoff_s(policy: CrashPolicy, crash_count: int) -> float:
 
 
 def immediate_restarts(policy: CrashPolicy) -> int:
-    """How many crashes are followed by a restart without a wait."""
+    """Return the number of crashes after which the instance restarts without a delay."""
     return value_of(policy, "immediate_restarts")

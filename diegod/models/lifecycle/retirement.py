@@ -27,12 +27,14 @@ _NS_PER_MS = NS_PER_S // 1000
 
 
 class Permission(NamedTuple):
-    """Whether it may end now, and why, or why not. An ordinary one may end for any reason that its
-    LRP allows: then `why` is empty."""
+    """The decision whether an instance may be stopped now, with the reason.
+
+    `why` is empty if the instance may be stopped for any reason that its LRP allows.
+    """
 
     granted: bool
     why: str = ""
-    at_ns: int = 0  # when it will be granted although nothing happens; 0: time changes nothing
+    at_ns: int = 0  # when it will be granted even if nothing else changes; 0: never
 
 
 _GRANTED = Permission(True)
@@ -40,32 +42,38 @@ _REPLACEMENT_FINISHED = Permission(True, "its replacement has finished")
 
 
 def is_wanted(desired: DesiredLrp | None, index: int) -> bool:
-    """Whether the LRP is to have an instance of this index."""
+    """Return whether the LRP should have an instance with this index."""
     if desired is None or desired.removing or desired.stopped:
         return False
     return desired.mode == LrpDefinition.GLOBAL or index < desired.instances
 
 
 def starts_first(desired: DesiredLrp) -> bool:
-    """Whether an instance and its replacement may run at the same time: never two on a cell for an
-    LRP that has one on each, and a new one may need the very host port that an old one has."""
+    """Return whether an instance and its replacement may run at the same time.
+
+    A global LRP never has two instances on one cell, and a replacement may need the host port of
+    the old instance.
+    """
     update = desired.update
     is_rolling = update.strategy == UpdatePolicy.ROLLING and desired.mode != LrpDefinition.GLOBAL
     needs = desired.needs
     shares_ports = (
         needs.host_ports or needs.published_ports or needs.host_network or needs.network_of
     )
-    is_alone = writes_volume(desired) or bool(shares_ports)
-    return is_rolling and update.order == UpdatePolicy.START_FIRST and not is_alone
+    is_exclusive = writes_volume(desired) or bool(shares_ports)
+    return is_rolling and update.order == UpdatePolicy.START_FIRST and not is_exclusive
 
 
 def writes_volume(desired: DesiredLrp | ActualLrp) -> bool:
-    """Then no two instances of one index may run at the same time: each believes to be alone."""
+    """Return whether the LRP writes to a volume or a host path.
+
+    If so, two instances of one index must not run at once, because each assumes exclusive access.
+    """
     return desired.needs.writes_host_path or any(use.written for use in desired.needs.volumes)
 
 
 def max_unavailable(desired: DesiredLrp) -> int:
-    """How many fewer than desired may serve while they are replaced."""
+    """Return how many of the desired instances may be unavailable while they are replaced."""
     given = desired.update.max_unavailable
     return given if starts_first(desired) else max(1, given)
 
@@ -91,7 +99,7 @@ def may_finish_requests(row: ActualLrp, desired: DesiredLrp | None) -> bool:
         return True
     if not is_wanted(desired, row.index):
         return not writes_volume(desired) or bool(desired.routes.http)
-    if writes_volume(desired) or _goes_before_new_ones(row, desired):
+    if writes_volume(desired) or _blocks_recreate(row, desired):
         return False
     return desired.mode == LrpDefinition.GLOBAL or desired.instances > max_unavailable(desired)
 
@@ -99,16 +107,16 @@ def may_finish_requests(row: ActualLrp, desired: DesiredLrp | None) -> bool:
 def may_end(
     row: ActualLrp,
     desired: DesiredLrp | None,
-    of_index: Collection[ActualLrp],
+    same_index: Collection[ActualLrp],
     cell_of: CellOf,
     at_ns: int,
     unserved: int = 0,
 ) -> Permission:
-    """Whether `row` may be retired at `at_ns`, in replicated time.
+    """Decide whether `row` may be retired at `at_ns`, in replicated time.
 
-    `of_index` are the instances of its index; `unserved` says at how many other places of its LRP
-    nothing takes traffic. The BBS leaves that at 0: it would have to read all instances for each
-    that ends, and the brain has counted them.
+    `same_index` are the instances with its index. `unserved` is the number of the LRP's other
+    indexes at which no instance receives traffic. The brain has that count. The BBS passes 0,
+    because it would have to read all instances for each one that it retires.
     """
     if row.stopping or desired is None or not is_wanted(desired, row.index):
         return _GRANTED
@@ -116,52 +124,52 @@ def may_end(
     if cell is None:
         return Permission(True, f"cell {row.cell_id} was removed")
     if row.presence == ActualLrp.SUSPECT:
-        return _of_suspect(row, desired, of_index, cell_of)
+        return _judge_suspect(row, desired, same_index, cell_of)
     if cell.state == Cell.MISSING:
         return Permission(True, f"cell {row.cell_id} is missing")
     drained_at_ns = nanoseconds(cell.drain.deadline_at) if cell.HasField("drain") else 0
     if drained_at_ns and at_ns >= drained_at_ns:
         return Permission(True, f"the drain deadline of cell {row.cell_id} has passed")
     if row.presence == ActualLrp.EVACUATING:
-        found = _of_evacuating(row, desired, of_index, cell_of, at_ns, unserved)
+        found = _judge_evacuating(row, desired, same_index, cell_of, at_ns, unserved)
     else:
-        found = _of_ordinary(row, desired, of_index, cell_of, unserved)
+        found = _judge_ordinary(row, desired, same_index, cell_of, unserved)
     if found.granted or not drained_at_ns:
         return found
     return found._replace(at_ns=min(found.at_ns or drained_at_ns, drained_at_ns))
 
 
-def _of_suspect(
-    row: ActualLrp, desired: DesiredLrp, of_index: Collection[ActualLrp], cell_of: CellOf
+def _judge_suspect(
+    row: ActualLrp, desired: DesiredLrp, same_index: Collection[ActualLrp], cell_of: CellOf
 ) -> Permission:
-    if any(_is_ordinary(other) and _runs(other, cell_of) for other in of_index):
+    if any(_is_ordinary(other) and _runs(other, cell_of) for other in same_index):
         return Permission(True, "its replacement is running")
-    if any(other.finished for other in of_index):
+    if any(other.finished for other in same_index):
         return _REPLACEMENT_FINISHED
     if desired.mode == LrpDefinition.GLOBAL:
-        return _GRANTED  # tied to its cell, which alone can replace it
+        return _GRANTED  # only its own cell can replace a global instance
     return Permission(False, f"{row.process_guid}/{row.index} has no other running instance")
 
 
-def _of_evacuating(
+def _judge_evacuating(
     row: ActualLrp,
     desired: DesiredLrp,
-    of_index: Collection[ActualLrp],
+    same_index: Collection[ActualLrp],
     cell_of: CellOf,
     at_ns: int,
     unserved: int,
 ) -> Permission:
-    """Until another one has been healthy for long enough."""
-    if _goes_before_new_ones(row, desired):
+    """Keep an evacuating instance until its replacement has been healthy for long enough."""
+    if _blocks_recreate(row, desired):
         return Permission(True, "all old instances are stopped before new ones are created")
     if not starts_first(desired) and unserved < max_unavailable(desired):
         return Permission(True, "its LRP stops an instance before creating its replacement")
-    if any(other.finished for other in of_index):
+    if any(other.finished for other in same_index):
         return _REPLACEMENT_FINISHED
     min_healthy_ns = value_of(desired.update, "min_healthy_ms") * _NS_PER_MS
     healthy_at_ns = [
         nanoseconds(other.since) + min_healthy_ns
-        for other in of_index
+        for other in same_index
         if _is_ordinary(other) and _is_available(other, desired, cell_of)
         if passes_status_check(other) or not passes_status_check(row)
         if not must_listen_first(other, desired, row.listening.open_ports)
@@ -175,30 +183,30 @@ def _of_evacuating(
     )
 
 
-def _of_ordinary(
+def _judge_ordinary(
     row: ActualLrp,
     desired: DesiredLrp,
-    of_index: Collection[ActualLrp],
+    same_index: Collection[ActualLrp],
     cell_of: CellOf,
     unserved: int,
 ) -> Permission:
-    """Nobody misses what takes no traffic, or what another one stands in for."""
+    """Allow the stop if the instance receives no traffic, or its LRP can spare it."""
     if not _is_available(row, desired, cell_of):
         return _GRANTED
-    others = (other for other in of_index if other.instance_guid != row.instance_guid)
+    others = (other for other in same_index if other.instance_guid != row.instance_guid)
     if any(_is_available(other, desired, cell_of) for other in others):
         return _GRANTED
-    if _goes_before_new_ones(row, desired):
+    if _blocks_recreate(row, desired):
         return _GRANTED
     if not starts_first(desired) and unserved < max_unavailable(desired):
         return _GRANTED
     if row.unhealthy_reason and unserved < max(1, max_unavailable(desired)):
-        return _GRANTED  # one at a time where none may be missing: it can't get well otherwise
+        return _GRANTED  # it cannot recover otherwise, so allow one even if max_unavailable is 0
     return Permission(False, f"{row.process_guid}/{row.index} is still needed to serve traffic")
 
 
-def _goes_before_new_ones(row: ActualLrp, desired: DesiredLrp) -> bool:
-    """Nothing would ever replace it: new ones wait until it is gone."""
+def _blocks_recreate(row: ActualLrp, desired: DesiredLrp) -> bool:
+    """Return whether this is an old instance that RECREATE must stop before it starts new ones."""
     is_old = row.definition_revision != desired.definition_revision
     return is_old and desired.update.strategy == UpdatePolicy.RECREATE
 

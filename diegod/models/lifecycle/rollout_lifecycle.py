@@ -12,29 +12,32 @@ from diegod.v1.record_pb2 import DesiredLrp, Rollout
 
 State = Rollout.State
 
-#: (from, what is said) -> to: commands by their names, a person's verbs by theirs.
+#: (from, command) -> to. The brain's commands are in lower case, a user's in upper case.
 TRANSITIONS: dict[tuple[State.ValueType, str], State.ValueType] = {
     (Rollout.ROLLING, "finish_rollout"): Rollout.DONE,
     (Rollout.ROLLING, "await_promotion"): Rollout.CANARIES,
-    (Rollout.ROLLING, "fail_rollout"): Rollout.PAUSED,  # or ROLLING, back to what was stable
+    (Rollout.ROLLING, "fail_rollout"): Rollout.PAUSED,  # or ROLLING, if it is rolled back
     (Rollout.CANARIES, "fail_rollout"): Rollout.PAUSED,
-    (Rollout.DONE, "fail_rollout"): Rollout.ROLLING,  # back, while it is still watched
+    (Rollout.DONE, "fail_rollout"): Rollout.ROLLING,  # a rollback within `update.watch_ms`
     (Rollout.ROLLING, "PAUSE"): Rollout.PAUSED,
     (Rollout.CANARIES, "PAUSE"): Rollout.PAUSED,
     (Rollout.PAUSED, "PAUSE"): Rollout.PAUSED,
     (Rollout.PAUSED, "RESUME"): Rollout.ROLLING,
     (Rollout.ROLLING, "RESUME"): Rollout.ROLLING,
     (Rollout.CANARIES, "PROMOTE"): Rollout.ROLLING,
-    (Rollout.ROLLING, "PROMOTE"): Rollout.ROLLING,  # the canaries are not waited for
+    (Rollout.ROLLING, "PROMOTE"): Rollout.ROLLING,  # without waiting for the canaries
 }
 
 
-def allows(state: State.ValueType, said: str) -> bool:
-    return (state, said) in TRANSITIONS
+def allows(state: State.ValueType, command: str) -> bool:
+    return (state, command) in TRANSITIONS
 
 
 def watched_until(desired: DesiredLrp) -> float | None:
-    """Until when an update that is done still goes back; None: it is not done, or never does."""
+    """Return the time until which a finished update can still be rolled back automatically.
+
+    Return None if the update is not finished, or is never rolled back.
+    """
     rollout, policy = desired.rollout, desired.update
     if rollout.state != Rollout.DONE or not rollout.HasField("finished_at"):
         return None

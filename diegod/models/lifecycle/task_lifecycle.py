@@ -19,7 +19,7 @@ TRANSITIONS: dict[tuple[State.ValueType | None, str], tuple[State.ValueType | No
     (Task.PENDING, "withdraw_task"): (Task.PENDING,),
     (Task.PENDING, "start_task"): (Task.RUNNING,),
     (Task.PENDING, "reject_task"): (Task.PENDING, Task.COMPLETED),
-    # Granted, and known never to have started:
+    # The cell was allowed to start the task, but the task is known never to have started.
     (Task.RUNNING, "reject_task"): (Task.PENDING, Task.COMPLETED),
     (Task.PENDING, "fail_task"): (Task.COMPLETED,),
     (Task.RUNNING, "fail_task"): (Task.COMPLETED,),

@@ -50,5 +50,5 @@ def rule_text(to_domain: str, rule: AllowRule) -> str:
 
 
 def _key(rule: AllowRule) -> tuple[str, str, int]:
-    """Service names are DNS names, so their case does not matter."""
+    """Return a rule's identity. Service names are DNS names, so their case is ignored."""
     return rule.from_domain, rule.service.lower(), rule.port

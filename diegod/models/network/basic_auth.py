@@ -30,7 +30,7 @@ _CREATE = "Create the entry with: htpasswd -nB USER"
 
 
 class UnusableSecretError(Exception):
-    """The message contains the place, the cause and the fix."""
+    """The secret has no valid user list. The message has the location, the cause and the fix."""
 
 
 def users_in(values: Mapping[str, bytes], salt: str) -> list[RouteUser]:
@@ -74,7 +74,7 @@ def _users_of_key(key: str, value: bytes, salt: str) -> Iterator[tuple[str, Rout
         raise UnusableSecretError(f"{place} is not UTF-8 text") from None
     if not _is_file(key, text):
         is_hash = re.match(_HASH, text)
-        yield place, (_hashed if is_hash else _plain)(place, key, text, salt)
+        yield place, (_user_from_hash if is_hash else _user_from_password)(place, key, text, salt)
         return
     for number, line in enumerate(text.split("\n"), 1):
         if not line.strip() or line.lstrip().startswith("#"):
@@ -83,7 +83,8 @@ def _users_of_key(key: str, value: bytes, salt: str) -> Iterator[tuple[str, Rout
         name, colon, rest = line.strip().partition(":")
         if not colon or not _USER_NAME.fullmatch(name):
             raise UnusableSecretError(f"{place} is not of the form USER:HASH. {_CREATE}")
-        yield place, _hashed(place, name, rest.partition(":")[0], salt)  # a comment may follow
+        # A comment may follow the hash, after another colon.
+        yield place, _user_from_hash(place, name, rest.partition(":")[0], salt)
 
 
 def _is_file(key: str, text: str) -> bool:
@@ -92,7 +93,7 @@ def _is_file(key: str, text: str) -> bool:
     return "\n" in text or re.match(f"[^:]+:{_HASH}", text) is not None
 
 
-def _plain(place: str, name: str, password: str, salt: str) -> RouteUser:
+def _user_from_password(place: str, name: str, password: str, salt: str) -> RouteUser:
     size, allowed = len(password.encode()), limits.BASIC_AUTH_PASSWORD_BYTES_MAX
     if not 0 < size <= allowed or "\0" in password:
         raise UnusableSecretError(f"{place} must be a password of 1 to {allowed} bytes of text")
@@ -100,9 +101,9 @@ def _plain(place: str, name: str, password: str, salt: str) -> RouteUser:
     return RouteUser(name=name, scheme=RouteUser.HMAC_SHA256, password_hash=digest)
 
 
-def _hashed(place: str, name: str, text: str, salt: str) -> RouteUser:
+def _user_from_hash(place: str, name: str, text: str, salt: str) -> RouteUser:
     if text.startswith("{PLAIN}"):
-        return _plain(place, name, text.removeprefix("{PLAIN}"), salt)
+        return _user_from_password(place, name, text.removeprefix("{PLAIN}"), salt)
     if found := _SHA1.fullmatch(text):
         digest = base64.b64decode(found[1]).hex()
         return RouteUser(name=name, scheme=RouteUser.SHA1, password_hash=digest)

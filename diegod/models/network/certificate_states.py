@@ -17,7 +17,11 @@ ALARMING = (
 
 
 def alarm_time(not_before_s: float, not_after_s: float) -> float:
-    """ACME clients renew when a third of the lifetime remains. The alarm waits for half of that."""
+    """Return when a certificate counts as expiring.
+
+    ACME clients renew when a third of the lifetime remains. The alarm starts when a sixth remains,
+    but at most 30 days before the expiry.
+    """
     return not_after_s - min(_ALARM_BEFORE_S_MAX, (not_after_s - not_before_s) / 6)
 
 
@@ -66,7 +70,7 @@ class CertificatesByHost:
                 self._by_name.setdefault(name, []).append(certificate)
 
     def of(self, hostname: str) -> list[IngressCertificate]:
-        """The first is the served one that expires first, or else one that is not issued yet."""
+        """Return a host name's certificates: issued ones by expiry, then those not yet issued."""
         exact = self._by_name.get(hostname, [])
         wildcards = self._by_name.get(wildcard_for(hostname), [])
         served_by = {router for each in exact if each.fingerprint for router in each.router_ids}

@@ -10,52 +10,55 @@ from diegod.models.network.services import automatic_names, variable_name, varia
 from diegod.models.network.workload_names import name_of
 from diegod.v1.record_pb2 import DesiredLrp, Domain, Task
 
-#: As a host name of a domain: the requests on the routers' HTTP ports that match no route.
+#: The host name that a domain holds to receive the routers' HTTP requests that match no route.
 ANY_HOST = "*"
 
 
 def host(hostname: str) -> str:
-    """A host name or a wildcard, with all of its paths."""
+    """Return the claim on a host name or a wildcard, with all of its paths."""
     return f"host {hostname}"
 
 
 def below(wildcard: str) -> str:
-    """Some host name that this wildcard matches."""
+    """Return the claim that is held along with any host name that this wildcard matches."""
     return f"below {wildcard}"
 
 
 def lrp_name(domain: str, name: str) -> str:
-    """An LRP's name in its domain. DNS ignores case, so the claim does too."""
+    """Return the claim on an LRP's name in its domain. DNS ignores case, so the claim does too."""
     return f"lrp {domain} {name.lower()}"
 
 
 def task_name(domain: str, name: str) -> str:
-    """A task's name in its domain. Only a name that differs from the guid is claimed."""
+    """Return the claim on a task's name. Only a name that differs from the guid is claimed."""
     return f"task {domain} {name}"
 
 
 def app_lrps(domain: str, app: str) -> str:
-    """Held by every LRP of an app."""
+    """Return the claim that every LRP of an app holds."""
     return f"app lrps {domain} {app}"
 
 
 def app_tasks(domain: str, app: str) -> str:
-    """Held by every task of an app."""
+    """Return the claim that every task of an app holds."""
     return f"app tasks {domain} {app}"
 
 
 def service(name: str) -> str:
-    """A name that all domains share, in DNS and on routers: `GUID`, or `NAME.DOMAIN`."""
+    """Return the claim on a cluster-wide name in DNS and on routers: `GUID`, or `NAME.DOMAIN`."""
     return f"service {name}"
 
 
 def instance_of(name: str) -> str:
-    """A name like `0.web`, held by an LRP `0` in a domain `web`: it hides that instance's name."""
+    """Return the claim of an LRP whose DNS name hides the name of an instance of LRP `name`.
+
+    For example, an LRP `0` in a domain `web` has the name `0.web`.
+    """
     return f"instance of {name}"
 
 
 def variable(domain: str, name: str) -> str:
-    """An environment variable that the containers of one domain get."""
+    """Return the claim on an environment variable that the containers of one domain receive."""
     return f"variable {domain} {name}"
 
 
@@ -82,7 +85,7 @@ def of_lrp(row: DesiredLrp | None) -> frozenset[str]:
             *(service(name) for name in automatic_names(row.process_guid, row.name, row.domain)),
             *([instance_of(row.domain.lower())] if is_like_index else []),
             *(variable(row.domain, name) for name in variables_of(row)),
-            *_of_hosts(route.hostname for route in row.routes.http),
+            *_host_claims(route.hostname for route in row.routes.http),
         )
     )
 
@@ -93,10 +96,10 @@ def of_task(row: Task) -> frozenset[str]:
 
 
 def of_domain(row: Domain | None) -> frozenset[str]:
-    return frozenset(_of_hosts(row.hostnames if row is not None else ()))
+    return frozenset(_host_claims(row.hostnames if row is not None else ()))
 
 
-def _of_hosts(hostnames: Iterable[str]) -> Iterator[str]:
+def _host_claims(hostnames: Iterable[str]) -> Iterator[str]:
     for hostname in hostnames:
         yield host(hostname)
         if wildcard := wildcard_over(hostname):

@@ -17,7 +17,7 @@ _Key = tuple["NameCollision.Kind.ValueType", str, str]
 
 
 class Collisions:
-    """Note every LRP, then ask for the result."""
+    """A collector of name collisions. Call `note` for every LRP, then read the results."""
 
     def __init__(self, router_domains: Iterable[str]) -> None:
         self._router_domains = sorted({each for each in router_domains if each})
@@ -40,13 +40,13 @@ class Collisions:
                 self._automatic[f"{name}.{domain}"].add(row.domain)
 
     def of_lrps(self) -> Iterator[NameCollision]:
-        """DNS names and variables that resolve to only one of the LRPs that have them."""
+        """Yield the DNS names and variables that several LRPs have. Each resolves to only one."""
         for (kind, name, _), guids in sorted(self._lrps.items()):
             if len(guids) > 1:
                 yield NameCollision(kind=kind, name=name, holders=guids)
 
     def of_hosts(self, domains: Iterable[Domain]) -> Iterator[NameCollision]:
-        """Host names that several domains serve, unless all but one of them have a grant."""
+        """Yield the host names that several domains serve, unless all but one have a grant."""
         granted = {row.domain: frozenset(row.hostnames) for row in domains}
         for hostname, routed in sorted(self._routed.items()):
             wildcard = claims.wildcard_over(hostname)

@@ -1,8 +1,8 @@
-"""Decides which of an LRP's automatic host ports and host names outsiders can reach. Pure.
+"""Decides which of an LRP's automatic host ports and host names are reachable from outside. Pure.
 
 Routes, fixed host ports and published ports are always reachable. The rest is private unless the
-definition asks for it. Before cluster format 5, everything was public, so an upgraded cluster has
-the setting `publish-all`, which applies wherever a definition does not decide.
+definition makes it public. Before cluster format 5, everything was public, so an upgraded cluster
+has the setting `publish-all`, which applies wherever a definition specifies nothing.
 """
 
 from collections.abc import Iterable, Iterator
@@ -56,8 +56,11 @@ def depends_on_publish_all(lrp: DesiredLrp, *, has_router_domain: bool) -> bool:
     return (has_open_port and not lrp.needs.host_network) or (has_open_name and has_router_domain)
 
 
-def asks_for_privacy(definition: Message) -> bool:
-    """Whether the definition closes something that is open before `EXPOSURE_FORMAT`."""
+def disables_public_access(definition: Message) -> bool:
+    """Return whether the definition sets `public` or `automatic_hostname` to false.
+
+    Before `EXPOSURE_FORMAT`, these ports and host names are always public.
+    """
     return isinstance(definition, LrpDefinition) and (
         (definition.HasField("automatic_hostname") and not definition.automatic_hostname)
         or any(each.HasField("public") and not each.public for each in definition.ports)
@@ -71,7 +74,7 @@ def remove_exposure(definition: LrpDefinition) -> None:
 
 
 def has_public_address(addresses: Iterable[str]) -> bool:
-    """A machine behind a provider's NAT has none, although outsiders may reach it."""
+    """Return whether any address is public. A machine behind NAT has none, but may be reachable."""
     return any(
         not (each.is_loopback or each.is_link_local or any(each in n for n in _PRIVATE_NETWORKS))
         for each in map(ip_address, addresses)

@@ -30,7 +30,7 @@ def parse_floating_address(text: str) -> str:
 
 
 def is_floating(entry: Mapping[str, object]) -> bool:
-    """`entry`: an item of `addr_info` in the output of `ip -j address`."""
+    """Return whether an item of `addr_info` in the output of `ip -j address` is floating."""
     if entry.get("family") == "inet6":
         return bool(
             entry.get("prefixlen") == 128 and entry.get("deprecated") and entry.get("nodad")

@@ -18,7 +18,7 @@ def preferred(instances: Iterable[ServiceInstance]) -> dict[str, ServiceInstance
 
 
 def most_ready(instances: Sequence[ServiceInstance]) -> list[ServiceInstance]:
-    """Return those that listen on the most ports, and among them those that are proven, if any."""
+    """Return the instances that listen on the most ports. Prefer those that pass a status check."""
     if any(each.listening.closed_ports for each in instances):
         instances = _most_listening(instances)
     return [each for each in instances if not each.unproven] or list(instances)

@@ -45,23 +45,26 @@ def remove_routes(lrp: _HasRoutes, removed: Collection[str]) -> None:
 
 
 def record_move(row: DesiredLrp, moved: Collection[str]) -> None:
-    """The row has just received or lost these routes."""
+    """Record in the row that it has just received or lost these routes."""
     present = set(claims(row.routes))
     received = {*row.routes_moved_in, *moved} & present
     lost = [each for each in dict.fromkeys([*moved, *row.routes_moved_out]) if each not in present]
     row.routes_moved_in[:] = sorted(received)
-    row.routes_moved_out[:] = lost[: limits.ROUTES_MAX]  # the latest
+    row.routes_moved_out[:] = lost[: limits.ROUTES_MAX]  # retain the most recent ones
 
 
 def carry_moves(old: DesiredLrp, new: DesiredLrp) -> None:
-    """A new definition may remove a route that was moved in, or add one that was moved out."""
+    """Copy the recorded moves to a new row, except those that its definition reverses.
+
+    A new definition may remove a route that was moved in, or add one that was moved out.
+    """
     new.routes_moved_in[:] = old.routes_moved_in
     new.routes_moved_out[:] = old.routes_moved_out
     record_move(new, ())
 
 
 def apply_moves(row: DesiredLrp, earlier: _HasRoutes) -> None:
-    """Give `earlier`, which may predate them, the results of the moves that `row` records."""
+    """Apply the moves that `row` records to `earlier`, a definition that may predate them."""
     remove_routes(earlier, row.routes_moved_out)
     first = next((each.container_port for each in earlier.ports if not each.udp), 0)
     for claim, route in _moved_in(row):

@@ -1,4 +1,4 @@
-"""What a definition's `network_mode` means for its ports and for earlier releases. Pure."""
+"""The effects of a definition's `network_mode` on its ports and on earlier releases. Pure."""
 
 from diegod.v1.definition_pb2 import ContainerOptions, LrpDefinition, TaskDefinition
 
@@ -10,12 +10,12 @@ def uses_host_network(definition: Definition) -> bool:
 
 
 def can_have_ports(definition: Definition) -> bool:
-    """A container without a network, or in that of another LRP, has no ports of its own."""
+    """Return False for a container that has no network, or uses the network of another LRP."""
     return definition.container.network_mode in (ContainerOptions.BRIDGE, ContainerOptions.HOST)
 
 
 def takes_image_ports(lrp: LrpDefinition) -> bool:
-    """Whether its image's exposed ports may be declared for it. Each would get a host port."""
+    """Return whether the image's exposed ports may be added to `ports`, each with a host port."""
     return lrp.container.network_mode == ContainerOptions.BRIDGE and not lrp.published_ports
 
 

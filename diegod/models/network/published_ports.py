@@ -38,7 +38,7 @@ def claims_of(ports: Iterable[PublishedPort]) -> tuple[PortClaim, ...]:
 
 
 def fixed_claims(host_ports: Iterable[int]) -> Iterator[PortClaim]:
-    """A fixed `host_port` occupies its number for both protocols, on all addresses."""
+    """Return the claims of fixed host ports, which cover both protocols and all addresses."""
     return (PortClaim(port, port, udp) for port in host_ports for udp in (False, True))
 
 

@@ -37,12 +37,12 @@ class Scope(NamedTuple):
 
     @property
     def full_networks(self) -> frozenset[str]:
-        """Its networks, each as DOMAIN/NAME."""
+        """The scope's networks, each as DOMAIN/NAME."""
         return _full_networks(self)
 
     @property
     def domains(self) -> frozenset[str]:
-        """Its domain, and those that own its networks."""
+        """The scope's domain, and the domains that own its networks."""
         return _domains(self)
 
 

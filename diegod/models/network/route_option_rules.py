@@ -29,7 +29,7 @@ _CONNECTION_HEADERS = frozenset(
         *("te", "trailer", "transfer-encoding", "upgrade"),
     }
 )
-#: What the BBS shows to a user with the role `reader` instead of a request header's value.
+#: The placeholder that the BBS shows to the role `reader` instead of a request header's value.
 _REDACTED = "(hidden)"
 
 

@@ -1,4 +1,4 @@
-"""Describes the options of an HTTP route for people. It never shows a request header's value. Pure.
+"""Describes the options of an HTTP route to users. It never shows a request header's value. Pure.
 
 Each option has the name of the flag that sets it.
 """
@@ -45,7 +45,7 @@ def options_summary(route: HttpRoute) -> list[str]:
 
 
 def duration_text(duration_ms: int) -> str:
-    """Use the largest unit that loses nothing: `90s`, `2m`, `1500ms`."""
+    """Format a duration in the largest unit that is exact: `90s`, `2m`, `1500ms`."""
     for unit_ms, unit in _UNITS_MS:
         if duration_ms % unit_ms == 0:
             return f"{duration_ms // unit_ms}{unit}"

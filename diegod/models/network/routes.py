@@ -15,13 +15,13 @@ from diegod.models.network.route_options import same_route
 from diegod.models.validation import field_rules as rules
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, Routes
 
-#: What a path may contain as it is written in a request. No semicolon: proxies take it as an end.
+#: A path in the form that requests use. Semicolons are excluded: proxies end the path there.
 _PATH = re.compile(r"/[A-Za-z0-9._~!$&()*+,=:@%/-]*")
 _WILDCARD = re.compile(r"/\*|\*(?:/|$)")
 
 
 def claims(routes: Routes) -> Iterator[str]:
-    """Each route as a text that is the same for all that lead to the same place."""
+    """Yield a string for each route. It is equal for routes that match the same requests."""
     for http in routes.http:
         yield http_claim(http.hostname, http.path)
     for tcp in routes.tcp:
@@ -29,7 +29,7 @@ def claims(routes: Routes) -> Iterator[str]:
 
 
 def route_texts(routes: Routes) -> Iterator[str]:
-    """Each as a person would write it, with the port of the container that it leads to."""
+    """Yield each route as a user writes it, with the container port that it forwards to."""
     for http in routes.http:
         yield f"{http.hostname}{http.path.rstrip('/')}:{http.port}"
     for tcp in routes.tcp:
@@ -46,7 +46,7 @@ def http_claim(hostname: str, path: str) -> str:
 
 
 def route_problems(path: str, lrp: LrpDefinition) -> Iterator[Problem]:
-    """Everything that is wrong with the routes of a definition."""
+    """Yield all problems with the routes of a definition."""
     routes, ports = lrp.routes, {each.container_port for each in lrp.ports}
     count = len(routes.http) + len(routes.tcp)
     if count > limits.ROUTES_MAX:
@@ -105,7 +105,7 @@ def convert_to_ascii(routes: Routes) -> None:
 
 
 def fill_routes(lrp: LrpDefinition) -> None:
-    """Write down what was left out, as it is compared."""
+    """Normalize host names and paths for comparison, and fill in the default path and port."""
     first = lrp.ports[0].container_port if lrp.ports else 0
     for http in lrp.routes.http:
         http.hostname = http.hostname.lower()
@@ -117,13 +117,13 @@ def fill_routes(lrp: LrpDefinition) -> None:
 
 
 def _path(path: str, value: str) -> Iterator[Problem]:
-    """Empty is "/"."""
+    """Validate a path prefix. An empty one means "/"."""
     if value and not _PATH.fullmatch(value):
         yield Problem(path, f'"{rules.shortened(value)}" is not a valid path prefix, like /api')
     yield from rules.at_most_bytes(path, value, limits.ROUTE_PATH_BYTES_MAX)
 
 
 def _port(path: str, port: int, ports: set[int]) -> Iterator[Problem]:
-    """0 is the first one."""
+    """Validate a route's container port. 0 means the definition's first port."""
     if port and port not in ports and ports:
         yield Problem(path, f"{port} is not one of the definition's ports")

@@ -70,17 +70,17 @@ class _Update:
 
 
 class ServiceDirectory:
-    """Rows are replaced when they change, and never modified."""
+    """The local copy of the service feed. A row that changes is replaced, and never modified."""
 
     def __init__(self) -> None:
         self.services: dict[str, Service] = {}
-        self._of_domain: dict[str, dict[str, Service]] = {}
+        self._by_domain: dict[str, dict[str, Service]] = {}
         self._guests: dict[str, dict[str, Service]] = {}  # by the domain of a network
         self._instances: dict[str, ServiceInstance] = {}  # by their guids
-        self._of_service: dict[str, dict[str, ServiceInstance]] = {}
+        self._by_service: dict[str, dict[str, ServiceInstance]] = {}
         self._update = _Update()  # an incomplete snapshot
         self.revision = 0
-        self.is_whole = False  # also of a cluster in which nothing has happened yet: revision 0
+        self.is_whole = False  # a snapshot is complete; `revision` can still be 0 in a new cluster
         self.tasks: dict[str, TaskAddress] = {}  # by task guid
         self.peers: dict[str, NetworkPeer] = {}  # by cell id, including this cell
         self.missing_cells: set[str] = set()
@@ -95,7 +95,7 @@ class ServiceDirectory:
         self.readers: WeakSet[ChangeReader] = WeakSet()
 
     def serves(self, domain: str) -> bool:
-        """Whether everything that the containers of this domain may reach is known."""
+        """Return whether all services that this domain's containers may reach are known."""
         return self._served is None or domain in self._served
 
     def forget_place(self) -> None:
@@ -104,7 +104,7 @@ class ServiceDirectory:
         self._update = _Update()
 
     def take(self, reply: WatchServicesReply) -> bool:
-        """Return whether something has changed, or a snapshot is complete."""
+        """Apply a feed reply. Return whether it changed something or completed a snapshot."""
         self._collect(reply)
         if not self.is_whole and not reply.rows_end:
             return False
@@ -123,25 +123,25 @@ class ServiceDirectory:
         return True
 
     def instances(self, process_guid: str) -> Iterable[ServiceInstance]:
-        return self._of_service.get(process_guid, {}).values()
+        return self._by_service.get(process_guid, {}).values()
 
     def services_in(self, domain: str) -> Mapping[str, Service]:
         """Return the services of one domain, by process guid."""
-        return self._of_domain.get(domain, {})
+        return self._by_domain.get(domain, {})
 
     def guests_of(self, domain: str) -> Mapping[str, Service]:
         """Return the services of other domains that are in a network of this one."""
         return self._guests.get(domain, {})
 
     def ports(self) -> Iterator[tuple[Service, int]]:
-        """Every port of every service."""
+        """Yield each service with each of its container ports."""
         for service in self.services.values():
             for port in service.ports:
                 yield service, port.container_port
 
     def all_keys(self) -> DirectoryChanges:
         return DirectoryChanges(
-            {*self.services}, {*self._of_service}, {*self.tasks}, {*self.maintenance}
+            {*self.services}, {*self._by_service}, {*self.tasks}, {*self.maintenance}
         )
 
     def _collect(self, reply: WatchServicesReply) -> None:
@@ -195,24 +195,24 @@ class ServiceDirectory:
     def _store_services(self, rows: Mapping[str, Service | None]) -> Iterator[str]:
         for guid, old, new in _store(self.services, rows):
             if old is not None:
-                _remove_from_group(self._of_domain, old.domain, guid)
+                _remove_from_group(self._by_domain, old.domain, guid)
                 for domain in network_domains(old.domain, old.networks):
                     _remove_from_group(self._guests, domain, guid)
             if new is not None:
-                self._of_domain.setdefault(new.domain, {})[guid] = new
+                self._by_domain.setdefault(new.domain, {})[guid] = new
                 for domain in network_domains(new.domain, new.networks):
                     self._guests.setdefault(domain, {})[guid] = new
             yield guid
 
     def _store_instances(self, rows: Mapping[str, ServiceInstance | None]) -> Iterator[str]:
-        """Yield the guids of their services."""
+        """Store instances, and yield the process guid of each one that changed."""
         for guid, old, new in _store(self._instances, rows):
             if old is not None:
-                _remove_from_group(self._of_service, old.process_guid, guid)
+                _remove_from_group(self._by_service, old.process_guid, guid)
                 self._count_host(old.address, -1)
                 yield old.process_guid
             if new is not None:
-                self._of_service.setdefault(new.process_guid, {})[guid] = new
+                self._by_service.setdefault(new.process_guid, {})[guid] = new
                 self._count_host(new.address, 1)
                 yield new.process_guid
 

@@ -22,7 +22,7 @@ _LABEL_BYTES_MAX = 63
 
 
 def block_addresses(process_guid: str) -> Iterator[str]:
-    """The addresses that a service may have, the one that it gets if it is free first."""
+    """Yield every possible virtual IP of a service in order of preference, starting at its hash."""
     digest = hashlib.blake2b(process_guid.encode(), digest_size=2).digest()
     first = int.from_bytes(digest, "big")
     for step in range(BLOCKS):
@@ -35,20 +35,20 @@ def service_address(address: IPv4Address) -> str:
 
 
 def instance_address(virtual_address: str, index: int) -> str:
-    """Of one instance of the service; "": it has none."""
+    """Return the virtual IP of one instance of a service, or "" if its index is too high."""
     if index > INSTANCE_INDEX_MAX:
         return ""
-    return str(IPv4Address(_number_of(virtual_address) + index + 1))
+    return str(IPv4Address(_address_as_int(virtual_address) + index + 1))
 
 
 @lru_cache(maxsize=16)
-def _number_of(virtual_address: str) -> int:
-    """Callers request all instances of one service in a row."""
+def _address_as_int(virtual_address: str) -> int:
+    """Parse an address. Cached, because callers request all instances of one service in a row."""
     return int(IPv4Address(virtual_address))
 
 
 def names(process_guid: str, domain: str) -> list[str]:
-    """Without the zone, and as DNS compares them. A guid that is too long for DNS has none."""
+    """Return an LRP's DNS names in lower case, without the zone. An overlong guid has none."""
     labels = [process_guid.lower(), *domain.lower().split(".")]
     if len(process_guid) > _LABEL_BYTES_MAX:
         return []
@@ -59,8 +59,8 @@ def names(process_guid: str, domain: str) -> list[str]:
 
 def automatic_names(process_guid: str, name: str, domain: str) -> list[str]:
     """Return the host names that a router gives an LRP, without the router's own domain."""
-    of_name = names(name, domain)[1:] if name else []
-    return list(dict.fromkeys([*names(process_guid, domain), *of_name]))
+    from_name = names(name, domain)[1:] if name else []
+    return list(dict.fromkeys([*names(process_guid, domain), *from_name]))
 
 
 def variable_name(process_guid: str) -> str:

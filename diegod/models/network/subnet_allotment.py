@@ -34,7 +34,7 @@ class AddressSpan(NamedTuple):
 
 
 class SpanUsage(Enum):
-    """What a cell uses a network for."""
+    """The purpose for which a cell uses a network."""
 
     ALLOTTED = auto()
     RESERVED = auto()  # allotted to a cell that was removed
@@ -57,7 +57,7 @@ class Allotment(NamedTuple):
 
 @lru_cache(maxsize=1 << 16)
 def span_of(network: str) -> AddressSpan:
-    """Parse a valid IPv4 network or address. Each join parses those of all cells."""
+    """Parse a valid IPv4 network or address. Cached, because each join parses all of them."""
     address, _, prefix_length = network.partition("/")
     first = int.from_bytes(bytes(map(int, address.split("."))), "big")
     return AddressSpan(first, first + (1 << (32 - int(prefix_length or 32))))
@@ -121,7 +121,10 @@ def _overlap(node: NetworkNode, subnet: str, used: Iterable[UsedNetwork]) -> Use
 
 
 def _is_usable(subnet: str, size: int, used: Iterable[UsedNetwork]) -> bool:
-    """Bridges are ignored: one that overlaps an allotted subnet is the one that has to move."""
+    """Return whether the subnet is large enough and overlaps no used network.
+
+    Bridges are ignored, because a bridge that overlaps an allotted subnet must move.
+    """
     span = span_of(subnet)
     return span.size >= size and not any(
         span.overlaps(each.span) for each in used if each.usage is not SpanUsage.BRIDGE
@@ -174,7 +177,7 @@ def _used_networks(node: NetworkNode, others: Sequence[NetworkNode]) -> list[Use
 
 @lru_cache(maxsize=1 << 12)
 def _cached_networks(nodes: tuple[bytes, ...]) -> Sequence[UsedNetwork]:
-    """Each join needs the networks of all machines."""
+    """Return one machine's networks. Cached, because each join needs those of all machines."""
     return _networks_of_machine([*map(NetworkNode.FromString, nodes)])
 
 
@@ -183,7 +186,10 @@ def _allotted_usage(node: NetworkNode) -> SpanUsage:
 
 
 def _networks_of_machine(cells: Sequence[NetworkNode]) -> list[UsedNetwork]:
-    """Cells on one machine report each other's bridges among their host networks."""
+    """Return the bridges and the other host networks of one machine.
+
+    Cells on one machine report each other's bridges among their host networks.
+    """
     bridges = [
         _used(cell, each.subnet, SpanUsage.BRIDGE) for cell in cells for each in cell.subnets
     ]

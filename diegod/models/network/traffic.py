@@ -5,12 +5,14 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class RequestCounts:
-    """Since a proxy was first looked at. By TCP alone a connection counts as a request, and nobody
-    knows how long an answer took."""
+    """The request counters of a proxy, since it was first polled.
+
+    For plain TCP, a connection counts as a request, and the response time is unknown.
+    """
 
     requests: int = 0
     failed: int = 0
-    answered_ms: float = 0.0  # all answers together, from a request's arrival at its instance on
+    answered_ms: float = 0.0  # the total response time, from each request's arrival at the instance
 
     def __add__(self, other: "RequestCounts") -> "RequestCounts":
         return RequestCounts(

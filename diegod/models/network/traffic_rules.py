@@ -14,7 +14,10 @@ from diegod.v1.record_pb2 import DesiredLrp
 
 
 def lost_moved_routes(stored: DesiredLrp, new: Routes) -> str:
-    """A spec file or a command line that predates a `route move` would remove a live route."""
+    """Return an error if the new definition omits a route that the LRP received by a move, or "".
+
+    A spec file or a command line that predates a `route move` would otherwise remove a live route.
+    """
     latest = stored.waiting.desired if stored.HasField("waiting") else stored
     retained = set(claims(new))
     missing = [claim for claim in latest.routes_moved_in if claim not in retained]
@@ -30,7 +33,7 @@ def lost_moved_routes(stored: DesiredLrp, new: Routes) -> str:
 
 
 def no_stable_instance(new: LrpDefinition) -> str:
-    """Canaries replace instances, so they would receive everything if no other is left."""
+    """Return an error if the canaries would replace every instance and get all requests, or ""."""
     canaries, name = new.update.canaries, name_of(new)
     is_replicated = new.mode == LrpDefinition.REPLICATED
     if new.update.HasField("canary_percent") and is_replicated and 0 < new.instances <= canaries:
@@ -47,7 +50,10 @@ def _removal_flag(claim: str) -> tuple[str, str]:
 
 
 def redirect_loop_with(new: LrpDefinition, lrps: Iterable[DesiredLrp]) -> str:
-    """Validation finds only the loops within one LRP."""
+    """Return an error if the new routes form a redirect loop with those of other LRPs, or "".
+
+    Validation finds only the loops within one LRP.
+    """
     others = (lrp for lrp in lrps if lrp.process_guid != new.process_guid)
     routes = [*new.routes.http, *(route for lrp in others for route in lrp.routes.http)]
     loop = next(filter(None, (redirect_loop(route, routes) for route in new.routes.http)), None)

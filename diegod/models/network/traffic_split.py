@@ -12,7 +12,7 @@ WEIGHT_MAX = 256
 
 
 def split_of(desired: DesiredLrp) -> TrafficSplit | None:
-    """Return None if every instance receives an equal share."""
+    """Return the LRP's traffic split, or None if every instance receives an equal share."""
     is_done = desired.rollout.state == Rollout.DONE
     split = TrafficSplit(
         canary_revision=revision_with_share(desired),

@@ -5,7 +5,7 @@ from diegod.v1.record_pb2 import DesiredLrp, Task
 
 Workload = LrpDefinition | TaskDefinition | DesiredLrp | Task
 
-#: As the address of an extra host: the cell's own address on the containers' network.
+#: The extra host address that stands for the cell's own address on the containers' network.
 HOST_GATEWAY = "host-gateway"
 _HOSTNAME_MAX = 63
 

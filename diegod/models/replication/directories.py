@@ -4,7 +4,10 @@ from diegod.v1.record_pb2 import Volume, VolumeFolder, VolumeReplica
 
 
 def is_replicated(volume: Volume) -> bool:
-    """A volume that was reduced to one copy stays in the pool, so the same rules apply to it."""
+    """Return whether the rules of replication apply to the volume.
+
+    They also apply to a volume that was reduced to one copy, because it stays in the pool.
+    """
     return volume.replicas > 1 or any(each.replication.active for each in volume.folders)
 
 

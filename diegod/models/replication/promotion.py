@@ -28,7 +28,7 @@ class PromotionVerdict(NamedTuple):
 def judge_promotion(
     volume: Volume, folder: VolumeFolder, is_present: Callable[[str], bool], now: float
 ) -> PromotionVerdict:
-    """The directory must be failing over. `now` is replicated time."""
+    """Choose the replica to promote for a directory in failover. `now` is replicated time."""
     complete = [
         each
         for each in folder.replication.replicas

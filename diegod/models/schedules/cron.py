@@ -23,39 +23,39 @@ _WORDS = {
     "@hourly": "0 * * * *",
 }
 _FIELDS = 5
-#: Where the search for a first slot begins, so that the answer is the same on every day.
+#: A fixed start for the search for a first slot, so that validation does not depend on the date.
 _ANY_DAY = datetime(2024, 1, 1, tzinfo=UTC)
 
 
 def problems(expression: str, zone: str) -> list[Problem]:
-    """What is wrong with them, under the names that their fields have in a definition."""
-    found = [Problem("cron", message) for message in _wrong_expression(expression)]
-    if zone and (wrong := time_zones.problem_of(zone)):
-        found.append(Problem("time_zone", wrong))
+    """Return the problems of an expression and a zone, for the fields `cron` and `time_zone`."""
+    found = [Problem("cron", message) for message in _expression_problems(expression)]
+    if zone and (zone_problem := time_zones.problem_of(zone)):
+        found.append(Problem("time_zone", zone_problem))
     return found
 
 
 def slots_between(expression: str, zone: str, after: float, until: float) -> Iterator[float]:
-    """The moments it is due at, from behind `after` to `until` and with it, each once, in order.
+    """Yield the slot times in the interval (`after`, `until`], in order and without duplicates.
 
-    The expression and the zone have been admitted; an empty zone is UTC.
+    The expression and the zone must be valid. An empty zone is UTC.
     """
     from cronsim import CronSim
 
-    there = time_zones.zone_of(zone)
-    if there is None:
+    zone_info = time_zones.zone_of(zone)
+    if zone_info is None:
         raise ValueError(f"unknown time zone {zone!r}")
     last = after
-    for due in CronSim(_spelled_out(expression), datetime.fromtimestamp(after, there)):
+    for due in CronSim(_expand_word(expression), datetime.fromtimestamp(after, zone_info)):
         at = due.timestamp()
         if at > until:
             return
-        if at > last:  # when clocks are put back, the wall clock shows what has been
+        if at > last:  # times can repeat when daylight saving time ends
             yield at
             last = at
 
 
-def _wrong_expression(expression: str) -> Iterator[str]:
+def _expression_problems(expression: str) -> Iterator[str]:
     size = len(expression.encode())
     if size > CRON_BYTES_MAX:
         yield f"is {size} bytes long, at most {CRON_BYTES_MAX} are allowed"
@@ -65,11 +65,11 @@ def _wrong_expression(expression: str) -> Iterator[str]:
     elif len(expression.split()) != _FIELDS:
         yield f'"{expression}" must have five fields: minute hour day-of-month month day-of-week'
     else:
-        yield from _unreadable(expression)
+        yield from _parser_problems(expression)
 
 
-def _unreadable(expression: str) -> Iterator[str]:
-    from cronsim import CronSim, CronSimError  # only those who have a schedule need it
+def _parser_problems(expression: str) -> Iterator[str]:
+    from cronsim import CronSim, CronSimError  # imported here, because only schedules need it
 
     try:
         due = CronSim(expression, _ANY_DAY)
@@ -80,5 +80,5 @@ def _unreadable(expression: str) -> Iterator[str]:
         yield f'"{expression}" never matches any date'
 
 
-def _spelled_out(expression: str) -> str:
+def _expand_word(expression: str) -> str:
     return _WORDS.get(expression, expression)

@@ -15,7 +15,7 @@ from diegod.models.validation.defaults import DEFAULT_RETENTION_MS, DEFAULT_RETR
 from diegod.v1.definition_pb2 import TaskScheduleDefinition
 from diegod.v1.record_pb2 import Task, TaskSchedule
 
-_ENDED = (Task.COMPLETED, Task.RESOLVING)
+_FINISHED = (Task.COMPLETED, Task.RESOLVING)
 
 
 def problems(definition: TaskScheduleDefinition) -> Iterator[Problem]:
@@ -35,11 +35,11 @@ def problems(definition: TaskScheduleDefinition) -> Iterator[Problem]:
     ]
     yield from bad
     if not bad:
-        yield from _short_lived(definition, backoff_ms)
+        yield from _retention_problems(definition, backoff_ms)
 
 
-def _short_lived(definition: TaskScheduleDefinition, backoff_ms: int) -> Iterator[Problem]:
-    """What became of the tasks has to be known until the last retry is made."""
+def _retention_problems(definition: TaskScheduleDefinition, backoff_ms: int) -> Iterator[Problem]:
+    """Reject a retention period that would delete a task's result before the last retry."""
     pauses_ms = sum(pause_ms(backoff_ms, number) for number in range(1, definition.retries + 1))
     tasks = [(f"steps[{place}].task", each.task) for place, each in enumerate(definition.steps)]
     for path, task in tasks or [("task", definition.task)]:
@@ -50,22 +50,22 @@ def _short_lived(definition: TaskScheduleDefinition, backoff_ms: int) -> Iterato
 
 
 def pause_ms(backoff_ms: int, number: int) -> int:
-    """Before the retry of this number; the first is 1."""
+    """Return the delay before the retry with this number. The first retry has number 1."""
     return min(backoff_ms << (number - 1), limits.BACKOFF_MS_MAX)
 
 
 def to_make_again(schedule: TaskSchedule, tasks: Sequence[Task | None]) -> list[str]:
-    """The guids of those tasks of the slot that was fired last that failed, or were not run because
-    another one did; [] where the slot is not made again, or not all of them have ended.
+    """Return the guids of the last slot's tasks that failed, or did not run because another failed.
 
-    `tasks` are the rows of `last_task_guids`. Of a record that is gone nobody knows how it ended,
-    and who cancels one wants no other.
+    `tasks` are the rows of `last_task_guids`. Return [] if no retries are left or a task is
+    unfinished. Also return [] if a task was cancelled, or if its record was deleted, so that its
+    outcome is unknown.
     """
     if not schedule.retries_left:
         return []
     failed = []
     for task in tasks:
-        if task is None or task.state not in _ENDED or task.failure == Task.CANCELLED:
+        if task is None or task.state not in _FINISHED or task.failure == Task.CANCELLED:
             return []
         if task.failed:
             failed.append(task.task_guid)
@@ -73,7 +73,7 @@ def to_make_again(schedule: TaskSchedule, tasks: Sequence[Task | None]) -> list[
 
 
 def next_retry_at(schedule: TaskSchedule, tasks: Sequence[Task | None]) -> float | None:
-    """In seconds; None: the slot is not made again, or not all its tasks have ended."""
+    """Return the time of the next retry in seconds, or None if there is nothing to retry yet."""
     if not to_make_again(schedule, tasks):
         return None
     ended_at = max(seconds(task.completed_at) for task in tasks if task is not None)

@@ -12,17 +12,20 @@ from diegod.models.timestamps import seconds
 from diegod.v1.record_pb2 import TaskSchedule
 
 _DAY_S = 86_400.0
-#: How far ahead or back a slot is looked for, step by step: 29 February may be 8 years away.
+#: The growing search windows for a slot. The next 29 February can be 8 years away.
 _WINDOWS_S = (3600.0, _DAY_S, 32 * _DAY_S, 367 * _DAY_S, 9 * 366 * _DAY_S)
 
 
 def done_until(schedule: TaskSchedule) -> float:
-    """Every slot up to here has had its turn, or was before there was a schedule."""
+    """Return the time up to which every slot was handled or predates the schedule."""
     return max(seconds(schedule.last_slot), seconds(schedule.created_at))
 
 
 def next_slot(schedule: TaskSchedule) -> float | None:
-    """The first slot that is not done, in seconds; None: there is none for years, or no clock."""
+    """Return the time of the first unhandled slot, in seconds.
+
+    Return None if there is no slot for years, or the schedule has no usable cron expression.
+    """
     if not schedule.cron or unreadable(schedule.cron, schedule.time_zone):
         return None
     return _first_slot(schedule.cron, schedule.time_zone, done_until(schedule))
@@ -30,7 +33,7 @@ def next_slot(schedule: TaskSchedule) -> float | None:
 
 @lru_cache(maxsize=10_000)
 def _first_slot(cron: str, zone: str, after: float) -> float | None:
-    """Kept, since a brain asks for it again at each pass until that slot has come."""
+    """Return the first slot after a time. Cached, because the brain requests it on every pass."""
     for window_s in _WINDOWS_S:
         for slot in slots(cron, zone, after, after + window_s):
             return slot
@@ -38,7 +41,7 @@ def _first_slot(cron: str, zone: str, after: float) -> float | None:
 
 
 def last_slot(cron: str, zone: str, after: float, until: float) -> float | None:
-    """The last slot from behind `after` to `until` and with it."""
+    """Return the last slot in the interval (`after`, `until`], or None."""
     for window_s in _WINDOWS_S:
         last = None
         for last in slots(cron, zone, max(after, until - window_s), until):  # noqa: B007
@@ -49,11 +52,14 @@ def last_slot(cron: str, zone: str, after: float, until: float) -> float | None:
 
 
 def slots(cron: str, zone: str, after: float, until: float) -> Iterator[float]:
-    """Those from behind `after` to `until` and with it, in order; none where that is no time."""
+    """Return the slots in the interval (`after`, `until`] in order. The interval may be empty."""
     return iter(slots_between(cron, zone, after, until)) if until > after else iter(())
 
 
 @lru_cache(maxsize=10_000)
 def unreadable(cron: str, zone: str) -> str:
-    """It was read when it was admitted; but this machine may not know every time zone."""
+    """Return why this machine cannot parse the schedule, or "".
+
+    The schedule was validated on admission, but this machine may not know its time zone.
+    """
     return "; ".join(f"{each.path}: {each.message}" for each in problems(cron, zone))

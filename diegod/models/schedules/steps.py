@@ -12,14 +12,14 @@ from diegod.v1.definition_pb2 import (
     TaskScheduleDefinition,
 )
 
-#: What the name of a slot's task has behind the schedule's: "-20270115T080100Z".
+#: The length of the suffix that a slot adds to the schedule's name: "-20270115T080100Z".
 _SLOT_BYTES = 17
-#: And that of a retry behind it: "-retry10".
+#: The length of the longest suffix that a retry adds: "-retry10".
 _RETRY_BYTES = 8
 
 
 def problems(definition: TaskScheduleDefinition) -> Iterator[Problem]:
-    """Of the steps as such; what each of them runs is looked at as any task is."""
+    """Yield the problems of the steps. Their tasks are validated separately, like any task."""
     steps = definition.steps
     if definition.HasField("task"):
         yield Problem("steps", "cannot be used together with task: set only one of them")
@@ -29,18 +29,18 @@ def problems(definition: TaskScheduleDefinition) -> Iterator[Problem]:
     for number, step in enumerate(steps):
         yield from _step(f"steps[{number}]", step, definition)
     yield from rules.unique("steps", [step.name for step in steps], ".name")
-    if circle := _circle({step.name: waits_for(step, steps) for step in steps}):
-        yield Problem("steps", f"have a dependency cycle: {' → '.join(circle)}")
+    if cycle := _find_cycle({step.name: waits_for(step, steps) for step in steps}):
+        yield Problem("steps", f"have a dependency cycle: {' → '.join(cycle)}")
 
 
 def _step(path: str, step: ScheduleStep, definition: TaskScheduleDefinition) -> Iterator[Problem]:
     yield from rules.guid(f"{path}.name", step.name)
-    room = limits.NAME_BYTES_MAX - _SLOT_BYTES - len(definition.name.encode()) - 1
-    room -= _RETRY_BYTES if definition.retries else 0
-    if len(step.name.encode()) > room:
+    allowed = limits.NAME_BYTES_MAX - _SLOT_BYTES - len(definition.name.encode()) - 1
+    allowed -= _RETRY_BYTES if definition.retries else 0
+    if len(step.name.encode()) > allowed:
         yield Problem(
             f"{path}.name",
-            f"must be at most {room} bytes long, because it is appended to the schedule's name",
+            f"must be at most {allowed} bytes long, because it is appended to the schedule's name",
         )
     if not step.HasField("task"):
         yield Problem(f"{path}.task", "is required")
@@ -55,13 +55,13 @@ def _step(path: str, step: ScheduleStep, definition: TaskScheduleDefinition) -> 
 
 
 def waits_for(step: ScheduleStep, steps: Sequence[ScheduleStep]) -> list[str]:
-    """The other steps that it depends on."""
+    """Return the names of the other steps that this step depends on."""
     names = {each.name for each in steps}
     return [each.task for each in step.task.depends_on if each.task in names]
 
 
-def _circle(waiting: Mapping[str, Sequence[str]]) -> list[str]:
-    """One circle, its first name again at the end; [] where there is none."""
+def _find_cycle(waiting: Mapping[str, Sequence[str]]) -> list[str]:
+    """Return a dependency cycle, with its first name repeated at the end, or [] if none exists."""
     done: set[str] = set()
 
     def walk(name: str, path: list[str]) -> list[str]:
@@ -79,7 +79,7 @@ def _circle(waiting: Mapping[str, Sequence[str]]) -> list[str]:
 
 
 def without_steps(task: TaskDefinition, steps: Sequence[ScheduleStep]) -> TaskDefinition:
-    """The definition of a step's tasks but for what differs from slot to slot."""
+    """Return a copy of a step's task without its dependencies on steps, which differ per slot."""
     names = {each.name for each in steps}
     common = TaskDefinition()
     common.CopyFrom(task)
@@ -91,9 +91,9 @@ def without_steps(task: TaskDefinition, steps: Sequence[ScheduleStep]) -> TaskDe
 def of_slot(
     depends_on: Sequence[Dependency], guids: Mapping[str, str]
 ) -> tuple[list[Dependency], list[Dependency]]:
-    """What a step's task waits for: all of it, and that which is of its own slot.
+    """Resolve a step's dependencies for one slot. Return all of them, and those within the slot.
 
-    `guids` are those of the slot's tasks, by step.
+    `guids` maps each step's name to the guid of its task in the slot.
     """
     every, own = [], []
     for each in depends_on:

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 from diegod.models.hints.did_you_mean import closest
 
-if TYPE_CHECKING:  # slow to import, and most of what reads definitions meets no time zone
+if TYPE_CHECKING:  # slow to import, and most definitions have no time zone
     from zoneinfo import ZoneInfo
 
-#: Letters that stand for one offset here and another one there; of each a place or two.
+#: Abbreviation -> the zones to suggest instead. An abbreviation can mean different offsets.
 _ABBREVIATIONS = {
     "CEST": "Europe/Berlin", "EEST": "Europe/Athens", "WEST": "Europe/Lisbon",
     "BST": "Europe/London", "MSK": "Europe/Moscow",
@@ -23,26 +23,26 @@ _ABBREVIATIONS = {
 }  # fmt: skip
 _UTC = ("z", "zulu time", "utc+0", "utc-0", "utc0", "+00:00", "+0000")
 _OFFSET = re.compile(r"(?:UTC|GMT)?\s*([+-])\s*0?([0-9]{1,2})(?::?00)?", re.IGNORECASE)
-#: Of the machine that is asked, and so another one on each.
-_OF_A_MACHINE = ("localtime", "local", "system", "posixrules", "factory")
+#: Names whose meaning depends on the machine.
+_MACHINE_DEPENDENT = ("localtime", "local", "system", "posixrules", "factory")
 #: No zone of the database has a longer name.
 _NAME_MAX = 64
 
 
 @cache
 def _names() -> dict[str, str]:
-    """Every name of the database, by its small letters."""
+    """Return every name in the time zone database, keyed by its lower-case form."""
     from importlib.resources import files
 
     import tzdata  # type: ignore[import-untyped]
 
     listed = files(tzdata).joinpath("zones").read_text(encoding="utf-8").split()
-    return {name.lower(): name for name in listed if name.lower() not in _OF_A_MACHINE}
+    return {name.lower(): name for name in listed if name.lower() not in _MACHINE_DEPENDENT}
 
 
 @cache
 def zone_of(name: str) -> "ZoneInfo | None":
-    """None: there is none of this name. "" is UTC."""
+    """Return the zone with this name, or None if it is unknown. "" is UTC."""
     from zoneinfo import ZoneInfo
 
     if len(name) > _NAME_MAX:
@@ -54,37 +54,37 @@ def zone_of(name: str) -> "ZoneInfo | None":
 
 
 def problem_of(name: str) -> str | None:
-    """Why a name is none that all machines of a cluster understand alike; None: it is one."""
-    small = name.lower()
-    if small in _names() or (_is_of_a_place(name) and zone_of(name) is not None):
+    """Return why the name is not a zone that all machines interpret alike, or None if it is."""
+    lower_name = name.lower()
+    if lower_name in _names() or (_is_location_name(name) and zone_of(name) is not None):
         return None
-    return f'"{name[:60]}" is not a valid time zone{_cure(name)}'
+    return f'"{name[:60]}" is not a valid time zone{_hint(name)}'
 
 
-def _is_of_a_place(name: str) -> bool:
-    """As a database that is newer than ours may have it."""
+def _is_location_name(name: str) -> bool:
+    """Return whether the name has the form AREA/LOCATION. A newer system database may have it."""
     return "/" in name and not name.startswith(("posix/", "right/"))
 
 
-def _cure(name: str) -> str:
-    small = name.strip().lower()
-    if small in _UTC:
+def _hint(name: str) -> str:
+    lower_name = name.strip().lower()
+    if lower_name in _UTC:
         return ": use UTC"
-    if small in _OF_A_MACHINE:
+    if lower_name in _MACHINE_DEPENDENT:
         return ": it can differ between machines. Use a location, like Europe/Berlin"
     if offset := _OFFSET.fullmatch(name.strip()):
-        return _of_offset(offset[1], int(offset[2]))
+        return _offset_hint(offset[1], int(offset[2]))
     if places := _ABBREVIATIONS.get(name.strip().upper()):
         return f": it is an abbreviation. Use a location, like {places}"
-    city = small.replace(" ", "_")
+    city = lower_name.replace(" ", "_")
     near = next((full for full in _names().values() if full.lower().endswith(f"/{city}")), None)
     if near is None and "/" in name.rstrip("/") and len(name) < _NAME_MAX:
         near = closest(name, _names().values())
     return f"; did you mean {near}?" if near else ": use a location, like Europe/Berlin, or UTC"
 
 
-def _of_offset(sign: str, hours: int) -> str:
-    """The database counts such zones westwards: two hours before UTC is Etc/GMT-2."""
-    turned = f"Etc/GMT{'-' if sign == '+' else '+'}{hours}"
-    named = f"{turned} (the sign is inverted), or " if turned.lower() in _names() else ""
+def _offset_hint(sign: str, hours: int) -> str:
+    """Suggest a zone for a UTC offset. The database inverts the sign: UTC+2 is Etc/GMT-2."""
+    inverted = f"Etc/GMT{'-' if sign == '+' else '+'}{hours}"
+    named = f"{inverted} (the sign is inverted), or " if inverted.lower() in _names() else ""
     return f": use {named}a location, like Europe/Berlin, which follows daylight saving time"

@@ -67,7 +67,7 @@ BUILDER = Grant(GrantKind.BUILDER)
 
 
 def parse_grant(text: str) -> Grant:
-    """Raises ValueError with a message for the user."""
+    """Parse a grant. Raise ValueError with a message for the user."""
     kind, _, subject = text.partition("=")
     if text in (GrantKind.PRIVILEGED, GrantKind.HOST_NETWORK, GrantKind.BUILDER):
         return Grant(GrantKind(text))
@@ -86,12 +86,12 @@ def parse_grant(text: str) -> Grant:
 
 
 def stored_grants(texts: Iterable[str]) -> tuple[Grant, ...]:
-    """Parse stored grants. One that only a later release knows allows nothing."""
+    """Parse stored grants. Skip those that only a later release knows, so they allow nothing."""
     return tuple(grant for grant in map(_stored_grant, texts) if grant is not None)
 
 
 def normal_path(text: str) -> str:
-    """Return the one spelling of an absolute path. Raises ValueError."""
+    """Return the canonical form of an absolute path. Raises ValueError."""
     for problem in rules.absolute_path("", text):
         raise ValueError(problem.message)
     return place_of(text)

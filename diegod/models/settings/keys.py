@@ -45,7 +45,7 @@ _ISSUER = re.compile(
 
 @dataclass(frozen=True, kw_only=True)
 class SettingKey:
-    #: Returns the one spelling of a value. Raises ValueError with a message for the user.
+    #: Returns the canonical form of a value. Raises ValueError with a message for the user.
     normalize: Callable[[str], str]
     is_list: bool = False  # `set` adds values; otherwise it replaces the only value
     per_domain: bool = False
@@ -88,7 +88,7 @@ def _normal_host(text: str) -> str:
 
 
 def _normal_issuer(text: str) -> str:
-    """A final slash is part of the issuer, so it is retained."""
+    """Validate an OIDC issuer URL. A final slash is part of the issuer, so it is retained."""
     issuer = text.strip()
     if not _ISSUER.fullmatch(issuer) or not issuer.isprintable():
         raise ValueError(
@@ -100,7 +100,7 @@ def _normal_issuer(text: str) -> str:
 
 
 def _normal_word(text: str) -> str:
-    """The message omits the value, which may be a secret."""
+    """Validate one line of ASCII text. The error omits the value, which may be a secret."""
     if not (word := text.strip()) or not (word.isascii() and word.isprintable()):
         raise ValueError("the value must be one line of ASCII characters")
     return word

@@ -24,7 +24,7 @@ from diegod.v1.record_pb2 import Cell, HostFolderUse, PlacementNeeds
 
 
 class NeededGrants(NamedTuple):
-    """What one workload uses of its cell's host."""
+    """The grants that one workload needs on its cell."""
 
     domain: str
     grants: tuple[Grant, ...]
@@ -35,7 +35,7 @@ class NeededGrants(NamedTuple):
         return [g for g in self.grants if g.kind is GrantKind.PATH and not is_time_zone_file(g)]
 
 
-def of_options(options: ContainerOptions) -> list[Grant]:
+def grants_for_options(options: ContainerOptions) -> list[Grant]:
     """Return the grants that these options need. Sysctls are namespaced, so they need none."""
     grants = [PRIVILEGED] if options.privileged else []
     if options.network_mode == ContainerOptions.HOST:
@@ -48,10 +48,10 @@ def of_options(options: ContainerOptions) -> list[Grant]:
 
 
 def needed_grants(needs: PlacementNeeds) -> NeededGrants | None:
-    """Return None for a workload that uses nothing of the host."""
+    """Return the grants that a row needs, or None if the workload needs no access to the host."""
     if not (needs.grants or needs.host_folders):
         return None
-    grants, domain = [*map(_needed, needs.grants)], needs.grant_domain
+    grants, domain = [*map(_parse_needed_grant, needs.grants)], needs.grant_domain
     for use in needs.host_folders:
         if use.folder.startswith("/"):
             grants.append(Grant(GrantKind.PATH, place_of(use.folder), read_only=not use.written))
@@ -61,7 +61,7 @@ def needed_grants(needs: PlacementNeeds) -> NeededGrants | None:
 
 def of_definition(definition: features.Definition) -> NeededGrants | None:
     """Like `needed_grants`, but independent of a row that an earlier release may have made."""
-    grants = of_options(definition.container) if definition.HasField("container") else []
+    grants = grants_for_options(definition.container) if definition.HasField("container") else []
     grants += (
         Grant(GrantKind.PATH, place_of(mount.host_folder), mount.read_only)
         for mount in definition.volume_mounts
@@ -71,13 +71,13 @@ def of_definition(definition: features.Definition) -> NeededGrants | None:
 
 
 def missing_grants(cell: Cell, granted: Sequence[Grant], needed: NeededGrants) -> list[Grant]:
-    """Return what the domain must still be granted on this cell. `granted`: what it has there."""
-    wanted = dict.fromkeys(_beyond_settings(cell, needed))
+    """Return the grants that the domain lacks on this cell, given those that it has there."""
+    wanted = dict.fromkeys(_not_allowed_by_settings(cell, needed))
     return [grant for grant in wanted if not any(each.covers(grant) for each in granted)]
 
 
 def grant_refusal(cell: Cell, granted: Sequence[Grant], needed: NeededGrants) -> str:
-    """Return why the cell does not run this workload, or "" if it does."""
+    """Return why the cell rejects this workload, or "" if it accepts it."""
     if missing := missing_grants(cell, granted, needed):
         noun = "grant" if len(missing) == 1 else "grants"
         return f"lacks the {noun} {', '.join(map(str, missing))} for domain {needed.domain}"
@@ -102,11 +102,11 @@ def covering(granted: Iterable[Grant], path: Grant) -> list[Grant]:
     return sorted((each for each in granted if each.covers(path)), key=lambda g: len(g.subject))
 
 
-def _beyond_settings(cell: Cell, needed: NeededGrants) -> Iterator[Grant]:
+def _not_allowed_by_settings(cell: Cell, needed: NeededGrants) -> Iterator[Grant]:
     for grant in needed.grants:
         if grant.kind in (GrantKind.CAPABILITY, GrantKind.BUILDER):
             name = BUILDER_CAPABILITY if grant == BUILDER else grant.subject
-            allowed = cell.allowed_capabilities  # empty: only the cell's backend can tell
+            allowed = cell.allowed_capabilities  # empty: unknown, so the cell's backend decides
             if allowed and ALL not in allowed and name not in allowed:
                 yield grant
         elif grant.kind is GrantKind.DEVICE and not is_within(grant.subject, "/dev"):
@@ -119,7 +119,7 @@ def _beyond_settings(cell: Cell, needed: NeededGrants) -> Iterator[Grant]:
                 yield PRIVILEGED  # /proc/PID/root has the volumes and secrets of every container
 
 
-def _needed(text: str) -> Grant:
+def _parse_needed_grant(text: str) -> Grant:
     """Parse an entry of `PlacementNeeds.grants`. Only `privileged` covers an unknown kind."""
     kind, _, subject = text.partition("=")
     return Grant(GrantKind(kind), subject) if kind in set(GrantKind) else PRIVILEGED

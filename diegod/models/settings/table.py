@@ -41,10 +41,10 @@ class SettingsTable:
         return grant_refusal(cell, self.granted(needed.domain, cell.cell_id), needed)
 
     def locations(self, domain: str, path: str) -> list[str]:
-        """Return the cells that have the domain's data at this path. Empty: it is unused.
+        """Return the cells that have the domain's data at this path, or [] if the path is unused.
 
-        The path's own location counts first, then that of its nearest parent. Otherwise, each cell
-        with data below the path qualifies.
+        The path's own location takes precedence, then that of its nearest parent. Otherwise, each
+        cell with data below the path qualifies.
         """
         known = [
             (located, cell_id)
@@ -93,7 +93,7 @@ class SettingsTable:
 
 
 def setting_key(key: str, domain: str = "", cell_id: str = "") -> str:
-    """Return the key of a row in the store. Without `cell_id`, it is a prefix of every cell's."""
+    """Return the store key of a setting. Without `cell_id`, it is the prefix of all cells' keys."""
     return f"{key}/{domain}/{cell_id}"
 
 

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 
 from diegod.models import limits
-from diegod.models.definitions.actions import OF_SEVERAL, kind_of, walk, within
+from diegod.models.definitions.actions import GROUP_KINDS, kind_of, walk, within
 from diegod.models.errors import Problem
 from diegod.models.validation import field_rules as rules
 from diegod.models.validation.secret_rules import secret_key, secret_name
@@ -19,63 +19,63 @@ from diegod.v1.definition_pb2 import (
 )
 
 KINDS = tuple(field.name for field in Action.DESCRIPTOR.fields)
-#: How many hexadecimal digits each has.
+#: Checksum algorithm -> the number of hexadecimal digits in its value.
 CHECKSUMS = {"sha256": 64, "sha512": 128, "sha1": 40, "md5": 32}
 UPLOAD_METHODS = ("POST", "PUT")
 _HEX = re.compile(r"[0-9a-fA-F]*")
 _HEADER = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
 _HEADER_VALUE = re.compile(r"[ -~]*")
 _SIDECAR = re.compile(r"[a-z0-9_-]+")
-#: A request says these itself.
-_OWN_HEADERS = frozenset({"host", "content-length", "transfer-encoding", "connection"})
+#: Headers that are added to each request automatically.
+_AUTOMATIC_HEADERS = frozenset({"host", "content-length", "transfer-encoding", "connection"})
 
 
-def actions(definition: TaskDefinition | LrpDefinition, of_image: bool) -> Iterator[Problem]:
-    """An image may say itself what runs in it."""
+def actions(definition: TaskDefinition | LrpDefinition, has_image: bool) -> Iterator[Problem]:
+    """Validate all actions and sidecars. With an image, the command is optional."""
     if kind_of(definition.action):
-        yield from action("action", definition.action, of_image)
-    elif not of_image:
+        yield from action("action", definition.action, has_image)
+    elif not has_image:
         yield Problem("action", "is required: set action.run to the command to run")
     if not isinstance(definition, LrpDefinition):
         return
     if definition.HasField("setup"):
-        yield from action("setup", definition.setup, of_image)
+        yield from action("setup", definition.setup, has_image)
     if len(definition.sidecars) > limits.SIDECARS_MAX:
         found = f"{len(definition.sidecars)} sidecars, at most {limits.SIDECARS_MAX} are allowed"
         yield Problem("sidecars", found)
         return
     for number, sidecar in enumerate(definition.sidecars):
-        yield from _sidecar(f"sidecars[{number}]", sidecar, of_image)
+        yield from _sidecar(f"sidecars[{number}]", sidecar, has_image)
     yield from rules.unique("sidecars", [each.name for each in definition.sidecars], ".name")
 
 
-def _sidecar(path: str, sidecar: Sidecar, of_image: bool) -> Iterator[Problem]:
+def _sidecar(path: str, sidecar: Sidecar, has_image: bool) -> Iterator[Problem]:
     if not _SIDECAR.fullmatch(sidecar.name):
         shown = rules.shortened(sidecar.name)
         yield Problem(f"{path}.name", f'"{shown}" must be one or more of a–z 0–9 _ -')
     yield from rules.at_most_bytes(f"{path}.name", sidecar.name, limits.NAME_BYTES_MAX)
     yield from rules.between(f"{path}.memory_mb", sidecar.memory_mb, 0, limits.MEMORY_MB_MAX)
     yield from rules.between(f"{path}.disk_mb", sidecar.disk_mb, 0, limits.DISK_MB_MAX)
-    yield from action(f"{path}.action", sidecar.action, of_image)
+    yield from action(f"{path}.action", sidecar.action, has_image)
 
 
-def action(path: str, given: Action, of_image: bool) -> Iterator[Problem]:
-    """With all that it holds."""
-    held = [*walk(given, path)]
-    if len(held) > limits.ACTIONS_MAX:
-        yield Problem(path, f"{len(held)} actions, at most {limits.ACTIONS_MAX} are allowed")
+def action(path: str, given: Action, has_image: bool) -> Iterator[Problem]:
+    """Validate an action and all its descendants."""
+    nested = [*walk(given, path)]
+    if len(nested) > limits.ACTIONS_MAX:
+        yield Problem(path, f"{len(nested)} actions, at most {limits.ACTIONS_MAX} are allowed")
         return
-    for place, each in held:
-        yield from _one(place, each, of_image)
+    for place, each in nested:
+        yield from _single_action(place, each, has_image)
 
 
-def _one(path: str, given: Action, of_image: bool) -> Iterator[Problem]:
+def _single_action(path: str, given: Action, has_image: bool) -> Iterator[Problem]:
     kind = kind_of(given)
     here = f"{path}.{kind}"
     if not kind:
         yield Problem(path, f"is required: one of {', '.join(KINDS)}")
     elif kind == "run":
-        yield from _run(here, given.run, of_image)
+        yield from _run(here, given.run, has_image)
     elif kind == "download":
         yield from _download(here, given.download)
     elif kind == "upload":
@@ -86,12 +86,12 @@ def _one(path: str, given: Action, of_image: bool) -> Iterator[Problem]:
     elif kind == "emit_progress":
         for name in ("start_message", "success_message", "failure_message_prefix"):
             yield from rules.argument(f"{here}.{name}", getattr(given.emit_progress, name))
-    elif kind in OF_SEVERAL and not within(given):
+    elif kind in GROUP_KINDS and not within(given):
         yield Problem(f"{here}.actions", "is required: list at least one action")
 
 
-def _run(path: str, run: RunAction, of_image: bool) -> Iterator[Problem]:
-    if not of_image:
+def _run(path: str, run: RunAction, has_image: bool) -> Iterator[Problem]:
+    if not has_image:
         yield from rules.required(f"{path}.path", run.path)
     yield from rules.argument(f"{path}.path", run.path)
     yield from rules.arguments(f"{path}.args", run.args)
@@ -143,7 +143,7 @@ def _upload(path: str, upload: UploadAction) -> Iterator[Problem]:
 
 
 def _headers(path: str, request: DownloadAction | UploadAction) -> Iterator[Problem]:
-    """Never shows a value: it may be a password."""
+    """Validate the headers of a request. No message shows a value, because it may be a password."""
     headers, count = request.headers, len(request.headers) + len(request.secret_headers)
     if count > limits.HEADERS_MAX:
         message = f"{count} headers, at most {limits.HEADERS_MAX} are allowed"
@@ -172,7 +172,7 @@ def _headers(path: str, request: DownloadAction | UploadAction) -> Iterator[Prob
 def _header_name(path: str, name: str) -> Iterator[Problem]:
     if not _HEADER.fullmatch(name):
         yield Problem(path, "is not a valid header name")
-    elif name.lower() in _OWN_HEADERS:
+    elif name.lower() in _AUTOMATIC_HEADERS:
         yield Problem(path, "cannot be set: this header is added automatically")
 
 

@@ -38,7 +38,7 @@ from diegod.v1 import definition_pb2
 
 __all__ = ["Definition", "fill_defaults", "lrp_row", "problems", "schedule_row", "task_row"]
 
-#: What runs in a container.
+#: A definition that runs in a container.
 Work = definition_pb2.TaskDefinition | definition_pb2.LrpDefinition
 #: Every kind of document.
 Definition = (
@@ -50,7 +50,7 @@ Definition = (
 
 
 def problems(definition: Definition) -> list[Problem]:
-    """Everything that is wrong with a definition, in the order of its fields; [] means admitted."""
+    """Return all problems of a definition, in the order of its fields, or [] if it is valid."""
     if isinstance(definition, definition_pb2.TaskDefinition):
         found = [*rules.guid("task_guid", definition.task_guid), *_task(definition)]
         if definition.HasField("array"):
@@ -101,7 +101,7 @@ def _schedule(schedule: definition_pb2.TaskScheduleDefinition) -> Iterator[Probl
 
 
 def _task(task: definition_pb2.TaskDefinition) -> Iterator[Problem]:
-    """All but the guid, which the tasks of a schedule have not yet."""
+    """Validate a task except for its guid, which the tasks of a schedule do not have yet."""
     yield from _container(task)
     if task.HasField("start_deadline_ms"):
         yield from rules.between(
@@ -192,7 +192,7 @@ def _lrp(lrp: definition_pb2.LrpDefinition) -> Iterator[Problem]:
 
 
 def _container(definition: Work) -> Iterator[Problem]:
-    """What tasks and LRPs have in common: where it comes from, what runs, what it may use."""
+    """Validate the fields that tasks and LRPs share: names, rootfs, actions, resources, mounts."""
     yield from rules.domain("domain", definition.domain)
     yield from workload_names(definition)
     yield from rules.rootfs("rootfs", definition.rootfs)
@@ -208,7 +208,7 @@ def _container(definition: Work) -> Iterator[Problem]:
         )
     if definition.HasField("max_pids"):
         yield from rules.between("max_pids", definition.max_pids, 0, limits.PIDS_MAX)
-    # Most definitions have few of these, and to ask each costs more than all the rest.
+    # Skip unset fields. Most are unset, and validating them would cost more than all the rest.
     if definition.environment_variables:
         yield from rules.environment("environment_variables", definition.environment_variables)
     if definition.HasField("container"):
@@ -256,7 +256,7 @@ def _ports(lrp: definition_pb2.LrpDefinition) -> Iterator[Problem]:
 
 
 def _port_names(lrp: definition_pb2.LrpDefinition) -> Iterator[str]:
-    """Names as defaults will make them; a port that is given twice is one problem, not two."""
+    """Yield the port names, with defaults. A duplicate port is not also given a duplicate name."""
     seen: set[int] = set()
     for place, mapping in enumerate(lrp.ports):
         repeated = mapping.container_port in seen
@@ -353,7 +353,7 @@ def _crash_policy(policy: definition_pb2.CrashPolicy) -> Iterator[Problem]:
 
 
 def _mode(lrp: definition_pb2.LrpDefinition) -> Iterator[Problem]:
-    """One on each cell, or so many anywhere: what belongs to the one is refused with the other."""
+    """Validate `mode`, and reject the fields that cannot be used with GLOBAL."""
     if lrp.mode not in definition_pb2.LrpDefinition.Mode.values():
         yield Problem("mode", f"{lrp.mode} is neither REPLICATED nor GLOBAL")
     if lrp.mode != definition_pb2.LrpDefinition.GLOBAL:

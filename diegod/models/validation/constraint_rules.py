@@ -24,15 +24,19 @@ def placement_constraints(path: str, placement: Placement) -> Iterator[Problem]:
         return
     for number, text in enumerate(placement.constraints):
         yield from _constraint(f"{path}.constraints[{number}]", text)
-    for number, wish in enumerate(placement.preferences):
+    for number, preference in enumerate(placement.preferences):
         here = f"{path}.preferences[{number}]"
-        yield from _constraint(f"{here}.constraint", wish.constraint)
-        if wish.HasField("weight"):
-            yield from between(f"{here}.weight", wish.weight, 1, limits.PREFERENCE_WEIGHT_MAX)
+        yield from _constraint(f"{here}.constraint", preference.constraint)
+        if preference.HasField("weight"):
+            yield from between(f"{here}.weight", preference.weight, 1, limits.PREFERENCE_WEIGHT_MAX)
 
 
 def asks_of_cells(definition: Message) -> bool:
-    """Whether it has, or any task of the schedule that it is, what only newer brains look at."""
+    """Return whether a definition, or a task of a schedule, has placement rules of format 3.
+
+    These are constraints, preferences, limits per cell or zone, and fixed host ports. An earlier
+    brain would ignore them.
+    """
     if isinstance(definition, TaskScheduleDefinition):
         tasks = [definition.task, *(step.task for step in definition.steps)]
         return any(asks_of_cells(task) for task in tasks)
@@ -42,8 +46,13 @@ def asks_of_cells(definition: Message) -> bool:
         return True
     if not definition.HasField("placement"):
         return False
-    asked = definition.placement
-    has_any = asked.constraints or asked.preferences or asked.max_per_cell or asked.max_per_zone
+    placement = definition.placement
+    has_any = (
+        placement.constraints
+        or placement.preferences
+        or placement.max_per_cell
+        or placement.max_per_zone
+    )
     return bool(has_any)
 
 

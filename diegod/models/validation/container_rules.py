@@ -16,12 +16,12 @@ from diegod.models.validation.host_option_rules import host_options
 from diegod.v1.definition_pb2 import ContainerOptions
 
 ALL = "ALL"
-#: Of setrlimit, without RLIMIT_.
+#: The resource names of setrlimit(2), without the prefix RLIMIT_.
 ULIMITS = (
     *("as", "core", "cpu", "data", "fsize", "locks", "memlock", "msgqueue", "nice", "nofile"),
     *("nproc", "rss", "rtprio", "rttime", "sigpending", "stack"),
 )
-#: Of linux/capability.h, without CAP_.
+#: The capability names in linux/capability.h, without the prefix CAP_.
 CAPABILITIES = (
     *("AUDIT_CONTROL", "AUDIT_READ", "AUDIT_WRITE", "BLOCK_SUSPEND", "BPF", "CHECKPOINT_RESTORE"),
     *("CHOWN", "DAC_OVERRIDE", "DAC_READ_SEARCH", "FOWNER", "FSETID", "IPC_LOCK", "IPC_OWNER"),
@@ -56,8 +56,8 @@ def container_options(path: str, options: ContainerOptions) -> Iterator[Problem]
             )
 
 
-def unify_names(options: ContainerOptions) -> None:
-    """Write every name in its one spelling: who writes another one changes nothing."""
+def normalize_names(options: ContainerOptions) -> None:
+    """Normalize the capability and ulimit names in place, so that a respelling is not a change."""
     for names in (options.add_capabilities, options.drop_capabilities):
         names[:] = [capability(name) for name in names]
     for ulimits in (options.ulimits, options.hard_ulimits):
@@ -77,12 +77,12 @@ def ulimit(name: str) -> str:
 def _ulimits(path: str, options: ContainerOptions) -> Iterator[Problem]:
     seen: dict[str, str] = {}
     for name in sorted(options.ulimits):
-        here, meant = f"{path}.{rules.shortened(name)}", ulimit(name)
-        if meant not in ULIMITS:
-            yield Problem(here, f"is not a known ulimit{_hint(meant, ULIMITS)}")
-        elif meant in seen:
-            yield Problem(here, f"is a duplicate of {path}.{seen[meant]}")
-        seen[meant] = name
+        here, normalized = f"{path}.{rules.shortened(name)}", ulimit(name)
+        if normalized not in ULIMITS:
+            yield Problem(here, f"is not a known ulimit{_hint(normalized, ULIMITS)}")
+        elif normalized in seen:
+            yield Problem(here, f"is a duplicate of {path}.{seen[normalized]}")
+        seen[normalized] = name
         if options.ulimits[name] < -1:
             yield Problem(
                 here, f"{options.ulimits[name]} is invalid: use 0 or more, or -1 for unlimited"
@@ -109,13 +109,13 @@ def _groups(path: str, groups: Sequence[str]) -> Iterator[Problem]:
 
 
 def _capabilities(path: str, names: Sequence[str]) -> Iterator[Problem]:
-    meant = [capability(name) for name in names]
-    for number, name in enumerate(meant):
+    normalized = [capability(name) for name in names]
+    for number, name in enumerate(normalized):
         if name not in (*CAPABILITIES, ALL):
             shown = rules.shortened(names[number])
             hint = _hint(name, CAPABILITIES) or ": use a name from capabilities(7), or ALL"
             yield Problem(f"{path}[{number}]", f'"{shown}" is not a known capability{hint}')
-    yield from rules.unique(path, meant)
+    yield from rules.unique(path, normalized)
 
 
 def _hint(name: str, known: Sequence[str]) -> str:

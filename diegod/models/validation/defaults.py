@@ -13,13 +13,13 @@ from diegod.models.definitions.image_reference import is_image
 from diegod.models.limits import DAY_MS, HOUR_MS, MINUTE_MS
 from diegod.models.network.routes import fill_routes
 from diegod.models.network.workload_names import distinct_name
-from diegod.models.validation.container_rules import unify_names
+from diegod.models.validation.container_rules import normalize_names
 from diegod.models.validation.secret_rules import fill_modes
 from diegod.v1 import definition_pb2, record_pb2
 
 DEFAULT_DOMAIN = "default"
 DEFAULT_STOP_SIGNAL = "TERM"
-#: How many cells have an image that was imported, so that the loss of one loses none.
+#: The number of cells that store an imported image, so that it survives the loss of one cell.
 IMAGE_COPIES = 2
 
 DEFAULT_MEMORY_MB = 128
@@ -70,7 +70,7 @@ _UPDATE = {
     "watch_ms": MINUTE_MS,
 }
 _AUTOSCALE = {"min": 1, "scale_up_window_ms": 30_000, "scale_down_window_ms": 5 * MINUTE_MS}
-_OF: dict[type[Message], dict[str, int]] = {
+_DEFAULTS_BY_TYPE: dict[type[Message], dict[str, int]] = {
     definition_pb2.LrpDefinition: _CONTAINER | _LRP | {"priority": DEFAULT_PRIORITY},
     definition_pb2.CrashPolicy: _CRASH_POLICY,
     definition_pb2.UpdatePolicy: _UPDATE,
@@ -81,11 +81,13 @@ _OF: dict[type[Message], dict[str, int]] = {
 
 
 def value_of(message: Message, field: str) -> int:
-    """What a field of a stored definition or policy means: admission has filled in the defaults of
-    its time, and what was stored before there was such a field has today's."""
+    """Return a field of a stored definition or policy, or its current default if it is unset.
+
+    Admission fills in the defaults, but a message that was stored before a field existed lacks it.
+    """
     if message.HasField(field):
         return int(getattr(message, field))
-    return _OF[type(message)][field]
+    return _DEFAULTS_BY_TYPE[type(message)][field]
 
 
 def fill_defaults(
@@ -93,11 +95,11 @@ def fill_defaults(
     | definition_pb2.LrpDefinition
     | definition_pb2.TaskScheduleDefinition,
 ) -> None:
-    """Write down, in place, everything that has a default; twice is the same as once."""
+    """Set every omitted field to its default, in place. This is idempotent."""
     if isinstance(definition, definition_pb2.TaskScheduleDefinition):
         _fill_schedule(definition)
     else:
-        _fill_work(definition)
+        _fill_workload(definition)
 
 
 def _fill_schedule(schedule: definition_pb2.TaskScheduleDefinition) -> None:
@@ -108,10 +110,12 @@ def _fill_schedule(schedule: definition_pb2.TaskScheduleDefinition) -> None:
         _fill(schedule, {"retry_backoff_ms": DEFAULT_RETRY_BACKOFF_MS})
     for task in [step.task for step in schedule.steps] or [schedule.task]:
         task.domain = schedule.domain
-        _fill_work(task)
+        _fill_workload(task)
 
 
-def _fill_work(definition: definition_pb2.TaskDefinition | definition_pb2.LrpDefinition) -> None:
+def _fill_workload(
+    definition: definition_pb2.TaskDefinition | definition_pb2.LrpDefinition,
+) -> None:
     definition.domain = definition.domain or DEFAULT_DOMAIN
     definition.name = distinct_name(definition)
     _fill(definition, _CONTAINER)
@@ -120,9 +124,9 @@ def _fill_work(definition: definition_pb2.TaskDefinition | definition_pb2.LrpDef
             run.dir = run.dir or "/"
         definition.stop_signal = definition.stop_signal or DEFAULT_STOP_SIGNAL
     elif not kind_of(definition.action):
-        definition.action.run.SetInParent()  # what it leaves out, the image says
-    _unify_container(definition)
-    if definition.priority == DEFAULT_PRIORITY:  # as of what was stored before there were any
+        definition.action.run.SetInParent()  # the image provides the omitted values
+    _normalize_container(definition)
+    if definition.priority == DEFAULT_PRIORITY:  # omit it, like definitions that predate priorities
         definition.ClearField("priority")
     fill_modes(definition.secrets)
     if isinstance(definition, definition_pb2.TaskDefinition):
@@ -131,13 +135,15 @@ def _fill_work(definition: definition_pb2.TaskDefinition | definition_pb2.LrpDef
         _fill_lrp(definition)
 
 
-def _unify_container(
+def _normalize_container(
     definition: definition_pb2.TaskDefinition | definition_pb2.LrpDefinition,
 ) -> None:
-    """Nothing is written down here: what was stored before there were such options stays as it is,
-    and an empty message means the same as none."""
+    """Normalize the `container` options, and remove the message if it is empty.
+
+    No defaults are filled in, so that definitions that predate these options stay unchanged.
+    """
     if definition.HasField("container"):
-        unify_names(definition.container)
+        normalize_names(definition.container)
         if not definition.container.ByteSize():
             definition.ClearField("container")
 
@@ -186,7 +192,7 @@ def _fill_checks(checks: Iterable[definition_pb2.Check], defaults: dict[str, int
 
 
 def _fill_update(update: definition_pb2.UpdatePolicy) -> None:
-    """An instance that is given longer to prove healthy gives its update longer, too."""
+    """Fill in the update policy. A long `min_healthy_ms` extends the default progress deadline."""
     if not update.HasField("max_unavailable"):
         update.max_unavailable = max_unavailable_default(update)
     if not update.HasField("progress_deadline_ms"):
@@ -196,7 +202,7 @@ def _fill_update(update: definition_pb2.UpdatePolicy) -> None:
 
 
 def max_unavailable_default(update: definition_pb2.UpdatePolicy) -> int:
-    """Where an old instance ends before its new one begins, one has to be away."""
+    """Return 1 if a rolling update stops an old instance before it starts the new one, else 0."""
     policy = definition_pb2.UpdatePolicy
     stops_first = update.strategy == policy.ROLLING and update.order == policy.STOP_FIRST
     return 1 if stops_first else 0
@@ -205,7 +211,7 @@ def max_unavailable_default(update: definition_pb2.UpdatePolicy) -> int:
 def _fill_backoff(
     policy: definition_pb2.CrashPolicy | definition_pb2.CallbackPolicy, defaults: dict[str, int]
 ) -> None:
-    """A longest back-off below the default first one lowers the first one too: both can't hold."""
+    """If only the first or only the maximum delay is set, give the other a consistent default."""
     if policy.HasField("max_backoff_ms") and not policy.HasField("backoff_ms"):
         policy.backoff_ms = min(defaults["backoff_ms"], policy.max_backoff_ms)
     if policy.HasField("backoff_ms") and not policy.HasField("max_backoff_ms"):
@@ -215,5 +221,5 @@ def _fill_backoff(
 def _fill_conditions(dependencies: Iterable[definition_pb2.Dependency]) -> None:
     for each in dependencies:
         if each.condition == definition_pb2.Dependency.DEFAULT:
-            of_task = definition_pb2.Dependency.SUCCEEDED
-            each.condition = of_task if each.task else definition_pb2.Dependency.HEALTHY
+            task_default = definition_pb2.Dependency.SUCCEEDED
+            each.condition = task_default if each.task else definition_pb2.Dependency.HEALTHY

@@ -12,12 +12,17 @@ from diegod.v1.definition_pb2 import Dependency
 from diegod.v1.record_pb2 import Job
 
 _JOB_BYTES_MAX = 1024
-_OF_LRPS = (Dependency.DEFAULT, Dependency.HEALTHY, Dependency.STARTED)
-_OF_TASKS = (Dependency.DEFAULT, Dependency.SUCCEEDED, Dependency.COMPLETED, Dependency.STARTED)
+_LRP_CONDITIONS = (Dependency.DEFAULT, Dependency.HEALTHY, Dependency.STARTED)
+_TASK_CONDITIONS = (
+    Dependency.DEFAULT,
+    Dependency.SUCCEEDED,
+    Dependency.COMPLETED,
+    Dependency.STARTED,
+)
 
 
 def dependencies(path: str, deps: Sequence[Dependency], own: tuple[str, str]) -> Iterator[Problem]:
-    """`own` says what waits: ("lrp", "web") or ("task", "report")."""
+    """Validate `depends_on`. `own` is the dependent workload, such as ("lrp", "web")."""
     if len(deps) > limits.DEPENDENCIES_MAX:
         yield Problem(
             path, f"{len(deps)} dependencies, at most {limits.DEPENDENCIES_MAX} are allowed"
@@ -25,7 +30,7 @@ def dependencies(path: str, deps: Sequence[Dependency], own: tuple[str, str]) ->
         return
     for number, dep in enumerate(deps):
         yield from _dependency(f"{path}[{number}]", dep, own)
-    yield from rules.unique(path, [_named(dep) for dep in deps])
+    yield from rules.unique(path, [_target_text(dep) for dep in deps])
 
 
 def job_problems(jobs: Sequence[Job]) -> Iterator[Problem]:
@@ -49,18 +54,18 @@ def _dependency(path: str, dep: Dependency, own: tuple[str, str]) -> Iterator[Pr
     yield from rules.guid(f"{path}.{kind}", getattr(dep, kind))
     if (kind, getattr(dep, kind)) == own:
         yield Problem(f"{path}.{kind}", f"{own[1]} cannot depend on itself")
-    allowed = _OF_LRPS if dep.lrp else _OF_TASKS
+    allowed = _LRP_CONDITIONS if dep.lrp else _TASK_CONDITIONS
     if dep.condition not in allowed:
         names = " or ".join(Dependency.Condition.Name(each) for each in allowed if each)
-        found = _name(dep.condition)
+        found = _condition_name(dep.condition)
         target = "an LRP" if dep.lrp else "a task"
         yield Problem(f"{path}.condition", f"{found} is not valid for {target}: use {names}")
 
 
-def _name(condition: int) -> str:
+def _condition_name(condition: int) -> str:
     known = condition in Dependency.Condition.values()
     return Dependency.Condition.Name(condition) if known else str(condition)  # type: ignore[arg-type]
 
 
-def _named(dep: Dependency) -> str:
+def _target_text(dep: Dependency) -> str:
     return f"lrp {dep.lrp}" if dep.lrp else f"task {dep.task}"

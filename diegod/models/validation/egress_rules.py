@@ -67,7 +67,7 @@ def addresses(text: str, version: int = 4) -> tuple[int, int] | None:
 
 
 def ipv6_addresses(text: str) -> tuple[int, int] | None:
-    """An IPv4 destination is also allowed through a NAT64 gateway."""
+    """Return the IPv6 range of a destination. An IPv4 destination maps to its NAT64 addresses."""
     if found := addresses(text):
         return int(NAT64[found[0]]), int(NAT64[found[1]])
     return addresses(text, 6)

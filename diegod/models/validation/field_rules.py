@@ -21,9 +21,9 @@ _PORT_NAME = re.compile(r"[a-z0-9_]+")
 _ROOTFS_FORMS = "docker://IMAGE, preloaded:NAME, dir:/PATH"
 _ENV_NAME = re.compile(r"[a-zA-Z_.-][a-zA-Z0-9_.-]*")
 _PRELOADED = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]*")
-_WHO = r"(?:[a-zA-Z_][a-zA-Z0-9_.-]*\$?|[0-9]{1,10})"  # a name or a number
-_USER = re.compile(rf"{_WHO}(:{_WHO})?")
-_GROUP = re.compile(_WHO)
+_NAME_OR_ID = r"(?:[a-zA-Z_][a-zA-Z0-9_.-]*\$?|[0-9]{1,10})"  # a name or a number
+_USER = re.compile(rf"{_NAME_OR_ID}(:{_NAME_OR_ID})?")
+_GROUP = re.compile(_NAME_OR_ID)
 _HOST = r"(?:[a-zA-Z0-9](?:[a-zA-Z0-9._-]*[a-zA-Z0-9])?|\[[0-9a-fA-F:.]+\])"
 _HTTP_URL = re.compile(rf"(?i:https?)://{_HOST}(?::([0-9]{{1,5}}))?(?:[/?][!-~]*)?")
 _URL_PATH = re.compile(r"/[!-~]*")
@@ -50,7 +50,7 @@ def between(path: str, value: int, lowest: int, highest: int) -> Iterator[Proble
         yield Problem(path, f"{value} is not within {lowest}–{highest}")
 
 
-def _spelled(
+def _pattern_problems(
     path: str, value: str, form: re.Pattern[str], allowed: str, bytes_max: int
 ) -> Iterator[Problem]:
     if not form.fullmatch(value):
@@ -59,27 +59,31 @@ def _spelled(
 
 
 def shortened(value: str, length_max: int = 60) -> str:
-    """As much of a value as a message can carry."""
+    """Truncate a value for use in an error message."""
     return value if len(value) <= length_max else value[: length_max - 1] + "…"
 
 
 def guid(path: str, value: str) -> Iterator[Problem]:
     if value:
-        yield from _spelled(path, value, _GUID, "A–Z a–z 0–9 _ -", limits.NAME_BYTES_MAX)
+        yield from _pattern_problems(path, value, _GUID, "A–Z a–z 0–9 _ -", limits.NAME_BYTES_MAX)
     else:
         yield from required(path, value)
 
 
 def domain(path: str, value: str) -> Iterator[Problem]:
-    """Empty is the default domain."""
+    """Validate a domain name. An empty one means the default domain."""
     if value:
-        yield from _spelled(path, value, _DOMAIN, "A–Z a–z 0–9 _ . -", limits.NAME_BYTES_MAX)
+        yield from _pattern_problems(
+            path, value, _DOMAIN, "A–Z a–z 0–9 _ . -", limits.NAME_BYTES_MAX
+        )
 
 
 def plugin_name(path: str, value: str) -> Iterator[Problem]:
-    """Empty is none."""
+    """Validate an optional plugin name."""
     if value:
-        yield from _spelled(path, value, _PLUGIN_NAME, "A–Z a–z 0–9 _ . -", limits.NAME_BYTES_MAX)
+        yield from _pattern_problems(
+            path, value, _PLUGIN_NAME, "A–Z a–z 0–9 _ . -", limits.NAME_BYTES_MAX
+        )
 
 
 def rootfs(path: str, value: str) -> Iterator[Problem]:
@@ -104,7 +108,7 @@ def rootfs(path: str, value: str) -> Iterator[Problem]:
 
 
 def registry_host(path: str, value: str) -> Iterator[Problem]:
-    """As `docker login` takes it."""
+    """Validate a registry's host, in any form that `docker login` accepts."""
     if not value:
         yield from required(path, value)
     elif not is_registry_host(host_of(value)):
@@ -120,7 +124,7 @@ def registry_user(path: str, value: str) -> Iterator[Problem]:
 
 
 def registry_password(path: str, value: str) -> Iterator[Problem]:
-    """Never shows it."""
+    """Validate a registry password. No message shows the value."""
     yield from required(path, value)
     if not value.isprintable():
         yield Problem(path, "contains a control character, such as a line break")
@@ -128,7 +132,7 @@ def registry_password(path: str, value: str) -> Iterator[Problem]:
 
 
 def absolute_path(path: str, value: str) -> Iterator[Problem]:
-    """A directory named without detours, so that it means the same to whoever reads it."""
+    """Validate an absolute path. It must not contain "..", which would make it ambiguous."""
     if not value.startswith("/") or "\0" in value:
         yield Problem(path, f'"{shortened(value)}" is not an absolute path')
     elif ".." in value.split("/"):
@@ -145,14 +149,14 @@ def arguments(path: str, values: Sequence[str]) -> Iterator[Problem]:
 
 
 def argument(path: str, value: str) -> Iterator[Problem]:
-    """What the kernel can hand to a program."""
+    """Validate a string that the kernel must be able to pass to a process."""
     if "\0" in value:
         yield Problem(path, "contains a NUL character")
     yield from at_most_bytes(path, value, limits.ARGUMENT_BYTES_MAX)
 
 
 def user(path: str, value: str) -> Iterator[Problem]:
-    """Empty is root of the container."""
+    """Validate USER[:GROUP]. An empty value means the container's root user."""
     if value and not _USER.fullmatch(value):
         yield Problem(
             path,
@@ -179,7 +183,7 @@ def environment(path: str, variables: Mapping[str, str]) -> Iterator[Problem]:
 
 
 def environment_value(path: str, name: str, value: str) -> Iterator[Problem]:
-    """The kernel counts `NAME=` too."""
+    """Validate the value of a variable. The kernel's size limit includes `NAME=`."""
     if "\0" in value:
         yield Problem(path, "contains a NUL character")
     allowed = limits.ARGUMENT_BYTES_MAX - len(name.encode("utf-8")) - 1
@@ -200,7 +204,9 @@ def placement_tags(path: str, tags: Sequence[str]) -> Iterator[Problem]:
         return
     for number, tag in enumerate(tags):
         here = f"{path}[{number}]"
-        yield from _spelled(here, tag, _TAG, "visible ASCII characters", limits.NAME_BYTES_MAX)
+        yield from _pattern_problems(
+            here, tag, _TAG, "visible ASCII characters", limits.NAME_BYTES_MAX
+        )
     yield from unique(path, tags)
 
 
@@ -210,24 +216,28 @@ def metric_tags(path: str, tags: Mapping[str, str]) -> Iterator[Problem]:
         return
     for name in sorted(tags):
         here = f"{path}.{shortened(name)}"
-        yield from _spelled(here, name, _TAG, "visible ASCII characters", limits.NAME_BYTES_MAX)
+        yield from _pattern_problems(
+            here, name, _TAG, "visible ASCII characters", limits.NAME_BYTES_MAX
+        )
         yield from at_most_bytes(here, tags[name], limits.METRIC_TAG_VALUE_BYTES_MAX)
 
 
 def settings(path: str, given: Mapping[str, str]) -> Iterator[Problem]:
-    """Of a plugin, which knows what they mean."""
+    """Validate the count, names and sizes of a plugin's settings. The plugin interprets them."""
     if len(given) > limits.PLUGIN_SETTINGS_MAX:
         allowed = limits.PLUGIN_SETTINGS_MAX
         yield Problem(path, f"{len(given)} settings, at most {allowed} are allowed")
         return
     for name in sorted(given):
         here = f"{path}.{shortened(name)}"
-        yield from _spelled(here, name, _PLUGIN_NAME, "A–Z a–z 0–9 _ . -", limits.NAME_BYTES_MAX)
+        yield from _pattern_problems(
+            here, name, _PLUGIN_NAME, "A–Z a–z 0–9 _ . -", limits.NAME_BYTES_MAX
+        )
         yield from argument(here, given[name])
 
 
 def unique(path: str, values: Iterable[str | int], member: str = "") -> Iterator[Problem]:
-    """Every value that repeats an earlier one, at its own place."""
+    """Yield a problem for each value that repeats an earlier one, at the path of the duplicate."""
     first: dict[str | int, int] = {}
     for number, value in enumerate(values):
         if value in first:
@@ -244,27 +254,30 @@ def port(path: str, value: int) -> Iterator[Problem]:
 
 
 def port_name(path: str, value: str) -> Iterator[Problem]:
-    """Empty is the port's number."""
+    """Validate a port's name. An empty name defaults to the port's number."""
     if value:
-        yield from _spelled(path, value, _PORT_NAME, "a–z 0–9 _", limits.NAME_BYTES_MAX)
+        yield from _pattern_problems(path, value, _PORT_NAME, "a–z 0–9 _", limits.NAME_BYTES_MAX)
 
 
 def url_path(path: str, value: str) -> Iterator[Problem]:
-    """Empty is "/"."""
+    """Validate a URL path. An empty one means "/"."""
     if value and not _URL_PATH.fullmatch(value):
         yield Problem(path, f'"{shortened(value)}" is not a URL path, like /healthz')
     yield from at_most_bytes(path, value, limits.PATH_BYTES_MAX)
 
 
 def grpc_service(path: str, value: str) -> Iterator[Problem]:
-    """Empty is the server as a whole."""
+    """Validate a gRPC service name. An empty name means the whole server."""
     if value and not _GRPC_SERVICE.fullmatch(value):
         yield Problem(path, f'"{shortened(value)}" is not a gRPC service name, like shop.v1.Cart')
     yield from at_most_bytes(path, value, limits.PATH_BYTES_MAX)
 
 
 def http_url(path: str, value: str) -> Iterator[Problem]:
-    """Empty is none. Where it may lead is decided when it is called: names change their meaning."""
+    """Validate an optional HTTP URL.
+
+    Its destination is checked only when the request is sent, because DNS records can change.
+    """
     if not value:
         return
     yield from at_most_bytes(path, value, limits.URL_BYTES_MAX)
@@ -283,7 +296,7 @@ def http_url(path: str, value: str) -> Iterator[Problem]:
 
 
 def stop_signal(path: str, value: str) -> Iterator[Problem]:
-    """Empty is TERM."""
+    """Validate a signal name. An empty one means TERM."""
     if value and value not in STOP_SIGNALS:
         near = closest(value.upper().removeprefix("SIG"), STOP_SIGNALS)
         hint = f"; did you mean {near}?" if near else ""

@@ -18,42 +18,43 @@ _CHECK = {"interval_ms": 30_000, "failure_threshold": 1}
 _STARTUP_CHECK = {"failure_threshold": 1}
 
 
-def as_completed_now(stored: TaskDefinition, asked: TaskDefinition) -> TaskDefinition:
-    """A stored task as it would be if the same document were stored today."""
-    made = TaskDefinition()
-    made.CopyFrom(stored)
-    if made.start_deadline_ms == START_DEADLINE_MS and not asked.start_deadline_ms:
-        made.ClearField("start_deadline_ms")
-    return made
+def as_completed_now(stored: TaskDefinition, requested: TaskDefinition) -> TaskDefinition:
+    """Return a stored task as it would be if the same document were stored by this release."""
+    result = TaskDefinition()
+    result.CopyFrom(stored)
+    if result.start_deadline_ms == START_DEADLINE_MS and not requested.start_deadline_ms:
+        result.ClearField("start_deadline_ms")
+    return result
 
 
-def is_same_document(stored: LrpDefinition, asked: LrpDefinition) -> bool:
-    """Whether both are one document, completed then and now. `asked` is as a person wrote it.
+def is_same_document(stored: LrpDefinition, requested: LrpDefinition) -> bool:
+    """Return whether both come from the same document, even if the defaults have changed since.
 
-    The number of instances and the autoscaling policy are ignored: they belong to the row.
+    `requested` is the definition as the user wrote it. The number of instances and the autoscaling
+    policy are ignored, because they belong to the row.
     """
-    then, now = LrpDefinition(), LrpDefinition()
-    then.CopyFrom(stored)
-    now.CopyFrom(asked)
-    _clear_former(then.check_definition, now.check_definition)
-    if is_same_image(then.rootfs, now.rootfs):
-        now.rootfs = then.rootfs
-    for each in (then, now):
+    old, new = LrpDefinition(), LrpDefinition()
+    old.CopyFrom(stored)
+    new.CopyFrom(requested)
+    _clear_former(old.check_definition, new.check_definition)
+    if is_same_image(old.rootfs, new.rootfs):
+        new.rootfs = old.rootfs
+    for each in (old, new):
         each.ClearField("instances")
         each.ClearField("autoscale")
         fill_defaults(each)
-    return then == now
+    return old == new
 
 
-def _clear_former(then: CheckDefinition, now: CheckDefinition) -> None:
-    _clear(then.checks, now.checks, _CHECK)
-    _clear(then.readiness_checks, now.readiness_checks, _CHECK)
-    _clear(then.startup_checks, now.startup_checks, _STARTUP_CHECK)
+def _clear_former(old: CheckDefinition, new: CheckDefinition) -> None:
+    _clear(old.checks, new.checks, _CHECK)
+    _clear(old.readiness_checks, new.readiness_checks, _CHECK)
+    _clear(old.startup_checks, new.startup_checks, _STARTUP_CHECK)
 
 
-def _clear(then: Iterable[Message], now: Iterable[Message], former: dict[str, int]) -> None:
-    """Take back what was filled in for fields that the document leaves out."""
-    for stored, asked in zip(then, now, strict=False):
+def _clear(old: Iterable[Message], new: Iterable[Message], former: dict[str, int]) -> None:
+    """Clear the stored fields that have a former default and that the document omits."""
+    for stored, requested in zip(old, new, strict=False):
         for name, value in former.items():
-            if getattr(stored, name) == value and not asked.HasField(name):
+            if getattr(stored, name) == value and not requested.HasField(name):
                 stored.ClearField(name)

@@ -44,7 +44,7 @@ def parse_device(text: str) -> HostDevice:
 
 
 def new_device(host_path: str, path: str, permissions: str) -> HostDevice:
-    """Defaults are left out, so that two spellings of one device make the same definition."""
+    """Build a device without its default values, so that equivalent spellings compare equal."""
     return HostDevice(
         host_path=host_path,
         path="" if path == host_path else path,

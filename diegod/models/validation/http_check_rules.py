@@ -13,7 +13,7 @@ _HOST = re.compile(r"(?:[A-Za-z0-9_.-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\])(?::[0-9]{
 _HEADER_NAME = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]{1,128}")
 _HEADER_VALUE = re.compile(r"[ -~]*")
 _OWN_HEADERS = ("connection", "content-length", "transfer-encoding", "upgrade")
-#: What `lrp show` prints instead of a value.
+#: The placeholder that `lrp show` prints instead of a value.
 _REDACTED = "(hidden)"
 
 

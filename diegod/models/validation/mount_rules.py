@@ -16,9 +16,9 @@ DEFAULT_TMPFS_MODE = "1777"
 
 _ID_MAX = 2**31 - 1  # as in Docker
 _MODE = re.compile(r"[0-7]{3,4}")
-_FOLDER_NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]*")
-#: The kernel's own: what is put there would be hidden, or hide what every program needs.
-_OF_THE_KERNEL = ("dev", "proc", "sys")
+_DIRECTORY_NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]*")
+#: The kernel's directories. A mount there would be hidden, or hide files that processes need.
+_KERNEL_DIRECTORIES = ("dev", "proc", "sys")
 _SHARED_MEMORY = "/dev/shm"  # noqa: S108 - nothing is written there
 
 
@@ -33,7 +33,7 @@ def volume_mounts(path: str, mounts: Sequence[VolumeMount]) -> Iterator[Problem]
 
 
 def place_of(path: str) -> str:
-    """One spelling for all that mean the same folder."""
+    """Normalize a path: remove repeated slashes, "." components and a final slash."""
     return "/" + "/".join(part for part in path.split("/") if part not in ("", "."))
 
 
@@ -114,8 +114,8 @@ def can_mount_at(path: str) -> bool:
 
 
 def is_folder_name(value: str) -> bool:
-    """What a cell's settings may call a folder of its host."""
-    return _FOLDER_NAME.fullmatch(value) is not None
+    """Return whether this is a valid name for a host directory in a cell's settings."""
+    return _DIRECTORY_NAME.fullmatch(value) is not None
 
 
 def mount_point(path: str, value: str) -> Iterator[Problem]:
@@ -129,7 +129,7 @@ def mount_point(path: str, value: str) -> Iterator[Problem]:
         yield Problem(path, "cannot mount over the root directory: use a directory below /")
     elif place == _SHARED_MEMORY:
         yield Problem(path, "is always mounted: set its size with container.shm_mb")
-    elif top in _OF_THE_KERNEL:
+    elif top in _KERNEL_DIRECTORIES:
         yield Problem(path, f"/{top} is reserved for the kernel: use another directory")
 
 

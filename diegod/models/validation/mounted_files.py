@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from diegod.models import limits
 from diegod.models.errors import Problem
 from diegod.models.validation import field_rules as rules
-from diegod.models.validation.secret_rules import file_mode, file_path, place_of_file
+from diegod.models.validation.secret_rules import file_mode, file_path, path_components
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 
 DEFAULT_FILE_MODE = "0444"
@@ -18,7 +18,7 @@ def mounted_files(path: str, definition: TaskDefinition | LrpDefinition) -> Iter
         yield Problem(path, f"{len(files)} files, at most {allowed} are allowed")
         return
     taken = {
-        place_of_file(each.path): f"secrets[{number}]"
+        path_components(each.path): f"secrets[{number}]"
         for number, each in enumerate(definition.secrets)
         if each.path
     }
@@ -27,7 +27,7 @@ def mounted_files(path: str, definition: TaskDefinition | LrpDefinition) -> Iter
         yield from rules.required(f"{here}.path", file.path)
         if file.path:
             yield from file_path(f"{here}.path", file.path)
-            place = place_of_file(file.path)
+            place = path_components(file.path)
             if place in taken:
                 yield Problem(f"{here}.path", f"is already used by {taken[place]}")
             taken.setdefault(place, here)

@@ -52,7 +52,7 @@ def is_ipv4_address(text: str) -> bool:
 
 
 def address_problems(path: str, addresses: Sequence[str]) -> Iterator[Problem]:
-    """Cells write a machine's addresses into their firewall rules."""
+    """Validate a machine's addresses, which cells write into their firewall rules."""
     if len(addresses) > HOST_ADDRESSES_MAX:
         yield Problem(path, f"has more than {HOST_ADDRESSES_MAX} entries")
     elif not all(map(_is_address, addresses)):
@@ -81,7 +81,7 @@ def _subnet_problems(path: str, subnet: ContainerSubnet) -> Iterator[Problem]:
 
 
 def _is_address(text: str) -> bool:
-    """An IPv6 scope, which follows "%", can be any text."""
+    """Return whether this is an IP address without an IPv6 scope. Any text can follow "%"."""
     try:
         ip_address(text)
     except ValueError:

@@ -21,7 +21,7 @@ from diegod.v1.definition_pb2 import (
 
 _HOST, _NONE, _SHARED = ContainerOptions.HOST, ContainerOptions.NONE, ContainerOptions.SHARED
 _NO_NETWORK = "the container has no network"
-_OF_OWNER = "set it on the LRP in network_of, whose network this container uses"
+_SET_ON_OWNER = "set it on the LRP in network_of, whose network this container uses"
 #: Mode -> the fields that cannot be combined with it, each with the reason.
 _EXCLUDED = {
     _HOST: {
@@ -32,7 +32,7 @@ _EXCLUDED = {
     _NONE: dict.fromkeys(("ports", "published_ports", "networks"), _NO_NETWORK),
     _SHARED: dict.fromkeys(
         ("ports", "published_ports", "networks", "egress_rules", "extra_hosts", "hostname"),
-        _OF_OWNER,
+        _SET_ON_OWNER,
     ),
 }
 

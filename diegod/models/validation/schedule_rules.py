@@ -11,12 +11,12 @@ from diegod.models.validation import field_rules as rules
 from diegod.v1.definition_pb2 import TaskParameter, TaskScheduleDefinition
 from diegod.v1.record_pb2 import TaskSchedule
 
-#: Where a dispatched task finds what it was dispatched with.
+#: The environment variable in which a dispatched task receives its payload.
 PAYLOAD_VARIABLE = "DIEGOD_DISPATCH_PAYLOAD"
 
 
 def schedule(definition: TaskScheduleDefinition) -> Iterator[Problem]:
-    """Of everything but the task."""
+    """Validate a schedule, except for the definitions of its tasks."""
     yield from rules.guid("name", definition.name)
     yield from rules.at_most_bytes("name", definition.name, limits.SCHEDULE_NAME_BYTES_MAX)
     yield from rules.domain("domain", definition.domain)
@@ -74,7 +74,7 @@ def _parameter(
 def given(
     row: TaskSchedule, parameters: Mapping[str, str], payload: bytes
 ) -> tuple[dict[str, str], list[Problem]]:
-    """The environment variables of a dispatched task; and all that is wrong with what was given."""
+    """Return the environment variables of a dispatched task, and the problems of the request."""
     known = {parameter.name: parameter for parameter in row.parameters}
     found = [*_unknown(known, parameters), *_missing(known, parameters), *_payload(payload)]
     values = {name: each.default_value for name, each in known.items() if not each.required}
@@ -84,18 +84,18 @@ def given(
     return values, found
 
 
-def _unknown(known: Mapping[str, TaskParameter], given: Mapping[str, str]) -> Iterator[Problem]:
+def _unknown(known: Mapping[str, TaskParameter], values: Mapping[str, str]) -> Iterator[Problem]:
     names = ", ".join(known) or "none"
-    for name in sorted(given):
+    for name in sorted(values):
         path = f"parameters.{rules.shortened(name)}"
         if name not in known:
             yield Problem(path, f"is not a parameter of this schedule (its parameters: {names})")
-        yield from rules.environment_value(path, name, given[name])
+        yield from rules.environment_value(path, name, values[name])
 
 
-def _missing(known: Mapping[str, TaskParameter], given: Mapping[str, str]) -> Iterator[Problem]:
+def _missing(known: Mapping[str, TaskParameter], values: Mapping[str, str]) -> Iterator[Problem]:
     for name, parameter in known.items():
-        if parameter.required and name not in given:
+        if parameter.required and name not in values:
             yield Problem(f"parameters.{name}", "is required")
 
 

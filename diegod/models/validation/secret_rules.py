@@ -14,13 +14,13 @@ from diegod.v1.definition_pb2 import LrpDefinition, SecretReference, TaskDefinit
 
 DEFAULT_MODE = "0400"
 _MODE = re.compile(r"0?[0-7]{3}")
-#: What the kernel shows there can't be hidden by a file.
-_OF_KERNEL = (("proc",), ("sys",))
+#: The kernel's directories, in which no file can be mounted.
+_KERNEL_DIRECTORIES = (("proc",), ("sys",))
 
 
-#: The domain of what routers share: certificates for HTTPS, and their ACME account.
+#: The domain of the secrets that routers share: HTTPS certificates, and their ACME account.
 CERTIFICATES = "router.certificates"
-#: The domain of what machines tell one another of their encrypted network: public keys alone.
+#: The domain in which machines publish their public keys for the encrypted network.
 MESH = "network.mesh"
 
 
@@ -30,21 +30,21 @@ def secret_name(path: str, value: str) -> Iterator[Problem]:
 
 
 def secret_key(path: str, value: str) -> Iterator[Problem]:
-    """It may become the name of a file."""
+    """Validate a secret's key, which can become a file name."""
     yield from secret_name(path, value)
     if value in (".", ".."):
         yield Problem(path, f'"{value}" is not a valid file name')
 
 
 def secret_values(path: str, values: Mapping[str, bytes]) -> Iterator[Problem]:
-    """Never shows one."""
+    """Validate the keys and the size of a secret. No message shows a value."""
     for key in sorted(values):
         yield from secret_key(f"{path}.{rules.shortened(key)}", key)
     yield from _size(path, values)
 
 
 def too_large(values: Mapping[str, bytes]) -> str:
-    """Why a secret can't have all of these; empty: it can."""
+    """Return why these values exceed the limits of a secret, or "" if they fit."""
     return next((problem.message for problem in _size("", values)), "")
 
 
@@ -64,14 +64,14 @@ def secret_references(path: str, definition: TaskDefinition | LrpDefinition) -> 
         return
     for number, reference in enumerate(references):
         yield from secret_reference(f"{path}[{number}]", reference)
-    yield from _changes(path, definition)
+    yield from _on_change(path, definition)
     yield from _variables(path, definition)
-    yield from _places(path, references)
-    yield from _under_folders(path, definition)
+    yield from _overlapping_paths(path, references)
+    yield from _mount_conflicts(path, definition)
 
 
 def secret_reference(path: str, reference: SecretReference) -> Iterator[Problem]:
-    """What is wrong with one by itself."""
+    """Validate one reference, without checking for conflicts with other fields."""
     yield from secret_name(f"{path}.name", reference.name)
     if reference.key:
         yield from secret_key(f"{path}.key", reference.key)
@@ -99,12 +99,12 @@ def _file(path: str, reference: SecretReference) -> Iterator[Problem]:
 
 
 def file_path(path: str, value: str) -> Iterator[Problem]:
-    """Where a container may be given a file."""
+    """Validate the path at which a file is mounted into a container."""
     yield from rules.absolute_path(path, value)
-    place = place_of_file(value)
+    place = path_components(value)
     if not place:
         yield Problem(path, "cannot be the root directory: use a path below /")
-    if place[:1] in _OF_KERNEL:
+    if place[:1] in _KERNEL_DIRECTORIES:
         yield Problem(path, f'"{rules.shortened(value)}" is reserved for the kernel')
 
 
@@ -113,7 +113,7 @@ def file_mode(path: str, value: str) -> Iterator[Problem]:
         yield Problem(path, f'"{rules.shortened(value)}" is not an octal mode, like {DEFAULT_MODE}')
 
 
-def _changes(path: str, definition: TaskDefinition | LrpDefinition) -> Iterator[Problem]:
+def _on_change(path: str, definition: TaskDefinition | LrpDefinition) -> Iterator[Problem]:
     for number, reference in enumerate(definition.secrets):
         here, changes = f"{path}[{number}].on_change", SecretReference.OnChange
         if reference.on_change not in changes.values():
@@ -129,7 +129,7 @@ def _changes(path: str, definition: TaskDefinition | LrpDefinition) -> Iterator[
 
 
 def _variables(path: str, definition: TaskDefinition | LrpDefinition) -> Iterator[Problem]:
-    """One name, one value: which of two would count is nothing to be remembered."""
+    """Reject a variable that is set twice, so that users need not know a rule of precedence."""
     taken = dict.fromkeys(definition.environment_variables, "environment_variables")
     for place, run in programs(definition):
         taken |= dict.fromkeys(run.env, f"{place}.env")
@@ -140,12 +140,12 @@ def _variables(path: str, definition: TaskDefinition | LrpDefinition) -> Iterato
         taken.setdefault(name, here)
 
 
-def _places(path: str, references: Sequence[SecretReference]) -> Iterator[Problem]:
+def _overlapping_paths(path: str, references: Sequence[SecretReference]) -> Iterator[Problem]:
     seen: dict[tuple[str, ...], int] = {}
     for number, reference in enumerate(references):
         if not reference.path:
             continue
-        place = _place(reference)
+        place = _reference_components(reference)
         for other, first in seen.items():
             if place[: len(other)] == other[: len(place)]:
                 yield Problem(f"{path}[{number}].path", f"overlaps with {path}[{first}].path")
@@ -153,24 +153,24 @@ def _places(path: str, references: Sequence[SecretReference]) -> Iterator[Proble
         seen.setdefault(place, number)
 
 
-def _under_folders(path: str, definition: TaskDefinition | LrpDefinition) -> Iterator[Problem]:
-    """A file may lie in a folder of the container, and not in its place."""
+def _mount_conflicts(path: str, definition: TaskDefinition | LrpDefinition) -> Iterator[Problem]:
+    """Reject a secret file at or above a mount's path. A file inside a mount is allowed."""
     for number, reference in enumerate(definition.secrets):
-        place = _place(reference)
+        place = _reference_components(reference)
         for other, mount in enumerate(definition.volume_mounts):
-            if place and reference.key and place == place_of_file(mount.path)[: len(place)]:
+            if place and reference.key and place == path_components(mount.path)[: len(place)]:
                 yield Problem(
                     f"{path}[{number}].path",
                     f"is a file where volume_mounts[{other}] needs a directory",
                 )
 
 
-def _place(reference: SecretReference) -> tuple[str, ...]:
-    return place_of_file(reference.path)
+def _reference_components(reference: SecretReference) -> tuple[str, ...]:
+    return path_components(reference.path)
 
 
-def place_of_file(path: str) -> tuple[str, ...]:
-    """The folders on its way, and itself."""
+def path_components(path: str) -> tuple[str, ...]:
+    """Return the components of a path, without empty ones and "."."""
     return tuple(part for part in path.split("/") if part not in ("", "."))
 
 

@@ -5,7 +5,7 @@ OPTION = "subfolder"
 
 
 def subfolder_problem(text: str) -> str:
-    """Why this can't be a directory in the share; empty if it can."""
+    """Return why this is not a valid directory in the share, or "" if it is valid."""
     if "\0" in text:
         return f"{OPTION}: contains a NUL character"
     if text.startswith("/") or ".." in text.split("/"):

@@ -47,7 +47,7 @@ def _unavailable(path: str, update: UpdatePolicy) -> Iterator[Problem]:
 
 
 def _canaries(path: str, update: UpdatePolicy) -> Iterator[Problem]:
-    """More than there are instances means all of them: scaling down must not make it illegal."""
+    """Validate `canaries`. It may exceed `instances`, so that scaling down cannot invalidate it."""
     if update.canaries and update.strategy == UpdatePolicy.RECREATE:
         yield Problem(
             path, "cannot be used with strategy RECREATE, which stops all instances first"
@@ -62,7 +62,7 @@ def _canary_percent(path: str, update: UpdatePolicy) -> Iterator[Problem]:
 
 
 def _progress_deadline(path: str, update: UpdatePolicy) -> Iterator[Problem]:
-    """It must leave room for an instance to be healthy for as long as it has to be."""
+    """Validate `progress_deadline_ms`, which must be at least `min_healthy_ms`."""
     if not update.HasField("progress_deadline_ms"):
         return
     lowest = max(limits.PROGRESS_DEADLINE_MS_MIN, min(update.min_healthy_ms, _LONGEST))

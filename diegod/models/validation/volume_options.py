@@ -29,7 +29,7 @@ def volume_problems(volume: VolumeDefinition) -> Iterator[Problem]:
 
 
 def option_problems(size_mb: int, replicas: int, max_loss_ms: int) -> Iterator[Problem]:
-    """A value of 0 is not set."""
+    """Validate the size and the replication options. A value of 0 means that it is not set."""
     yield from rules.between("size_mb", size_mb or 1, 1, limits.DISK_MB_MAX)
     yield from rules.between("replicas", replicas or 1, 1, limits.VOLUME_REPLICAS_MAX)
     if max_loss_ms and (problem := max_loss_problem(max_loss_ms)):
@@ -48,7 +48,7 @@ def max_loss_problem(max_loss_ms: int) -> str:
 
 
 def conversion_size_problem(volume: Volume) -> str:
-    """A plain volume can exceed its size, which a conversion starts to enforce."""
+    """Return an error if a plain volume exceeds its size, which replication enforces, or ""."""
     used_mb = max((f.used_mb for f in volume.folders if not f.replication.active), default=0)
     if used_mb <= volume.size_mb:
         return ""

@@ -1,4 +1,4 @@
-"""Random definitions that admission takes: every field of the message may be given or left out."""
+"""Hypothesis strategies for valid definitions, in which each optional field is set or omitted."""
 
 from hypothesis import strategies as st
 
@@ -23,10 +23,10 @@ from diegod.v1.definition_pb2 import (
 )
 
 NAMES = st.from_regex(r"[A-Za-z][A-Za-z0-9_-]{0,10}", fullmatch=True)
-#: None of them is the name of something to depend on.
+#: The prefix prevents a guid from matching the name of a dependency.
 _GUIDS = NAMES.map(lambda name: f"guid-{name}")
 _LOWER = st.from_regex(r"[a-z][a-z0-9_]{0,8}", fullmatch=True)
-#: What YAML would take for something else is what a person writes sooner or later.
+#: Strings that users will write, and that YAML could misread.
 TEXTS = st.sampled_from(["", "no", "1.10", "0123", "a: #b", "“done”", "two\nlines\n", " x ", "~"])
 _VARIABLES = st.dictionaries(st.from_regex(r"[A-C][A-Z_]{0,6}", fullmatch=True), TEXTS, max_size=3)
 _PATHS = st.sampled_from(["/", "/data", "/a b"])
@@ -161,7 +161,7 @@ def lrps(draw: st.DrawFn) -> LrpDefinition:
         ports=ports,
         **given,
     )
-    if lrp.mode == LrpDefinition.GLOBAL:  # one a cell: no number, and no cell of its own
+    if lrp.mode == LrpDefinition.GLOBAL:  # GLOBAL excludes `instances` and `placement.cell_id`
         lrp.ClearField("instances")
         lrp.placement.cell_id = ""
     if lrp.update.strategy == UpdatePolicy.RECREATE:

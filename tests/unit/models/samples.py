@@ -27,7 +27,7 @@ def an_lrp(**changes: object) -> LrpDefinition:
 
 
 def a_full_task() -> TaskDefinition:
-    """Every field there is, none at its default."""
+    """Return a task whose common fields are all set to values other than their defaults."""
     run = RunAction(path="/bin/report", args=["--out", "1.10"], dir="/data", user="app")
     run.env["LANG"] = "C"
     return TaskDefinition(
@@ -77,7 +77,7 @@ def a_schedule(**changes: object) -> TaskScheduleDefinition:
 
 
 def a_full_schedule() -> TaskScheduleDefinition:
-    """Every field there is, none at its default."""
+    """Return a schedule whose common fields are all set to values other than their defaults."""
     task = a_full_task()
     task.ClearField("task_guid")
     return a_schedule(
@@ -92,7 +92,7 @@ def a_full_schedule() -> TaskScheduleDefinition:
 
 
 def a_full_lrp() -> LrpDefinition:
-    """Every field there is, none at its default."""
+    """Return an LRP whose common fields are all set to values other than their defaults."""
     lrp = an_lrp(
         process_guid="web",
         domain="shop",

@@ -1,4 +1,4 @@
-"""`public` and `automatic_hostname` change in place, and the settings that belong to them."""
+"""In-place changes to `public` and `automatic_hostname`, and the related cluster settings."""
 
 import pytest
 
@@ -19,12 +19,12 @@ def web(port, **fields):
 
 @pytest.mark.parametrize("before", [{}, {"public": True}, {"public": False}])
 @pytest.mark.parametrize("after", [{}, {"public": True}, {"public": False}])
-def test_no_instance_is_replaced(before, after):
+def test_changing_exposure_does_not_replace_instances(before, after):
     stored = web({"container_port": 80, **before})
-    asked = web({"container_port": 80, **after}, automatic_hostname=True)
-    assert changed_in_place(stored, asked) == asked
+    requested = web({"container_port": 80, **after}, automatic_hostname=True)
+    assert changed_in_place(stored, requested) == requested
     row = DesiredLrp(domain="default", instances=1, version=3, definition=stored)
-    assert plan(row, [], asked).version == 3
+    assert plan(row, [], requested).version == 3
     assert changed_in_place(stored, web({"container_port": 81, **after})) is None
 
 
@@ -32,7 +32,7 @@ def test_no_instance_is_replaced(before, after):
     ("address", "is_public"),
     [("10.0.0.1", False), ("100.64.0.1", False), ("fd00::1", False), ("203.0.113.7", True)],
 )
-def test_public_addresses(address, is_public):
+def test_public_addresses_are_distinguished_from_private_ones(address, is_public):
     assert has_public_address(["192.168.1.2", address]) is is_public
 
 
@@ -46,5 +46,5 @@ def test_public_addresses(address, is_public):
         ("host-port-clients", "fe80::1%}; flush ruleset", False),
     ],
 )
-def test_values_of_the_settings(key, value, is_valid):
+def test_exposure_setting_values_are_validated(key, value, is_valid):
     assert bool([*change_problems(key, "", (), [value], is_set=True)]) is not is_valid

@@ -22,7 +22,7 @@ def backup(number: int, **fields) -> VolumeBackup:
         ({"problem": "unreachable", "attempted_at": {"seconds": 1000}}, 1600),
     ],
 )
-def test_the_next_backup(state, due_s):
+def test_due_time_depends_on_the_last_backup_and_destination(state, due_s):
     assert due_at(VolumeFolder(backup=state), "here", BackupPolicy(every_h=1)) == due_s
 
 
@@ -45,6 +45,6 @@ def test_a_refill_ignores_other_data_and_rehearsal_clusters():
 @pytest.mark.parametrize(
     "backups", [[], [backup(1, generation="h")], [backup(1), backup(2, consistent=False)]]
 )
-def test_without_a_safe_choice_the_user_decides(backups):
+def test_refill_without_a_safe_backup_fails_with_the_recover_command(backups):
     with pytest.raises(OffsiteVolumeError, match="diegod volume recover data --index 2 --empty"):
         choose(backups, Volume(name="data"), VolumeFolder(folder_id="g", index=2), "prod")

@@ -56,7 +56,7 @@ def test_credentials_are_required_and_other_variables_are_rejected():
     assert fields_with_problems("/a", environment=["RESTIC_PASSWORD_COMMAND=id"]) == {"environment"}
 
 
-def test_no_address_adds_options_to_ssh():
+def test_accepted_sftp_address_cannot_inject_ssh_options():
     randomness = random.Random(1)
     for _ in range(2000):
         address = randomness.choice(VALID)

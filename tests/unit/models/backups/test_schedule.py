@@ -19,7 +19,9 @@ NOW, HOUR = 1_800_000_000, 3600
         (-999 * HOUR, -999 * HOUR, True, False),
     ],
 )
-def test_due_and_overdue(verified_ago, attempted_ago, due, overdue):
+def test_backup_is_due_after_one_interval_and_overdue_after_two(
+    verified_ago, attempted_ago, due, overdue
+):
     state = BackupState()
     state.verified_backup_at.seconds = NOW - verified_ago
     state.attempted_at.seconds = NOW - attempted_ago
@@ -34,12 +36,12 @@ def test_the_newest_and_the_weekly_backups_remain():
 
 @pytest.mark.parametrize("key", ["backup.keep", "backup.every_h"])
 @pytest.mark.parametrize("value", ["0", "-1", "nan", "inf", "6h", ""])
-def test_invalid_settings(key, value):
+def test_invalid_backup_setting_is_rejected(key, value):
     with pytest.raises(ValueError, match="must be"):
         NORMALIZERS[key](value)
 
 
-def test_a_damaged_backup_displaces_no_intact_one():
+def test_damaged_backup_does_not_displace_an_intact_one():
     policy, taken = BackupPolicy(keep=2, keep_weekly=0), {"a": 1, "b": 2, "c": 3, "d": 4}
     assert sorted(policy.expired(taken, "d")) == ["a", "b"]
     assert sorted(policy.expired(taken, "d", damaged=["a", "c"])) == ["a"]

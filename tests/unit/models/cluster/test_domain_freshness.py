@@ -1,4 +1,4 @@
-"""What is fresh, and which instances only wait for that."""
+"""Domain freshness, and the instances that are retained only because their domain is stale."""
 
 import pytest
 
@@ -26,7 +26,7 @@ def until(seconds: int, ttl_s: int = 60) -> Domain:
         ("shop", until(100), False),
     ],
 )
-def test_freshness(name: str, row: Domain | None, fresh: bool) -> None:
+def test_domain_is_fresh_until_its_ttl_expires(name: str, row: Domain | None, fresh: bool) -> None:
     assert is_fresh(name, row, 100 * SECOND) == fresh
 
 
@@ -48,7 +48,7 @@ def lrp(**fields: object) -> DesiredLrp:
         (lrp(mode=LrpDefinition.GLOBAL, stopped=True), 7, 11, True),
     ],
 )
-def test_only_what_nobody_asked_to_go_waits(
+def test_undesired_instance_waits_unless_its_removal_was_requested(
     desired: DesiredLrp | None, index: int, adopted: int, waits: bool
 ) -> None:
     row = ActualLrp(process_guid="web", index=index, adopted_revision=adopted)

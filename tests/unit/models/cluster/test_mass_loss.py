@@ -1,4 +1,4 @@
-"""A mass loss, of plain values. How it holds repairs up: tests/unit/scheduler/core."""
+"""Detection of a mass loss. tests/unit/scheduler/core tests how it delays repairs."""
 
 import pytest
 
@@ -18,15 +18,15 @@ def lost_at(*moments: float) -> list[tuple[float, str]]:
         (lost_at(100, 100), 1, 100, (2, 3, 400, ("c0", "c1"))),
         (lost_at(100, 100), 1, 399.9, (2, 3, 400, ("c0", "c1"))),
         (lost_at(100, 100), 1, 400, None),  # the hold is over
-        (lost_at(100, 100), 2, 100, None),  # half of them is not more than half
-        (lost_at(100), 0, 100, None),  # of fewer than three
+        (lost_at(100, 100), 2, 100, None),  # exactly half of the cells are lost
+        (lost_at(100), 0, 100, None),  # the cluster has fewer than three cells
         (lost_at(90, 100), 1, 100, (2, 3, 400, ("c0", "c1"))),  # within one lease
-        (lost_at(89, 100), 1, 100, None),  # one after the other
-        (lost_at(0, 100, 100), 1, 100, (2, 3, 400, ("c1", "c2"))),  # c0 has long been away
-        (lost_at(100, 100, 150), 0, 150, (2, 3, 400, ("c0", "c1"))),  # c2 was there still
+        (lost_at(89, 100), 1, 100, None),  # more than one lease apart
+        (lost_at(0, 100, 100), 1, 100, (2, 3, 400, ("c1", "c2"))),  # c0 was lost long before
+        (lost_at(100, 100, 150), 0, 150, (2, 3, 400, ("c0", "c1"))),  # c2 was still present
     ],
 )
-def test_which_losses_are_one(
+def test_losing_most_cells_within_one_lease_is_a_mass_loss(
     missing: list[tuple[float, str]],
     present: int,
     now: float,

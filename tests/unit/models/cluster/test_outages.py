@@ -1,4 +1,4 @@
-"""What is left of a deadline when the cluster stood still."""
+"""Cluster outages extend deadlines."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -8,18 +8,18 @@ from diegod.models.cluster.outages import Standstill, deadline
 HOURS = 3600.0
 
 
-def test_a_standstill_counts_for_nothing() -> None:
+def test_outage_extends_a_deadline_by_its_duration() -> None:
     night = Standstill(1010.0, 1010.0 + 8 * HOURS)
     assert deadline(1000.0, 60.0, [night]) == 1060.0 + 8 * HOURS
-    assert deadline(1000.0, 5.0, [night]) == 1005.0  # was over before it
+    assert deadline(1000.0, 5.0, [night]) == 1005.0  # the deadline passed before the outage
 
 
-def test_only_the_part_behind_its_beginning_counts() -> None:
+def test_outage_time_before_the_start_does_not_extend_a_deadline() -> None:
     assert deadline(2000.0, 60.0, [Standstill(1000.0, 1500.0)]) == 2060.0
     assert deadline(1400.0, 60.0, [Standstill(1000.0, 1500.0)]) == 1560.0
 
 
-def test_without_an_end_it_has_none() -> None:
+def test_infinite_deadline_stays_infinite() -> None:
     assert deadline(1000.0, float("inf"), [Standstill(1010.0, 1020.0)]) == float("inf")
 
 
@@ -29,8 +29,10 @@ def test_without_an_end_it_has_none() -> None:
     st.integers(0, 300),
 )
 @settings(derandomize=True, deadline=None, max_examples=200)
-def test_it_has_run_for_its_time_and_no_longer(steps: list[int], since: int, after: int) -> None:
-    """Counted second by second."""
+def test_uptime_until_the_deadline_equals_the_timeout(
+    steps: list[int], since: int, after: int
+) -> None:
+    """The expected uptime is counted second by second."""
     edges = [sum(steps[: number + 1]) for number in range(len(steps) // 2 * 2)]
     standstills = [
         Standstill(*pair) for pair in zip(edges[::2], edges[1::2], strict=True) if pair[0] < pair[1]

@@ -10,7 +10,7 @@ def test_one_round_of_all_cells_covers_each_cell():
     assert sorted(chosen) == sorted(CELLS * 2)
 
 
-def test_rounds_stay_small_while_everything_fails():
+def test_round_size_stays_bounded_while_all_probes_fail():
     failures, seen = ProbeFailures(), set()
     for number in range(1, 26):
         chosen = failures.choose(CELLS, 4)

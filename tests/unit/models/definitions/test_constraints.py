@@ -1,4 +1,4 @@
-"""What constraints mean, and what is said about those that mean nothing."""
+"""Parsing and evaluation of placement constraints, and the errors for invalid ones."""
 
 import pytest
 
@@ -45,12 +45,12 @@ CELL = attributes_of(
         ("tag.gpu >= 1", False),
     ],
 )
-def test_it_holds_or_not(text: str, holds: bool) -> None:
+def test_constraint_is_evaluated_against_cell_attributes(text: str, holds: bool) -> None:
     assert parsed(text).holds(CELL) is holds
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         ("", "is not a valid constraint"),
         ("zone", "is not a valid constraint"),
@@ -62,15 +62,15 @@ def test_it_holds_or_not(text: str, holds: bool) -> None:
         ("os_version >= new", '"new" is not a version number'),
     ],
 )
-def test_what_means_nothing_is_refused(text: str, said: str) -> None:
-    with pytest.raises(ValueError, match=said.replace("?", r"\?")):
+def test_invalid_constraint_is_rejected_with_a_reason(text: str, message: str) -> None:
+    with pytest.raises(ValueError, match=message.replace("?", r"\?")):
         parsed(text)
 
 
-def test_every_problem_has_its_place() -> None:
-    wish = Preference(constraint="x", weight=0)
+def test_each_problem_has_its_field_path() -> None:
+    preference = Preference(constraint="x", weight=0)
     found = placement_constraints(
-        "placement", Placement(constraints=["zone = a", "?"], preferences=[wish])
+        "placement", Placement(constraints=["zone = a", "?"], preferences=[preference])
     )
     assert [problem.path for problem in found] == [
         "placement.constraints[1]",
@@ -80,17 +80,17 @@ def test_every_problem_has_its_place() -> None:
 
 
 @pytest.mark.parametrize("text", ["zone == z1", 'zone = "z1"', "zone=='z1'"])
-def test_equal_as_other_tools_write_it(text):
+def test_double_equals_and_quoted_values_are_accepted(text):
     assert parsed(text) == parsed("zone = z1")
 
 
 @pytest.mark.parametrize("values", ["z1 z2", "(z1,z2)", '["z1", "z2"]', "[ z1, z2 ]"])
-def test_lists_as_other_tools_write_them(values):
+def test_lists_with_spaces_brackets_or_quotes_are_accepted(values):
     assert parsed(f"zone in {values}") == parsed("zone in z1, z2")
 
 
 def test_a_tag_may_have_several_values():
     attributes = attributes_of(Cell(optional_placement_tags=["disk=ssd", "disk=hdd"]))
-    asked = ["= ssd", "= hdd", "in ssd, x", "!= tape", "= tape", "!= ssd", "not in hdd"]
-    held = [parsed(f"tag.disk {each}").holds(attributes) for each in asked]
-    assert held == [True] * 4 + [False] * 3
+    conditions = ["= ssd", "= hdd", "in ssd, x", "!= tape", "= tape", "!= ssd", "not in hdd"]
+    results = [parsed(f"tag.disk {each}").holds(attributes) for each in conditions]
+    assert results == [True] * 4 + [False] * 3

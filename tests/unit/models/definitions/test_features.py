@@ -1,4 +1,4 @@
-"""Which features work uses, and which routes an older router is sent."""
+"""The features that a workload uses, and the route fields that an older router would ignore."""
 
 import re
 import zipfile
@@ -12,7 +12,7 @@ from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, TaskDefinition
 
 RELEASES = Path(__file__).parents[3] / "releases"
 #: Fields since format 3 on which no cell and no router acts.
-OF_THE_CONTROL_PLANE = {
+CONTROL_PLANE_FIELDS = {
     *("TaskDefinition.array", "ArrayDefinition.indexes", "ArrayDefinition.max_running"),
     *("DomainQuota.max_priority", "UpdatePolicy.max_crashes"),
     *("UpdatePolicy.allow_standbys", "Dependency.optional"),
@@ -127,11 +127,11 @@ OPTIONAL_FOR_CELLS = {"LrpDefinition.resolve_to_self", "LrpDefinition.dns_mode"}
         ),
     ],
 )
-def test_the_features_of_a_definition(definition, used):
+def test_used_by_lists_the_features_that_a_definition_needs(definition, used):
     assert features.used_by(definition) == used
 
 
-def test_the_route_fields_that_a_router_would_ignore():
+def test_route_fields_that_a_router_would_ignore_are_listed():
     fields = ["port", "proxy_protocol", "sticky"]
     assert features.unsupported_fields(fields, features.ROUTER_FEATURES) == []
     assert features.unsupported_fields(fields, features.of_router([])) == ["sticky"]
@@ -151,5 +151,5 @@ def test_each_new_field_of_a_definition_has_a_feature_or_needs_none():
         for field in message.fields
         if not re.search(rf"\b{field.name} = {field.number}\b", bodies.get(name, ""))
     }
-    assert new == OF_THE_CONTROL_PLANE | OPTIONAL_FOR_CELLS | set(WITH_A_FEATURE)
+    assert new == CONTROL_PLANE_FIELDS | OPTIONAL_FOR_CELLS | set(WITH_A_FEATURE)
     assert set(WITH_A_FEATURE.values()) <= features.CELL_FEATURES | features.ROUTER_FEATURES

@@ -1,4 +1,4 @@
-"""Names of images, as people write them."""
+"""Parsing and validation of image references."""
 
 import pytest
 
@@ -8,7 +8,7 @@ _DIGEST = "sha256:" + "ab" * 32
 
 
 @pytest.mark.parametrize(
-    ("rootfs", "asked"),
+    ("rootfs", "expanded"),
     [
         ("docker://nginx", "docker.io/library/nginx:latest"),
         ("docker://nginx:1.27", "docker.io/library/nginx:1.27"),
@@ -21,8 +21,8 @@ _DIGEST = "sha256:" + "ab" * 32
         (f"docker://nginx:1.27@{_DIGEST}", f"docker.io/library/nginx@{_DIGEST}"),
     ],
 )
-def test_a_name_means_what_it_does_in_docker(rootfs, asked):
-    assert str(images.registry_image(rootfs)) == asked
+def test_image_name_is_expanded_as_in_docker(rootfs, expanded):
+    assert str(images.registry_image(rootfs)) == expanded
     assert not list(images.problems("rootfs", rootfs))
 
 
@@ -42,11 +42,11 @@ def test_a_name_means_what_it_does_in_docker(rootfs, asked):
         "oci-archive:/a/../b",
     ],
 )
-def test_what_is_no_name_is_one_problem(rootfs):
+def test_invalid_reference_has_exactly_one_problem(rootfs):
     assert len(list(images.problems("rootfs", rootfs))) == 1
 
 
-def test_capital_letters_get_the_cure():
+def test_uppercase_name_error_suggests_the_lowercase_name():
     (problem,) = images.problems("rootfs", "docker://MyApp")
     assert "myapp" in str(problem)
 
@@ -64,11 +64,11 @@ def test_capital_letters_get_the_cure():
         ("docker-archive:/tmp/web.tar", "docker-archive:/tmp/web.tar"),
     ],
 )
-def test_the_flag_takes_dockers_names_and_ours(flag, rootfs):
+def test_image_flag_accepts_docker_names_and_rootfs_values(flag, rootfs):
     assert images.from_flag(flag) == rootfs
 
 
-def test_a_resolved_name_is_the_one_it_was_made_of():
+def test_pinned_reference_matches_its_original_name():
     stored = images.with_digest("docker://nginx:1.27", _DIGEST)
     assert stored == f"docker://nginx:1.27@{_DIGEST}"
     assert images.is_same_image(stored, "docker://nginx:1.27")

@@ -1,4 +1,4 @@
-"""The scheduling part that is made of a definition."""
+"""The scheduling rows that are built from definitions."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from diegod.v1.record_pb2 import PlacementNeeds, Resources, Task
 from tests.unit.models.samples import a_full_lrp, a_full_task, a_task
 
 
-def test_a_task_row_has_what_the_brain_reads_and_not_the_definition() -> None:
+def test_task_row_has_the_scheduling_fields_but_not_the_definition() -> None:
     row = task_row(a_full_task())
     assert (row.task_guid, row.domain, row.state) == ("nightly-report", "shop", Task.PENDING)
     assert row.needs == PlacementNeeds(
@@ -37,7 +37,7 @@ def test_an_lrp_row_carries_the_crash_policy() -> None:
     assert not row.HasField("definition")
 
 
-def test_the_order_of_tags_in_the_file_does_not_show() -> None:
+def test_order_of_placement_tags_does_not_affect_the_row() -> None:
     one, other = a_task(placement_tags=["b", "a"]), a_task(placement_tags=["a", "b"])
     for definition in (one, other):
         fill_defaults(definition)
@@ -48,5 +48,5 @@ def test_the_order_of_tags_in_the_file_does_not_show() -> None:
     ("rootfs", "provider"),
     [("preloaded:busybox", "preloaded:busybox"), ("dir:/srv/rootfs", "dir")],
 )
-def test_what_a_cell_must_offer(rootfs: str, provider: str) -> None:
+def test_rootfs_provider_is_the_preloaded_name_or_the_scheme(rootfs: str, provider: str) -> None:
     assert rootfs_provider(rootfs) == provider

@@ -1,4 +1,4 @@
-"""Amounts with a unit, as the number that the field wants."""
+"""Conversion of an amount with a unit to the unit of a field."""
 
 import pytest
 
@@ -15,5 +15,7 @@ from diegod.models.hints.units import number_for
         ("memory_mb", "1g and more", None), ("memory_mb", "", None), ("late_ms", "0s", None),
     ],
 )  # fmt: skip
-def test_the_number_to_write(field: str, text: str, number: int | None) -> None:
+def test_amount_is_converted_to_the_unit_of_the_field(
+    field: str, text: str, number: int | None
+) -> None:
     assert number_for(field, text) == number

@@ -39,7 +39,7 @@ def state(
         ({"state": ActualLrp.CRASHED, "crash_count": 50}, MET, FAILED),
     ],
 )
-def test_conditions_on_an_lrp(
+def test_lrp_dependency_state_follows_its_instance_and_condition(
     row: dict[str, Any], started: DependencyState, healthy: DependencyState
 ) -> None:
     assert state(DB, row, condition=STARTED) == started
@@ -73,11 +73,11 @@ def test_a_rollback_fails_only_the_versions_that_waited_for_it(
         (Task(state=Task.COMPLETED), None, MET, MET),
     ],
 )
-def test_conditions_on_a_task(
+def test_task_dependency_state_follows_the_task_and_condition(
     task: Task | None, job: Job | None, started: DependencyState, succeeded: DependencyState
 ) -> None:
-    def of(**dependency: Any) -> DependencyState:
+    def state_with(**dependency: Any) -> DependencyState:
         return task_status(Dependency(task="t", **dependency), task, job, "").state
 
-    assert (of(condition=STARTED), of()) == (started, succeeded)
-    assert of(optional=True) == (PENDING if succeeded == PENDING else MET)
+    assert (state_with(condition=STARTED), state_with()) == (started, succeeded)
+    assert state_with(optional=True) == (PENDING if succeeded == PENDING else MET)

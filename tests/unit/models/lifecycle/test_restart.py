@@ -1,4 +1,4 @@
-"""The back-off table of Diego, and what a policy of one's own makes of it."""
+"""The restart back-off, with Diego's defaults and with custom crash policies."""
 
 import pytest
 from hypothesis import given
@@ -36,7 +36,7 @@ policies = st.builds(
         (199, 960),
     ],
 )
-def test_the_wait_is_diegos(crash_count: int, wait_s: float) -> None:
+def test_default_backoff_matches_diego(crash_count: int, wait_s: float) -> None:
     assert m.backoff_s(DEFAULTS, crash_count) == wait_s
     due = CRASHED_AT + wait_s
     assert restart(DEFAULTS, crash_count, CRASHED_AT, due) == RestartNow()
@@ -45,7 +45,7 @@ def test_the_wait_is_diegos(crash_count: int, wait_s: float) -> None:
 
 
 @pytest.mark.parametrize("crash_count", [200, 201, 100_000])
-def test_it_gives_up_at_200_crashes(crash_count: int) -> None:
+def test_default_policy_stops_restarting_after_200_crashes(crash_count: int) -> None:
     assert restart(DEFAULTS, crash_count, CRASHED_AT, CRASHED_AT + 1e9) == NeverAgain()
 
 
@@ -55,16 +55,16 @@ def test_max_restarts_0_never_gives_up() -> None:
     assert restart(policy, 4_000_000_000, 0.0, 959.0) == RestartAt(960.0)
 
 
-def test_no_immediate_restarts_is_not_the_default() -> None:
+def test_zero_immediate_restarts_delays_the_first_restart() -> None:
     assert restart(CrashPolicy(immediate_restarts=0), 1, 0.0, 0.0) == RestartAt(30.0)
 
 
-def test_a_back_off_of_its_own() -> None:
+def test_custom_backoff_doubles_up_to_its_maximum() -> None:
     policy = CrashPolicy(immediate_restarts=1, backoff_ms=500, max_backoff_ms=1500)
     assert [m.backoff_s(policy, count) for count in range(1, 6)] == [0, 0.5, 1.0, 1.5, 1.5]
 
 
-def test_what_is_left_out_here_means_what_admission_writes_down() -> None:
+def test_empty_policy_behaves_like_the_filled_in_defaults() -> None:
     definition = LrpDefinition()
     fill_defaults(definition)
     written = definition.crash_policy
@@ -73,7 +73,7 @@ def test_what_is_left_out_here_means_what_admission_writes_down() -> None:
 
 
 @given(policies, st.integers(1, 500), st.floats(0, 1e6), st.floats(0, 1e6))
-def test_an_instance_that_is_to_wait_is_due_exactly_then(
+def test_delayed_restart_is_due_at_the_returned_time(
     policy: CrashPolicy, crash_count: int, crashed_at: float, waited: float
 ) -> None:
     answer = restart(policy, crash_count, crashed_at, crashed_at + waited)
@@ -83,7 +83,7 @@ def test_an_instance_that_is_to_wait_is_due_exactly_then(
 
 
 @given(policies, st.integers(1, 500))
-def test_the_wait_grows_with_the_crashes_up_to_the_ceiling(
+def test_backoff_never_decreases_or_exceeds_the_maximum(
     policy: CrashPolicy, crash_count: int
 ) -> None:
     wait_s = m.backoff_s(policy, crash_count)

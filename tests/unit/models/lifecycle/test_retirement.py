@@ -1,4 +1,4 @@
-"""Which instance may be ended while another one has to serve."""
+"""When an instance may be stopped without interrupting its LRP's traffic."""
 
 import pytest
 from google.protobuf.timestamp_pb2 import Timestamp
@@ -18,7 +18,7 @@ NOW = 1000 * NS
 
 
 def a_row(presence: ActualLrp.Presence.ValueType, **changes: object) -> ActualLrp:
-    """It runs and takes traffic, and has for long enough."""
+    """Return an instance that is running, routable, and has been healthy for long enough."""
     given = {"process_guid": "web", "state": ActualLrp.RUNNING, "cell_id": "c1", "routable": True}
     guid = ActualLrp.Presence.Name(presence)
     return ActualLrp(presence=presence, instance_guid=guid, **(given | changes))
@@ -36,16 +36,16 @@ def a_cell(state: Cell.State.ValueType = Cell.PRESENT, deadline_s: int = 0) -> C
     return cell
 
 
-def asked(
+def decide(
     row: ActualLrp,
     lrp: DesiredLrp | None,
     cell: Cell | None,
-    beside: list[ActualLrp],
+    others: list[ActualLrp],
     unserved: int = 0,
 ) -> Permission:
-    """`cell` is the one that `row` is on; the others are on c2."""
+    """Decide whether `row`, which is on `cell`, may stop. The other instances are on c2."""
     cells = {"c1": cell, "c2": Cell(cell_id="c2", state=Cell.PRESENT)}
-    return may_end(row, lrp, [row, *beside], cells.get, NOW, unserved)
+    return may_end(row, lrp, [row, *others], cells.get, NOW, unserved)
 
 
 def other(state: ActualLrp.State.ValueType = ActualLrp.RUNNING, **changes: object) -> ActualLrp:
@@ -67,7 +67,7 @@ MISSING = a_cell(Cell.MISSING)
     ],
 )
 @pytest.mark.parametrize(
-    "beside",
+    "others",
     [
         [],
         [other(ActualLrp.UNCLAIMED)],
@@ -78,43 +78,43 @@ MISSING = a_cell(Cell.MISSING)
         [a_row(ActualLrp.SUSPECT), a_row(ActualLrp.EVACUATING)],
     ],
 )
-def test_it_is_kept_while_no_ordinary_one_runs(
-    row: ActualLrp, cell: Cell, beside: list[ActualLrp]
+def test_old_instance_is_kept_while_no_replacement_runs(
+    row: ActualLrp, cell: Cell, others: list[ActualLrp]
 ) -> None:
-    found = asked(row, desired(), cell, beside)
+    found = decide(row, desired(), cell, others)
     assert not found.granted
     assert found.why.startswith("web/0 has no other")
 
 
 @pytest.mark.parametrize("row", [EVACUATING, SUSPECT])
-def test_it_ends_once_the_ordinary_one_runs(row: ActualLrp) -> None:
-    assert asked(row, desired(), a_cell(), [other()]) == (True, "its replacement is running", 0)
+def test_old_instance_may_stop_once_its_replacement_runs(row: ActualLrp) -> None:
+    assert decide(row, desired(), a_cell(), [other()]) == (True, "its replacement is running", 0)
 
 
-def test_an_evacuating_one_serves_until_the_other_was_healthy_for_long_enough() -> None:
+def test_evacuating_instance_waits_for_min_healthy_time_of_replacement() -> None:
     lrp = desired(update=UpdatePolicy(min_healthy_ms=9000))
-    young = other(since=Timestamp(seconds=992))
-    assert asked(EVACUATING, lrp, a_cell(), [young])[::2] == (False, 1001 * NS)
-    assert asked(EVACUATING, lrp, a_cell(), [other(since=Timestamp(seconds=991))]).granted
-    assert not asked(EVACUATING, lrp, a_cell(), [other(routable=False)]).granted
-    assert asked(SUSPECT, lrp, MISSING, [young]).granted, "nobody knows whether it serves"
+    recent = other(since=Timestamp(seconds=992))
+    assert decide(EVACUATING, lrp, a_cell(), [recent])[::2] == (False, 1001 * NS)
+    assert decide(EVACUATING, lrp, a_cell(), [other(since=Timestamp(seconds=991))]).granted
+    assert not decide(EVACUATING, lrp, a_cell(), [other(routable=False)]).granted
+    assert decide(SUSPECT, lrp, MISSING, [recent]).granted, "nobody knows whether it serves"
 
 
-def test_time_alone_ends_it_with_the_drain() -> None:
-    assert asked(EVACUATING, desired(), a_cell(deadline_s=1001), [])[::2] == (False, 1001 * NS)
+def test_evacuating_instance_may_stop_at_the_drain_deadline() -> None:
+    assert decide(EVACUATING, desired(), a_cell(deadline_s=1001), [])[::2] == (False, 1001 * NS)
 
 
 ORDINARY = a_row(ActualLrp.ORDINARY)
 STOPS_FIRST = UpdatePolicy(order=UpdatePolicy.STOP_FIRST, max_unavailable=2)
 
 
-def test_an_ordinary_one_that_takes_traffic_is_missed() -> None:
-    assert not asked(ORDINARY, desired(), a_cell(), []).granted
-    assert not asked(ORDINARY, desired(), a_cell(), [a_row(ActualLrp.SUSPECT, cell_id="")]).granted
+def test_ordinary_instance_that_receives_traffic_is_kept() -> None:
+    assert not decide(ORDINARY, desired(), a_cell(), []).granted
+    assert not decide(ORDINARY, desired(), a_cell(), [a_row(ActualLrp.SUSPECT, cell_id="")]).granted
 
 
 @pytest.mark.parametrize(
-    ("row", "lrp", "beside"),
+    ("row", "lrp", "others"),
     [
         (a_row(ActualLrp.ORDINARY, routable=False), desired(), []),
         (a_row(ActualLrp.ORDINARY, state=ActualLrp.CLAIMED), desired(), []),
@@ -126,21 +126,21 @@ def test_an_ordinary_one_that_takes_traffic_is_missed() -> None:
         ),
     ],
 )
-def test_an_ordinary_one_that_nobody_misses_may_end(
-    row: ActualLrp, lrp: DesiredLrp, beside: list[ActualLrp]
+def test_ordinary_instance_may_stop_if_not_needed_for_traffic(
+    row: ActualLrp, lrp: DesiredLrp, others: list[ActualLrp]
 ) -> None:
-    assert asked(row, lrp, a_cell(), beside).granted
+    assert decide(row, lrp, a_cell(), others).granted
 
 
 @pytest.mark.parametrize("row", [ORDINARY, EVACUATING])
 @pytest.mark.parametrize(("unserved", "granted"), [(0, True), (1, True), (2, False)])
-def test_an_lrp_that_stops_first_does_without_as_many_as_it_says(
+def test_stop_first_update_stops_at_most_max_unavailable_instances(
     row: ActualLrp, unserved: int, granted: bool
 ) -> None:
-    assert asked(row, desired(update=STOPS_FIRST), a_cell(), [], unserved).granted == granted
+    assert decide(row, desired(update=STOPS_FIRST), a_cell(), [], unserved).granted == granted
 
 
-def test_who_starts_first_may_say_that_none_is_missing() -> None:
+def test_max_unavailable_is_zero_only_if_replacements_start_first() -> None:
     assert max_unavailable(desired()) == 0
     assert max_unavailable(desired(mode=LrpDefinition.GLOBAL)) == 1
 
@@ -156,8 +156,10 @@ def test_who_starts_first_may_say_that_none_is_missing() -> None:
         desired(mode=LrpDefinition.GLOBAL),
     ],
 )
-def test_it_ends_where_nobody_wants_it(row: ActualLrp, lrp: DesiredLrp | None) -> None:
-    assert asked(row, lrp, a_cell(), []).granted
+def test_undesired_or_global_instance_may_stop_without_replacement(
+    row: ActualLrp, lrp: DesiredLrp | None
+) -> None:
+    assert decide(row, lrp, a_cell(), []).granted
 
 
 @pytest.mark.parametrize(
@@ -171,11 +173,13 @@ def test_it_ends_where_nobody_wants_it(row: ActualLrp, lrp: DesiredLrp | None) -
         (EVACUATING, desired(update=UpdatePolicy(strategy=UpdatePolicy.RECREATE)), a_cell()),
     ],
 )
-def test_some_end_whatever_runs(row: ActualLrp, lrp: DesiredLrp, cell: Cell | None) -> None:
-    assert asked(row, lrp, cell, []).granted
+def test_cell_state_or_update_policy_allows_stop_without_replacement(
+    row: ActualLrp, lrp: DesiredLrp, cell: Cell | None
+) -> None:
+    assert decide(row, lrp, cell, []).granted
 
 
-def test_an_index_is_wanted_as_far_as_instances_are_desired() -> None:
+def test_index_is_wanted_if_below_the_desired_count_or_global() -> None:
     assert [is_wanted(desired(), index) for index in range(3)] == [True, True, False]
     assert is_wanted(desired(mode=LrpDefinition.GLOBAL), 7)
     assert not is_wanted(None, 0)
@@ -188,9 +192,9 @@ def test_only_a_rolling_update_may_start_first() -> None:
 
 
 @pytest.mark.parametrize("presence", [ActualLrp.ORDINARY, ActualLrp.EVACUATING])
-def test_an_old_one_ends_where_new_ones_wait_for_its_end(
+def test_recreate_update_may_stop_old_instances(
     presence: ActualLrp.Presence.ValueType,
 ) -> None:
-    """A drain had moved it when the update began: it would be waited for without end."""
+    """An instance that a drain marked before the update would otherwise block it forever."""
     lrp = desired(definition_revision=2, update=UpdatePolicy(strategy=UpdatePolicy.RECREATE))
-    assert asked(a_row(presence, definition_revision=1), lrp, a_cell(), [], unserved=1).granted
+    assert decide(a_row(presence, definition_revision=1), lrp, a_cell(), [], unserved=1).granted

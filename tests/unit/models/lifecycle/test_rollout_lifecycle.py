@@ -1,25 +1,26 @@
-"""What moves a rollout, and all that does not."""
+"""The allowed state transitions of a rollout."""
 
 from itertools import product
 
 from diegod.models.lifecycle.rollout_lifecycle import TRANSITIONS, allows
 from diegod.v1.record_pb2 import Rollout
 
-SAID = ("finish_rollout", "await_promotion", "fail_rollout", "PAUSE", "RESUME", "PROMOTE")
+COMMANDS = ("finish_rollout", "await_promotion", "fail_rollout", "PAUSE", "RESUME", "PROMOTE")
 
 
-def test_what_is_not_in_the_table_is_not_allowed() -> None:
+def test_only_transitions_in_the_table_are_allowed() -> None:
     states = Rollout.State.values()
-    allowed = {(state, said) for state, said in product(states, SAID) if allows(state, said)}
+    allowed = {
+        (state, command) for state, command in product(states, COMMANDS) if allows(state, command)
+    }
     assert allowed == set(TRANSITIONS)
 
 
-def test_only_a_new_version_or_the_way_back_begins_a_rollout_that_is_done() -> None:
-    assert [said for said in SAID if allows(Rollout.DONE, said)] == ["fail_rollout"]
+def test_finished_rollout_allows_only_fail_rollout() -> None:
+    assert [command for command in COMMANDS if allows(Rollout.DONE, command)] == ["fail_rollout"]
 
 
-def test_whatever_is_under_way_may_end_well() -> None:
-    """From each state that is not DONE there is a way to DONE."""
+def test_done_is_reachable_from_every_state() -> None:
     reached = {Rollout.DONE}
     for _ in Rollout.State.values():
         reached |= {state for (state, _), to in TRANSITIONS.items() if to in reached}

@@ -14,7 +14,7 @@ def users(**values: str) -> dict[str, int]:
     return {each.name: each.scheme for each in found}
 
 
-def test_a_value_is_a_file_a_hash_or_a_password() -> None:
+def test_secret_value_can_be_an_htpasswd_file_a_hash_or_a_password() -> None:
     assert users(any_name=HTPASSWD).keys() == {"bcrypt", "sha256", "sha512", "md5", "sha1"}
     assert users(one_line=f"ann:{BCRYPT_10}\n\n") == {"ann": CRYPT}
     from_windows = f"\ufeff# staff\r\n\r\nann:{BCRYPT_10}:a comment\r\nbob:{{PLAIN}}x\r\n"

@@ -22,6 +22,8 @@ INSTANCES = {
         ("draining", []),
     ],
 )
-def test_only_the_best_are_used(present: str, expected: list[str]) -> None:
+def test_only_the_healthiest_serving_instances_are_preferred(
+    present: str, expected: list[str]
+) -> None:
     instances = [ServiceInstance(instance_guid=name, **INSTANCES[name]) for name in present.split()]
     assert list(preferred(instances)) == expected

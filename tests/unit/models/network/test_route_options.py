@@ -73,7 +73,7 @@ def test_every_option_is_valid_has_a_name_and_needs_format_4():
     ],
     ids=lambda each: each if isinstance(each, str) else "",
 )
-def test_a_bad_option_is_reported_at_its_place(fields, path):
+def test_invalid_option_is_reported_at_its_field_path(fields, path):
     assert problems(fields) == [f"[0].{path}"]
 
 
@@ -129,7 +129,7 @@ _TEXT = st.text(st.characters(exclude_categories=())) | st.text("aé.*/:-09dmsg=
 
 
 @given(_TEXT)
-def test_a_host_name_becomes_valid_or_stays_as_it_is(text):
+def test_host_name_conversion_is_idempotent_and_keeps_invalid_text(text):
     host = ascii_hostname(text)
     assert ascii_hostname(host) == host
     assert host == text or (host.isascii() and not [*hostname_problems("", host)])
@@ -152,7 +152,7 @@ def test_a_parser_returns_a_value_that_fits_or_raises_value_error(text):
 
 
 @given(st.text(), st.text(), st.text("0123456789abcdef:./% ", max_size=12))
-def test_what_is_accepted_cannot_end_a_line_or_a_word(name, value, network):
+def test_accepted_headers_and_networks_contain_no_delimiters(name, value, network):
     if not [*option_problems("", HttpRoute(response_headers={name: value}))]:
         assert name.isascii()
         assert not set(name) & set(": \t") and not set(name + value) & set("\r\n\0")  # noqa: PT018

@@ -1,4 +1,4 @@
-"""What a route may be, and which ones are the same."""
+"""Validation and normalization of routes."""
 
 import pytest
 
@@ -8,14 +8,14 @@ from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, PortMapping, Rout
 
 
 def lrp(*http: HttpRoute, tcp: tuple[TcpRoute, ...] = (), ports: tuple[int, ...] = (8080, 9100)):  # type: ignore[no-untyped-def]
-    made = LrpDefinition(process_guid="web", rootfs="preloaded:busybox")
-    made.action.run.path = "/bin/web"
-    made.ports.extend(PortMapping(container_port=each) for each in ports)
-    made.routes.CopyFrom(Routes(http=http, tcp=tcp))
-    return made
+    definition = LrpDefinition(process_guid="web", rootfs="preloaded:busybox")
+    definition.action.run.path = "/bin/web"
+    definition.ports.extend(PortMapping(container_port=each) for each in ports)
+    definition.routes.CopyFrom(Routes(http=http, tcp=tcp))
+    return definition
 
 
-def found(definition: LrpDefinition) -> list[str]:
+def messages(definition: LrpDefinition) -> list[str]:
     return [str(each) for each in problems(definition)]
 
 
@@ -28,11 +28,11 @@ def found(definition: LrpDefinition) -> list[str]:
         HttpRoute(hostname="192.0.2.1"),
     ],
 )
-def test_what_a_route_may_be(route: HttpRoute) -> None:
-    assert found(lrp(route)) == []
+def test_valid_routes_are_accepted(route: HttpRoute) -> None:
+    assert messages(lrp(route)) == []
 
 
-def test_each_problem_has_its_place() -> None:
+def test_each_problem_has_its_field_path() -> None:
     definition = lrp(
         HttpRoute(path="/a"),
         HttpRoute(hostname="https://web.example.com", path="a"),
@@ -42,7 +42,7 @@ def test_each_problem_has_its_place() -> None:
         HttpRoute(hostname="A.b", path="/x"),
         tcp=(TcpRoute(), TcpRoute(external_port=25, port=1), TcpRoute(external_port=25)),
     )
-    assert found(definition) == [
+    assert messages(definition) == [
         "routes.http[0].hostname: is required",
         'routes.http[1].hostname: "https://web.example.com" is not a host name: write '
         "web.example.com",
@@ -57,18 +57,18 @@ def test_each_problem_has_its_place() -> None:
     ]
 
 
-def test_without_a_port_there_is_nowhere_to_lead_to() -> None:
-    assert found(lrp(HttpRoute(hostname="a.b"), ports=())) == [
+def test_routes_require_a_container_port() -> None:
+    assert messages(lrp(HttpRoute(hostname="a.b"), ports=())) == [
         "routes: require a container port, but ports is empty"
     ]
 
 
-def test_there_may_be_only_so_many() -> None:
+def test_more_than_100_routes_are_rejected() -> None:
     many = [HttpRoute(hostname=f"{number}.example.com") for number in range(101)]
-    assert found(lrp(*many)) == ["routes: 101 routes, at most 100 are allowed"]
+    assert messages(lrp(*many)) == ["routes: 101 routes, at most 100 are allowed"]
 
 
-def test_what_is_left_out_is_written_down() -> None:
+def test_fill_defaults_normalizes_routes_and_sets_their_port() -> None:
     definition = lrp(HttpRoute(hostname="Web.B", path="/a/"), tcp=(TcpRoute(external_port=25),))
     fill_defaults(definition)
     assert definition.routes.http[0] == HttpRoute(hostname="web.b", path="/a", port=8080)

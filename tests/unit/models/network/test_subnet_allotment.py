@@ -46,7 +46,7 @@ def is_in(subnet: str, network: str) -> bool:
     return IPv4Network(subnet).subnet_of(IPv4Network(network))
 
 
-def test_the_choice_is_pinned_because_it_is_replicated() -> None:
+def test_subnet_choice_is_deterministic() -> None:
     assert allot(node("c1")) == Allotment("10.50.54.0/23")
 
 
@@ -75,7 +75,9 @@ def test_a_subnet_that_cannot_move_is_retained(why: str) -> None:
         (node("c2", in_use=True), SpanUsage.BRIDGE),
     ],
 )
-def test_an_overlap_is_a_conflict(other: NetworkNode, usage: SpanUsage) -> None:
+def test_overlapping_subnet_moves_or_is_rejected_if_fixed(
+    other: NetworkNode, usage: SpanUsage
+) -> None:
     moving, fixed = allot(node("c1", in_use=True), other), allot(node("c1", fixed=True), other)
     assert moving.overlap is not None
     assert (moving.overlap.usage, moving.overlap.cell_id) == (usage, "c2")
@@ -99,7 +101,7 @@ def test_an_empty_backend_that_needs_more_addresses_moves() -> None:
     assert allot(node("c1", prefix_length=24), earlier=DEFAULT).subnet == DEFAULT
 
 
-def test_a_cell_that_a_restored_bbs_does_not_know_stays_where_it_is() -> None:
+def test_cell_unknown_to_a_restored_bbs_keeps_its_subnet() -> None:
     subnet = "10.50.2.0/23"
     assert allot(node("c1", networks=(subnet,), subnet=subnet)) == Allotment(subnet)
 
@@ -136,7 +138,7 @@ def _join(nodes: dict[str, NetworkNode], joining: NetworkNode) -> list[str]:
 
 
 @given(st.lists(NODES, max_size=12))
-def test_allotments_never_overlap_and_a_cell_that_moves_keeps_its_own(
+def test_allotments_never_overlap_and_are_stable_on_rejoin(
     joins: list[NetworkNode],
 ) -> None:
     nodes: dict[str, NetworkNode] = {}

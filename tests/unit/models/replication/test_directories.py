@@ -29,7 +29,7 @@ VOLUMES = {
         ("plain", VolumeUse(volume="foreign"), False),
     ],
 )
-def test_a_replicated_directory_is_mounted_alone(first, second, is_rejected):
+def test_replicated_directory_cannot_be_mounted_with_other_volumes(first, second, is_rejected):
     uses = [VolumeUse(volume=first, written=True), second]
     assert bool(combination_problem(uses, VOLUMES.get)) == is_rejected
 
@@ -49,7 +49,7 @@ def test_only_an_idle_plain_directory_is_converted(fields):
     assert not awaits_conversion(VOLUMES["db"], VolumeFolder(**fields))
 
 
-def test_replicas_and_set_aside_data_involve_their_cells():
+def test_cells_with_data_include_replicas_and_set_aside_copies():
     folder = VolumeFolder(cell_id="c1", replication={"replicas": [{"cell_id": "c2"}]})
     volume = Volume(folders=[folder], set_aside=[{"cell_id": "c3"}])
     assert cells_with_data(volume) == {"c1", "c2", "c3"}

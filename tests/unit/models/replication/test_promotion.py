@@ -30,7 +30,7 @@ def test_the_newest_snapshot_wins():
     assert verdict(offering("a", loss_ms=40_000), offering("b")) == ("READY", "b")
 
 
-def test_the_loss_must_be_allowed():
+def test_promotion_requires_a_loss_within_the_allowed_limit():
     assert verdict(offering("a", loss_ms=30_000)) == ("READY", "a")
     assert verdict(offering("a", loss_ms=30_001)) == ("LOSS_TOO_HIGH", "a")
     assert verdict(offering("a", loss_ms=30_001), accepted_ms=30_001) == ("READY", "a")
@@ -54,7 +54,7 @@ def test_an_unusable_replica_is_ignored(unusable):
     ("snapshot", "survived"),
     [((1, 7), True), ((1, 8), False), ((2, 1), False), ((3, 99), True), ((4, 1), False)],
 )
-def test_only_the_history_of_the_primary_has_survived(snapshot, survived):
+def test_only_snapshots_in_the_history_of_the_primary_have_survived(snapshot, survived):
     ancestors = [{"generation": 1, "sequence": 7}]
     folder = VolumeFolder(replication={"active": True, "generation": 3, "ancestors": ancestors})
     assert has_survived(folder, *snapshot) == survived

@@ -1,4 +1,4 @@
-"""When a schedule is due: a fixed table of clocks that change, leap days and last days."""
+"""Cron slots, including daylight saving changes, leap days and the last day of a month."""
 
 from datetime import UTC, datetime
 
@@ -20,7 +20,7 @@ def slots(expression: str, zone: str, after: str, until: str) -> list[str]:
     return [datetime.fromtimestamp(slot, UTC).strftime("%m-%d %H:%M") for slot in found]
 
 
-#: expression, zone, from behind, until with, the slots: all in UTC.
+#: Expression, zone, start (exclusive), end (inclusive) and expected slots. Times are in UTC.
 TABLE = [
     # Berlin puts its clocks forward on 2026-03-29 at 02:00 (01:00 UTC): there is no 02:30.
     (
@@ -34,7 +34,7 @@ TABLE = [
     ),
     ("0 * * * *", BERLIN, "2026-03-29 00:00", "2026-03-29 02:00", ["03-29 01:00", "03-29 02:00"]),
     ("*/30 2 * * *", BERLIN, "2026-03-28 12:00", "2026-03-29 12:00", []),
-    # It puts them back on 2026-10-25 at 03:00 (01:00 UTC): 02:30 is there twice.
+    # Berlin puts its clocks back on 2026-10-25 at 03:00 (01:00 UTC): 02:30 occurs twice.
     (
         "30 2 * * *", BERLIN, "2026-10-24", "2026-10-27",
         ["10-24 00:30", "10-25 00:30", "10-26 01:30"],
@@ -47,10 +47,10 @@ TABLE = [
         "30 * * * *", BERLIN, "2026-10-24 23:00", "2026-10-25 02:00",
         ["10-24 23:30", "10-25 00:30", "10-25 01:30"],
     ),
-    # New York, in its own spring and autumn.
+    # New York changes its clocks on other dates.
     ("30 2 * * *", NEW_YORK, "2026-03-08 00:00", "2026-03-09 00:00", ["03-08 07:00"]),
     ("30 1 * * *", NEW_YORK, "2026-11-01 00:00", "2026-11-02 00:00", ["11-01 05:30"]),
-    # Half an hour, and in the south.
+    # A change of half an hour, in the southern hemisphere.
     ("15 2 * * *", LORD_HOWE, "2026-10-03 00:00", "2026-10-04 00:00", ["10-03 15:30"]),
     # Leap days, and days that not every month has.
     ("0 0 29 2 *", "", "2026-01-01", "2033-01-01", ["02-29 00:00", "02-29 00:00"]),
@@ -59,7 +59,7 @@ TABLE = [
     ("0 9 LW * *", "", "2026-02-01", "2026-04-01", ["02-27 09:00", "03-31 09:00"]),
     ("0 9 * * 5L", "", "2026-02-01", "2026-04-01", ["02-27 09:00", "03-27 09:00"]),
     ("0 9 * * MON#1", "", "2026-02-01", "2026-03-03", ["02-02 09:00", "03-02 09:00"]),
-    # The ends: behind the first, and with the last.
+    # The start is exclusive, and the end is inclusive.
     ("0 * * * *", "", "2026-01-01 00:00", "2026-01-01 02:00", ["01-01 01:00", "01-01 02:00"]),
     ("@daily", BERLIN, "2026-07-01", "2026-07-02", ["07-01 22:00"]),
     ("@hourly", "UTC", "2026-07-01 00:30", "2026-07-01 01:30", ["07-01 01:00"]),
@@ -67,18 +67,20 @@ TABLE = [
 
 
 @pytest.mark.parametrize(("expression", "zone", "after", "until", "expected"), TABLE)
-def test_the_table(expression: str, zone: str, after: str, until: str, expected: list[str]) -> None:
+def test_slots_match_the_expected_times(
+    expression: str, zone: str, after: str, until: str, expected: list[str]
+) -> None:
     assert cron.problems(expression, zone) == []
     assert slots(expression, zone, after, until) == expected
 
 
-def test_a_fraction_of_a_second_behind_a_slot_it_is_not_due_again() -> None:
-    just_behind = at("2026-01-01 01:00") + 0.4
-    assert list(cron.slots_between("0 * * * *", "", just_behind, just_behind + 60)) == []
+def test_slot_is_not_due_again_a_fraction_of_a_second_later() -> None:
+    just_after = at("2026-01-01 01:00") + 0.4
+    assert list(cron.slots_between("0 * * * *", "", just_after, just_after + 60)) == []
 
 
 @pytest.mark.parametrize(
-    ("expression", "zone", "says"),
+    ("expression", "zone", "message"),
     [
         ("* * * *", "", "must have five fields"),
         ("* * * * * *", "", "must have five fields"),
@@ -106,16 +108,17 @@ def test_a_fraction_of_a_second_behind_a_slot_it_is_not_due_again() -> None:
         ("@daily", "Europe/" * 5000, "is not a valid time zone"),
     ],
 )
-def test_what_is_wrong_is_said(expression: str, zone: str, says: str) -> None:
+def test_invalid_expression_or_zone_is_reported_with_a_reason(
+    expression: str, zone: str, message: str
+) -> None:
     [problem] = cron.problems(expression, zone)
-    assert says in problem.message
+    assert message in problem.message
     assert len(problem.message) < 300
 
 
 @settings(max_examples=300)
 @given(st.text(alphabet="0123456789*/,-#L@ WMONFEB", max_size=24))
-def test_nothing_that_somebody_writes_breaks_it(expression: str) -> None:
-    """And what is admitted has slots, one behind the other."""
+def test_random_expression_is_rejected_or_has_increasing_slots(expression: str) -> None:
     if cron.problems(expression, ""):
         return
     begin = at("2026-01-01")
@@ -126,6 +129,6 @@ def test_nothing_that_somebody_writes_breaks_it(expression: str) -> None:
 
 
 @pytest.mark.parametrize("zone", ["utc", "UTC", "europe/berlin", "EUROPE/BERLIN", "Etc/GMT-2"])
-def test_the_letters_of_a_zone_may_be_small_or_large(zone: str) -> None:
+def test_time_zone_names_are_case_insensitive(zone: str) -> None:
     assert cron.problems("@daily", zone) == []
     assert slots("@daily", zone, "2026-01-01 12:00", "2026-01-02 23:59")

@@ -1,4 +1,4 @@
-"""Which slots are made again, and when: each row of the rule."""
+"""Which tasks of a failed slot are retried, and when."""
 
 import pytest
 
@@ -36,13 +36,15 @@ FAILED, DONE = ended("failed"), ended("done", failed=False)
         ([], []),
     ],
 )
-def test_what_is_made_again(tasks: list[Task | None], again: list[str]) -> None:
+def test_failed_tasks_are_retried_once_the_whole_slot_has_finished(
+    tasks: list[Task | None], again: list[str]
+) -> None:
     assert to_make_again(SCHEDULE, tasks) == again
     assert (next_retry_at(SCHEDULE, tasks) is not None) == bool(again)
     assert to_make_again(TaskSchedule(retries=3), tasks) == []
 
 
-def test_the_pause_begins_with_the_last_end_and_doubles() -> None:
+def test_retry_delay_starts_at_the_last_completion_and_doubles() -> None:
     assert next_retry_at(SCHEDULE, [ended("a", 100), ended("b", 30)]) == 100 + 120
     assert [pause_ms(60_000, number) for number in (1, 2, 3)] == [60_000, 120_000, 240_000]
     assert pause_ms(DAY_MS, 10) == pause_ms(DAY_MS // 2, 3) == DAY_MS
@@ -66,13 +68,15 @@ def test_the_pause_begins_with_the_last_end_and_doubles() -> None:
         ),
     ],
 )
-def test_every_problem_is_told_at_once(fields: dict[str, object], faults: dict[str, str]) -> None:
+def test_all_retry_problems_are_reported_together(
+    fields: dict[str, object], faults: dict[str, str]
+) -> None:
     found = {each.path: each.message for each in admission.problems(a_schedule(**fields))}
     assert list(found) == list(faults)
     assert all(part in found[path] for path, part in faults.items())
 
 
-def test_a_record_outlasts_the_pauses() -> None:
+def test_retention_must_cover_all_retry_delays() -> None:
     schedule = a_schedule(retries=2)
     schedule.task.retention_ms = 179_999
     assert [each.path for each in admission.problems(schedule)] == ["task.retention_ms"]
@@ -80,19 +84,19 @@ def test_a_record_outlasts_the_pauses() -> None:
     assert admission.problems(schedule) == []
 
 
-def test_without_retries_nothing_is_filled_in() -> None:
-    """A document that was stored before there were any is no change when it is applied again."""
-    without, with_them = a_schedule(), a_schedule(retries=1)
-    for each in (without, with_them):
+def test_retry_backoff_is_filled_in_only_with_retries() -> None:
+    """A document that predates retries must not count as changed when it is applied again."""
+    without, with_retries = a_schedule(), a_schedule(retries=1)
+    for each in (without, with_retries):
         admission.fill_defaults(each)
         assert admission.problems(each) == []
     assert not without.HasField("retry_backoff_ms")
-    assert with_them.retry_backoff_ms == 60_000
-    row = admission.schedule_row(with_them)
+    assert with_retries.retry_backoff_ms == 60_000
+    row = admission.schedule_row(with_retries)
     assert (row.retries, row.retry_backoff_ms) == (1, 60_000)
 
 
-def test_the_names_of_retries_leave_less_room_for_those_of_steps() -> None:
+def test_retries_lower_the_maximum_length_of_step_names() -> None:
     schedule = a_schedule(name="n" * 90)
     schedule.ClearField("task")
     schedule.steps.add(name="s" * 15).task.CopyFrom(a_schedule().task)

@@ -30,13 +30,13 @@ CREATED = "2026-03-01T12:00"
         ({"cron": "@hourly", "paused": True}, "2026-03-01T13:00"),
     ],
 )
-def test_it_is_the_first_that_has_not_had_its_turn(fields: dict[str, object], slot: str) -> None:
+def test_next_slot_is_the_first_unhandled_slot(fields: dict[str, object], slot: str) -> None:
     schedule = TaskSchedule(name="s", created_at=stamp(CREATED), **fields)
     assert next_slot(schedule) == at(slot)
 
 
 @pytest.mark.parametrize("fields", [{}, {"cron": "@daily", "time_zone": "Mars/Phobos"}])
-def test_without_a_clock_that_can_be_read_there_is_none(fields: dict[str, str]) -> None:
+def test_no_next_slot_without_cron_or_with_an_unknown_zone(fields: dict[str, str]) -> None:
     assert next_slot(TaskSchedule(name="s", created_at=stamp(CREATED), **fields)) is None
 
 

@@ -1,4 +1,4 @@
-"""What a grant covers, what a workload needs, and which changes to settings are valid."""
+"""Parsing and coverage of grants, the grants that a workload needs, and their validation."""
 
 import pytest
 
@@ -41,7 +41,7 @@ def options(**given):
         ("device=/dev/dri/", "device=/dev/dri"),
     ],
 )
-def test_a_grant_has_one_spelling(text, stored):
+def test_grant_is_stored_in_canonical_form(text, stored):
     assert str(parse_grant(text)) == stored
     assert parse_grant(stored) == parse_grant(text)
 
@@ -51,7 +51,7 @@ def test_a_grant_has_one_spelling(text, stored):
     ["", "/srv", "path=", "path=srv", "path=/a/../b", "path=/a:r0", "path=/a:ro,rw", "path=/a\0",
      "device=/srv/x", "capability=NET_ADMN", "privileged=no"],
 )  # fmt: skip
-def test_a_wrong_grant_is_rejected(text):
+def test_invalid_grant_is_rejected(text):
     problems = change_problems("grants", "shop", ["c1"], [text], is_set=True)
     assert [problem.path for problem in problems] == ["values[0]"]
 
@@ -66,7 +66,7 @@ def test_a_wrong_grant_is_rejected(text):
         ("path-locations", "shop", ["c1", "c2"], "cell_ids"),
     ],
 )
-def test_a_wrong_scope_is_rejected(key, domain, cells, path):
+def test_invalid_key_domain_or_cells_are_rejected(key, domain, cells, path):
     problems = change_problems(key, domain, cells, ["/srv"], is_set=True)
     assert [problem.path for problem in problems] == [path]
 
@@ -99,7 +99,7 @@ def test_a_wrong_scope_is_rejected(key, domain, cells, path):
         (options(network_mode="HOST"), "privileged", "host-network"),
     ],
 )
-def test_what_a_workload_lacks(fields, granted, missing):
+def test_missing_grants_lists_uncovered_host_access(fields, granted, missing):
     definition = TaskDefinition(domain="shop", **fields)
     needed = needed_grants(task_row(definition).needs)
     assert needed == of_definition(definition)

@@ -1,4 +1,4 @@
-"""What an action may be, wherever it stands in a tree."""
+"""Validation of actions at any position in an action tree."""
 
 import pytest
 from google.protobuf.json_format import ParseDict
@@ -12,7 +12,7 @@ RUN = {"run": {"path": "/bin/true"}}
 URL = "http://files.example.com/x.tgz"
 
 
-def _found(action: object, rootfs: str = "preloaded:busybox") -> list[str]:
+def _messages(action: object, rootfs: str = "preloaded:busybox") -> list[str]:
     task = ParseDict({"task_guid": "t", "rootfs": rootfs, "action": action}, TaskDefinition())
     return [f"{each.path}: {each.message}" for each in problems(task)]
 
@@ -94,23 +94,23 @@ def _found(action: object, rootfs: str = "preloaded:busybox") -> list[str]:
         ),
     ],
 )
-def test_each_problem_has_its_place(action: object, found: list[str]) -> None:
-    assert _found(action) == found
+def test_each_problem_has_its_field_path(action: object, found: list[str]) -> None:
+    assert _messages(action) == found
 
 
-def test_an_action_that_says_nothing_names_the_kinds() -> None:
-    (found,) = _found({"parallel": {"actions": [{}]}})
+def test_error_for_an_empty_action_lists_the_kinds() -> None:
+    (found,) = _messages({"parallel": {"actions": [{}]}})
     assert found.startswith("action.parallel.actions[0]: is required: one of run, download, ")
 
 
-def test_in_an_image_a_program_may_be_its_own() -> None:
-    assert _found({"timeout": {"timeout_ms": 5, "action": {"run": {}}}}, "docker://nginx") == []
+def test_run_action_may_omit_the_path_with_an_image() -> None:
+    assert _messages({"timeout": {"timeout_ms": 5, "action": {"run": {}}}}, "docker://nginx") == []
 
 
-def test_sidecars_add_to_what_an_instance_reserves() -> None:
-    beside = [{"name": "a", "memory_mb": 16, "disk_mb": 8, "action": RUN}]
+def test_sidecars_add_to_the_instance_reservation() -> None:
+    sidecars = [{"name": "a", "memory_mb": 16, "disk_mb": 8, "action": RUN}]
     lrp = ParseDict(
-        {"process_guid": "p", "rootfs": "preloaded:x", "action": RUN, "sidecars": beside},
+        {"process_guid": "p", "rootfs": "preloaded:x", "action": RUN, "sidecars": sidecars},
         LrpDefinition(),
     )
     assert problems(lrp) == []
@@ -122,8 +122,8 @@ def test_sidecars_add_to_what_an_instance_reserves() -> None:
     assert [each.path for each in problems(lrp)] == ["sidecars[1].action", "sidecars[1].name"]
 
 
-def test_a_tree_in_one_line() -> None:
+def test_action_tree_is_formatted_as_one_line() -> None:
     several = {"parallel": {"actions": [RUN, {"timeout": {"action": {"run": {"path": "a"}}}}]}}
     tree = {"serial": {"actions": [{"download": {"from": URL}}, several, RUN]}}
-    told = text_of(ParseDict(tree, Action()))
-    assert told == f"download {URL}; (/bin/true & a); /bin/true"
+    text = text_of(ParseDict(tree, Action()))
+    assert text == f"download {URL}; (/bin/true & a); /bin/true"

@@ -1,4 +1,4 @@
-"""Every rule of a definition, each with one definition that breaks it and nothing else."""
+"""Validation of definitions. Each case breaks exactly one rule."""
 
 from collections.abc import Callable
 
@@ -31,13 +31,13 @@ def _set(definition: LrpDefinition, **fields: object) -> None:
 CALLBACK_URL = "completion_callback_url"
 
 
-def _told(task: TaskDefinition, **policy: int) -> None:
+def _set_callback(task: TaskDefinition, **policy: int) -> None:
     task.completion_callback_url = "http://ci.example.com"
     task.callback_policy.MergeFrom(CallbackPolicy(**policy))
 
 
-#: Of what a task leaves behind, waits for, and how it is stopped.
-TOLD_AND_STOPPED_FAULTS: list[tuple[Callable[[TaskDefinition], object], str, str]] = [
+#: Faults in a task's result file, callback, dependencies and stop options.
+TASK_LIFECYCLE_FAULTS: list[tuple[Callable[[TaskDefinition], object], str, str]] = [
     (lambda t: setattr(t, "result_file", "out"), "result_file", "not an absolute path"),
     (lambda t: setattr(t, "result_file", "/a/../b"), "result_file", 'must not contain ".."'),
     *(
@@ -60,10 +60,18 @@ TOLD_AND_STOPPED_FAULTS: list[tuple[Callable[[TaskDefinition], object], str, str
         "callback_policy",
         "requires completion_callback_url",
     ),
-    (lambda t: _told(t, backoff_ms=1), "callback_policy.backoff_ms", "1 is not within 100–"),
-    (lambda t: _told(t, give_up_after_ms=2**60), "callback_policy.give_up_after_ms", "not within"),
     (
-        lambda t: _told(t, backoff_ms=200, max_backoff_ms=100),
+        lambda t: _set_callback(t, backoff_ms=1),
+        "callback_policy.backoff_ms",
+        "1 is not within 100–",
+    ),
+    (
+        lambda t: _set_callback(t, give_up_after_ms=2**60),
+        "callback_policy.give_up_after_ms",
+        "not within",
+    ),
+    (
+        lambda t: _set_callback(t, backoff_ms=200, max_backoff_ms=100),
         "callback_policy.backoff_ms",
         "must not exceed callback_policy.max_backoff_ms",
     ),
@@ -138,7 +146,7 @@ TASK_FAULTS: list[tuple[Callable[[TaskDefinition], object], str, str]] = [
         "not a valid environment variable name",
     ),
     (lambda t: t.environment_variables.update(A="\0"), "environment_variables.A", "NUL"),
-    # with "A=" before it and a NUL behind it one byte more than the kernel takes
+    # With the prefix "A=" and the final NUL, this is one byte more than the kernel accepts.
     (
         lambda t: t.environment_variables.update(A="x" * 131_070),
         "environment_variables.A",
@@ -153,12 +161,12 @@ TASK_FAULTS: list[tuple[Callable[[TaskDefinition], object], str, str]] = [
     (lambda t: setattr(t.placement, "strategy", "a b"), "placement.strategy", "may contain only"),
     (lambda t: t.metric_tags.update(team="x" * 257), "metric_tags.team", "at most 256"),
     (lambda t: setattr(t, "annotation", "x" * 10241), "annotation", "at most 10240"),
-    *TOLD_AND_STOPPED_FAULTS,
+    *TASK_LIFECYCLE_FAULTS,
 ]
 
 
 @pytest.mark.parametrize(("spoil", "path", "message"), TASK_FAULTS)
-def test_each_fault_of_a_task_is_one_problem_at_its_path(
+def test_each_task_fault_gives_one_problem_at_its_field_path(
     spoil: Callable[[TaskDefinition], object], path: str, message: str
 ) -> None:
     task = a_task()
@@ -168,7 +176,7 @@ def test_each_fault_of_a_task_is_one_problem_at_its_path(
     assert message in found[0].message
 
 
-def _checked(port: int, **given: object) -> Check:
+def _tcp_check(port: int, **given: object) -> Check:
     return Check(tcp_check=TcpCheck(port=port), **given)  # type: ignore[arg-type]
 
 
@@ -195,7 +203,7 @@ LRP_FAULTS: list[tuple[Callable[[LrpDefinition], object], str, str]] = [
         "is required: one of tcp_check, http_check, grpc_check, command_check, plugin_check",
     ),
     (
-        lambda d: d.check_definition.checks.extend([_checked(8080)]),
+        lambda d: d.check_definition.checks.extend([_tcp_check(8080)]),
         "check_definition.checks[0].tcp_check.port",
         "8080 is not one of the definition's ports",
     ),
@@ -232,12 +240,12 @@ LRP_FAULTS: list[tuple[Callable[[LrpDefinition], object], str, str]] = [
         "is required",
     ),
     (
-        lambda d: check_port_80(d, _checked(80, interval_ms=1)),
+        lambda d: check_port_80(d, _tcp_check(80, interval_ms=1)),
         "check_definition.checks[0].interval_ms",
         "1 is not within 10–",
     ),
     (
-        lambda d: check_port_80(d, _checked(80, failure_threshold=0)),
+        lambda d: check_port_80(d, _tcp_check(80, failure_threshold=0)),
         "check_definition.checks[0].failure_threshold",
         "0 is not within 1–",
     ),
@@ -334,7 +342,7 @@ LRP_FAULTS: list[tuple[Callable[[LrpDefinition], object], str, str]] = [
 
 
 @pytest.mark.parametrize(("spoil", "path", "message"), LRP_FAULTS)
-def test_each_fault_of_an_lrp_is_one_problem_at_its_path(
+def test_each_lrp_fault_gives_one_problem_at_its_field_path(
     spoil: Callable[[LrpDefinition], object], path: str, message: str
 ) -> None:
     lrp = an_lrp()
@@ -344,18 +352,18 @@ def test_each_fault_of_an_lrp_is_one_problem_at_its_path(
     assert message in found[0].message
 
 
-def test_good_definitions_have_no_problems() -> None:
+def test_valid_definitions_have_no_problems() -> None:
     for definition in (a_task(), an_lrp(), a_full_task(), a_full_lrp()):
         assert admission.problems(definition) == []
 
 
-def test_what_defaults_make_of_a_good_definition_is_good_too() -> None:
+def test_valid_definitions_stay_valid_with_defaults() -> None:
     for definition in (a_task(), an_lrp(), a_full_task(), a_full_lrp()):
         admission.fill_defaults(definition)
         assert admission.problems(definition) == []
 
 
-def test_a_guid_of_the_longest_length_is_good() -> None:
+def test_guid_of_maximum_length_is_valid() -> None:
     assert admission.problems(a_task(task_guid="a" * limits.NAME_BYTES_MAX)) == []
 
 
@@ -368,7 +376,7 @@ def test_every_problem_is_listed_in_the_order_of_the_fields() -> None:
     ]
 
 
-def test_a_definition_that_is_too_large_as_a_whole_is_refused() -> None:
+def test_oversized_definition_is_rejected() -> None:
     variables = {f"V{number}": "x" * 1000 for number in range(300)}
     found = admission.problems(a_task(environment_variables=variables))
     assert len(found) == 1
@@ -376,7 +384,7 @@ def test_a_definition_that_is_too_large_as_a_whole_is_refused() -> None:
     assert "at most 262144 are allowed" in found[0].message
 
 
-def test_a_flood_of_faults_in_one_list_is_one_problem() -> None:
+def test_overlong_list_is_reported_as_one_problem() -> None:
     task = a_task(placement_tags=["a b"] * 5000)
     assert admission.problems(task) == [
         Problem("placement_tags", "5000 tags, at most 64 are allowed")
@@ -388,7 +396,7 @@ def test_a_long_value_is_shortened_in_the_message() -> None:
     assert len(only.message) < 150
 
 
-def test_everything_that_is_wrong_with_an_update_is_listed_at_once() -> None:
+def test_all_update_problems_are_reported_together() -> None:
     lrp = an_lrp(mode=GLOBAL, instances=2, placement={"cell_id": "c1"})
     lrp.update.order = UpdatePolicy.STOP_FIRST
     lrp.update.max_in_flight = 0
@@ -403,7 +411,7 @@ def test_everything_that_is_wrong_with_an_update_is_listed_at_once() -> None:
     ]
 
 
-def test_a_global_lrp_as_it_is_shown_may_be_desired_again() -> None:
+def test_global_lrp_stays_valid_with_defaults() -> None:
     """Defaults write `instances: 1` into every LRP."""
     lrp = an_lrp(mode=GLOBAL)
     admission.fill_defaults(lrp)
@@ -411,6 +419,6 @@ def test_a_global_lrp_as_it_is_shown_may_be_desired_again() -> None:
     assert admission.problems(lrp) == []
 
 
-def test_more_canaries_than_instances_are_all_of_them() -> None:
-    """An LRP that was scaled down can still be desired as it is shown."""
+def test_canaries_may_exceed_instances() -> None:
+    """The stored definition of an LRP must stay valid after the LRP is scaled down."""
     assert admission.problems(an_lrp(instances=0, update={"canaries": 2})) == []

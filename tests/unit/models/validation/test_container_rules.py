@@ -1,4 +1,4 @@
-"""What a container may be given: names, numbers, and what is stored of them."""
+"""Validation and normalization of `container` options."""
 
 import pytest
 
@@ -35,18 +35,18 @@ FAULTS = [
 
 
 @pytest.mark.parametrize(("given", "place", "message"), FAULTS)
-def test_each_fault_is_one_problem_at_its_place(given, place, message):
+def test_each_fault_gives_one_problem_at_its_field_path(given, place, message):
     found = admission.problems(an_lrp(container=given))
     assert [problem.path for problem in found] == [f"container.{place}"]
     assert message in found[0].message
 
 
-def test_all_problems_at_once():
+def test_all_problems_are_reported_together():
     given = {"shm_mb": 0, "ulimits": {"cores": 0}, "drop_capabilities": ["all", "ROOT"]}
     assert len(admission.problems(a_task(container=given))) == 3
 
 
-def test_names_are_stored_in_one_spelling():
+def test_capability_and_ulimit_names_are_normalized():
     task = a_task(
         container={
             "ulimits": {"RLIMIT_NOFILE": 65536, "core": 0},
@@ -64,8 +64,8 @@ def test_names_are_stored_in_one_spelling():
 
 
 @pytest.mark.parametrize("given", [{}, {"container": {}}])
-def test_who_says_nothing_has_nothing_stored(given):
-    """Documents that were stored before there were such options stay the same, byte by byte."""
+def test_empty_container_options_are_not_stored(given):
+    """Documents that predate these options must stay byte-identical."""
     lrp = an_lrp(**given)
     admission.fill_defaults(lrp)
     assert not lrp.HasField("container")

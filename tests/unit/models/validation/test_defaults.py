@@ -1,4 +1,4 @@
-"""Defaults are those that definition.proto promises, and they never overwrite what was given."""
+"""Defaults match the comments in definition.proto, and never overwrite a field that is set."""
 
 import re
 from importlib.resources import files
@@ -72,19 +72,21 @@ def test_an_lrp_gets_every_default_of_its_checks_and_its_update() -> None:
         ({"order": "STOP_FIRST", "max_unavailable": 3}, 3),
     ],
 )
-def test_what_stops_first_has_one_away(given: dict[str, object], unavailable: int) -> None:
+def test_max_unavailable_defaults_to_one_for_stop_first_updates(
+    given: dict[str, object], unavailable: int
+) -> None:
     lrp = an_lrp(update=given)
     fill_defaults(lrp)
     assert lrp.update.max_unavailable == unavailable
 
 
-def test_an_update_has_time_for_an_instance_to_prove_healthy() -> None:
+def test_long_min_healthy_time_extends_the_progress_deadline() -> None:
     lrp = an_lrp(update={"min_healthy_ms": 3_600_000})
     fill_defaults(lrp)
     assert lrp.update.progress_deadline_ms == 7_200_000
 
 
-def test_what_was_given_stays() -> None:
+def test_fields_that_are_set_are_not_overwritten() -> None:
     for definition in (a_full_task(), a_full_lrp()):
         given = spec_form(definition)
         fill_defaults(definition)
@@ -92,7 +94,7 @@ def test_what_was_given_stays() -> None:
 
 
 def assert_within(given: Any, filled: Any) -> None:
-    """Filling adds keys; it neither changes nor drops one."""
+    """Assert that `filled` has every key of `given`, with the same value."""
     if isinstance(given, dict):
         for key, value in given.items():
             assert_within(value, filled[key])
@@ -104,7 +106,7 @@ def assert_within(given: Any, filled: Any) -> None:
         assert given == filled
 
 
-def test_twice_is_the_same_as_once() -> None:
+def test_fill_defaults_is_idempotent() -> None:
     for definition in (a_task(), an_lrp(), a_full_task(), a_full_lrp()):
         fill_defaults(definition)
         once = definition.SerializeToString(deterministic=True)
@@ -120,7 +122,7 @@ def test_twice_is_the_same_as_once() -> None:
         ({"backoff_ms": 5, "max_backoff_ms": 7}, (5, 7)),
     ],
 )
-def test_one_end_of_the_back_off_never_contradicts_the_default_of_the_other(
+def test_default_backoff_is_consistent_with_the_bound_that_is_set(
     given: dict[str, int], filled: tuple[int, int]
 ) -> None:
     lrp = an_lrp(crash_policy=given)
@@ -128,7 +130,7 @@ def test_one_end_of_the_back_off_never_contradicts_the_default_of_the_other(
     assert (lrp.crash_policy.backoff_ms, lrp.crash_policy.max_backoff_ms) == filled
 
 
-def test_the_comments_of_the_proto_say_the_same() -> None:
+def test_defaults_match_the_proto_comments() -> None:
     lrp, task, schedule = an_lrp(), a_task(completion_callback_url="http://a"), a_schedule()
     schedule.retries = 1
     lrp.check_definition.checks.add().command_check.path = "x"
@@ -136,33 +138,36 @@ def test_the_comments_of_the_proto_say_the_same() -> None:
         fill_defaults(definition)
     filled = (task, lrp, lrp.crash_policy, lrp.check_definition.checks[0], lrp.update)
     filled = (*filled, task.callback_policy, schedule)
-    promised = [(message, *each) for message in filled for each in _promised(message)]
-    assert len(promised) >= 20
-    not_written_down = {"priority": DEFAULT_PRIORITY}
-    for message, name, number, unit in promised:
+    documented = [(message, *each) for message in filled for each in _documented_defaults(message)]
+    assert len(documented) >= 20
+    not_stored = {"priority": DEFAULT_PRIORITY}
+    for message, name, number, unit in documented:
         expected = int(number) * (_UNITS_MS.get(unit, 1) if name.endswith("_ms") else 1)
-        found = getattr(message, name) if message.HasField(name) else not_written_down[name]
+        found = getattr(message, name) if message.HasField(name) else not_stored[name]
         assert found == expected, (message.DESCRIPTOR.name, name)
 
 
-def _promised(message: Any) -> list[tuple[str, str, str]]:
-    """Of each field of this message with a default: its name, the number, its unit."""
+def _documented_defaults(message: Any) -> list[tuple[str, str, str]]:
+    """Return the name, number and unit of each default that the message's proto comments state."""
     text = files("diegod.v1").joinpath("definition.proto").read_text(encoding="utf-8")
     (body,) = re.findall(rf"^message {message.DESCRIPTOR.name} {{\n(.*?)^}}", text, re.S | re.M)
     pattern = r"optional uint\d+ (\w+) = \d+;\s*//[^\n]*?default (\d+)(?: (\w+))?"
     return re.findall(pattern, body)
 
 
-def test_a_task_that_is_told_of_gets_a_policy_and_only_then() -> None:
-    quiet, told = a_task(), a_task(completion_callback_url="http://ci.example.com")
-    told.callback_policy.max_backoff_ms = 500
-    for task in (quiet, told):
+def test_callback_policy_is_filled_in_only_with_a_callback_url() -> None:
+    without_url, with_url = a_task(), a_task(completion_callback_url="http://ci.example.com")
+    with_url.callback_policy.max_backoff_ms = 500
+    for task in (without_url, with_url):
         fill_defaults(task)
-    assert not quiet.HasField("callback_policy")
-    assert (told.callback_policy.backoff_ms, told.callback_policy.max_backoff_ms) == (500, 500)
+    assert not without_url.HasField("callback_policy")
+    assert (with_url.callback_policy.backoff_ms, with_url.callback_policy.max_backoff_ms) == (
+        500,
+        500,
+    )
 
 
-def test_a_task_waits_for_success_and_stops_on_term() -> None:
+def test_task_gets_default_dependency_conditions_and_stop_options() -> None:
     task = a_task(depends_on=[{"lrp": "db"}, {"task": "schema"}])
     fill_defaults(task)
     assert [each.condition for each in task.depends_on] == [

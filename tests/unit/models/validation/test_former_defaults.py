@@ -1,4 +1,4 @@
-"""A document stored by an earlier release, and asked for again."""
+"""A document that an earlier release stored is applied again."""
 
 import pytest
 
@@ -14,12 +14,12 @@ _CHECKS = {
 }
 
 
-def _asked(**changes: object) -> LrpDefinition:
+def _requested(**changes: object) -> LrpDefinition:
     return an_lrp(check_definition=_CHECKS | changes)
 
 
 def _stored_by_the_first_release() -> LrpDefinition:
-    stored = _asked()
+    stored = _requested()
     checks = stored.check_definition
     for check in [*checks.checks, *checks.readiness_checks]:
         check.interval_ms = 30_000
@@ -31,8 +31,8 @@ def _stored_by_the_first_release() -> LrpDefinition:
     return stored
 
 
-def test_the_same_document_is_the_same_whichever_release_completed_it():
-    assert is_same_document(_stored_by_the_first_release(), _asked())
+def test_document_with_former_defaults_counts_as_unchanged():
+    assert is_same_document(_stored_by_the_first_release(), _requested())
 
 
 @pytest.mark.parametrize(
@@ -44,20 +44,20 @@ def test_the_same_document_is_the_same_whichever_release_completed_it():
         {"startup_checks": []},
     ],
 )
-def test_what_the_document_names_counts(changes):
-    assert not is_same_document(_stored_by_the_first_release(), _asked(**changes))
+def test_explicit_change_to_a_check_counts_as_a_change(changes):
+    assert not is_same_document(_stored_by_the_first_release(), _requested(**changes))
 
 
-def test_comparing_changes_neither_of_them():
-    stored, asked = _stored_by_the_first_release(), _asked()
-    is_same_document(stored, asked)
+def test_comparison_does_not_modify_its_arguments():
+    stored, requested = _stored_by_the_first_release(), _requested()
+    is_same_document(stored, requested)
     assert stored == _stored_by_the_first_release()
-    assert asked == _asked()
+    assert requested == _requested()
 
 
 @pytest.mark.parametrize("make", [a_task, an_lrp])
-def test_what_an_earlier_release_did_not_know_is_not_written_down(make):
-    """Or each document that was stored by one would be another one when it is applied again."""
+def test_default_priority_is_not_stored(make):
+    """Otherwise, every document of an earlier release would count as changed when applied again."""
     for given in ({}, {"priority": 50}):
         completed = make(**given)
         fill_defaults(completed)

@@ -1,4 +1,4 @@
-"""What `volume_mounts` may say, and which cells have the folders of the host that it names."""
+"""Validation of `volume_mounts`, and the host directories that a cell offers."""
 
 import pytest
 
@@ -33,19 +33,19 @@ FAULTS = [
 
 
 @pytest.mark.parametrize(("given", "place", "message"), FAULTS)
-def test_each_fault_is_one_problem_at_its_place(given, place, message):
+def test_each_fault_gives_one_problem_at_its_field_path(given, place, message):
     found = admission.problems(an_lrp(volume_mounts=[given]))
     assert [each.path for each in found] == [f"volume_mounts[0].{place}".removesuffix(".")]
     assert message in found[0].message
 
 
-def test_two_spellings_of_one_path():
+def test_two_spellings_of_one_mount_path_are_rejected():
     mounts = [{"path": "/x/y", "tmpfs": TMPFS}, {"path": "//x//y/", "tmpfs": TMPFS}]
     found = admission.problems(a_task(volume_mounts=mounts))
     assert [each.path for each in found] == ["volume_mounts[1].path"]
 
 
-def test_a_task_says_whose_folder_it_gets_and_an_instance_has_its_own():
+def test_mount_index_is_allowed_for_tasks_but_not_for_lrps():
     mounts = [{"path": "/x", "volume": "v", "per_instance": True, "index": 2}]
     assert not admission.problems(a_task(volume_mounts=mounts))
     found = admission.problems(an_lrp(volume_mounts=mounts))
@@ -54,7 +54,7 @@ def test_a_task_says_whose_folder_it_gets_and_an_instance_has_its_own():
     assert pending.work.volumes == {VolumeNeed("v", 2, "")}
 
 
-def test_placement_knows_the_folders_of_hosts():
+def test_placement_needs_list_the_host_directories():
     mounts = [
         {"path": "/x", "tmpfs": TMPFS},
         {"path": "/y", "host_folder": "uploads"},
@@ -67,7 +67,7 @@ def test_placement_knows_the_folders_of_hosts():
 
 
 @pytest.mark.parametrize(
-    ("asked", "why"),
+    ("use", "why"),
     [
         (HostFolderUse(folder="uploads", written=True), ""),
         (HostFolderUse(folder="/srv/uploads/"), ""),
@@ -81,11 +81,11 @@ def test_placement_knows_the_folders_of_hosts():
         (HostFolderUse(folder="certs", domain="shop", written=True), "only as read-only"),
     ],
 )
-def test_a_cell_gives_what_its_settings_name(asked, why):
+def test_cell_allows_only_the_host_directories_in_its_settings(use, why):
     offered = [
         HostFolder(name="uploads", path="/srv/uploads"),
         HostFolder(name="certs", path="/etc/certs", read_only=True, domains=["shop"]),
     ]
-    found = host_folders.refusal(offered, asked)
+    found = host_folders.refusal(offered, use)
     assert why in found
     assert bool(why) == bool(found)

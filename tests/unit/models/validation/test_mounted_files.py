@@ -1,4 +1,4 @@
-"""Small files whose content stands in a definition: what is wrong with one, and where."""
+"""Validation of `volume_mounted_files`, whose content is part of the definition."""
 
 import pytest
 
@@ -20,13 +20,13 @@ SECRET = {"name": "db", "key": "password", "path": "/run//password"}
         ({"path": "/a", "owner": "a b"}, "owner", "a b"),
     ],
 )
-def test_each_fault_has_its_place(given, place, why) -> None:
+def test_each_fault_gives_one_problem_at_its_field_path(given, place, why) -> None:
     [found] = admission.problems(a_task(volume_mounted_files=[given], secrets=[SECRET]))
     assert found.path == f"volume_mounted_files[0].{place}"
     assert why in found.message
 
 
-def test_one_path_is_one_file() -> None:
+def test_two_files_at_the_same_path_are_rejected() -> None:
     files = [{"path": "/etc/app.conf"}, {"path": "/etc//app.conf"}]
     [found] = admission.problems(a_task(volume_mounted_files=files))
     assert str(found) == "volume_mounted_files[1].path: is already used by volume_mounted_files[0]"

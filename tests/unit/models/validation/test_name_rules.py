@@ -13,7 +13,7 @@ def lrp(**fields) -> LrpDefinition:
     return LrpDefinition(process_guid="db", rootfs=IMAGE, **fields)
 
 
-def test_the_spellings_of_docker_are_accepted():
+def test_names_that_docker_accepts_are_valid():
     definition = lrp(
         name="db_1",
         aliases=["shop_cache", "my_api.v1", "API.example.com"],
@@ -45,7 +45,7 @@ def test_a_bad_value_is_rejected_at_its_field(field, value):
     assert problem.path.partition("[")[0] == field
 
 
-def test_the_tasks_of_a_schedule_have_no_name():
+def test_task_of_a_schedule_must_not_set_a_name():
     schedule = TaskScheduleDefinition(name="nightly", task=TaskDefinition(rootfs=IMAGE, name="a"))
     assert [each.path for each in admission.problems(schedule)] == ["task.name"]
 

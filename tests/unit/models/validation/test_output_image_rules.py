@@ -43,11 +43,11 @@ def task(output=(), **fields) -> TaskDefinition:
         ),
     ],
 )
-def test_an_invalid_field_is_named(definition, path):
+def test_invalid_field_is_reported_at_its_path(definition, path):
     assert [each.path for each in problems(definition)] == [path]
 
 
-def test_a_build_needs_new_cells_and_members():
+def test_build_task_needs_new_cell_features_and_cluster_format():
     definition = task(volume_mounts=[CACHE])
     assert problems(definition) == []
     assert task_row(definition).needs.features == ["cache-mounts", "mounts", "output-images"]

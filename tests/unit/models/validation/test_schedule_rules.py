@@ -1,4 +1,4 @@
-"""What a schedule must be; what a dispatch gives its task."""
+"""Validation of schedules, and of the parameters and payload of a dispatch."""
 
 from collections.abc import Callable
 
@@ -49,7 +49,7 @@ FAULTS: list[tuple[Callable[[TaskScheduleDefinition], object], str, str]] = [
 
 
 @pytest.mark.parametrize(("spoil", "path", "message"), FAULTS)
-def test_each_fault_is_one_problem_at_its_path(
+def test_each_fault_gives_one_problem_at_its_field_path(
     spoil: Callable[[TaskScheduleDefinition], object], path: str, message: str
 ) -> None:
     schedule = a_schedule()
@@ -59,14 +59,14 @@ def test_each_fault_is_one_problem_at_its_path(
     assert message in problem.message
 
 
-def test_good_ones_have_no_problems_with_and_without_defaults() -> None:
+def test_valid_schedules_pass_with_and_without_defaults() -> None:
     for schedule in (a_schedule(), a_full_schedule(), a_schedule(cron="")):
         assert admission.problems(schedule) == []
         admission.fill_defaults(schedule)
         assert admission.problems(schedule) == []
 
 
-def test_defaults_come_to_the_schedule_and_its_task() -> None:
+def test_defaults_are_filled_in_for_the_schedule_and_its_task() -> None:
     schedule = a_schedule(domain="shop")
     admission.fill_defaults(schedule)
     assert (schedule.time_zone, schedule.late_ms, schedule.task.domain) == ("UTC", 60_000, "shop")
@@ -76,7 +76,7 @@ def test_defaults_come_to_the_schedule_and_its_task() -> None:
     assert spec_form(schedule) == before
 
 
-def test_the_row_has_what_its_tasks_have_in_common() -> None:
+def test_schedule_row_has_the_fields_that_its_tasks_share() -> None:
     schedule = a_full_schedule()
     admission.fill_defaults(schedule)
     row = admission.schedule_row(schedule)
@@ -97,12 +97,12 @@ def dispatched() -> TaskSchedule:
     return TaskSchedule(name="report", parameters=parameters)
 
 
-def test_what_is_left_out_has_its_default() -> None:
+def test_omitted_dispatch_parameter_gets_its_default() -> None:
     assert given(dispatched(), {"A": "1"}, b"") == ({"A": "1", "B": "b"}, [])
     assert given(dispatched(), {"A": "", "B": ""}, b"") == ({"A": "", "B": ""}, [])
 
 
-def test_everything_wrong_with_a_dispatch_is_said_at_once() -> None:
+def test_all_dispatch_problems_are_reported_together() -> None:
     _, found = given(dispatched(), {"C": "1", "B": "\0"}, b"\xff" * 70_000)
     assert [str(problem) for problem in found] == [
         "parameters.B: contains a NUL character",
@@ -113,15 +113,15 @@ def test_everything_wrong_with_a_dispatch_is_said_at_once() -> None:
     ]
 
 
-def test_a_payload_with_a_nul_is_none_for_a_program() -> None:
+def test_payload_with_a_nul_character_is_rejected() -> None:
     _, found = given(dispatched(), {"A": "1"}, b"a\0b")
     assert [problem.path for problem in found] == ["payload"]
 
 
 def step(name: str, *waits_for: str) -> ScheduleStep:
-    made = ScheduleStep(name=name, task=a_schedule().task)
-    made.task.depends_on.extend(Dependency(task=other) for other in waits_for)
-    return made
+    result = ScheduleStep(name=name, task=a_schedule().task)
+    result.task.depends_on.extend(Dependency(task=other) for other in waits_for)
+    return result
 
 
 @pytest.mark.parametrize(
@@ -134,7 +134,7 @@ def step(name: str, *waits_for: str) -> ScheduleStep:
         ([step(f"s{number}") for number in range(33)], "steps", "33 steps, at most 32"),
     ],
 )
-def test_faults_of_steps(steps: list[ScheduleStep], path: str, message: str) -> None:
+def test_invalid_steps_are_rejected(steps: list[ScheduleStep], path: str, message: str) -> None:
     schedule = a_schedule()
     schedule.ClearField("task")
     schedule.steps.extend(steps)
@@ -142,7 +142,7 @@ def test_faults_of_steps(steps: list[ScheduleStep], path: str, message: str) -> 
     assert (path, True) in [(each.path, message in each.message) for each in found]
 
 
-def test_steps_or_a_task_and_not_both() -> None:
+def test_schedule_cannot_have_both_steps_and_a_task() -> None:
     schedule = a_schedule()
     schedule.steps.append(step("a"))
     assert [each.path for each in admission.problems(schedule)] == ["steps"]

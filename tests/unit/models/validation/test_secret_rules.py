@@ -1,4 +1,4 @@
-"""What a container may be given of secrets: each rule with one reference that breaks it."""
+"""Validation of secret references. Each case breaks exactly one rule."""
 
 from typing import Any
 
@@ -49,13 +49,15 @@ FAULTS: list[tuple[list[dict[str, Any]], str, str]] = [
 
 
 @pytest.mark.parametrize(("references", "place", "message"), FAULTS)
-def test_one_fault_is_one_problem(references: Any, place: str, message: str) -> None:
+def test_each_fault_gives_one_problem_at_its_field_path(
+    references: Any, place: str, message: str
+) -> None:
     (problem,) = admission.problems(an_lrp(secrets=references))
     assert problem.path == f"secrets{place}"
     assert message in problem.message
 
 
-def test_a_file_lies_in_a_folder_and_not_in_its_place() -> None:
+def test_secret_file_may_be_inside_a_mount_but_not_at_or_above_it() -> None:
     def problems(path: str) -> list[str]:
         mounts = [{"path": path, "tmpfs": {}}]
         return [
@@ -67,7 +69,7 @@ def test_a_file_lies_in_a_folder_and_not_in_its_place() -> None:
     assert problems("/run/secrets/pw/") == problems("/run/secrets/pw/x") == [wrong]
 
 
-def test_a_variable_has_one_source() -> None:
+def test_variable_set_by_both_a_secret_and_the_environment_is_rejected() -> None:
     task = a_task(secrets=[VARIABLE], environment_variables={"PW": "hush"})
     (problem,) = admission.problems(task)
     assert (
@@ -76,7 +78,7 @@ def test_a_variable_has_one_source() -> None:
     )
 
 
-def test_a_task_does_not_restart() -> None:
+def test_on_change_is_rejected_for_tasks() -> None:
     restarts = VARIABLE | {"on_change": "RESTART"}
     (problem,) = admission.problems(a_task(secrets=[restarts]))
     assert (
@@ -86,9 +88,9 @@ def test_a_task_does_not_restart() -> None:
     assert not admission.problems(an_lrp(secrets=[restarts]))
 
 
-def test_what_is_left_out_is_written_down() -> None:
-    beside = FILE | {"path": "/run/secrets-too", "key": ""}
-    task = a_task(secrets=[VARIABLE, FILE, beside | {"mode": "444"}])
+def test_default_mode_is_filled_in_for_secret_files() -> None:
+    sibling = FILE | {"path": "/run/secrets-too", "key": ""}
+    task = a_task(secrets=[VARIABLE, FILE, sibling | {"mode": "444"}])
     assert not admission.problems(task)
     admission.fill_defaults(task)
     assert [each.mode for each in task.secrets] == ["", "0400", "444"]
