@@ -11,8 +11,8 @@ from diegod.security.credentials import IdentitySource, endings_of
 from diegod.security.expiry import ExpiryTracker
 from diegod.world import Clock
 
-_LOOK_S = 5.0
-_FINDER = "certificate of "
+_CHECK_EVERY_S = 5.0
+_ALARM_PREFIX = "certificate of "
 
 
 async def keep_alarms(
@@ -22,27 +22,30 @@ async def keep_alarms(
     clock: Clock,
     caller_rules: CallerRules,
 ) -> None:
-    """Look now and then, for ever. A renewed certificate takes its alarm away, and so does the end
-    of its machine."""
+    """Update the certificate alarms periodically, until cancelled.
+
+    An alarm is cleared when its certificate is renewed or its machine is removed.
+    """
     while True:
-        found = _found(source, callers, clock.wall(), caller_rules)
-        for known in [each for each in alarms if each.startswith(_FINDER)]:
+        found = _current_alarms(source, callers, clock.wall(), caller_rules)
+        for known in [each for each in alarms if each.startswith(_ALARM_PREFIX)]:
             if known not in found:
                 del alarms[known]
         alarms.update(found)
-        await asyncio.sleep(_LOOK_S)
+        await asyncio.sleep(_CHECK_EVERY_S)
 
 
-def _found(
+def _current_alarms(
     source: IdentitySource, callers: ExpiryTracker, now: float, caller_rules: CallerRules
 ) -> dict[str, str]:
     own = source.latest()
     found = {
-        f"{_FINDER}{caller}": line
+        f"{_ALARM_PREFIX}{caller}": line
         for caller, line in callers.soon(now)
-        # A member calls itself to have its certificate renewed, and not again with the new one.
+        # Skip this member's entry as a caller. It calls itself only to renew its certificate, so
+        # the entry always shows the old one.
         if caller != own.principal and not caller_rules.is_out(caller)
     }
     for number, line in enumerate(endings_of(own, now)):
-        found[f"{_FINDER}our own {number}"] = line
+        found[f"{_ALARM_PREFIX}our own {number}"] = line
     return found

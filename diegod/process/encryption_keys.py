@@ -7,12 +7,12 @@ from diegod.config.schema import Settings
 from diegod.process.statuses import NOT_CURABLE, StartError
 from diegod.security.at_rest import Keyring, KeysUnusable, load_keyring
 
-#: Name -> path, as `[bbs.encryption.keys]` has them.
+#: The path of each key by its name, as in `[bbs.encryption.keys]`.
 KeyFiles = Mapping[str, str]
 
 
 def keyring_of(settings: Settings) -> Keyring:
-    """Raises StartError with a line for each key that can't be used."""
+    """Load the configured keys. Raise StartError with one line for each unusable key."""
     encryption = settings.bbs.encryption
     try:
         return keyring_from(encryption.keys, encryption.active_key)
@@ -21,12 +21,12 @@ def keyring_of(settings: Settings) -> Keyring:
 
 
 def keyring_from(files: KeyFiles, active: str = "") -> Keyring:
-    """Without an active key, to read with. Raises KeysUnusable."""
+    """Load these keys, or raise KeysUnusable. Without `active`, the keyring can only decrypt."""
     return load_keyring(active, {name: Path(path) for name, path in files.items()})
 
 
 def lacking(needed: Iterable[str], files: KeyFiles) -> str:
-    """One line about the keys of a backup that the settings do not name; "" if there is none."""
+    """Return a message that lists the keys of a backup that are not configured, or ""."""
     missing = [f'"{name}"' for name in needed if name not in files]
     if not missing:
         return ""

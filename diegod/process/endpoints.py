@@ -22,29 +22,31 @@ _log = structlog.get_logger("endpoints")
 
 _LIST = "diegod.v1.MachineService/ListEndpoints"
 _FILE = "endpoints"
-_ASK_EVERY_S = 30.0
+_POLL_EVERY_S = 30.0
 _CHECK_LEADER_EVERY_S = 2.0
 
 
-def known_endpoints(said: Sequence[str], folder: Path) -> list[str]:
+def known_endpoints(configured: Sequence[str], directory: Path) -> list[str]:
     """Return the saved members first, because the configured ones may have been replaced."""
     try:
-        heard = (folder / _FILE).read_text("utf-8").split()
+        saved = (directory / _FILE).read_text("utf-8").split()
     except (OSError, UnicodeDecodeError):
-        heard = []
-    return list(dict.fromkeys([*(each for each in said if each in heard), *heard, *said]))
+        saved = []
+    return list(
+        dict.fromkeys([*(each for each in configured if each in saved), *saved, *configured])
+    )
 
 
-def forget_endpoints(folder: Path) -> None:
-    (folder / _FILE).unlink(missing_ok=True)
+def forget_endpoints(directory: Path) -> None:
+    (directory / _FILE).unlink(missing_ok=True)
 
 
 async def keep_endpoints(
-    cluster: ClusterClient, folder: Path, caller_rules: CallerRules | None = None
+    cluster: ClusterClient, directory: Path, caller_rules: CallerRules | None = None
 ) -> None:
-    """For ever; raises StartError when this machine was put out of the cluster.
+    """Poll for the members until cancelled. Raise StartError if this machine was removed.
 
-    `caller_rules`: of the role's own server, which hears by it who is out.
+    Each reply also updates `caller_rules`, so that the role's own server rejects removed machines.
     """
     written: Sequence[str] = ()
     while True:
@@ -53,10 +55,10 @@ async def keep_endpoints(
             cluster.know(reply.endpoints)
             if caller_rules is not None:
                 caller_rules.know(reply.removed_machines, reply.has_users)
-            if reply.endpoints != written and folder.is_dir():
-                write_over(folder / _FILE, "\n".join(reply.endpoints).encode(), PUBLIC)
+            if reply.endpoints != written and directory.is_dir():
+                write_over(directory / _FILE, "\n".join(reply.endpoints).encode(), PUBLIC)
                 written = list(reply.endpoints)
-        except DomainError as error:  # members of an earlier release do not tell
+        except DomainError as error:  # members of an earlier release do not have this method
             if error.reason is Reason.MACHINE_REMOVED:
                 raise StartError(f"{error.message}.", NOT_CURABLE) from None
             _log.debug("endpoints.unknown", why=error.message)
@@ -68,8 +70,8 @@ async def keep_endpoints(
 async def _wait_for_next_poll(cluster: ClusterClient) -> None:
     """Return early after a redirect to an unknown leader: the known members may be gone soon."""
     before = cluster.leader_address
-    for _ in range(math.ceil(_ASK_EVERY_S / _CHECK_LEADER_EVERY_S)):
-        await asyncio.sleep(min(_ASK_EVERY_S, _CHECK_LEADER_EVERY_S))
+    for _ in range(math.ceil(_POLL_EVERY_S / _CHECK_LEADER_EVERY_S)):
+        await asyncio.sleep(min(_POLL_EVERY_S, _CHECK_LEADER_EVERY_S))
         if cluster.leader_address not in (before, *cluster.addresses):
             cluster.know([cluster.leader_address, *cluster.addresses])
             return

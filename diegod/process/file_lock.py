@@ -4,13 +4,13 @@ import os
 
 try:
     import fcntl
-except ImportError:  # Windows: there the locked part of a file can't be read, so it lies far behind
+except ImportError:  # Windows cannot read a locked range, so lock a byte far past the content
     import msvcrt
 
-    _BEHIND = 1 << 30
+    _LOCK_OFFSET = 1 << 30
 
     def hold(descriptor: int) -> None:
-        os.lseek(descriptor, _BEHIND, os.SEEK_SET)
+        os.lseek(descriptor, _LOCK_OFFSET, os.SEEK_SET)
         try:
             msvcrt.locking(descriptor, msvcrt.LK_NBLCK, 1)  # type: ignore[attr-defined]
         except PermissionError as error:
@@ -20,5 +20,5 @@ except ImportError:  # Windows: there the locked part of a file can't be read, s
 else:
 
     def hold(descriptor: int) -> None:
-        """Raises BlockingIOError when another process does."""
+        """Lock the file. Raise BlockingIOError if another process holds the lock."""
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)

@@ -16,13 +16,13 @@ from diegod.process.statuses import FAILED, NOT_CURABLE, StartError
 LOCK_FILE = ".lock"
 _CLEAN_FILE = ".clean"
 _MODE = 0o700
-#: Gone as soon as somebody makes room, so a restart is worth while.
+#: These errors stop once disk space is freed, so a restart can help.
 _FULL = (errno.ENOSPC, errno.EDQUOT)
 _DISK_ERRORS = (errno.EROFS, errno.EIO)
 
 
-class FolderInUse(StartError):  # noqa: N818 - a refusal in the words of the operator
-    """Another process holds it: its pid (0 where that doesn't show yet), and since when it does."""
+class FolderInUse(StartError):  # noqa: N818  # named for the condition
+    """Another process has locked the data directory. `pid` is 0 if it is not yet known."""
 
     def __init__(self, path: Path, pid: int, since_s: float) -> None:
         started = datetime.fromtimestamp(since_s).strftime("%H:%M")
@@ -36,7 +36,7 @@ class FolderInUse(StartError):  # noqa: N818 - a refusal in the words of the ope
 
 @dataclass(frozen=True)
 class HeldFolder:
-    """Released when the process ends, however it ends."""
+    """A locked data directory. The lock is released when the process exits, even if it crashes."""
 
     path: Path
     descriptor: int
@@ -46,7 +46,7 @@ class HeldFolder:
 
 
 def hold(path: Path) -> HeldFolder:
-    """Make the folder if need be, and keep every other process out of it."""
+    """Create the directory if necessary, and lock it against all other processes."""
     descriptor = -1
     try:
         descriptor = _open_lock(path)
@@ -54,20 +54,23 @@ def hold(path: Path) -> HeldFolder:
         os.ftruncate(descriptor, 0)
         os.write(descriptor, f"{os.getpid()}\n".encode())
     except OSError as error:
-        refusal = _refusal(path, descriptor, error)
+        start_error = _start_error(path, descriptor, error)
         if descriptor >= 0:
             os.close(descriptor)
-        raise refusal from None
+        raise start_error from None
     return HeldFolder(path, descriptor)
 
 
 def note_clean(path: Path) -> None:
-    """By who holds it: outside of the folder nothing is left of the role."""
+    """Record that the role left nothing outside its directory. The caller must hold the lock."""
     (path / _CLEAN_FILE).touch()
 
 
 def is_clean(path: Path) -> bool:
-    """Whether nobody has held it since that was noted: each holder writes into the lock."""
+    """Return whether no process has locked the directory since `note_clean`.
+
+    Each holder writes to the lock file, which updates its modification time.
+    """
     try:
         return (path / _CLEAN_FILE).stat().st_mtime_ns >= (path / LOCK_FILE).stat().st_mtime_ns
     except FileNotFoundError:
@@ -75,12 +78,12 @@ def is_clean(path: Path) -> bool:
 
 
 def _open_lock(path: Path) -> int:
-    """Beside the files of the role, never one of them: a store folder has to be empty at birth."""
+    """Open the lock file. It is outside the store's directory, which must be empty at creation."""
     path.mkdir(mode=_MODE, parents=True, exist_ok=True)
     return os.open(path / LOCK_FILE, os.O_RDWR | os.O_CREAT, 0o600)
 
 
-def _refusal(path: Path, descriptor: int, error: OSError) -> StartError:
+def _start_error(path: Path, descriptor: int, error: OSError) -> StartError:
     if isinstance(error, BlockingIOError):
         holder = os.read(descriptor, 64).decode(errors="replace").strip()
         since_s = os.fstat(descriptor).st_mtime

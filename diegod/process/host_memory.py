@@ -11,7 +11,7 @@ def host_memory_mb() -> int:
     if hasattr(os, "sysconf"):
         return os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") // _MIB
     windows: Any = ctypes
-    # MEMORYSTATUSEX: two numbers of 32 bits, its own length first, then seven of 64 bits.
+    # MEMORYSTATUSEX has two 32-bit fields (the first is its own size), then seven 64-bit fields.
     status = (ctypes.c_uint64 * 8)(ctypes.sizeof(ctypes.c_uint64) * 8)
     if not windows.windll.kernel32.GlobalMemoryStatusEx(status):
         raise windows.WinError()

@@ -33,7 +33,7 @@ class RoleIdentity:
         return server_credentials(self.source)
 
     def dialer(self) -> GrpcDialer:
-        """Its channels are made anew when the certificate is."""
+        """Return a dialer that reopens its channels when the certificate is replaced."""
         source = self.source
         return GrpcDialer(
             lambda: channel_credentials(source.current), source.latest, source.latest_ca_removals
@@ -41,7 +41,7 @@ class RoleIdentity:
 
 
 def load(settings: Settings, role: Role, clock: Clock) -> RoleIdentity:
-    """Everything that a peer would refuse is refused here, before any port is opened."""
+    """Load the role's identity before any port opens. Raise StartError if peers would reject it."""
     directory = Path(settings.tls.dir)
     on_problem: Callable[[str], None] = lambda line: _log.error("certificate.rejected", why=line)  # noqa: E731
     finish_replacement(TlsFolder.of(directory, role))
@@ -57,5 +57,5 @@ def load(settings: Settings, role: Role, clock: Clock) -> RoleIdentity:
             f"this node is {settings.node.id}. Correct [node] id, or use this node's certificate.",
             NOT_CURABLE,
         )
-    on_ending: Callable[[str], None] = lambda line: _log.warning("certificate.expiring", what=line)  # noqa: E731
-    return RoleIdentity(IdentitySource(identity, clock, on_problem, on_ending))
+    on_expiry: Callable[[str], None] = lambda line: _log.warning("certificate.expiring", what=line)  # noqa: E731
+    return RoleIdentity(IdentitySource(identity, clock, on_problem, on_expiry))

@@ -10,50 +10,54 @@ import socket
 from pathlib import Path
 
 VARIABLE = "NOTIFY_SOCKET"
-_PATH_BYTES_MAX = 107  # of a Unix socket on Linux
+_PATH_BYTES_MAX = 107  # the limit for a Unix socket's path on Linux
 _READY = b"READY=1"
-#: Of the sockets of our own supervisor, who waits for a role that takes work.
+#: Marks the sockets of diegod's own supervisor, which waits until a role is fully ready.
 _OWN_SUFFIX = ".ready"
-_ASK_EVERY_S = 10  # a third of what the units give a process that has stopped answering
+_EXTEND_EVERY_S = 10  # a third of the watchdog timeout in the systemd units
 
 
 def tell_ready() -> None:
-    _tell(_READY + b"\nSTATUS=ready")
+    _send(_READY + b"\nSTATUS=ready")
 
 
 def tell_serving() -> None:
-    """Ready for systemd, though perhaps not for work: a machine's start waits for no cluster."""
+    """Report readiness to systemd only, so that a machine's boot does not wait for the cluster.
+
+    The role may not be able to accept workloads yet.
+    """
     if not os.environ.get(VARIABLE, "").endswith(_OWN_SUFFIX):
-        _tell(_READY + b"\nSTATUS=waits for the cluster")
+        _send(_READY + b"\nSTATUS=waits for the cluster")
 
 
 async def ask_for_time() -> None:
-    """Until it is cancelled: a role that waits for its cluster is not one that fails to start.
+    """Extend systemd's start timeout until cancelled, so that a role can wait for its cluster.
 
-    It is asked from the event loop, so that it also tells a watchdog that the loop still turns.
+    This runs on the event loop, so each message also shows the watchdog that the loop is
+    responsive.
     """
     while True:
-        _tell(b"EXTEND_TIMEOUT_USEC=%d\nWATCHDOG=1" % (6 * _ASK_EVERY_S * 1_000_000))
-        await asyncio.sleep(_ASK_EVERY_S)
+        _send(b"EXTEND_TIMEOUT_USEC=%d\nWATCHDOG=1" % (6 * _EXTEND_EVERY_S * 1_000_000))
+        await asyncio.sleep(_EXTEND_EVERY_S)
 
 
-def _tell(what: bytes) -> None:
-    """Nothing happens where nobody wants to know."""
+def _send(message: bytes) -> None:
+    """Send a notification. Do nothing if `NOTIFY_SOCKET` is not set."""
     address = os.environ.get(VARIABLE)
     if not address:
         return
     if address.startswith("@"):
         address = "\0" + address[1:]
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
-        sender.setblocking(False)  # who does not read must not hold up a role
+        sender.setblocking(False)  # a parent that does not read must not block the role
         try:
-            sender.sendto(what, address)
+            sender.sendto(message, address)
         except OSError:
-            return  # whoever started us has gone
+            return  # the parent has exited, or is not reading
 
 
 class ReadySocket:
-    """The other end: waits for one child's word."""
+    """The supervisor's socket, which receives the readiness notification of one child."""
 
     def __init__(self, path: Path) -> None:
         if (size := len(os.fsencode(path))) > _PATH_BYTES_MAX:

@@ -7,7 +7,7 @@ _WANTED = 65_536
 
 
 def raise_open_files_limit() -> None:
-    """The usual soft limit is 1,024, also under systemd."""
+    """Raise the soft limit, which is usually only 1,024, even under systemd."""
     if sys.platform != "win32":
         import resource
 

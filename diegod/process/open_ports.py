@@ -17,7 +17,7 @@ FILE_NAME = "open-ports.json"
 
 @dataclass(frozen=True)
 class OpenPorts:
-    #: The kernel forwards these to containers. Each has its reason.
+    #: The ports that the kernel forwards to containers, each with the reason why it is open.
     forwarded: list[tuple[PortClaim, str]] = field(default_factory=list)
     #: Only the cluster can connect to these, even if a process listens on them.
     private: list[int] = field(default_factory=list)
@@ -32,7 +32,9 @@ class OpenPortsFile:
         self._written: OpenPorts | None = None
 
     def write(self, ports: OpenPorts) -> None:
-        """Blocking. After an error, such as a full disk, the next call tries again."""
+        """Write the file if the ports changed (blocking). After an error, the next call tries
+        again.
+        """
         if ports != self._written:
             with suppress(OSError):
                 self._path.parent.mkdir(parents=True, exist_ok=True)

@@ -22,7 +22,10 @@ def supervisor_pid() -> int:
 
 
 def follow() -> "asyncio.Task[None] | None":
-    """Called on the event loop of a role. None: nobody supervises this process."""
+    """Arrange for SIGTERM when the supervisor exits. Call this on the role's event loop.
+
+    Return the task that watches the supervisor, or None if this process is not supervised.
+    """
     parent = supervisor_pid()
     if not parent:
         return None
@@ -32,7 +35,7 @@ def follow() -> "asyncio.Task[None] | None":
 
 
 async def _watch(parent: int) -> None:
-    """For systems without a death signal, and for a parent that died before it was set."""
-    while os.getppid() == parent:  # noqa: ASYNC110 - nobody sends an event when a parent dies
+    """Poll the parent's pid, in case there is no death signal or the parent exited too early."""
+    while os.getppid() == parent:  # noqa: ASYNC110  # there is no event to wait for
         await asyncio.sleep(_POLL_S)
     os.kill(os.getpid(), signal.SIGTERM)

@@ -15,10 +15,10 @@ from diegod.process.listeners import listening_ports
 from diegod.process.statuses import StartError
 
 _LISTEN = "0A"
-#: Below those of outgoing connections and of dev clusters.
-_FOR_ANYBODY = range(12_000, 20_000)
-_turns = itertools.count(os.getpid() * 613)
-#: A process claims ports by blocks, and keeps those that it gave from last.
+#: The range for `free_ports`. It is below the ephemeral ports and the ports of dev clusters.
+_PORT_RANGE = range(12_000, 20_000)
+_next_index = itertools.count(os.getpid() * 613)
+#: A process claims ports in blocks, and retains only its most recent claims.
 _BLOCK_PORTS, _CLAIMS_MAX = 100, 8
 _claims: dict[tuple[int, int], int] = {}  # (network namespace, block) -> its descriptor
 _RESET_ON_CLOSE = struct.pack("ii", 1, 0)  # no socket stays in TIME_WAIT
@@ -27,7 +27,7 @@ _TABLES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))
 
 
 def unusable(host: str, port: int) -> StartError:
-    """Why nobody can listen there: gRPC, which was refused, does not tell."""
+    """Return an error that explains why gRPC cannot listen here. gRPC itself gives no reason."""
     error, address = _bind_error(host, port), join_host_port(host, port)
     if error is None:
         return StartError(
@@ -35,14 +35,14 @@ def unusable(host: str, port: int) -> StartError:
             "still fails, gRPC rejects the certificate or key: request new ones (diegod ca csr)."
         )
     if error.errno == errno.EADDRINUSE:
-        return _busy(port)
+        return _in_use_error(port)
     if error.errno == errno.EADDRNOTAVAIL:
         return StartError(f"this machine has no address {host}. Correct [node] bind.")
     return StartError(f"cannot listen on {address} ({error.strerror}). Choose another port.")
 
 
 def _bind_error(host: str, port: int) -> OSError | None:
-    """What the system says, asked by itself."""
+    """Try to bind the address, and return the system's error, if any."""
     try:
         family, kind, protocol, _, address = socket.getaddrinfo(
             host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
@@ -58,15 +58,15 @@ def _family(host: str) -> socket.AddressFamily:
     return socket.AF_INET6 if ":" in host else socket.AF_INET
 
 
-def _busy(port: int) -> StartError:
-    """Somebody else has the port; who it is, where that shows."""
-    holder = _holder(port)
+def _in_use_error(port: int) -> StartError:
+    """Return the error for a port that is in use. It names the process, if that can be found."""
+    holder = _find_listening_process(port)
     by = f" by pid {holder[0]} ({holder[1]})" if holder else ""
     return StartError(f"port {port} is in use{by}. Stop that process, or choose another port.")
 
 
 def is_free(host: str, port: int) -> bool:
-    """Whether a server could listen there now; connections that have ended are no hindrance."""
+    """Return whether a server could listen on the port now. Sockets in TIME_WAIT are ignored."""
     try:
         with socket.socket(_family(host)) as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -77,13 +77,13 @@ def is_free(host: str, port: int) -> bool:
 
 
 def is_mapped(host: str, port: int) -> bool:
-    """Whether a NAT rule sends connections elsewhere, so that a listener would not receive them."""
+    """Return whether a NAT rule redirects the port, so that a listener would get no connections."""
     with socket.socket(_family(host)) as listener, socket.socket(_family(host)) as client:
         try:
             listener.bind((host, port))
             listener.listen()
         except OSError:
-            return False  # a program has the port
+            return False  # another process has bound the port
         client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
         client.setblocking(False)
         client.connect_ex((host, port))
@@ -91,7 +91,7 @@ def is_mapped(host: str, port: int) -> bool:
 
 
 def listened_to(ports: range) -> frozenset[int]:
-    """Those of these ports that a program of this host listens on, as far as the system tells."""
+    """Return the ports in this range that have a listener, as far as the system reports them."""
     if (known := listening_ports()) is not None:
         return known.intersection(ports)
     found = set()
@@ -104,9 +104,9 @@ def listened_to(ports: range) -> frozenset[int]:
 
 
 def quiet_ports(host: str, first: int) -> Iterator[int]:
-    """Free ports, from `first` on, that the system gives to no outgoing connection."""
+    """Yield free ports outside the ephemeral range, starting at `first`."""
     lowest, highest = 10_000, _first_ephemeral() - 1
-    if highest - lowest < 1000:  # a host whose outgoing connections use nearly all ports
+    if highest - lowest < 1000:  # the ephemeral range covers nearly all ports
         while True:
             yield free_ports(1, host)[0]
     for port in itertools.chain(range(first, highest + 1), range(lowest, first)):
@@ -122,22 +122,26 @@ def _first_ephemeral() -> int:
 
 
 def free_ports(count: int, host: str = "127.0.0.1") -> list[int]:
-    """Ports that nobody has at this moment, for TCP and UDP; others with each call.
+    """Return ports that are currently free for both TCP and UDP. Each call returns different ones.
 
-    What the system gives away itself can be the end of somebody's outgoing connection by the time
-    that a server begins; and processes that ask side by side get different ones."""
+    A port that the kernel assigns could be used by an outgoing connection before the server starts,
+    so these are outside the ephemeral range. Concurrent processes get different ports.
+    """
     found: list[int] = []
-    for _ in _FOR_ANYBODY:
-        port = _FOR_ANYBODY[next(_turns) % len(_FOR_ANYBODY)]
+    for _ in _PORT_RANGE:
+        port = _PORT_RANGE[next(_next_index) % len(_PORT_RANGE)]
         if _claim(port // _BLOCK_PORTS) and _is_unused(host, port):
             found.append(port)
         if len(found) >= count:
             return found
-    raise OSError(f"cannot find {count} free ports in {_FOR_ANYBODY[0]}-{_FOR_ANYBODY[-1]}")
+    raise OSError(f"cannot find {count} free ports in {_PORT_RANGE[0]}-{_PORT_RANGE[-1]}")
 
 
 def hold_name(name: str) -> socket.socket | None:
-    """Until the socket is closed or its process ends; None: somebody has it. Linux only."""
+    """Lock a name until the returned socket is closed or the process exits. Linux only.
+
+    Return None if the name is already locked.
+    """
     held = socket.socket(socket.AF_UNIX)
     try:
         held.bind(f"\0{name}")
@@ -162,7 +166,7 @@ def _claim(block: int) -> bool:
 
 
 def _is_unused(host: str, port: int) -> bool:
-    """Also by connections that have ended: not each server sets SO_REUSEADDR."""
+    """Return whether no socket uses the port, even in TIME_WAIT. Some servers lack SO_REUSEADDR."""
     try:
         for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
             with socket.socket(_family(host), kind) as probe:
@@ -172,19 +176,21 @@ def _is_unused(host: str, port: int) -> bool:
     return True
 
 
-def _holder(port: int) -> tuple[int, str] | None:
+def _find_listening_process(port: int) -> tuple[int, str] | None:
     inodes = _listening_inodes(port)
     for pid in _pids():
         try:
-            if any(_link(each) in inodes for each in Path(f"/proc/{pid}/fd").iterdir()):
+            if any(
+                _descriptor_target(each) in inodes for each in Path(f"/proc/{pid}/fd").iterdir()
+            ):
                 return pid, Path(f"/proc/{pid}/comm").read_text().strip()
         except OSError:
-            continue  # ended meanwhile, or not ours to see
+            continue  # the process has exited, or permission was denied
     return None
 
 
-def _link(descriptor: Path) -> str:
-    """What it is open on; "" for one that was closed meanwhile: the others may still tell."""
+def _descriptor_target(descriptor: Path) -> str:
+    """Return a descriptor's target, or "" if it was closed, so that the search can continue."""
     try:
         return os.readlink(descriptor)
     except OSError:
@@ -207,7 +213,7 @@ def _listeners(table: Path) -> Iterator[list[str]]:
         next(lines, None)
         for line in lines:
             columns = line.split()
-            if columns[3] != _LISTEN:  # the kernel lists those who listen first
+            if columns[3] != _LISTEN:  # the kernel lists the listening sockets first
                 return
             yield columns
 

@@ -35,35 +35,37 @@ _log = structlog.get_logger("tls")
 
 _RENEW = "diegod.v1.MachineService/RenewCertificate"
 _EARLIEST, _LATEST = 0.5, 0.8
-#: The longest time between two looks: files may be replaced by hand, and clocks be set.
-_LOOK_S = 5.0
-_AGAIN_S_MAX = 3600.0
-#: Of the life that is left, what is waited after a failure.
-_AGAIN = 0.1
-_AGAIN_S_MIN = 1.0
+#: The longest time between two checks. An operator may replace the files or set the clock.
+_CHECK_EVERY_S = 5.0
+_RETRY_S_MAX = 3600.0
+#: The delay after a failed renewal, as a fraction of the certificate's remaining lifetime.
+_RETRY_FRACTION = 0.1
+_RETRY_S_MIN = 1.0
 
 
-def renewal_s(identity: Identity, share: float) -> float:
-    """When it is due, in wall time: at this share of its life."""
+def renewal_s(identity: Identity, fraction: float) -> float:
+    """Return the wall time at which this fraction of the certificate's lifetime has passed."""
     begin_s = min(identity.not_before_s + CLOCK_SKEW_S, identity.not_after_s)
-    return begin_s + share * (identity.not_after_s - begin_s)
+    return begin_s + fraction * (identity.not_after_s - begin_s)
 
 
 @asynccontextmanager
-async def kept_in_touch(keeping: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
-    """Around what a role does: `keeping` is `keep_in_touch`. Ends the role by StartError when its
-    machine was put out of the cluster."""
+async def kept_in_touch(coroutine: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
+    """Run `coroutine` (normally `keep_in_touch`) in the background during the block.
+
+    If the machine is removed from the cluster, cancel the block and raise StartError.
+    """
     role, removed = asyncio.current_task(), list[StartError]()
     assert role is not None
 
-    async def keep() -> None:
+    async def run_in_background() -> None:
         try:
-            await keeping
+            await coroutine
         except StartError as error:
             removed.append(error)
             role.cancel()
 
-    kept = asyncio.create_task(keep())
+    background = asyncio.create_task(run_in_background())
     try:
         yield
     except asyncio.CancelledError:
@@ -72,7 +74,7 @@ async def kept_in_touch(keeping: Coroutine[Any, Any, None]) -> AsyncIterator[Non
         role.uncancel()
         raise removed[0] from None
     finally:
-        kept.cancel()
+        background.cancel()
 
 
 async def keep_in_touch(
@@ -83,7 +85,7 @@ async def keep_in_touch(
     data: Path,
     caller_rules: CallerRules | None = None,
 ) -> None:
-    """A certificate that has not ended, and where the members are. For ever."""
+    """Keep the certificate valid and the list of members current, until cancelled."""
     await asyncio.gather(
         keep_certificate(source, cluster, clock, ids), keep_endpoints(cluster, data, caller_rules)
     )
@@ -92,11 +94,11 @@ async def keep_in_touch(
 async def keep_certificate(
     source: IdentitySource, cluster: ClusterClient, clock: Clock, ids: Ids
 ) -> None:
-    """For ever."""
+    """Renew the certificate whenever it is due, until cancelled."""
     renewed = source.latest()
     due_s = renewal_s(renewed, ids.uniform(_EARLIEST, _LATEST))
     while True:
-        await asyncio.sleep(min(max(due_s - clock.wall(), 0.0), _LOOK_S))
+        await asyncio.sleep(min(max(due_s - clock.wall(), 0.0), _CHECK_EVERY_S))
         latest = source.latest()
         if latest is not renewed:
             renewed = latest
@@ -105,11 +107,11 @@ async def keep_certificate(
             continue
         if not await _renew(source, cluster):
             left_s = max(latest.not_after_s - clock.wall(), 0.0)
-            due_s = clock.wall() + min(max(_AGAIN * left_s, _AGAIN_S_MIN), _AGAIN_S_MAX)
+            due_s = clock.wall() + min(max(_RETRY_FRACTION * left_s, _RETRY_S_MIN), _RETRY_S_MAX)
 
 
 async def _renew(source: IdentitySource, cluster: ClusterClient) -> bool:
-    """Whether there is another certificate now."""
+    """Request a new certificate. Return whether it was installed."""
     old = source.current
     hosts = hosts_of(alternative_names(parse_certificate(old.certificate_pem)))
     key_pem, csr = new_request(old.principal.role, old.principal.id, hosts)
@@ -117,7 +119,7 @@ async def _renew(source: IdentitySource, cluster: ClusterClient) -> bool:
         reply: RenewCertificateReply = await cluster.call(_RENEW, RenewCertificateRequest(csr=csr))
         source.replace(reply.certificate, key_pem, reply.authority)
     except DomainError as error:
-        if error.reason is not Reason.INVALID_STATE_TRANSITION:  # the CA's key is elsewhere
+        if error.reason is not Reason.INVALID_STATE_TRANSITION:  # the cluster lacks the CA key
             _log.warning("certificate.renew_failed", why=error.message)
         return False
     except SecurityError as error:

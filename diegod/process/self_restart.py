@@ -30,7 +30,7 @@ def inherited_children() -> set[int]:
 
 
 async def reap(children: set[int]) -> None:
-    """Without this, each of these processes would remain as a zombie after it exits."""
+    """Reap these children when they exit, so that they do not remain as zombies."""
     while children := {pid for pid in children if _is_running(pid)}:  # noqa: ASYNC110
         await asyncio.sleep(_REAP_EVERY_S)
 

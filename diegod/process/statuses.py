@@ -10,7 +10,7 @@ NOT_CURABLE = 78  # a restart cannot help, as with another cluster's data or a d
 
 
 class StartError(Exception):
-    """A role cannot start. The message says in one line what failed, why, and what to do."""
+    """A role cannot start. The message states in one line what failed, why, and what to do."""
 
     def __init__(self, message: str, status: int = FAILED) -> None:
         super().__init__(message)

@@ -5,14 +5,14 @@ import signal
 from collections.abc import Callable
 
 
-def on_stop(tell: Callable[[], None]) -> None:
-    """Called on the event loop of a process, which then has no other handler for these signals."""
+def on_stop(callback: Callable[[], None]) -> None:
+    """Call `callback` on each stop signal, replacing other handlers. It needs a running loop."""
     loop = asyncio.get_running_loop()
     for name in ("SIGTERM", "SIGINT", "SIGBREAK"):
         number = getattr(signal, name, None)
         if number is None:
             continue
         try:
-            loop.add_signal_handler(number, tell)
-        except NotImplementedError:  # the event loop of Windows has none
-            signal.signal(number, lambda *_: loop.call_soon_threadsafe(tell))
+            loop.add_signal_handler(number, callback)
+        except NotImplementedError:  # the Windows event loop has no signal handlers
+            signal.signal(number, lambda *_: loop.call_soon_threadsafe(callback))

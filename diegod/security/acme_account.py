@@ -18,13 +18,13 @@ _COORDINATE_BYTES = 32
 
 
 def new_account_key() -> bytes:
-    """PEM, as lego reads it."""
+    """Return a new private key in the PEM format that lego reads."""
     key = ec.generate_private_key(ec.SECP256R1())
     return key.private_bytes(Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption())
 
 
 def thumbprint(account_key: bytes) -> str:
-    """Of the public key as a JWK (RFC 7638). Raises SecurityError."""
+    """Return the JWK thumbprint (RFC 7638) of the public key. Raises SecurityError."""
     try:
         key = load_pem_private_key(account_key, None)
     except (ValueError, TypeError) as error:
@@ -32,10 +32,10 @@ def thumbprint(account_key: bytes) -> str:
     if not isinstance(key, ec.EllipticCurvePrivateKey):
         raise SecurityError("the ACME account key is not an elliptic curve key. Remove it.")
     point = key.public_key().public_numbers()
-    x, y = (_text(each.to_bytes(_COORDINATE_BYTES, "big")) for each in (point.x, point.y))
+    x, y = (_base64url(each.to_bytes(_COORDINATE_BYTES, "big")) for each in (point.x, point.y))
     jwk = json.dumps({"crv": "P-256", "kty": "EC", "x": x, "y": y}, separators=(",", ":"))
-    return _text(sha256(jwk.encode()).digest())
+    return _base64url(sha256(jwk.encode()).digest())
 
 
-def _text(data: bytes) -> str:
+def _base64url(data: bytes) -> str:
     return urlsafe_b64encode(data).rstrip(b"=").decode()

@@ -39,27 +39,27 @@ _NUMBER_BYTES = 8
 _TAG_BYTES = 16
 OVERHEAD_BYTES = SALT_BYTES + _NUMBER_BYTES + _TAG_BYTES
 
-_NONCE_LEAD = bytes(12 - _NUMBER_BYTES)
+_NONCE_PREFIX = bytes(12 - _NUMBER_BYTES)
 _DATA_KEY = b"diegod at rest: data key"
 _CHECK = b"diegod at rest: check value"
 _CHECK_BYTES = 16
-_DATA_KEYS_MAX = 1024  # derived keys that are remembered; a store has one an opening
+_DATA_KEYS_MAX = 1024  # the size of the cache of derived keys; each opening of a store adds one
 _FILE_BYTES_MAX = 4096
 _HEX = re.compile(rb"[0-9a-fA-F]{64}")
-#: Whoever needs a key in a hurry may have lost the only one: `set -C` overwrites no file.
-_HOW_TO_MAKE = "(umask 077; set -C; head -c 32 /dev/urandom | base64 > FILE)"
-_BRING_BACK = (
+#: `set -C` prevents overwriting a file, because the user may run this on their only key.
+_CREATE_KEY_COMMAND = "(umask 077; set -C; head -c 32 /dev/urandom | base64 > FILE)"
+_RESTORE_HINT = (
     "Restore the file from your copy: without this key, the data that it encrypted is lost. Create "
-    f"a new key only if this one was never used: {_HOW_TO_MAKE}"
+    f"a new key only if this one was never used: {_CREATE_KEY_COMMAND}"
 )
 
 
-class NotOpened(Exception):  # noqa: N818 - a refusal, not a fault of ours
-    """A value that its key does not open: changed, or moved from another place."""
+class NotOpened(Exception):  # noqa: N818  # named for the condition
+    """A value cannot be decrypted with its key, because it was modified or moved."""
 
 
-class KeysUnusable(SecurityError):  # noqa: N818 - named for what is found
-    """Key files that can't be used: one line a problem."""
+class KeysUnusable(SecurityError):  # noqa: N818  # named for the condition
+    """Some key files cannot be used. The message has one line for each problem."""
 
     def __init__(self, problems: list[str]) -> None:
         super().__init__("\n".join(problems))
@@ -68,20 +68,20 @@ class KeysUnusable(SecurityError):  # noqa: N818 - named for what is found
 
 @dataclass(frozen=True)
 class MasterKey:
-    """A key with the name that the settings give it."""
+    """A key and its name in the settings."""
 
     name: str
     secret: bytes = field(repr=False)
 
     @property
     def check(self) -> str:
-        """By which the key is known again. It tells nothing about the key."""
+        """A check value that identifies the key without revealing anything about it."""
         return _derived(self.secret, None, _CHECK, _CHECK_BYTES).hex()
 
 
 @dataclass(frozen=True)
 class Keyring:
-    """Every key at hand, and the name of the one to encrypt with; "": nothing is encrypted."""
+    """The available keys, and the name of the one that encrypts (empty for no encryption)."""
 
     active: str = ""
     keys: Mapping[str, MasterKey] = field(default_factory=lambda: MappingProxyType({}))
@@ -95,7 +95,7 @@ def new_key() -> bytes:
 
 
 def load_keyring(active: str, files: Mapping[str, Path]) -> Keyring:
-    """The keys of these files, by name. Raises KeysUnusable with every problem at once."""
+    """Load the keys in these files. Raise KeysUnusable with all problems at once."""
     keys: dict[str, MasterKey] = {}
     problems: list[str] = []
     for name, path in files.items():
@@ -108,7 +108,7 @@ def load_keyring(active: str, files: Mapping[str, Path]) -> Keyring:
         if (other := names.setdefault(key.secret, name)) != name:
             problems.append(
                 f'the encryption keys "{other}" and "{name}" are identical. '
-                f"Create a different key for each name, in its own file: {_HOW_TO_MAKE}"
+                f"Create a different key for each name, in its own file: {_CREATE_KEY_COMMAND}"
             )
     if active and active not in files:
         problems.append(f'the encryption key "{active}" is active, but no file is set for it.')
@@ -118,7 +118,7 @@ def load_keyring(active: str, files: Mapping[str, Path]) -> Keyring:
 
 
 def read_key(path: Path) -> bytes:
-    """The key in a file: 64 hex digits, or base64 of 32 bytes; for nobody else to read."""
+    """Read a key of 64 hex digits, or 32 bytes in base64. Reject a file that others can read."""
     try:
         with path.open("rb") as file:
             mode = os.fstat(file.fileno()).st_mode
@@ -127,22 +127,22 @@ def read_key(path: Path) -> bytes:
         text = b""
     except OSError as error:
         why = (error.strerror or str(error)).lower()
-        raise SecurityError(f"{path} cannot be read ({why}). {_BRING_BACK}") from None
+        raise SecurityError(f"{path} cannot be read ({why}). {_RESTORE_HINT}") from None
     if stat.S_IMODE(mode) & 0o027:
         raise SecurityError(
             f"{path} has mode {stat.S_IMODE(mode):04o}: other users can access it, or its "
             f"group can write to it. Run: chmod 600 {shlex.quote(str(path))}"
         )
-    secret = _decoded(text)
+    secret = _decode_key(text)
     if len(secret) != KEY_BYTES:
         raise SecurityError(
-            f"{path} does not contain 32 bytes in base64 or 64 hex digits. {_BRING_BACK}"
+            f"{path} does not contain 32 bytes in base64 or 64 hex digits. {_RESTORE_HINT}"
         )
     return secret
 
 
 class Sealer:
-    """Closes values with one key, for one opening of a store. Any thread may use it."""
+    """Encrypts values with one master key, for one opening of a store. Thread-safe."""
 
     def __init__(self, key: MasterKey) -> None:
         self._salt = os.urandom(SALT_BYTES)
@@ -151,12 +151,12 @@ class Sealer:
 
     def seal(self, place: bytes, payload: bytes) -> bytes:
         number = next(self._numbers).to_bytes(_NUMBER_BYTES, "big")
-        sealed = self._cipher.encrypt(_NONCE_LEAD + number, payload, place)
+        sealed = self._cipher.encrypt(_NONCE_PREFIX + number, payload, place)
         return self._salt + number + sealed
 
 
 class Opener:
-    """Opens what any sealer of one key has closed. Any thread may use it."""
+    """Decrypts the values of any `Sealer` with the same master key. Thread-safe."""
 
     def __init__(self, key: MasterKey) -> None:
         self._key = key
@@ -164,13 +164,15 @@ class Opener:
         self._deriving = threading.Lock()
 
     def open(self, place: bytes, sealed: bytes) -> bytes:
-        """Raises NotOpened."""
+        """Decrypt a value. Raise NotOpened if it is damaged or belongs to another key or place."""
         if len(sealed) < OVERHEAD_BYTES:
             raise NotOpened
         salt, number = sealed[:SALT_BYTES], sealed[SALT_BYTES : SALT_BYTES + _NUMBER_BYTES]
         cipher = self._ciphers.get(salt) or self._derive(salt)
         try:
-            return cipher.decrypt(_NONCE_LEAD + number, sealed[SALT_BYTES + _NUMBER_BYTES :], place)
+            return cipher.decrypt(
+                _NONCE_PREFIX + number, sealed[SALT_BYTES + _NUMBER_BYTES :], place
+            )
         except InvalidTag:
             raise NotOpened from None
 
@@ -189,7 +191,7 @@ def _derived(secret: bytes, salt: bytes | None, purpose: bytes, length: int) -> 
     return HKDF(SHA256(), length, salt, purpose).derive(secret)
 
 
-def _decoded(text: bytes) -> bytes:
+def _decode_key(text: bytes) -> bytes:
     if _HEX.fullmatch(text):
         return bytes.fromhex(text.decode())
     try:

@@ -55,18 +55,18 @@ class Authority:
 
     @property
     def sha256(self) -> str:
-        """What two people compare to know that they mean the same CA."""
+        """The fingerprint that users compare to confirm that they have the same CA."""
         return fingerprint(self.certificate)
 
 
 def new_authority(cluster: str, now: float) -> Authority:
     """Create a CA in memory."""
     key = ec.generate_private_key(ec.SECP256R1())
-    return Authority(cluster, _own_certificate(cluster, key, now), key)
+    return Authority(cluster, _self_signed_certificate(cluster, key, now), key)
 
 
 def create_authority(cluster: str, directory: Path, now: float) -> Authority:
-    """Makes `ca.crt` and `ca.key` in `directory`."""
+    """Create a CA, and write `ca.crt` and `ca.key` to `directory`."""
     check_cluster(cluster)
     certificate_file, key_file = directory / CA_CERTIFICATE, directory / CA_KEY
     require_absent([certificate_file, key_file])
@@ -77,18 +77,18 @@ def create_authority(cluster: str, directory: Path, now: float) -> Authority:
 
 
 def load_authority(directory: Path) -> Authority:
-    """The CA that `create_authority` made in `directory`."""
-    todo = (
+    """Load the CA that `create_authority` wrote to `directory`."""
+    hint = (
         "Pass the directory of your cluster's CA with --dir. For a new cluster, create a CA: "
         "diegod ca init"
     )
-    certificate_pem = read_file(directory / CA_CERTIFICATE, "the CA certificate", todo)
-    key_pem = read_file(directory / CA_KEY, "the CA key", todo)
+    certificate_pem = read_file(directory / CA_CERTIFICATE, "the CA certificate", hint)
+    key_pem = read_file(directory / CA_KEY, "the CA key", hint)
     return parse_authority(certificate_pem, key_pem, directory)
 
 
 def parse_authority(certificate_pem: bytes, key_pem: bytes, directory: Path = Path()) -> Authority:
-    """A CA of its certificate and key; `directory`: where they are from."""
+    """Parse a CA's certificate and key. `directory` is used only in error messages."""
     certificate = parse_certificate(certificate_pem, str(directory / CA_CERTIFICATE))
     try:
         key = load_pem_private_key(key_pem, password=None)
@@ -110,7 +110,7 @@ def parse_authority(certificate_pem: bytes, key_pem: bytes, directory: Path = Pa
 def sign(
     authority: Authority, csr_pem: bytes, now: float, validity_days: int = CERTIFICATE_DAYS
 ) -> bytes:
-    """A certificate (PEM) for what a CSR asks for: its names, and purposes by its role."""
+    """Sign a CSR, and return a PEM certificate with its names and the key usages of its role."""
     if validity_days < 1:
         raise SecurityError(f"a validity of {validity_days} days is too short. Use 1 or more.")
     request = parse_request(csr_pem, authority.cluster)
@@ -118,12 +118,12 @@ def sign(
 
 
 def sign_request(authority: Authority, request: Request, now: float, life_s: float) -> bytes:
-    """As `sign`, for a request that was read, and for any life."""
+    """Like `sign`, but for a parsed request and any lifetime."""
     start, end = _validity(authority, now, life_s)
     purposes = [_SERVER, _CLIENT] if request.principal.role in SERVER_ROLES else [_CLIENT]
     builder = (
         _builder(authority.certificate.subject, request.public_key, start, end)
-        .subject_name(x509.Name([]))  # empty on purpose: who it is stands in the URI alone
+        .subject_name(x509.Name([]))  # empty on purpose: only the URI holds the identity
         .add_extension(_names(request), critical=True)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(_key_usage(signs_certificates=False), critical=True)
@@ -136,7 +136,7 @@ def sign_request(authority: Authority, request: Request, now: float, life_s: flo
 def sign_file(
     authority: Authority, csr_file: Path, now: float, validity_days: int = CERTIFICATE_DAYS
 ) -> Path:
-    """Signs `ROLE.csr` into `ROLE.crt` beside it; the path of the certificate."""
+    """Sign `ROLE.csr`, write `ROLE.crt` next to it, and return the certificate's path."""
     certificate_file = csr_file.with_suffix(".crt")
     require_absent([certificate_file])
     csr_pem = read_file(
@@ -159,14 +159,14 @@ def issue(
     now: float,
     validity_days: int = CERTIFICATE_DAYS,
 ) -> Path:
-    """The one-machine short form: `ca.crt`, `ROLE.crt` and `ROLE.key` in `directory` at once."""
+    """Create a key and certificate in one step. Write `ca.crt`, `ROLE.crt` and `ROLE.key`."""
     ca_file = directory / CA_CERTIFICATE
     certificate_file, key_file = directory / f"{role}.crt", directory / f"{role}.key"
     require_absent([certificate_file, key_file])
-    ca_is_there = _holds_authority(ca_file, authority)
+    has_ca_file = _holds_authority(ca_file, authority)
     key_pem, csr_pem = new_request(role, principal_id, hosts)
     certificate_pem = sign(authority, csr_pem, now, validity_days)
-    if not ca_is_there:
+    if not has_ca_file:
         write_new(ca_file, authority.certificate_pem, PUBLIC)
     write_new(key_file, key_pem, SECRET)
     write_new(certificate_file, certificate_pem, PUBLIC)
@@ -174,7 +174,10 @@ def issue(
 
 
 def _holds_authority(ca_file: Path, authority: Authority) -> bool:
-    """Whether `ca.crt` is there already, as after issuing for another role of the same machine."""
+    """Return whether `ca.crt` already exists, for example from another role of the same machine.
+
+    Raise SecurityError if it does not contain this CA.
+    """
     if not ca_file.exists():
         return False
     pem = read_file(ca_file, "the CA certificate", "Choose another directory.")
@@ -186,7 +189,9 @@ def _holds_authority(ca_file: Path, authority: Authority) -> bool:
     return True
 
 
-def _own_certificate(cluster: str, key: ec.EllipticCurvePrivateKey, now: float) -> x509.Certificate:
+def _self_signed_certificate(
+    cluster: str, key: ec.EllipticCurvePrivateKey, now: float
+) -> x509.Certificate:
     name = x509.Name(
         [
             x509.NameAttribute(NameOID.ORGANIZATION_NAME, cluster),
@@ -194,7 +199,7 @@ def _own_certificate(cluster: str, key: ec.EllipticCurvePrivateKey, now: float) 
         ]
     )
     constraints = x509.NameConstraints([x509.UniformResourceIdentifier(cluster)], None)
-    start = _moment(now)
+    start = _to_datetime(now)
     builder = (
         _builder(name, key.public_key(), start, start + timedelta(days=AUTHORITY_DAYS))
         .subject_name(name)
@@ -223,8 +228,8 @@ def _builder(
 
 
 def _validity(authority: Authority, now: float, life_s: float) -> tuple[datetime, datetime]:
-    """From now on, and never longer than the CA itself."""
-    start, ca_end = _moment(now), authority.certificate.not_valid_after_utc
+    """Return a validity period that starts now and does not outlast the CA."""
+    start, ca_end = _to_datetime(now), authority.certificate.not_valid_after_utc
     if start >= ca_end:
         raise SecurityError(
             f'the CA of cluster "{authority.cluster}" expired ({utc_text(ca_end.timestamp())}). '
@@ -240,7 +245,7 @@ def _names(request: Request) -> x509.SubjectAlternativeName:
 
 
 def _issuer_key(authority: Authority) -> x509.AuthorityKeyIdentifier:
-    """Tells two CAs of one name apart, so that the error is 'another CA', not 'bad signature'."""
+    """Distinguish CAs with the same name, so the error is 'another CA', not 'bad signature'."""
     return x509.AuthorityKeyIdentifier.from_issuer_public_key(authority.key.public_key())
 
 
@@ -274,5 +279,5 @@ def _cluster_of(certificate: x509.Certificate) -> str:
     return permitted[0]
 
 
-def _moment(now: float) -> datetime:
+def _to_datetime(now: float) -> datetime:
     return datetime.fromtimestamp(now, UTC)

@@ -13,48 +13,48 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from diegod.security.errors import SecurityError
 
-#: A certificate begins so much before it is issued: a machine whose clock is behind accepts it.
+#: Certificates are backdated by this much, so that a machine whose clock is behind accepts them.
 CLOCK_SKEW_S = 300.0
 
 
-def parse_certificate(data: bytes, called: str = "this") -> x509.Certificate:
-    """One certificate, PEM or DER, the first one of a PEM chain; `called` so in the refusal."""
-    return parse_chain(data, called)[0]
+def parse_certificate(data: bytes, label: str = "this") -> x509.Certificate:
+    """Parse a DER certificate, or the first of a PEM chain. `label` names it in the error."""
+    return parse_chain(data, label)[0]
 
 
-def parse_chain(data: bytes, called: str = "this") -> list[x509.Certificate]:
-    """A certificate, PEM or DER, and in PEM whatever certificates follow it."""
+def parse_chain(data: bytes, label: str = "this") -> list[x509.Certificate]:
+    """Parse a DER certificate, or all certificates of a PEM chain."""
     try:
         if b"-----BEGIN" in data:
             return x509.load_pem_x509_certificates(data)
         return [x509.load_der_x509_certificate(data)]
     except ValueError as error:
         raise SecurityError(
-            f"{called} is not a certificate (it is not in PEM or DER format). Restore it from your "
+            f"{label} is not a certificate (it is not in PEM or DER format). Restore it from your "
             "copy, or request a new one."
         ) from error
 
 
-def parse_authorities(pem: bytes, called: str) -> list[x509.Certificate]:
-    """The CAs of a `ca.crt`: one, or two while the old one is being replaced."""
+def parse_authorities(pem: bytes, label: str) -> list[x509.Certificate]:
+    """Parse the CAs in a `ca.crt`. There is one, or two during a CA rotation."""
     try:
         return x509.load_pem_x509_certificates(pem)
     except ValueError as error:
         raise SecurityError(
-            f"{called} is not a CA certificate (it is not in PEM format). Copy it again from your "
+            f"{label} is not a CA certificate (it is not in PEM format). Copy it again from your "
             "cluster's CA."
         ) from error
 
 
 def pem_of(certificates: Iterable[x509.Certificate]) -> bytes:
-    """Certificates as every TLS library reads them, whatever file they came from."""
+    """Encode certificates as canonical PEM, which every TLS library can read."""
     return b"".join(each.public_bytes(Encoding.PEM) for each in certificates)
 
 
 def alternative_names(
     certificate: x509.Certificate | x509.CertificateSigningRequest,
 ) -> list[x509.GeneralName]:
-    """All subject alternative names, typed, in their order."""
+    """Return all subject alternative names, with their types and in their order."""
     try:
         extension = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName)
     except x509.ExtensionNotFound:
@@ -67,9 +67,9 @@ def alternative_names(
 
 
 def hosts_of(names: Sequence[x509.GeneralName]) -> list[str]:
-    """The DNS names and IP addresses among `names`, as people write them.
+    """Return the DNS names and IP addresses among `names`, as text.
 
-    They may come from a stranger: what could steer a terminal is escaped.
+    The names may be untrusted, so terminal control characters are escaped.
     """
     hosts = [str(name.value) for name in names if isinstance(name, (x509.DNSName, x509.IPAddress))]
     return [host if host.isprintable() else ascii(host) for host in hosts]
@@ -92,17 +92,17 @@ def not_after_s(certificate: x509.Certificate) -> float:
 
 
 def fingerprint(certificate: x509.Certificate) -> str:
-    """The SHA-256 of the certificate, in hexadecimal."""
+    """Return the SHA-256 of the certificate, in hexadecimal."""
     return certificate.fingerprint(SHA256()).hex()
 
 
 def utc_text(wall_s: float) -> str:
-    """`2026-11-22 06:10 UTC`"""
+    """Format a time like `2026-11-22 06:10 UTC`."""
     return datetime.fromtimestamp(wall_s, UTC).strftime("%Y-%m-%d %H:%M UTC")
 
 
 def duration_text(seconds: float) -> str:
-    """`40 s`, `12 min`, `3 h`, `2 days`: the largest unit that is filled."""
+    """Format a duration in its largest whole unit: `40 s`, `12 min`, `3 h` or `2 days`."""
     for unit_s, unit in ((86_400, "day"), (3_600, "h"), (60, "min")):
         count = int(seconds // unit_s)
         if count >= 1:

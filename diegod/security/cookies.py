@@ -13,13 +13,13 @@ from diegod.world.packed_words import pack_word, unpack_word
 
 
 def cookie_key(authority: Authority) -> str:
-    """All members derive the same key. It does not reveal the CA's key."""
+    """Derive the cookie key. It is the same on all members, and does not reveal the CA's key."""
     derivation = HKDF(SHA256(), length=32, salt=None, info=b"diegod dashboard cookie")
     return urlsafe_b64encode(derivation.derive(private_pem(authority.key))).decode()
 
 
 def encrypt_cookie(key: str, parts: Sequence[bytes]) -> str:
-    """The padding is omitted, because a cookie would need quotes for it."""
+    """Encrypt the parts. The padding is omitted, because a cookie would need quotes for it."""
     return Fernet(key).encrypt(pack_word(parts).encode()).decode().rstrip("=")
 
 

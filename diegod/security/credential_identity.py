@@ -24,7 +24,7 @@ from diegod.security.certificate import (
 )
 from diegod.security.credentials import MemoryIdentity
 from diegod.security.errors import SecurityError
-from diegod.security.expiry import ends_soon
+from diegod.security.expiry import expires_soon
 from diegod.security.identity import Role, principal_from_certificate
 
 _DAMAGED = (
@@ -66,7 +66,7 @@ def load_credential(parts: Sequence[bytes], now: float) -> MemoryIdentity:
 def expiry_warnings(identity: MemoryIdentity, now: float) -> list[str]:
     """Warn during the last week, or during the last quarter of a shorter lifetime."""
     left_s, lifetime_s = identity.not_after_s - now, identity.not_after_s - identity.not_before_s
-    if not ends_soon(identity.not_after_s, now) or left_s > lifetime_s / 4:
+    if not expires_soon(identity.not_after_s, now) or left_s > lifetime_s / 4:
         return []
     return [_expiry_message(identity, f"expires in {duration_text(left_s)}")]
 

@@ -47,13 +47,13 @@ class Diagnosis:
     line: str  # WHAT (WHY). WHAT TO DO.
 
 
-# OpenSSL's numbers (x509_vfy.h); whatever is not listed is a chain that does not lead to our CA.
+# OpenSSL's codes (x509_vfy.h). Any other code means that the chain does not end at our CA.
 _VERIFY_CODES = {
     9: Kind.SERVER_NOT_YET_VALID,
     10: Kind.SERVER_EXPIRED,
-    26: Kind.OTHER_ROLE,  # not for servers: a user's certificate
+    26: Kind.OTHER_ROLE,  # a user's certificate, which is not valid for servers
     62: Kind.OTHER_HOST,
-    64: Kind.OTHER_HOST,  # the same for an IP address
+    64: Kind.OTHER_HOST,  # IP address mismatch
 }
 
 
@@ -65,9 +65,9 @@ async def diagnose(
     expected_role: Role = Role.BBS,
     context: str = "",
 ) -> Diagnosis:
-    """Tries what a gRPC client would do at `address`; `context` is what the user calls the cluster.
+    """Connect to `address` like a gRPC client, and return the cause of any failure.
 
-    Raises `SecurityError` if the address has no such form.
+    `context` is the user's name for the cluster. Raise `SecurityError` if the address is malformed.
     """
     host, port = split_address(address)
     probe = _Probe(address, host, port, identity, expected_role, context)
@@ -92,30 +92,32 @@ class _Probe:
         try:
             _, writer = await self._connect()
             try:
-                certificate = await self._handshake(writer, _trusting_context())
-            except OSError:  # `ssl.SSLError` is one too
+                certificate = await self._handshake(writer, _unverified_context())
+            except OSError:  # includes `ssl.SSLError`
                 return self._not_tls()
             finally:
                 writer.transport.abort()
             claimed = _claimed_principal(certificate)
             if claimed and claimed.cluster != self.identity.principal.cluster:
                 return self._wrong_cluster(claimed)
-            return await self._as_grpc_does(certificate)
+            return await self._connect_like_grpc(certificate)
         except OSError as error:
             return self._no_connection(error)
 
-    async def _as_grpc_does(self, certificate: bytes) -> Diagnosis:
+    async def _connect_like_grpc(self, certificate: bytes) -> Diagnosis:
         reader, writer = await self._connect()
         try:
-            return await self._judge(reader, writer)
+            return await self._check_connection(reader, writer)
         except ssl.SSLCertVerificationError as error:
-            return self._distrusted(error.verify_code, certificate)
+            return self._untrusted_server(error.verify_code, certificate)
         except OSError:
-            return self._refused()
+            return self._client_rejected()
         finally:
             writer.transport.abort()
 
-    async def _judge(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> Diagnosis:
+    async def _check_connection(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> Diagnosis:
         certificate = await self._handshake(writer, client_context(self.identity))
         try:
             server = check_server(certificate, self.identity.principal.cluster, self.expected_role)
@@ -125,10 +127,10 @@ class _Probe:
             line = f"{self.address} has a valid certificate (it is {server}). Try again."
             return Diagnosis(Kind.WORKS, line)
         greeting = await reader.read(1)
-        return self._works(server) if greeting else self._refused()
+        return self._works(server) if greeting else self._client_rejected()
 
     async def _connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        """To the first of the host's addresses that answers; the last one's error otherwise."""
+        """Connect to the first of the host's addresses that accepts, or raise the last error."""
         self.connected = False
         loop = asyncio.get_running_loop()
         found = await loop.getaddrinfo(self.host, self.port, type=socket.SOCK_STREAM)
@@ -144,11 +146,11 @@ class _Probe:
         raise failure
 
     async def _handshake(self, writer: asyncio.StreamWriter, context: ssl.SSLContext) -> bytes:
-        """The server's certificate (DER)."""
+        """Do the TLS handshake, and return the server's certificate (DER)."""
         await writer.start_tls(context, server_hostname=self.host)
         return writer.get_extra_info("ssl_object").getpeercert(binary_form=True) or b""
 
-    # What each finding is called: WHAT (WHY). WHAT TO DO.
+    # The message for each result, in the form WHAT (WHY). WHAT TO DO.
 
     def _works(self, server: Principal) -> Diagnosis:
         return Diagnosis(
@@ -172,10 +174,10 @@ class _Probe:
 
     def timed_out(self, timeout_s: float) -> Diagnosis:
         if self.connected:
-            why, todo = f"connected, but no data for {timeout_s:g} s", "Check the port."
+            why, hint = f"connected, but no data for {timeout_s:g} s", "Check the port."
         else:
-            why, todo = f"timed out after {timeout_s:g} s", "Check for a firewall that blocks it."
-        return Diagnosis(Kind.TIMED_OUT, f"no answer from {self.address} ({why}). {todo}")
+            why, hint = f"timed out after {timeout_s:g} s", "Check for a firewall that blocks it."
+        return Diagnosis(Kind.TIMED_OUT, f"no answer from {self.address} ({why}). {hint}")
 
     def _not_tls(self) -> Diagnosis:
         return Diagnosis(
@@ -195,12 +197,12 @@ class _Probe:
             "Switch to another context, or correct the address.",
         )
 
-    def _distrusted(self, verify_code: int, certificate: bytes) -> Diagnosis:
-        """We do not trust the server; `certificate` is what it showed."""
+    def _untrusted_server(self, verify_code: int, certificate: bytes) -> Diagnosis:
+        """Return the diagnosis for a server whose certificate failed verification."""
         kind = _VERIFY_CODES.get(verify_code, Kind.OTHER_CA)
-        return Diagnosis(kind, self._why_distrusted(kind, certificate))
+        return Diagnosis(kind, self._untrusted_server_message(kind, certificate))
 
-    def _why_distrusted(self, kind: Kind, certificate: bytes) -> str:
+    def _untrusted_server_message(self, kind: Kind, certificate: bytes) -> str:
         if kind is Kind.OTHER_CA:
             if isinstance(self.identity, MemoryIdentity):
                 return (
@@ -214,30 +216,30 @@ class _Probe:
                 "has a new CA, get its ca.crt and a certificate signed by it: diegod ca issue user "
                 "NAME (run by an admin), or for a machine diegod join --replace-certificates"
             )
-        shown = parse_certificate(certificate)
-        called = _claimed_principal(certificate) or self.address
+        parsed = parse_certificate(certificate)
+        owner = _claimed_principal(certificate) or self.address
         if kind is Kind.SERVER_EXPIRED:
             return (
-                f"the certificate of {called} expired ({self.address}, "
-                f"{utc_text(not_after_s(shown))}). Renew it on that machine: diegod ca csr"
+                f"the certificate of {owner} expired ({self.address}, "
+                f"{utc_text(not_after_s(parsed))}). Renew it on that machine: diegod ca csr"
             )
         if kind is Kind.SERVER_NOT_YET_VALID:
             return (
-                f"the certificate of {called} is not yet valid ({self.address}, not before "
-                f"{utc_text(not_before_s(shown))}). Check the clocks of both machines."
+                f"the certificate of {owner} is not yet valid ({self.address}, not before "
+                f"{utc_text(not_before_s(parsed))}). Check the clocks of both machines."
             )
         if kind is Kind.OTHER_ROLE:
             return (
-                f"{self.address} has the certificate of {called} (which is for clients only). "
+                f"{self.address} has the certificate of {owner} (which is for clients only). "
                 f"Request a server certificate for it: diegod ca csr --role {self.expected_role}"
             )
-        hosts = ", ".join(hosts_of(alternative_names(shown))) or "no host"
+        hosts = ", ".join(hosts_of(alternative_names(parsed))) or "no host"
         return (
-            f'{called}\'s certificate is for {hosts}, not for "{self.host}" (a client trusts only '
+            f'{owner}\'s certificate is for {hosts}, not for "{self.host}" (a client trusts only '
             f"these names). Use one of them, or request a certificate with --host {self.host}"
         )
 
-    def _refused(self) -> Diagnosis:
+    def _client_rejected(self) -> Diagnosis:
         if isinstance(self.identity, MemoryIdentity):
             line = f"no answer from {self.address} (it closed the connection). Try again."
             return Diagnosis(Kind.UNREACHABLE, line)
@@ -249,8 +251,11 @@ class _Probe:
         )
 
 
-def _trusting_context() -> ssl.SSLContext:
-    """Trusts anybody and shows nothing: for reading a certificate, never for sending anything."""
+def _unverified_context() -> ssl.SSLContext:
+    """Return a context without verification or a client certificate.
+
+    Use it only to read the server's certificate, never to send data.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
@@ -259,7 +264,7 @@ def _trusting_context() -> ssl.SSLContext:
 
 
 def _claimed_principal(certificate: bytes) -> Principal | None:
-    """Whom the certificate of an untrusted server names."""
+    """Return the principal that an unverified certificate names, or None if it names none."""
     try:
         return principal_from_certificate(certificate)
     except SecurityError:

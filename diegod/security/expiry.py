@@ -11,17 +11,17 @@ from diegod.security.certificate import duration_text, utc_text
 from diegod.security.identity import Principal, Role
 
 SOON_S = 7 * 86_400
-#: Another CA takes over within two years: as long as certificates of both are good.
+#: The warning period for a CA. A rotation takes two years, in which both CAs are accepted.
 AUTHORITY_SOON_S = 3 * 365 * 86_400
-#: Of whom nobody has heard for so long after the end, nobody will.
+#: A caller is forgotten this long after its certificate expired, because it is unlikely to return.
 _FORGOTTEN_AFTER_S = 86_400
 
 
-def ends_soon(not_after_s: float, now: float) -> bool:
+def expires_soon(not_after_s: float, now: float) -> bool:
     return not_after_s - now < SOON_S
 
 
-def authority_ends_soon(not_after_s: float, now: float) -> bool:
+def ca_expires_soon(not_after_s: float, now: float) -> bool:
     return not_after_s - now < AUTHORITY_SOON_S
 
 
@@ -35,46 +35,49 @@ def how_to_renew(role: Role) -> str:
     )
 
 
-def ending(whose: str, role: Role, not_after_s: float, now: float) -> str:
-    """One line: whose certificate ends when, and what to do."""
-    return f"the certificate of {whose} {_when(not_after_s, now)}: {how_to_renew(role)}"
+def certificate_expiry_warning(owner: str, role: Role, not_after_s: float, now: float) -> str:
+    """Return a one-line warning: whose certificate expires, when, and how to renew it."""
+    return f"the certificate of {owner} {_describe_expiry(not_after_s, now)}: {how_to_renew(role)}"
 
 
-def ending_authority(cluster: str, not_after_s: float, now: float) -> str:
+def ca_expiry_warning(cluster: str, not_after_s: float, now: float) -> str:
     return (
-        f"the CA of cluster {cluster} {_when(not_after_s, now)}, with all its certificates. If "
-        "the cluster stores the CA key, run diegod ca rotate. Otherwise create a CA in a new "
-        "directory (diegod ca init), append its ca.crt to every existing ca.crt, then issue new "
-        "certificates"
+        f"the CA of cluster {cluster} {_describe_expiry(not_after_s, now)}, with all its "
+        "certificates. If the cluster stores the CA key, run diegod ca rotate. Otherwise create a "
+        "CA in a new directory (diegod ca init), append its ca.crt to every existing ca.crt, then "
+        "issue new certificates"
     )
 
 
-def _when(not_after_s: float, now: float) -> str:
+def _describe_expiry(not_after_s: float, now: float) -> str:
     left_s = not_after_s - now
     when = f"expires in {duration_text(left_s)}" if left_s > 0 else "has expired"
     return f"{when} ({utc_text(not_after_s)})"
 
 
 class ExpiryTracker:
-    """When the certificate of each caller ends."""
+    """The expiry time of each caller's certificate."""
 
     def __init__(self) -> None:
-        self._ends: dict[Principal, float] = {}
+        self._expiries: dict[Principal, float] = {}
 
     def note(self, caller: Principal, not_after_s: float) -> None:
-        """The latest counts: what began before a renewal goes on with the old one for a while."""
+        """Record the expiry of a machine role's certificate.
+
+        The latest expiry wins, because open connections use the old certificate after a renewal.
+        """
         if caller.role not in (Role.USER, Role.JOIN, Role.DASHBOARD):
-            before_s = self._ends.pop(caller, 0.0)  # anew: the caller knows since when it is good
-            self._ends[caller] = max(not_after_s, before_s)
+            before_s = self._expiries.pop(caller, 0.0)  # also replaces the key, with its `issued_s`
+            self._expiries[caller] = max(not_after_s, before_s)
 
     def known(self) -> Mapping[Principal, float]:
-        """Of whoever has called, and is no user."""
-        return dict(self._ends)
+        """Return the expiry time of each machine role that has called."""
+        return dict(self._expiries)
 
     def soon(self, now: float) -> Iterator[tuple[Principal, str]]:
-        """Whose end is near, with the line that says so; in the order of their names."""
-        for caller, not_after_s in sorted(self._ends.items(), key=lambda each: str(each[0])):
+        """Yield each caller whose certificate expires soon with its warning, sorted by name."""
+        for caller, not_after_s in sorted(self._expiries.items(), key=lambda each: str(each[0])):
             if now - not_after_s > _FORGOTTEN_AFTER_S:
-                del self._ends[caller]
-            elif ends_soon(not_after_s, now):
-                yield caller, ending(str(caller), caller.role, not_after_s, now)
+                del self._expiries[caller]
+            elif expires_soon(not_after_s, now):
+                yield caller, certificate_expiry_warning(str(caller), caller.role, not_after_s, now)

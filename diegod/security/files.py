@@ -15,7 +15,7 @@ from diegod.world.atomic_files import write_atomically
 CA_CERTIFICATE = "ca.crt"
 CA_KEY = "ca.key"
 
-_MARKS = (
+_BYTE_ORDER_MARKS = (
     (codecs.BOM_UTF8, "utf-8-sig"),
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
@@ -26,7 +26,7 @@ SECRET = 0o600
 
 
 def read_file(path: Path, what: str, what_to_do: str) -> bytes:
-    """The content of `path`, or a line that calls it `what`; `what_to_do` if it is missing."""
+    """Read and normalize a file. Errors call it `what`, and add `what_to_do` if it is missing."""
     try:
         return as_meant(path.read_bytes())
     except FileNotFoundError as error:
@@ -38,13 +38,13 @@ def read_file(path: Path, what: str, what_to_do: str) -> bytes:
 
 
 def as_meant(data: bytes) -> bytes:
-    """The content of a text file without what editors, mail and shells put around it.
+    """Remove the formatting that editors, mail programs and shells add to a text file.
 
-    A byte-order mark, UTF-16, line ends of Windows, indents and trailing blanks mean nothing in
-    PEM, hex or base64, and gRPC refuses most of them without a word. What is not text stays as it
-    is: a certificate may be DER.
+    A byte-order mark, UTF-16, Windows line endings, indentation and trailing spaces mean nothing in
+    PEM, hex or base64, but gRPC silently rejects most of them. Binary data is returned unchanged,
+    because a certificate may be DER.
     """
-    for mark, encoding in _MARKS:
+    for mark, encoding in _BYTE_ORDER_MARKS:
         if data.startswith(mark):
             data = data.decode(encoding, errors="replace").encode()
             break
@@ -56,7 +56,7 @@ def as_meant(data: bytes) -> bytes:
 
 
 def require_absent(paths: Iterable[Path]) -> None:
-    """Refuses before anything is made, so that no half of a pair stays behind."""
+    """Raise SecurityError if a path exists. Call this first, so that no partial pair is written."""
     for path in paths:
         if path.exists():
             raise SecurityError(
@@ -66,7 +66,7 @@ def require_absent(paths: Iterable[Path]) -> None:
 
 
 def write_new(path: Path, content: bytes, mode: int) -> None:
-    """Makes `path`, and the folder it lies in; a file that exists is refused."""
+    """Create a file and its parent directories. Raise SecurityError if the file exists."""
     require_absent([path])
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -81,8 +81,7 @@ def write_new(path: Path, content: bytes, mode: int) -> None:
 
 
 def write_over(path: Path, content: bytes, mode: int, owned_as: Path | None = None) -> None:
-    """`path` has this content from now on, whole at any moment; root leaves it to its owner, or to
-    that of another file."""
+    """Replace a file atomically. If run as root, keep its owner, or use the owner of `owned_as`."""
     try:
         owner = None
         if hasattr(os, "geteuid") and os.geteuid() == 0:

@@ -14,7 +14,7 @@ _MAX_DNS_NAME = 253
 
 
 def parse_host(text: str) -> x509.DNSName | x509.IPAddress:
-    """`text` as a name of a certificate; DNS names become lower case."""
+    """Parse a host for use in a certificate. DNS names are converted to lower case."""
     if _is_ip_address(text):
         return x509.IPAddress(ipaddress.ip_address(text))
     if _is_dns_name(text):
@@ -26,7 +26,7 @@ def parse_host(text: str) -> x509.DNSName | x509.IPAddress:
 
 
 def is_host(text: str) -> bool:
-    """Whether `text` could be dialled: what `parse_host` accepts."""
+    """Return whether `text` is a DNS name or IP address that `parse_host` accepts."""
     return _is_ip_address(text) or _is_dns_name(text)
 
 
@@ -44,7 +44,7 @@ def split_address(address: str) -> tuple[str, int]:
 
 
 def _is_ip_address(name: str) -> bool:
-    # A zone ("fe80::1%eth0") has a meaning on one machine only; no certificate can hold it.
+    # A zone ("fe80::1%eth0") is local to one machine, so a certificate cannot contain it.
     if "%" in name:
         return False
     try:
@@ -65,7 +65,7 @@ def _is_dns_name(name: str) -> bool:
 
 
 def is_loopback(host: str) -> bool:
-    """Whether whoever dials it reaches its own machine."""
+    """Return whether the host is `localhost` or a loopback address."""
     if _is_ip_address(host):
         return ipaddress.ip_address(host).is_loopback
     return host.lower() == "localhost"

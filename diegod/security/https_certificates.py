@@ -23,7 +23,8 @@ from diegod.security.errors import SecurityError
 
 PLACEHOLDER_NAME = "no certificate for this host name"
 _BEGIN = "-----BEGIN CERTIFICATE-----"
-#: Other names match no request, and could be syntax in a proxy's configuration.
+#: The valid host names. Others match no request, and could inject syntax into a proxy's
+#: configuration.
 _HOSTNAME = re.compile(r"(\*\.)?[a-z0-9_:][a-z0-9_.:-]{0,252}")
 _ISSUER_CHARACTERS_MAX = 130
 
@@ -84,7 +85,7 @@ def new_placeholder() -> str:
 
 
 def _hostnames(certificate: x509.Certificate) -> tuple[str, ...]:
-    """Clients use the common name only if there is no DNS name among the alternative names."""
+    """Return the valid host names. Like clients, use the common name only without a DNS SAN."""
     alternatives = alternative_names(certificate)
     names = hosts_of(alternatives)
     if not any(isinstance(each, x509.DNSName) for each in alternatives):

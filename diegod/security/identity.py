@@ -34,9 +34,9 @@ class Role(StrEnum):
     BRAIN = "brain"
     CELL = "cell"
     ROUTER = "router"
-    JOIN = "join"  # whoever holds a token, until its machine has certificates of its own
+    JOIN = "join"  # the holder of a join token, until its machine has its own certificates
     DASHBOARD = "dashboard"  # the dashboard of a member, which can only relay sign-ins
-    TASK = "task"  # reserved, as is LRP: no certificate of theirs is issued or accepted yet
+    TASK = "task"  # TASK and LRP are reserved: no such certificate is issued or accepted yet
     LRP = "lrp"
 
 
@@ -44,12 +44,12 @@ SERVER_ROLES = (Role.BBS, Role.BRAIN, Role.CELL)
 ISSUED_ROLES = (Role.USER, *SERVER_ROLES, Role.ROUTER)
 _KNOWN_ROLES = (*ISSUED_ROLES, Role.JOIN, Role.DASHBOARD)
 
-# A DNS label, so that a CA's name constraint can hold it (its URIs have the cluster as their host).
+# A cluster's name is the host in its URIs. It must be a DNS label to fit a CA's name constraint.
 _CLUSTER = re.compile(r"[a-z](?:[a-z0-9-]{0,61}[a-z0-9])?")
-# Lower case only: two names that differ in case alone look like one to whoever reads a log.
+# Lower case only, because names that differ only in case are easily confused in a log.
 _ID = re.compile(r"[a-z0-9](?:[a-z0-9._-]{0,126}[a-z0-9])?")
-#: Certificates whose names and dates were read, and are not read again at each call.
-_REMEMBERED = 4096
+#: The number of parsed certificates that are cached, so that they are not parsed on each call.
+_CACHE_SIZE = 4096
 _URI = re.compile(r"spiffe://([^/]+)/([^/]+)/([^/]+)(?:/credential/([^/]+))?")
 CREDENTIAL_ID_DIGITS = 16
 CREDENTIAL_ID = re.compile(rf"[0-9a-f]{{{CREDENTIAL_ID_DIGITS}}}")
@@ -57,12 +57,12 @@ CREDENTIAL_ID = re.compile(rf"[0-9a-f]{{{CREDENTIAL_ID_DIGITS}}}")
 
 @dataclass(frozen=True)
 class Principal:
-    """Somebody of a cluster. One that exists is well-formed."""
+    """A user or machine role in a cluster. The constructor validates the fields."""
 
     cluster: str
     role: Role
     id: str
-    #: When what proves it was issued, where that is known. It makes nobody somebody else.
+    #: When the certificate was issued, if known. Comparisons ignore this field.
     issued_s: float = field(default=inf, compare=False, repr=False)
     #: Set if a user authenticates with a revocable credential.
     credential_id: str = ""
@@ -76,7 +76,7 @@ class Principal:
             )
         if not _ID.fullmatch(self.id) or ".." in self.id:
             raise SecurityError(
-                f"{_shown(self.id)} is not a valid {self.role} id (it must have 1 to 128 "
+                f"{_escape(self.id)} is not a valid {self.role} id (it must have 1 to 128 "
                 "characters from a-z, 0-9, '.', '_' and '-', start and end with a letter or digit, "
                 "and not contain '..'). Choose another id."
             )
@@ -84,8 +84,9 @@ class Principal:
             self.role is Role.USER and CREDENTIAL_ID.fullmatch(self.credential_id)
         ):
             raise SecurityError(
-                f"{_shown(self.credential_id)} is not a valid credential ID for {self} (only users "
-                "have credentials, with hexadecimal IDs). Create one: diegod user credentials NAME"
+                f"{_escape(self.credential_id)} is not a valid credential ID for {self} (only "
+                "users have credentials, with hexadecimal IDs). Create one: "
+                "diegod user credentials NAME"
             )
 
     @property
@@ -100,7 +101,7 @@ class Principal:
 def check_cluster(name: str) -> None:
     if not _CLUSTER.fullmatch(name):
         raise SecurityError(
-            f"{_shown(name)} is not a valid cluster name (it must have 1 to 63 characters from "
+            f"{_escape(name)} is not a valid cluster name (it must have 1 to 63 characters from "
             "a-z, 0-9 and '-', start with a letter, and not end with '-'). Choose another name."
         )
 
@@ -110,17 +111,17 @@ def parse_role(text: str) -> Role:
         return Role(text)
     except ValueError as error:
         raise SecurityError(
-            f"unknown role {_shown(text)} (role names must match exactly). "
+            f"unknown role {_escape(text)} (role names must match exactly). "
             f"Use one of {', '.join(ISSUED_ROLES)}."
         ) from error
 
 
 def parse_uri(uri: str) -> Principal:
-    """The principal of one URI; anything but its canonical form is refused."""
+    """Parse a principal's URI. Raise SecurityError unless it is in canonical form."""
     match = _URI.fullmatch(uri)
     if match is None:
         raise SecurityError(
-            f"{_shown(uri)} is not a valid identity (expected spiffe://CLUSTER/ROLE/ID). "
+            f"{_escape(uri)} is not a valid identity (expected spiffe://CLUSTER/ROLE/ID). "
             "Use a certificate from this cluster's CA."
         )
     cluster, role, principal_id, credential_id = match.groups("")
@@ -128,37 +129,40 @@ def parse_uri(uri: str) -> Principal:
 
 
 def principal_from_certificate(certificate: bytes | x509.Certificate) -> Principal:
-    """Whom a certificate (PEM or DER) names. Its signature is for others to have checked."""
+    """Return the principal of a PEM or DER certificate. The caller must verify its signature."""
     if isinstance(certificate, bytes):
         certificate = parse_certificate(certificate)
     names = alternative_names(certificate)
-    return _the_one(
+    return _parse_single_uri(
         str(name.value) for name in names if not isinstance(name, (x509.DNSName, x509.IPAddress))
     )
 
 
 def principal_from_auth_context(auth_context: Mapping[str, Iterable[bytes]]) -> Principal:
-    """Who calls, as told by gRPC (`context.auth_context()`), which has checked the signatures.
+    """Return the caller's principal from gRPC's `context.auth_context()`.
 
-    gRPC hands the names over without their types. So whatever can't be a host counts as a URI, and
-    nothing can hide beside the one that is wanted.
+    gRPC has verified the signatures, but returns the names without their types. So every name that
+    is not a valid host counts as a URI, and a certificate cannot hide a second identity.
     """
     names = tuple(auth_context.get("x509_subject_alternative_name", ()))
     return _principal_among(names, tuple(auth_context.get("x509_pem_cert", ())))
 
 
-@lru_cache(_REMEMBERED)
+@lru_cache(_CACHE_SIZE)
 def _principal_among(names: tuple[bytes, ...], pems: tuple[bytes, ...]) -> Principal:
-    """Remembered, since each call of a connection asks for the same."""
-    # A byte that is not ASCII becomes a character that no valid name holds.
+    """Return the principal in these names. Cached, because each call on a connection needs it."""
+    # A non-ASCII byte becomes a character that no valid name contains.
     texts = [name.decode("ascii", errors="replace") for name in names]
-    principal = _the_one(text for text in texts if not is_host(text))
+    principal = _parse_single_uri(text for text in texts if not is_host(text))
     begins_s = min((not_before_s(parse_certificate(pem)) for pem in pems), default=inf)
     return replace(principal, issued_s=begins_s + CLOCK_SKEW_S)
 
 
 def require_unexpired(auth_context: Mapping[str, Iterable[bytes]], now: float) -> float:
-    """When the caller's certificate ends. Refuses one that has, since its connection was opened."""
+    """Return the expiry time of the caller's certificate.
+
+    Raise SecurityError if it has expired since the connection was opened.
+    """
     expiry = min((_expiry_s(pem) for pem in auth_context.get("x509_pem_cert", ())), default=inf)
     if expiry < now:
         raise SecurityError(
@@ -168,14 +172,14 @@ def require_unexpired(auth_context: Mapping[str, Iterable[bytes]], now: float) -
     return expiry
 
 
-@lru_cache(_REMEMBERED)
+@lru_cache(_CACHE_SIZE)
 def _expiry_s(pem: bytes) -> float:
-    """Remembered, since each call of a connection asks for the same."""
+    """Return a certificate's expiry time. Cached, because each call on a connection needs it."""
     return not_after_s(parse_certificate(pem))
 
 
 def check_server(peer_certificate: bytes, expected_cluster: str, expected_role: Role) -> Principal:
-    """Who the server is; refuses one of another cluster or in another role than was dialled."""
+    """Return the server's principal. Raise SecurityError if its cluster or role is unexpected."""
     principal = principal_from_certificate(peer_certificate)
     if principal.cluster != expected_cluster:
         raise SecurityError(
@@ -190,7 +194,7 @@ def check_server(peer_certificate: bytes, expected_cluster: str, expected_role: 
     return principal
 
 
-def _the_one(uris: Iterable[str]) -> Principal:
+def _parse_single_uri(uris: Iterable[str]) -> Principal:
     found = list(uris)
     if len(found) != 1:
         raise SecurityError(
@@ -200,6 +204,6 @@ def _the_one(uris: Iterable[str]) -> Principal:
     return parse_uri(found[0])
 
 
-def _shown(text: str) -> str:
-    """Text of a stranger, harmless on a terminal and in a log, and of bounded length."""
+def _escape(text: str) -> str:
+    """Escape and truncate untrusted text, so that it is safe for a terminal or a log."""
     return ascii(text if len(text) <= 160 else text[:160] + "…")

@@ -53,8 +53,8 @@ class _Application(OAuth2Mixin[Any], OpenIDMixin, BaseApp[Any]):
 
 
 def authorization_url(provider: OidcProvider, redirect_uri: str, verifier: str, state: str) -> str:
-    """Raises DomainError."""
-    with _connected(provider) as app:
+    """Return the provider's sign-in URL. Raises DomainError."""
+    with _open_client(provider) as app:
         offered = app.server_metadata.get("scopes_supported") or ()
         scopes = ["openid", "email", *(each for each in _OPTIONAL_SCOPES if each in offered)]
         found = app.create_authorization_url(
@@ -71,7 +71,7 @@ def verified_identity(
     provider: OidcProvider, redirect_uri: str, verifier: str, code: str
 ) -> OidcIdentity:
     """Exchange the code for an ID token, and verify that token. Raises DomainError."""
-    with _connected(provider) as app:
+    with _open_client(provider) as app:
         tokens = app.fetch_access_token(redirect_uri, code=code, code_verifier=verifier)
         claims = app.parse_id_token(tokens, _nonce(verifier), leeway=_CLOCK_SKEW_S)
         if claims is None:
@@ -83,7 +83,7 @@ def verified_identity(
 
 
 def _identity(claims: Mapping[str, Any], details: Mapping[str, Any]) -> OidcIdentity:
-    """Some providers put only the subject into the ID token, and the rest into `details`."""
+    """Build the identity. Some providers put all claims except the subject only in `details`."""
     source = claims if {"email", "email_verified"} <= claims.keys() else details or claims
     email, groups = _text(source.get("email")), claims.get("groups", details.get("groups"))
     is_verified = source.get("email_verified") in (True, "true") and email.isascii()
@@ -108,7 +108,7 @@ def _nonce(verifier: str) -> str:
 
 
 @contextmanager
-def _connected(provider: OidcProvider) -> Iterator[_Application]:
+def _open_client(provider: OidcProvider) -> Iterator[_Application]:
     app = _Application(
         FrameworkIntegration("diegod"),
         client_id=provider.client_id,
@@ -131,7 +131,7 @@ def _connected(provider: OidcProvider) -> Iterator[_Application]:
 
 
 def _require_tls(provider: OidcProvider, metadata: Mapping[str, Any]) -> None:
-    """Only an issuer on loopback can have the scheme http."""
+    """Raise ValueError unless all endpoints use HTTPS. Only an issuer on loopback can use HTTP."""
     schemes = ("https://", provider.issuer.partition("//")[0] + "//")
     for name in (*_ENDPOINTS, *({"userinfo_endpoint"} & metadata.keys())):
         if not str(metadata.get(name)).startswith(schemes):

@@ -23,13 +23,13 @@ from diegod.security.identity import SERVER_ROLES, Principal, Role, parse_uri
 PublicKey = ec.EllipticCurvePublicKey | rsa.RSAPublicKey
 
 _NO_CLUSTER = "spiffe:///"
-_PLACEHOLDER = "x"  # a well-formed name, to check the rest of a principal before there is a cluster
+_PLACEHOLDER = "x"  # a valid cluster name, used to validate a principal that has no cluster yet
 _MIN_RSA_BITS = 2048
 
 
 @dataclass(frozen=True)
 class Request:
-    """What a CSR asks for, checked: its signature, its names and its key."""
+    """A parsed CSR whose signature, names and key have been validated."""
 
     principal: Principal
     hosts: tuple[x509.GeneralName, ...]
@@ -42,7 +42,7 @@ class Request:
 def request_certificate(
     role: Role, principal_id: str, hosts: Sequence[str], directory: Path
 ) -> Path:
-    """Makes `ROLE.key` and `ROLE.csr` in `directory`; the path of the latter, for the CA."""
+    """Write `ROLE.key` and `ROLE.csr` to `directory`, and return the path of the CSR."""
     key_file, csr_file = directory / f"{role}.key", directory / f"{role}.csr"
     require_absent([key_file, csr_file, directory / f"{role}.crt"])
     key_pem, csr_pem = new_request(role, principal_id, hosts)
@@ -52,7 +52,7 @@ def request_certificate(
 
 
 def new_request(role: Role, principal_id: str, hosts: Sequence[str]) -> tuple[bytes, bytes]:
-    """A new key and a request for it, both PEM."""
+    """Return a new private key and its CSR, both as PEM."""
     principal = Principal(_PLACEHOLDER, role, principal_id)
     names = [parse_host(host) for host in hosts]
     _check_hosts(principal, names)
@@ -72,7 +72,7 @@ def private_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
 
 
 def parse_request(csr_pem: bytes, cluster: str) -> Request:
-    """What a CSR asks of the CA of `cluster`; all else in it than names and key is ignored."""
+    """Parse and validate a CSR for the CA of `cluster`. Only its names and key are used."""
     try:
         csr = x509.load_pem_x509_csr(csr_pem)
         genuine = csr.is_signature_valid
@@ -84,11 +84,11 @@ def parse_request(csr_pem: bytes, cluster: str) -> Request:
         raise SecurityError(
             "the request was modified or damaged (its signature is invalid). Copy it again."
         )
-    principal, hosts = _wanted_names(alternative_names(csr), cluster)
-    return Request(principal, hosts, _strong_key(csr))
+    principal, hosts = _requested_names(alternative_names(csr), cluster)
+    return Request(principal, hosts, _require_strong_key(csr))
 
 
-def _wanted_names(
+def _requested_names(
     names: Sequence[x509.GeneralName], cluster: str
 ) -> tuple[Principal, tuple[x509.GeneralName, ...]]:
     hosts = [name for name in names if isinstance(name, (x509.DNSName, x509.IPAddress))]
@@ -98,14 +98,14 @@ def _wanted_names(
             f"the request has no valid identity (it has {len(others)} URIs, but needs exactly "
             "one). Create a new request: diegod ca csr"
         )
-    principal = _wanted_principal(others[0], cluster)
-    # A "DNS name" is any text in a request; only what could be dialled may be signed.
+    principal = _requested_principal(others[0], cluster)
+    # A "DNS name" in a request can be any text, so sign only valid hosts.
     hosts = [parse_host(str(host.value)) for host in hosts]
     _check_hosts(principal, hosts)
     return principal, tuple(hosts)
 
 
-def _wanted_principal(uri: str, cluster: str) -> Principal:
+def _requested_principal(uri: str, cluster: str) -> Principal:
     if uri.startswith(_NO_CLUSTER):
         uri = f"spiffe://{cluster}/{uri.removeprefix(_NO_CLUSTER)}"
     principal = parse_uri(uri)
@@ -134,7 +134,7 @@ def _check_hosts(principal: Principal, hosts: Sequence[x509.GeneralName]) -> Non
         )
 
 
-def _strong_key(csr: x509.CertificateSigningRequest) -> PublicKey:
+def _require_strong_key(csr: x509.CertificateSigningRequest) -> PublicKey:
     key = csr.public_key()
     if isinstance(key, ec.EllipticCurvePublicKey) and isinstance(
         key.curve, (ec.SECP256R1, ec.SECP384R1)

@@ -37,25 +37,25 @@ from diegod.security.identity import Role, parse_role, principal_from_certificat
 from diegod.security.request import PublicKey, private_pem
 from diegod.world.packed_words import pack_word, unpack_word
 
-_WORD = re.compile(r"DGJ1-(?P<roles>[a-z.]+)-(?P<data>[A-Za-z0-9_-]+)")
+_TOKEN_FORMAT = re.compile(r"DGJ1-(?P<roles>[a-z.]+)-(?P<data>[A-Za-z0-9_-]+)")
 _KEY_BYTES = 32
-_AGAIN = "Copy the complete token again, or create a new one: diegod token create"
+_RETRY_HINT = "Copy the complete token again, or create a new one: diegod token create"
 
 
 @dataclass(frozen=True)
 class Token:
     roles: tuple[Role, ...]
-    authorities: tuple[x509.Certificate, ...]  # two while one takes over from the other
+    authorities: tuple[x509.Certificate, ...]  # two during a CA rotation
     certificate: x509.Certificate
     key: ec.EllipticCurvePrivateKey = field(repr=False)
 
     @property
     def authority_sha256(self) -> str:
-        """Of the one that has signed the token."""
+        """The fingerprint of the CA that signed the token."""
         return next(fingerprint(a) for a in self.authorities if is_issued_by(self.certificate, a))
 
     def identity(self, now: float) -> Identity:
-        """Whom the cluster sees. Refuses a token that has expired."""
+        """Return the token's identity. Raise SecurityError if the token has expired."""
         end = not_after_s(self.certificate)
         if now > end:
             raise SecurityError(f"the token expired ({utc_text(end)}). Create a new one: {_CREATE}")
@@ -90,24 +90,24 @@ def encode(token: Token) -> str:
 
 
 def decode(text: str) -> Token:
-    """Raises SecurityError, which never has the token in it."""
-    match = _WORD.fullmatch("".join(text.split()))  # mail and terminals break long lines
+    """Parse a token, or raise SecurityError. The error never contains the token."""
+    match = _TOKEN_FORMAT.fullmatch("".join(text.split()))  # mail and terminals break long lines
     if match is None:
-        raise SecurityError(f"this is not a join token (expected DGJ1-…). {_AGAIN}")
+        raise SecurityError(f"this is not a join token (expected DGJ1-…). {_RETRY_HINT}")
     try:
         value, *ders = unpack_word(match["data"])
         certificate, *authorities = map(x509.load_der_x509_certificate, ders)
         key = ec.derive_private_key(int.from_bytes(value, "big"), ec.SECP256R1())
         fits = key.public_key() == certificate.public_key()
     except (ValueError, UnsupportedAlgorithm):
-        raise SecurityError(f"this token is damaged. {_AGAIN}") from None
+        raise SecurityError(f"this token is damaged. {_RETRY_HINT}") from None
     if not fits or not any(is_issued_by(certificate, each) for each in authorities):
-        raise SecurityError(f"this token is damaged. {_AGAIN}")
+        raise SecurityError(f"this token is damaged. {_RETRY_HINT}")
     roles = tuple(map(parse_role, match["roles"].split(".")))
     return Token(roles, tuple(authorities), certificate, key)
 
 
 def key_sha256(public_key: PublicKey) -> bytes:
-    """What the cluster keeps of a token."""
-    written = public_key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-    return hashlib.sha256(written).digest()
+    """Return the digest of a token's public key, which the cluster stores instead of the token."""
+    der = public_key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+    return hashlib.sha256(der).digest()

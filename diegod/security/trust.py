@@ -14,19 +14,20 @@ from diegod.security.certificate import is_issued_by, parse_authorities, parse_c
 from diegod.security.errors import SecurityError
 from diegod.security.files import PUBLIC, as_meant, write_over
 
-_TOLD = "ca.cluster.crt"
+_CLUSTER_CAS = "ca.cluster.crt"
 _REVOKED = "ca.revoked.crt"
 
 
-def trust(ca_file: Path, told_pem: bytes) -> None:
-    """Write what the cluster tells into `ca.crt`, beside what others have put there."""
-    require_not_revoked(ca_file, told_pem)
-    told = parse_authorities(told_pem, "the CA data sent by the cluster")
-    told_file = ca_file.with_name(_TOLD)
-    known = [*told, *_authorities(told_file)]
+def trust(ca_file: Path, cluster_pem: bytes) -> None:
+    """Write the CAs that the cluster sent to `ca.crt`, and retain those that an operator added."""
+    require_not_revoked(ca_file, cluster_pem)
+    cluster_cas = parse_authorities(cluster_pem, "the CA data sent by the cluster")
+    cluster_file = ca_file.with_name(_CLUSTER_CAS)
+    known = [*cluster_cas, *_authorities(cluster_file)]
     others = [each for each in _authorities(ca_file) if each not in known]
-    write_over(ca_file, told_pem + pem_of(others), PUBLIC)
-    write_over(told_file, told_pem, PUBLIC)  # last: a CA of the cluster must not pass for another's
+    write_over(ca_file, cluster_pem + pem_of(others), PUBLIC)
+    # Write this last, so that a crash cannot make an old cluster CA look like an operator's.
+    write_over(cluster_file, cluster_pem, PUBLIC)
 
 
 def trust_also(ca_file: Path, ca_pem: bytes) -> None:
@@ -36,12 +37,12 @@ def trust_also(ca_file: Path, ca_pem: bytes) -> None:
 
 
 def trust_only(ca_file: Path, ca_pem: bytes) -> None:
-    """Revoke all other CAs, even those that the cluster never sent: a thief can have added one."""
+    """Revoke all other CAs, even those the cluster never sent: an attacker may have added one."""
     new, revoked_file = parse_authorities(ca_pem, "the new CA"), ca_file.with_name(_REVOKED)
     known = dict.fromkeys([*_authorities(revoked_file), *_authorities(ca_file)])
     write_over(revoked_file, pem_of(each for each in known if each not in new), PUBLIC)
     write_over(ca_file, ca_pem, PUBLIC)
-    write_over(ca_file.with_name(_TOLD), ca_pem, PUBLIC)
+    write_over(ca_file.with_name(_CLUSTER_CAS), ca_pem, PUBLIC)
 
 
 def require_not_revoked(ca_file: Path, ca_pem: bytes) -> None:

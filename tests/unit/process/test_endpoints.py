@@ -1,4 +1,4 @@
-"""What a role hears from the members now and then, and its end when it hears that it is out."""
+"""Polling for the members, and stopping a role whose machine was removed."""
 
 import asyncio
 from collections.abc import Iterable
@@ -18,11 +18,11 @@ from diegod.v1.machine_pb2 import ListEndpointsReply, RemovedMachine
 
 
 class Members:
-    """Answer in turn, and then no more."""
+    """A fake cluster client that returns or raises each prepared answer once."""
 
     def __init__(self, *answers: ListEndpointsReply | DomainError) -> None:
         self._answers = iter(answers)
-        self.heard = asyncio.Event()
+        self.updated = asyncio.Event()
 
     async def call(self, name: str, request: Any) -> ListEndpointsReply:
         answer = next(self._answers)
@@ -31,36 +31,36 @@ class Members:
         return answer
 
     def know(self, addresses: Iterable[str]) -> None:
-        self.heard.set()
+        self.updated.set()
 
 
-async def test_a_server_hears_who_is_out_and_whether_there_are_users(tmp_path: Path) -> None:
+async def test_poll_updates_endpoints_removed_machines_and_has_users(tmp_path: Path) -> None:
     rules = CallerRules()
-    assert rules.has_users  # until it is known that there are none
+    assert rules.has_users  # the default until the first reply
     reply = ListEndpointsReply(endpoints=["m1:1", "m2:1"])
     reply.removed_machines.append(RemovedMachine(node_id="m3"))
     reply.removed_machines[0].since.FromSeconds(1_000)
     members = Members(reply)
-    keeping = asyncio.create_task(keep_endpoints(cast(ClusterClient, members), tmp_path, rules))
-    await members.heard.wait()
+    polling = asyncio.create_task(keep_endpoints(cast(ClusterClient, members), tmp_path, rules))
+    await members.updated.wait()
     await asyncio.sleep(0)
-    keeping.cancel()
+    polling.cancel()
     assert known_endpoints(["m1:1"], tmp_path) == ["m1:1", "m2:1"]
     assert not rules.has_users
     with pytest.raises(DomainError):
         rules.require(Principal("prod", Role.CELL, "m3", issued_s=999.0))
 
 
-async def test_a_role_ends_when_its_machine_is_out(tmp_path: Path) -> None:
+async def test_role_exits_when_its_machine_is_removed(tmp_path: Path) -> None:
     members = Members(DomainError(Reason.MACHINE_REMOVED, "cell/m3 was removed"))
-    keeping = keep_endpoints(cast(ClusterClient, members), tmp_path)
-    with pytest.raises(StartError, match="cell/m3 was removed") as ended:
-        async with kept_in_touch(keeping):
+    polling = keep_endpoints(cast(ClusterClient, members), tmp_path)
+    with pytest.raises(StartError, match="cell/m3 was removed") as raised:
+        async with kept_in_touch(polling):
             await asyncio.Event().wait()
-    assert ended.value.status == NOT_CURABLE
+    assert raised.value.status == NOT_CURABLE
 
 
-async def test_a_role_that_is_told_to_end_does_so(tmp_path: Path) -> None:
+async def test_cancelling_a_role_raises_cancelled_error(tmp_path: Path) -> None:
     async def role() -> None:
         async with kept_in_touch(asyncio.sleep(1000)):
             await asyncio.Event().wait()

@@ -1,4 +1,4 @@
-"""How much memory this host has: all of it, in MiB."""
+"""The host's total memory, in MiB."""
 
 import re
 from pathlib import Path
@@ -8,7 +8,7 @@ import pytest
 from diegod.process.host_memory import host_memory_mb
 
 
-def test_it_is_what_the_kernel_says() -> None:
-    told = re.search(r"MemTotal: +(\d+) kB", Path("/proc/meminfo").read_text())
-    assert told is not None
-    assert host_memory_mb() == pytest.approx(int(told[1]) // 1024, abs=1)
+def test_host_memory_matches_proc_meminfo() -> None:
+    total = re.search(r"MemTotal: +(\d+) kB", Path("/proc/meminfo").read_text())
+    assert total is not None
+    assert host_memory_mb() == pytest.approx(int(total[1]) // 1024, abs=1)

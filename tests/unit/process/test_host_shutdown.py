@@ -1,4 +1,4 @@
-"""Whether the host is being shut down, by what its init says."""
+"""Detecting a host shutdown from the state of the init system."""
 
 from collections.abc import Sequence
 
@@ -21,11 +21,11 @@ from diegod.process.host_shutdown import is_shutting_down
     ],
 )
 async def test_is_shutting_down(systemctl: str, runlevel: str, expected: bool) -> None:
-    async def ask(argv: Sequence[str]) -> str:
+    async def run(argv: Sequence[str]) -> str:
         return {"systemctl": systemctl, "runlevel": runlevel}[argv[0]]
 
-    assert await is_shutting_down(ask) is expected
+    assert await is_shutting_down(run) is expected
 
 
-async def test_this_host_is_not() -> None:
+async def test_running_host_is_not_shutting_down() -> None:
     assert not await is_shutting_down()

@@ -1,4 +1,4 @@
-"""'I am ready', from a role to whoever started it."""
+"""Readiness notifications from a role to its parent process."""
 
 import asyncio
 import socket
@@ -10,7 +10,7 @@ from diegod.process import notify
 from diegod.process.notify import ReadySocket, tell_ready
 
 
-async def test_the_word_is_waited_for_and_comes(
+async def test_ready_socket_waits_until_the_role_reports_ready(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ready = ReadySocket(tmp_path / "ready")
@@ -24,7 +24,7 @@ async def test_the_word_is_waited_for_and_comes(
     assert not ready.path.exists()
 
 
-async def test_other_words_are_not_taken_for_it(tmp_path: Path) -> None:
+async def test_ready_socket_ignores_other_notifications(tmp_path: Path) -> None:
     ready = ReadySocket(tmp_path / "ready")
     waiting = asyncio.create_task(ready.wait())
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
@@ -36,13 +36,13 @@ async def test_other_words_are_not_taken_for_it(tmp_path: Path) -> None:
     ready.close()
 
 
-def test_only_its_owner_may_speak(tmp_path: Path) -> None:
+def test_ready_socket_is_accessible_only_to_its_owner(tmp_path: Path) -> None:
     ready = ReadySocket(tmp_path / "ready")
     assert ready.path.stat().st_mode & 0o777 == 0o600
     ready.close()
 
 
-def test_a_socket_that_was_left_there_is_replaced(tmp_path: Path) -> None:
+def test_ready_socket_replaces_a_stale_file(tmp_path: Path) -> None:
     (tmp_path / "ready").touch()
     ready = ReadySocket(tmp_path / "ready")
     assert ready.path.is_socket()
@@ -50,7 +50,7 @@ def test_a_socket_that_was_left_there_is_replaced(tmp_path: Path) -> None:
     assert not ready.path.exists()
 
 
-def test_nothing_happens_where_nobody_wants_to_know(
+def test_notification_is_skipped_if_the_socket_is_unset_or_missing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv(notify.VARIABLE, raising=False)
@@ -60,7 +60,7 @@ def test_nothing_happens_where_nobody_wants_to_know(
     assert not (tmp_path / "gone").exists()
 
 
-def test_systemds_abstract_names_are_understood(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_notification_reaches_an_abstract_socket(monkeypatch: pytest.MonkeyPatch) -> None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
         systemd.bind("")  # the kernel chooses an abstract name
         systemd.settimeout(1.0)
@@ -70,10 +70,10 @@ def test_systemds_abstract_names_are_understood(monkeypatch: pytest.MonkeyPatch)
         assert systemd.recv(64) == b"READY=1\nSTATUS=ready"
 
 
-async def test_a_unit_has_started_before_its_cluster_is_reached(
+async def test_serving_reports_ready_to_systemd_but_not_to_the_supervisor(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Our own supervisor waits for more: its children's sockets have a name of their own."""
+    """The supervisor waits for full readiness. Its sockets are recognized by their suffix."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
         systemd.bind(str(tmp_path / "notify"))
         systemd.settimeout(1.0)
@@ -91,20 +91,20 @@ async def test_a_unit_has_started_before_its_cluster_is_reached(
     ready.close()
 
 
-async def test_a_watchdog_hears_that_the_loop_turns(
+async def test_extending_the_start_timeout_also_pings_the_watchdog(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
         systemd.bind(str(tmp_path / "notify"))
         systemd.settimeout(1.0)
         monkeypatch.setenv(notify.VARIABLE, str(tmp_path / "notify"))
-        asking = asyncio.create_task(notify.ask_for_time())
+        extending = asyncio.create_task(notify.ask_for_time())
         await asyncio.sleep(0)
         assert b"WATCHDOG=1" in systemd.recv(64).split(b"\n")
-        asking.cancel()
+        extending.cancel()
 
 
-def test_who_is_told_and_does_not_read_holds_up_nobody(
+def test_notification_does_not_block_if_the_parent_never_reads(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ready = ReadySocket(tmp_path / "ready")

@@ -1,4 +1,4 @@
-"""Who has a port, told to a person who wanted it."""
+"""Finding free ports, and the errors for ports that cannot be used."""
 
 import itertools
 import os
@@ -24,47 +24,45 @@ def test_free_ports_are_free_and_different() -> None:
 
 
 @pytest.mark.parametrize("kind", [socket.SOCK_STREAM, socket.SOCK_DGRAM])
-def test_a_port_that_somebody_has_is_not_free(
-    monkeypatch: pytest.MonkeyPatch, kind: socket.SocketKind
-) -> None:
+def test_bound_port_is_not_free(monkeypatch: pytest.MonkeyPatch, kind: socket.SocketKind) -> None:
     with socket.socket(socket.AF_INET, kind) as other:
         other.bind((HOST, free_ports(1)[0]))
         theirs = other.getsockname()[1]
-        monkeypatch.setattr(ports, "_FOR_ANYBODY", range(theirs, theirs + 1))
+        monkeypatch.setattr(ports, "_PORT_RANGE", range(theirs, theirs + 1))
         with pytest.raises(OSError, match="free ports"):
             free_ports(1)
 
 
-def test_a_port_whose_connection_has_just_ended_is_not_free(monkeypatch) -> None:
+def test_port_in_time_wait_is_not_free(monkeypatch) -> None:
     [port] = free_ports(1)
     with socket.create_server((HOST, port)) as server, socket.create_connection((HOST, port)):
         server.accept()[0].close()
-    monkeypatch.setattr(ports, "_FOR_ANYBODY", range(port, port + 1))
+    monkeypatch.setattr(ports, "_PORT_RANGE", range(port, port + 1))
     with pytest.raises(OSError, match="free ports"):
         free_ports(1)
 
 
-def test_another_process_does_not_get_a_port_that_nobody_listens_on_yet() -> None:
+def test_another_process_does_not_get_a_claimed_port() -> None:
     [port] = free_ports(1)
-    asks = (
+    script = (
         "import itertools; from diegod.process import ports;"
-        f"ports._turns = itertools.count({ports._FOR_ANYBODY.index(port)});"
+        f"ports._next_index = itertools.count({ports._PORT_RANGE.index(port)});"
         "print(*ports.free_ports(1))"
     )
-    assert int(subprocess.check_output([sys.executable, "-c", asks])) != port
+    assert int(subprocess.check_output([sys.executable, "-c", script])) != port
 
 
 @pytest.mark.root
-def test_a_claim_in_another_network_namespace_does_not_count(monkeypatch) -> None:
-    monkeypatch.setattr(ports, "_turns", itertools.count())
+def test_port_claims_are_separate_for_each_network_namespace(monkeypatch) -> None:
+    monkeypatch.setattr(ports, "_next_index", itertools.count())
     with new_namespace() as first, new_namespace() as second:
         with first.entered():
             free_ports(1)
         with second.entered():
-            test_another_process_does_not_get_a_port_that_nobody_listens_on_yet()
+            test_another_process_does_not_get_a_claimed_port()
 
 
-def test_the_holder_is_named() -> None:
+def test_port_in_use_error_names_the_listening_process() -> None:
     with socket.socket() as listener:
         listener.bind((HOST, 0))
         listener.listen()
@@ -76,8 +74,8 @@ def test_the_holder_is_named() -> None:
         )
 
 
-def test_who_can_not_be_found_is_left_out() -> None:
-    """Bound, and nobody listens: no table of the kernel says whose it is."""
+def test_port_in_use_error_omits_an_unknown_process() -> None:
+    """The port is bound but not listening, so the kernel's tables do not list it."""
     with socket.socket() as bound:
         bound.bind((HOST, 0))
         port = bound.getsockname()[1]
@@ -86,21 +84,21 @@ def test_who_can_not_be_found_is_left_out() -> None:
         )
 
 
-def test_an_address_of_another_machine_is_called_so() -> None:
+def test_bind_error_reports_a_nonlocal_address() -> None:
     message = unusable("192.0.2.1", 1801).message
     assert message == "this machine has no address 192.0.2.1. Correct [node] bind."
 
 
-def test_a_name_that_is_no_address_is_shown() -> None:
+def test_bind_error_shows_an_unresolvable_host_name() -> None:
     message = unusable("no-such-host.invalid", 1801).message
     assert message.startswith("cannot listen on no-such-host.invalid:1801 (")
 
 
-@pytest.mark.parametrize("system_tells", [True, False])
-def test_who_listens_is_seen_on_each_kind_of_address(
-    monkeypatch: pytest.MonkeyPatch, system_tells: bool
+@pytest.mark.parametrize("has_sock_diag", [True, False])
+def test_listening_ports_include_ipv4_and_ipv6(
+    monkeypatch: pytest.MonkeyPatch, has_sock_diag: bool
 ) -> None:
-    if not system_tells:  # a kernel without sock_diag: its tables have the same
+    if not has_sock_diag:  # fall back to /proc/net/tcp
         monkeypatch.setattr(ports, "listening_ports", lambda: None)
     with socket.socket() as four, socket.socket(socket.AF_INET6) as six, socket.socket() as bound:
         for each, host in ((four, HOST), (six, "::1"), (bound, HOST)):

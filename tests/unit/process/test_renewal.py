@@ -1,4 +1,4 @@
-"""When a certificate is renewed, and that its files are whole whatever breaks off."""
+"""The timing of certificate renewal, and the consistency of its files after a crash."""
 
 from pathlib import Path
 
@@ -19,9 +19,9 @@ from diegod.world import SystemClock
 DAY_S = 86_400.0
 
 
-def _renewed(folder: Path) -> tuple[bytes, bytes, bytes]:
-    """Key, certificate and CA, as a cluster would answer."""
-    authority = load_authority(folder / "ca")
+def _renew(directory: Path) -> tuple[bytes, bytes, bytes]:
+    """Return a new key, certificate and CA, as after a renewal."""
+    authority = load_authority(directory / "ca")
     key, csr = new_request(Role.CELL, "c1", ("10.0.0.1",))
     request = parse_request(csr, "prod")
     now = SystemClock().wall()
@@ -29,39 +29,39 @@ def _renewed(folder: Path) -> tuple[bytes, bytes, bytes]:
 
 
 @pytest.fixture
-def folder(tmp_path: Path) -> Path:
+def directory(tmp_path: Path) -> Path:
     now = SystemClock().wall()
     authority = create_authority("prod", tmp_path / "ca", now)
     issue(authority, Role.CELL, "c1", ["10.0.0.1"], tmp_path / "tls", now, 90)
     return tmp_path
 
 
-def test_it_is_due_between_half_and_four_fifths_of_its_life(folder: Path) -> None:
+def test_renewal_is_due_at_the_given_fraction_of_the_lifetime(directory: Path) -> None:
     now = SystemClock().wall()
-    identity = load_identity(folder / "tls", Role.CELL, now)
+    identity = load_identity(directory / "tls", Role.CELL, now)
     assert renewal_s(identity, 0.5) == pytest.approx(now + 45 * DAY_S, abs=5)
     assert renewal_s(identity, 0.8) == pytest.approx(now + 72 * DAY_S, abs=5)
 
 
-def test_a_new_one_counts_at_once(folder: Path) -> None:
+def test_replaced_certificate_is_used_immediately(directory: Path) -> None:
     problems: list[str] = []
     now = SystemClock().wall()
     source = IdentitySource(
-        load_identity(folder / "tls", Role.CELL, now), SystemClock(), problems.append
+        load_identity(directory / "tls", Role.CELL, now), SystemClock(), problems.append
     )
-    key, certificate, ca = _renewed(folder)
+    key, certificate, ca = _renew(directory)
     source.replace(certificate, key, ca)
     assert (source.current.certificate_pem, problems) == (certificate, [])
-    assert (folder / "tls/cell.key").stat().st_mode & 0o777 == 0o600
+    assert (directory / "tls/cell.key").stat().st_mode & 0o777 == 0o600
 
 
 @pytest.mark.parametrize("renames", [0, 1, 2, 3, 4])
 def test_a_power_cut_leaves_the_old_pair_or_the_new_one(
-    folder: Path, monkeypatch: pytest.MonkeyPatch, renames: int
+    directory: Path, monkeypatch: pytest.MonkeyPatch, renames: int
 ) -> None:
-    """Each file gets its name by one rename: the cut comes after so many of them."""
-    identity = load_identity(folder / "tls", Role.CELL, SystemClock().wall())
-    key, certificate, ca = _renewed(folder)
+    """Each file is installed by one rename. The power fails after `renames` of them."""
+    identity = load_identity(directory / "tls", Role.CELL, SystemClock().wall())
+    key, certificate, ca = _renew(directory)
     rename, left = Path.replace, [renames]
 
     def cut(path: Path, target: Path) -> Path:
@@ -75,22 +75,22 @@ def test_a_power_cut_leaves_the_old_pair_or_the_new_one(
         with pytest.raises(KeyboardInterrupt):
             replace_identity(identity.folder, certificate, key, ca)
     finish_replacement(identity.folder)
-    found = load_identity(folder / "tls", Role.CELL, SystemClock().wall())
+    found = load_identity(directory / "tls", Role.CELL, SystemClock().wall())
     assert found.certificate_pem == (certificate if renames == 4 else identity.certificate_pem)
-    assert not (folder / "tls/cell.key.next").exists()
+    assert not (directory / "tls/cell.key.next").exists()
 
 
-def test_what_a_person_has_put_into_ca_crt_stays(folder: Path) -> None:
-    """And a CA that the cluster tells no more goes, whoever else put it there before."""
+def test_renewal_retains_cas_that_an_operator_added(directory: Path) -> None:
+    """A CA that the cluster stops sending is removed, even if an operator added it first."""
     now = SystemClock().wall()
-    identity = load_identity(folder / "tls", Role.CELL, now)
+    identity = load_identity(directory / "tls", Role.CELL, now)
     own, theirs, next_one = (
-        create_authority("prod", folder / name, now).certificate_pem
+        create_authority("prod", directory / name, now).certificate_pem
         for name in ("own", "theirs", "next")
     )
-    key, certificate, first = _renewed(folder)
+    key, certificate, first = _renew(directory)
     ca_file = identity.folder.ca_file
     ca_file.write_bytes(first + theirs)
-    for told in (first, first + next_one, next_one + own):
-        replace_identity(identity.folder, certificate, key, told)
-        assert ca_file.read_bytes() == told + theirs
+    for sent in (first, first + next_one, next_one + own):
+        replace_identity(identity.folder, certificate, key, sent)
+        assert ca_file.read_bytes() == sent + theirs

@@ -1,4 +1,4 @@
-"""Being told to end: on the event loop, also where that has no handlers of its own."""
+"""Stop signals, on event loops with and without signal handlers."""
 
 import asyncio
 import os
@@ -10,20 +10,22 @@ from diegod.process.stop_signals import on_stop
 
 
 @pytest.mark.parametrize("has_handlers", [True, False])
-async def test_a_signal_is_passed_on(has_handlers: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    loop, told = asyncio.get_running_loop(), asyncio.Event()
+async def test_sigterm_calls_the_stop_callback(
+    has_handlers: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    loop, stopped = asyncio.get_running_loop(), asyncio.Event()
     before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
     if not has_handlers:
 
-        def refuse(*_: object) -> None:
+        def unsupported(*_: object) -> None:
             raise NotImplementedError
 
-        monkeypatch.setattr(loop, "add_signal_handler", refuse)
+        monkeypatch.setattr(loop, "add_signal_handler", unsupported)
     try:
-        on_stop(told.set)
+        on_stop(stopped.set)
         os.kill(os.getpid(), signal.SIGTERM)
         async with asyncio.timeout(5):
-            await told.wait()
+            await stopped.wait()
     finally:
         for number, handler in before.items():
             if has_handlers:

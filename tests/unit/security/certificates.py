@@ -1,4 +1,4 @@
-"""Certificates that `diegod ca` would never make, for showing that they are refused."""
+"""Builds invalid certificates that `diegod ca` never issues, to test that they are rejected."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -26,7 +26,7 @@ class Pair:
 
 @dataclass(frozen=True)
 class CarelessAuthority:
-    """A CA of another make: it signs whatever it is asked to, for any cluster."""
+    """A third-party CA that signs any names, for any cluster."""
 
     certificate: x509.Certificate
     key: ec.EllipticCurvePrivateKey
@@ -43,7 +43,7 @@ class CarelessAuthority:
         valid_s: tuple[float, float] = (-HOUR_S, HOUR_S),
         purposes: Sequence[ObjectIdentifier] = (SERVER, CLIENT),
     ) -> Pair:
-        """`valid_s`: from when to when, counted from `now`."""
+        """Sign a new certificate. `valid_s` is its validity period, relative to `now`."""
         key = ec.generate_private_key(ec.SECP256R1())
         builder = _builder(self.certificate.subject, key, now + valid_s[0], now + valid_s[1])
         certificate = (
@@ -76,7 +76,7 @@ def csr(
     key: object | None = None,
     subject: x509.Name | None = None,
 ) -> bytes:
-    """A request as another tool would make it."""
+    """Return a CSR as another tool would create it."""
     builder = x509.CertificateSigningRequestBuilder().subject_name(subject or x509.Name([]))
     if names:
         builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)

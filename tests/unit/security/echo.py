@@ -1,4 +1,4 @@
-"""A real gRPC server that tells callers who they are, and a client that asks."""
+"""A real gRPC server that returns each caller's principal, and a client for it."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -11,16 +11,16 @@ from diegod.security.identity import principal_from_auth_context
 _PATH = "/echo.Echo/Who"
 
 
-async def _who(_: bytes, context: grpc.aio.ServicerContext[bytes, bytes]) -> bytes:
+async def _return_principal(_: bytes, context: grpc.aio.ServicerContext[bytes, bytes]) -> bytes:
     return str(principal_from_auth_context(context.auth_context())).encode()
 
 
 @asynccontextmanager
 async def serving(credentials: grpc.ServerCredentials | None) -> AsyncIterator[int]:
-    """The port of a server on 127.0.0.1; without credentials it speaks plaintext."""
+    """Run a server on 127.0.0.1 and yield its port. Without credentials, it uses plaintext."""
     server = grpc.aio.server(options=[("grpc.so_reuseport", 0)])
     handlers: dict[str, grpc.RpcMethodHandler[Any, Any]] = {
-        "Who": grpc.unary_unary_rpc_method_handler(_who)
+        "Who": grpc.unary_unary_rpc_method_handler(_return_principal)
     }
     server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler("echo.Echo", handlers),))
     if credentials is None:
@@ -35,9 +35,9 @@ async def serving(credentials: grpc.ServerCredentials | None) -> AsyncIterator[i
 
 
 async def call(port: int, credentials: grpc.ChannelCredentials, host: str = "127.0.0.1") -> str:
-    """Who the server says we are, over a connection of its own."""
+    """Open a new connection, and return the principal that the server sees."""
     options = [("grpc.use_local_subchannel_pool", 1), ("grpc.enable_http_proxy", 0)]
     async with grpc.aio.secure_channel(f"{host}:{port}", credentials, options) as channel:
-        ask: Any = channel.unary_unary(_PATH)
-        answer: bytes = await ask(b"", timeout=5.0)
+        method: Any = channel.unary_unary(_PATH)
+        answer: bytes = await method(b"", timeout=5.0)
     return answer.decode()

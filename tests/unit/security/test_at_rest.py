@@ -1,4 +1,4 @@
-"""Master keys from files, and single values closed and opened with them."""
+"""Loading master keys from files, and encrypting and decrypting single values."""
 
 import base64
 import os
@@ -42,27 +42,27 @@ def test_a_key_is_hexadecimal_or_base64(tmp_path: Path, content: bytes | str, mo
 
 @pytest.mark.parametrize("text", [SECRET.hex(), base64.b64encode(SECRET).decode()])
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_a_key_is_read_however_its_editor_saved_it(
+def test_key_file_with_a_byte_order_mark_and_crlf_is_read(
     tmp_path: Path, text: str, encoding: str
 ) -> None:
     assert read_key(key_file(tmp_path / "key", f"{text} \r\n".encode(encoding))) == SECRET
 
 
-def test_no_cure_overwrites_a_key(tmp_path: Path) -> None:
-    """It is what somebody pastes who has just lost one: run as it is printed, over a file."""
+def test_suggested_command_does_not_overwrite_a_key_file(tmp_path: Path) -> None:
+    """A user who has just lost a key may paste the command as printed, over an existing file."""
     path = key_file(tmp_path / "key", "short")
-    with pytest.raises(SecurityError, match="Restore the file from your copy") as refused:
+    with pytest.raises(SecurityError, match="Restore the file from your copy") as raised:
         read_key(path)
-    cure = refused.value.message.rpartition("anew: ")[2].replace("FILE", str(path))
-    ended = subprocess.run(["sh", "-c", cure], capture_output=True, check=False)
-    assert ended.returncode != 0
+    command = raised.value.message.rpartition("anew: ")[2].replace("FILE", str(path))
+    result = subprocess.run(["sh", "-c", command], capture_output=True, check=False)
+    assert result.returncode != 0
     assert path.read_text() == "short"
 
 
 @pytest.mark.parametrize(
     "content", ["", "abc", SECRET.hex()[:-2], SECRET.hex() + "00", SECRET, b"\xff" * 44, "=" * 44]
 )
-def test_nothing_else_is_a_key(tmp_path: Path, content: bytes | str) -> None:
+def test_malformed_key_file_is_rejected(tmp_path: Path, content: bytes | str) -> None:
     with pytest.raises(
         SecurityError,
         match=r"does not contain .* base64 or 64 hex digits\. Restore the file from your copy",
@@ -71,28 +71,28 @@ def test_nothing_else_is_a_key(tmp_path: Path, content: bytes | str) -> None:
 
 
 @pytest.mark.parametrize("mode", [0o604, 0o620, 0o644, 0o601 | 0o004])
-def test_a_key_that_others_may_read_is_none(tmp_path: Path, mode: int) -> None:
+def test_key_file_with_unsafe_permissions_is_rejected(tmp_path: Path, mode: int) -> None:
     with pytest.raises(SecurityError, match=rf"has mode {mode:04o}: .* chmod 600 "):
         read_key(key_file(tmp_path / "key", SECRET.hex(), mode))
 
 
-def test_every_problem_is_said_at_once(tmp_path: Path) -> None:
+def test_keyring_reports_all_problems_at_once(tmp_path: Path) -> None:
     files = {
         "a": key_file(tmp_path / "a", SECRET.hex()),
         "b": key_file(tmp_path / "b", base64.b64encode(SECRET)),
         "c": tmp_path / "c",
         "d": key_file(tmp_path / "d", "short"),
     }
-    with pytest.raises(KeysUnusable) as refused:
+    with pytest.raises(KeysUnusable) as raised:
         load_keyring("e", files)
-    missing, short, same, active = refused.value.problems
+    missing, short, same, active = raised.value.problems
     assert missing.startswith(f'the encryption key "c": {tmp_path / "c"} cannot be read (no such')
     assert short.startswith('the encryption key "d": ')
     assert same.startswith('the encryption keys "a" and "b" are identical.')
     assert active == 'the encryption key "e" is active, but no file is set for it.'
 
 
-def test_keys_are_known_by_name(tmp_path: Path) -> None:
+def test_keyring_loads_keys_by_name_and_hides_them_in_its_repr(tmp_path: Path) -> None:
     files = {
         "a": key_file(tmp_path / "a", SECRET.hex()),
         "b": key_file(tmp_path / "b", bytes(32).hex()),
@@ -104,21 +104,21 @@ def test_keys_are_known_by_name(tmp_path: Path) -> None:
     assert repr(SECRET) not in repr(keyring)
 
 
-def test_a_check_value_tells_keys_apart_whatever_they_are_called() -> None:
+def test_check_value_depends_on_the_key_and_not_on_its_name() -> None:
     assert KEY.check == MasterKey("other", SECRET).check
     assert KEY.check != MasterKey("2026-11", bytes(32)).check
     assert len(KEY.check) == 32
 
 
 @pytest.mark.parametrize("payload", [b"", b"x", os.urandom(5000)])
-def test_what_was_sealed_comes_out_of_any_opener_of_its_key(payload: bytes) -> None:
+def test_encrypted_value_decrypts_with_the_same_key(payload: bytes) -> None:
     sealed = Sealer(KEY).seal(PLACE, payload)
     assert len(sealed) == len(payload) + at_rest.OVERHEAD_BYTES
     assert Opener(KEY).open(PLACE, sealed) == payload
     assert payload not in sealed or len(payload) < 2
 
 
-def test_every_flipped_bit_is_found() -> None:
+def test_every_flipped_bit_is_detected() -> None:
     sealed = Sealer(KEY).seal(PLACE, b"a payload")
     opener = Opener(KEY)
     for bit in range(8 * len(sealed)):
@@ -128,7 +128,7 @@ def test_every_flipped_bit_is_found() -> None:
             opener.open(PLACE, bytes(flipped))
 
 
-def test_every_value_that_is_cut_short_is_found() -> None:
+def test_every_truncation_is_detected() -> None:
     sealed = Sealer(KEY).seal(PLACE, b"a payload")
     opener = Opener(KEY)
     for length in range(len(sealed)):
@@ -136,7 +136,7 @@ def test_every_value_that_is_cut_short_is_found() -> None:
             opener.open(PLACE, sealed[:length])
 
 
-def test_it_opens_with_its_own_key_and_place_only() -> None:
+def test_decryption_fails_with_another_key_or_place() -> None:
     sealed = Sealer(KEY).seal(PLACE, b"a payload")
     with pytest.raises(NotOpened):
         Opener(MasterKey("2026-11", bytes(32))).open(PLACE, sealed)
@@ -144,7 +144,7 @@ def test_it_opens_with_its_own_key_and_place_only() -> None:
         Opener(KEY).open(b"task\x00kez", sealed)
 
 
-def test_derived_keys_are_remembered_but_not_without_bound(
+def test_derived_keys_are_cached_up_to_a_limit(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     derived: list[bytes | None] = []
@@ -165,5 +165,5 @@ def test_derived_keys_are_remembered_but_not_without_bound(
     assert [opener.open(PLACE, each) for each in sealed] == [b"0", b"1", b"2", b"3"]
     assert len(derived) == 4
     assert len(opener._ciphers) == 3
-    assert opener.open(PLACE, sealed[0]) == b"0"  # forgotten, and derived again
+    assert opener.open(PLACE, sealed[0]) == b"0"  # evicted, and derived again
     assert len(derived) == 5

@@ -1,4 +1,4 @@
-"""The CA: what it makes, what it refuses, and that OpenSSL and people can use the result."""
+"""The CA: what it issues and rejects, and that OpenSSL accepts its certificates."""
 
 import ssl
 import stat
@@ -38,16 +38,16 @@ def signed(authority: Authority, role: Role, hosts: list[str], days: int = 365) 
     return x509.load_pem_x509_certificate(sign(authority, csr_pem, NOW, days))
 
 
-def test_an_authority_is_kept_in_two_files(tmp_path: Path) -> None:
-    made = create_authority("prod", tmp_path / "new" / "ca", NOW)
+def test_ca_is_saved_and_loaded_with_a_private_key_file(tmp_path: Path) -> None:
+    created = create_authority("prod", tmp_path / "new" / "ca", NOW)
     assert stat.S_IMODE((tmp_path / "new" / "ca" / "ca.key").stat().st_mode) == 0o600
     loaded = load_authority(tmp_path / "new" / "ca")
-    assert (loaded.cluster, loaded.sha256) == ("prod", made.sha256)
+    assert (loaded.cluster, loaded.sha256) == ("prod", created.sha256)
     assert loaded.sha256 == fingerprint(loaded.certificate)
-    assert loaded.key.private_numbers() == made.key.private_numbers()
+    assert loaded.key.private_numbers() == created.key.private_numbers()
 
 
-def test_an_authority_binds_itself_to_its_cluster_and_signs_no_other(authority: Authority) -> None:
+def test_ca_is_constrained_to_its_cluster_and_cannot_sign_other_cas(authority: Authority) -> None:
     extensions = authority.certificate.extensions
     constraints = extensions.get_extension_for_class(x509.NameConstraints)
     basic = extensions.get_extension_for_class(x509.BasicConstraints)
@@ -60,7 +60,7 @@ def test_an_authority_binds_itself_to_its_cluster_and_signs_no_other(authority: 
 
 
 @pytest.mark.parametrize("name", ["ca.crt", "ca.key"])
-def test_an_authority_is_never_overwritten(tmp_path: Path, name: str) -> None:
+def test_existing_ca_files_are_never_overwritten(tmp_path: Path, name: str) -> None:
     (tmp_path / name).write_text("precious")
     with pytest.raises(SecurityError, match=f"{name} already exists"):
         create_authority("prod", tmp_path, NOW)
@@ -75,7 +75,9 @@ def test_a_cluster_name_must_fit_into_a_uri(tmp_path: Path, cluster: str) -> Non
 
 
 @pytest.mark.parametrize("role", [Role.BBS, Role.BRAIN, Role.CELL])
-def test_a_server_is_also_a_client(authority: Authority, role: Role) -> None:
+def test_server_certificate_has_its_hosts_and_both_key_usages(
+    authority: Authority, role: Role
+) -> None:
     certificate = signed(authority, role, ["bbs-1.example.com", "10.0.0.11"])
     assert principal_from_certificate(certificate) == Principal("prod", role, "x-1")
     names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
@@ -87,7 +89,7 @@ def test_a_server_is_also_a_client(authority: Authority, role: Role) -> None:
     assert purposes(certificate) == {"serverAuth", "clientAuth"}
 
 
-def test_a_user_is_a_client_only(authority: Authority) -> None:
+def test_user_certificate_is_valid_only_for_clients(authority: Authority) -> None:
     assert purposes(signed(authority, Role.USER, [])) == {"clientAuth"}
 
 
@@ -100,7 +102,7 @@ def purposes(certificate: x509.Certificate) -> set[str]:
     return {names[purpose] for purpose in usage}
 
 
-def test_a_certificate_can_not_sign_and_says_who_it_is_in_one_place(authority: Authority) -> None:
+def test_issued_certificate_cannot_sign_and_has_an_empty_subject(authority: Authority) -> None:
     certificate = signed(authority, Role.USER, [])
     basic = certificate.extensions.get_extension_for_class(x509.BasicConstraints)
     usage = certificate.extensions.get_extension_for_class(x509.KeyUsage).value
@@ -110,7 +112,7 @@ def test_a_certificate_can_not_sign_and_says_who_it_is_in_one_place(authority: A
     assert len(certificate.subject) == 0
 
 
-def test_a_certificate_lives_a_year_and_never_longer_than_its_authority(
+def test_certificate_lasts_a_year_and_never_outlasts_its_ca(
     authority: Authority,
 ) -> None:
     year = signed(authority, Role.USER, [])
@@ -120,13 +122,13 @@ def test_a_certificate_lives_a_year_and_never_longer_than_its_authority(
     assert longer.not_valid_after_utc == authority.certificate.not_valid_after_utc
 
 
-def test_an_expired_authority_signs_nothing(authority: Authority) -> None:
+def test_expired_ca_cannot_sign(authority: Authority) -> None:
     _, csr_pem = new_request(Role.USER, "alice", [])
     with pytest.raises(SecurityError, match=r"expired \(20\d\d-\d\d-\d\d \d\d:\d\d UTC\)"):
         sign(authority, csr_pem, NOW + 3651 * DAY_S)
 
 
-def test_a_validity_below_a_day_is_refused(authority: Authority) -> None:
+def test_validity_below_one_day_is_rejected(authority: Authority) -> None:
     with pytest.raises(SecurityError, match="0 days is too short"):
         signed(authority, Role.USER, [], days=0)
 
@@ -136,7 +138,9 @@ def test_two_certificates_never_share_a_serial_number(authority: Authority) -> N
     assert len(serials) == 10
 
 
-def test_a_request_is_signed_into_a_file_beside_it(authority: Authority, tmp_path: Path) -> None:
+def test_signing_a_csr_file_writes_the_certificate_next_to_the_csr(
+    authority: Authority, tmp_path: Path
+) -> None:
     csr_file = request_certificate(Role.CELL, "cell-17", ["cell-17"], tmp_path)
     certificate_file = sign_file(authority, csr_file, NOW)
     assert certificate_file == tmp_path / "cell.crt"
@@ -146,7 +150,9 @@ def test_a_request_is_signed_into_a_file_beside_it(authority: Authority, tmp_pat
         sign_file(authority, csr_file, NOW)
 
 
-def test_a_refused_request_is_called_by_its_file(authority: Authority, tmp_path: Path) -> None:
+def test_error_for_an_invalid_or_missing_csr_names_the_file(
+    authority: Authority, tmp_path: Path
+) -> None:
     (tmp_path / "x.csr").write_bytes(b"rubbish")
     with pytest.raises(SecurityError, match=r"x\.csr: this is not a certificate request"):
         sign_file(authority, tmp_path / "x.csr", NOW)
@@ -155,7 +161,7 @@ def test_a_refused_request_is_called_by_its_file(authority: Authority, tmp_path:
     assert [path.name for path in tmp_path.iterdir()] == ["x.csr"]
 
 
-def test_two_roles_of_one_machine_share_a_folder(authority: Authority, tmp_path: Path) -> None:
+def test_two_roles_of_one_machine_share_a_directory(authority: Authority, tmp_path: Path) -> None:
     issue(authority, Role.BBS, "bbs-1", ["localhost"], tmp_path, NOW)
     issue(authority, Role.BRAIN, "bbs-1", ["localhost"], tmp_path, NOW)
     assert sorted(path.name for path in tmp_path.iterdir()) == [
@@ -166,7 +172,9 @@ def test_two_roles_of_one_machine_share_a_folder(authority: Authority, tmp_path:
         issue(authority, Role.BBS, "bbs-1", ["localhost"], tmp_path, NOW)
 
 
-def test_a_folder_of_another_authority_is_left_alone(authority: Authority, tmp_path: Path) -> None:
+def test_issuing_into_a_directory_of_another_ca_is_rejected(
+    authority: Authority, tmp_path: Path
+) -> None:
     other = create_authority("prod", tmp_path / "other", NOW)
     issue(other, Role.USER, "alice", [], tmp_path / "alice", NOW)
     with pytest.raises(SecurityError, match=r"ca\.crt belongs to a different CA"):
@@ -174,7 +182,9 @@ def test_a_folder_of_another_authority_is_left_alone(authority: Authority, tmp_p
     assert not (tmp_path / "alice" / "cell.key").exists()
 
 
-def test_an_authority_that_is_not_whole_is_refused(authority: Authority, tmp_path: Path) -> None:
+def test_ca_with_missing_or_mismatched_files_is_rejected(
+    authority: Authority, tmp_path: Path
+) -> None:
     with pytest.raises(SecurityError, match=r"the CA certificate .*ca\.crt is missing"):
         load_authority(tmp_path)
     (tmp_path / "ca.crt").write_bytes(authority.certificate_pem)
@@ -189,7 +199,7 @@ def test_an_authority_that_is_not_whole_is_refused(authority: Authority, tmp_pat
         load_authority(tmp_path)
 
 
-def test_an_authority_of_another_make_is_refused(tmp_path: Path) -> None:
+def test_ca_without_a_name_constraint_is_rejected(tmp_path: Path) -> None:
     careless = certificates.careless_authority(NOW)
     create_authority("prod", tmp_path / "made", NOW)
     pair = Authority("prod", careless.certificate, careless.key)
@@ -200,7 +210,7 @@ def test_an_authority_of_another_make_is_refused(tmp_path: Path) -> None:
 
 
 def handshake(client: ssl.SSLContext, server: ssl.SSLContext, host: str) -> None:
-    """A whole TLS handshake in memory; raises what either side says."""
+    """Do a complete TLS handshake in memory. Raise the error of either side."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     sides = [
         client.wrap_bio(to_client, to_server, server_hostname=host),
@@ -216,7 +226,7 @@ def handshake(client: ssl.SSLContext, server: ssl.SSLContext, host: str) -> None
 
 
 def contexts(server: Path, role: Role, client: Path) -> tuple[ssl.SSLContext, ssl.SSLContext]:
-    """The strictest that OpenSSL can be: RFC 5280 to the letter."""
+    """Return client and server contexts with OpenSSL's strict RFC 5280 checks."""
     dialling = ssl.create_default_context(cafile=client / "ca.crt")
     dialling.load_cert_chain(client / "user.crt", client / "user.key")
     listening = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=server / "ca.crt")
@@ -228,7 +238,7 @@ def contexts(server: Path, role: Role, client: Path) -> tuple[ssl.SSLContext, ss
 
 
 @pytest.mark.parametrize("host", ["localhost", "127.0.0.1", "::1"])
-def test_openssl_at_its_strictest_accepts_what_is_made(
+def test_issued_certificates_pass_strict_openssl_verification(
     authority: Authority, tmp_path: Path, host: str
 ) -> None:
     issue(authority, Role.BBS, "bbs-1", ["localhost", "127.0.0.1", "::1"], tmp_path / "s", NOW)
@@ -236,7 +246,7 @@ def test_openssl_at_its_strictest_accepts_what_is_made(
     handshake(*contexts(tmp_path / "s", Role.BBS, tmp_path / "c"), host)
 
 
-def test_a_stolen_authority_can_not_speak_for_another_cluster(tmp_path: Path) -> None:
+def test_stolen_ca_cannot_issue_certificates_for_another_cluster(tmp_path: Path) -> None:
     staging = create_authority("staging", tmp_path / "ca", NOW)
     forger = certificates.CarelessAuthority(staging.certificate, staging.key)
     forged = forger.sign([certificates.uri("spiffe://prod/bbs/bbs-1"), *certificates.LOOPBACK], NOW)

@@ -1,4 +1,4 @@
-"""Certificates and dates as people read them."""
+"""Parsing certificates, and formatting their names and dates."""
 
 import time
 
@@ -29,7 +29,7 @@ from tests.unit.security import certificates
         (2.9 * 86_400, "2 days"),
     ],
 )
-def test_durations(seconds: float, text: str) -> None:
+def test_duration_is_shown_in_its_largest_whole_unit(seconds: float, text: str) -> None:
     assert duration_text(seconds) == text
 
 
@@ -37,25 +37,25 @@ def test_dates_are_in_utc() -> None:
     assert utc_text(1_795_327_800.0) == "2026-11-22 06:10 UTC"
 
 
-def test_a_stranger_can_not_steer_the_terminal_through_a_host_name() -> None:
+def test_control_characters_in_a_host_name_are_escaped() -> None:
     assert hosts_of([x509.DNSName("\x1b[2Jbbs-1")]) == ["'\\x1b[2Jbbs-1'"]
 
 
-def test_a_bundle_holds_the_old_and_the_new_authority() -> None:
+def test_bundle_contains_the_old_and_the_new_ca() -> None:
     now = time.time()
     old, new = certificates.careless_authority(now), certificates.careless_authority(now)
     bundle = parse_authorities(old.certificate_pem + new.certificate_pem, "ca.crt")
     assert bundle == [old.certificate, new.certificate]
     leaf = parse_certificate(new.sign(certificates.LOOPBACK, now).certificate_pem)
-    # Of one name, but only one has the key.
+    # Both CAs have the same name, but only one has the signing key.
     assert [is_issued_by(leaf, authority) for authority in bundle] == [False, True]
 
 
-def test_a_certificate_without_names_has_none() -> None:
+def test_certificate_without_the_extension_has_no_alternative_names() -> None:
     assert alternative_names(certificates.careless_authority(time.time()).certificate) == []
 
 
-def test_what_is_no_certificate_is_called_by_its_name() -> None:
+def test_error_for_an_invalid_certificate_names_the_file() -> None:
     with pytest.raises(SecurityError, match=r"^/x/ca\.crt is not a CA certificate"):
         parse_authorities(b"rubbish", "/x/ca.crt")
     with pytest.raises(SecurityError, match=r"^/x/user\.crt is not a certificate"):

@@ -1,4 +1,4 @@
-"""A TLS folder: every way it can be wrong, and certificates exchanged under a running server."""
+"""Validating a TLS directory, and replacing certificates while a server runs."""
 
 import asyncio
 import ssl
@@ -36,7 +36,7 @@ HOUR_S, DAY_S = 3600.0, 86_400.0
 
 
 class FixedClock:
-    """The time at which these tests began; certificates are made and checked at it."""
+    """A clock that is stopped at `NOW`, when the certificates are issued and checked."""
 
     def wall(self) -> float:
         return NOW
@@ -57,7 +57,7 @@ class MovingClock(FixedClock):
 
 
 @dataclass(frozen=True)
-class Place:
+class UserDirectory:
     authority: Authority
     tls: Path
 
@@ -67,26 +67,26 @@ class Place:
     def put(self, name: str, content: bytes) -> None:
         (self.tls / name).write_bytes(content)
 
-    def put_signed_by_stranger(self, *uris: str) -> None:
-        stranger = certificates.careless_authority(NOW)
-        pair = stranger.sign([certificates.uri(uri) for uri in uris], NOW)
+    def put_signed_by_other_ca(self, *uris: str) -> None:
+        other_ca = certificates.careless_authority(NOW)
+        pair = other_ca.sign([certificates.uri(uri) for uri in uris], NOW)
         self.put("user.crt", pair.certificate_pem)
         self.put("user.key", pair.key_pem)
 
 
 @pytest.fixture
-def place(tmp_path: Path) -> Place:
+def user(tmp_path: Path) -> UserDirectory:
     authority = create_authority("prod", tmp_path / "ca", NOW)
     issue(authority, Role.USER, "alice", [], tmp_path / "tls", NOW)
-    return Place(authority, tmp_path / "tls")
+    return UserDirectory(authority, tmp_path / "tls")
 
 
-def test_a_good_folder_is_an_identity_that_shows_no_key(place: Place) -> None:
-    identity = place.load()
+def test_valid_directory_loads_an_identity_whose_repr_hides_the_key(user: UserDirectory) -> None:
+    identity = user.load()
     assert identity.principal == Principal("prod", Role.USER, "alice")
     assert abs(identity.not_after_s - NOW - 365 * DAY_S) <= 1
     assert "PRIVATE" not in repr(identity)
-    assert place.load(cluster=None).principal.cluster == "prod"
+    assert user.load(cluster=None).principal.cluster == "prod"
 
 
 def encrypted(key_pem: bytes) -> bytes:
@@ -94,62 +94,62 @@ def encrypted(key_pem: bytes) -> bytes:
     return key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, BestAvailableEncryption(b"secret"))
 
 
-def folder_for_certificate(place: Place) -> None:
-    (place.tls / "user.crt").unlink()
-    (place.tls / "user.crt").mkdir()
+def replace_certificate_with_directory(user: UserDirectory) -> None:
+    (user.tls / "user.crt").unlink()
+    (user.tls / "user.crt").mkdir()
 
 
-def other_key(place: Place) -> None:
-    issue(place.authority, Role.USER, "bob", [], place.tls.parent / "bob", NOW)
-    place.put("user.key", (place.tls.parent / "bob" / "user.key").read_bytes())
+def other_key(user: UserDirectory) -> None:
+    issue(user.authority, Role.USER, "bob", [], user.tls.parent / "bob", NOW)
+    user.put("user.key", (user.tls.parent / "bob" / "user.key").read_bytes())
 
 
-def other_role(place: Place) -> None:
-    issue(place.authority, Role.CELL, "cell-1", ["localhost"], place.tls.parent / "cell", NOW)
-    place.put("user.crt", (place.tls.parent / "cell" / "cell.crt").read_bytes())
+def other_role(user: UserDirectory) -> None:
+    issue(user.authority, Role.CELL, "cell-1", ["localhost"], user.tls.parent / "cell", NOW)
+    user.put("user.crt", (user.tls.parent / "cell" / "cell.crt").read_bytes())
 
 
-Spoil = Callable[[Place], None]
-SPOILT: dict[str, tuple[Spoil, str]] = {
+Damage = Callable[[UserDirectory], None]
+DAMAGES: dict[str, tuple[Damage, str]] = {
     "no certificate": (
-        lambda place: (place.tls / "user.crt").unlink(),
+        lambda user: (user.tls / "user.crt").unlink(),
         r"^your certificate .*user\.crt is missing \(no such file",
     ),
     "no key": (
-        lambda place: (place.tls / "user.key").unlink(),
+        lambda user: (user.tls / "user.key").unlink(),
         r"^the key of your certificate .*user\.key is missing",
     ),
     "no CA": (
-        lambda place: (place.tls / "ca.crt").unlink(),
+        lambda user: (user.tls / "ca.crt").unlink(),
         r"^the CA certificate .*ca\.crt is missing",
     ),
     "certificate is a folder": (
-        folder_for_certificate,
+        replace_certificate_with_directory,
         r"^your certificate .*user\.crt cannot be read \(is a directory",
     ),
     "certificate is rubbish": (
-        lambda place: place.put("user.crt", b"rubbish"),
+        lambda user: user.put("user.crt", b"rubbish"),
         r"^your certificate .*user\.crt is not a certificate",
     ),
     "CA is rubbish": (
-        lambda place: place.put("ca.crt", b"rubbish"),
+        lambda user: user.put("ca.crt", b"rubbish"),
         r"ca\.crt is not a CA certificate",
     ),
     "key is rubbish": (
-        lambda place: place.put("user.key", b"rubbish"),
+        lambda user: user.put("user.key", b"rubbish"),
         r"user\.key is not a usable key",
     ),
     "key is encrypted": (
-        lambda place: place.put("user.key", encrypted((place.tls / "user.key").read_bytes())),
+        lambda user: user.put("user.key", encrypted((user.tls / "user.key").read_bytes())),
         r"user\.key is not a usable key",
     ),
     "key of another certificate": (other_key, r"does not match your certificate .*user\.crt"),
     "another CA": (
-        lambda place: place.put_signed_by_stranger("spiffe://prod/user/alice"),
+        lambda user: user.put_signed_by_other_ca("spiffe://prod/user/alice"),
         r"^your certificate .*user\.crt was issued by a different CA \(not signed by .*ca\.crt\)",
     ),
     "another cluster": (
-        lambda place: place.put_signed_by_stranger("spiffe://staging/user/alice"),
+        lambda user: user.put_signed_by_other_ca("spiffe://staging/user/alice"),
         r'is for cluster "staging" \("prod" is expected\)',
     ),
     "another role": (
@@ -157,80 +157,80 @@ SPOILT: dict[str, tuple[Spoil, str]] = {
         r"is for the wrong role \(it is for cell/cell-1, but role user is",
     ),
     "two names": (
-        lambda place: place.put_signed_by_stranger(
-            "spiffe://prod/user/alice", "spiffe://prod/bbs/b"
-        ),
+        lambda user: user.put_signed_by_other_ca("spiffe://prod/user/alice", "spiffe://prod/bbs/b"),
         r"user\.crt: the certificate has no valid identity",
     ),
 }
 
 
-@pytest.mark.parametrize(("spoil", "line"), SPOILT.values(), ids=SPOILT.keys())
-def test_a_spoilt_folder_is_refused_in_one_line(place: Place, spoil: Spoil, line: str) -> None:
-    spoil(place)
-    with pytest.raises(SecurityError, match=line) as refusal:
-        place.load()
-    assert refusal.value.message.isprintable()
+@pytest.mark.parametrize(("damage", "line"), DAMAGES.values(), ids=DAMAGES.keys())
+def test_invalid_tls_directory_is_rejected_with_a_one_line_error(
+    user: UserDirectory, damage: Damage, line: str
+) -> None:
+    damage(user)
+    with pytest.raises(SecurityError, match=line) as raised:
+        user.load()
+    assert raised.value.message.isprintable()
 
 
-def test_an_expired_certificate_says_since_when(place: Place) -> None:
-    end_s = place.load().not_after_s
-    place.load(now=end_s)
+def test_error_for_an_expired_certificate_reports_the_expiry_time(user: UserDirectory) -> None:
+    end_s = user.load().not_after_s
+    user.load(now=end_s)
     with pytest.raises(SecurityError, match=r"expired 3 h ago \(20.* UTC\)\. .*diegod ca issue"):
-        place.load(now=end_s + 3 * HOUR_S)
+        user.load(now=end_s + 3 * HOUR_S)
 
 
-def test_a_certificate_of_tomorrow_says_to_look_at_the_clock(place: Place) -> None:
+def test_error_for_a_future_certificate_mentions_the_clock(user: UserDirectory) -> None:
     with pytest.raises(SecurityError, match=r"is not valid for another 23 h .*clock"):
-        place.load(now=NOW - DAY_S)
+        user.load(now=NOW - DAY_S)
 
 
-def test_during_the_change_of_the_authority_certificates_of_both_are_good(place: Place) -> None:
-    new = create_authority("prod", place.tls.parent / "new", NOW)
-    place.put("ca.crt", place.authority.certificate_pem + new.certificate_pem)
-    place.load()
-    place.put("ca.crt", new.certificate_pem + place.authority.certificate_pem)
-    place.load()
-    place.put("ca.crt", new.certificate_pem)
+def test_certificate_is_accepted_while_its_ca_is_in_the_bundle(user: UserDirectory) -> None:
+    new = create_authority("prod", user.tls.parent / "new", NOW)
+    user.put("ca.crt", user.authority.certificate_pem + new.certificate_pem)
+    user.load()
+    user.put("ca.crt", new.certificate_pem + user.authority.certificate_pem)
+    user.load()
+    user.put("ca.crt", new.certificate_pem)
     with pytest.raises(SecurityError, match="issued by a different CA"):
-        place.load()
+        user.load()
 
 
-def test_a_context_is_of_the_identity_whatever_became_of_the_files(place: Place) -> None:
-    identity = place.load()
-    other_key(place)
+def test_client_context_does_not_read_the_changed_files(user: UserDirectory) -> None:
+    identity = user.load()
+    other_key(user)
     assert client_context(identity).verify_mode == ssl.CERT_REQUIRED
 
 
 class Cell:
-    """A cell's TLS folder and what reads it, with the problems it told."""
+    """A cell's TLS directory, its `IdentitySource`, and the problems that were reported."""
 
-    def __init__(self, authority: Authority, folder: Path) -> None:
+    def __init__(self, authority: Authority, directory: Path) -> None:
         self.authority = authority
-        self.folder = folder
+        self.directory = directory
         self.problems: list[str] = []
         self.renew("cell-1")
-        identity = load_identity(folder, Role.CELL, NOW, "prod")
+        identity = load_identity(directory, Role.CELL, NOW, "prod")
         self.source = IdentitySource(identity, FixedClock(), self.problems.append)
 
     def renew(self, principal_id: str, names: tuple[str, ...] = ("cell.key", "cell.crt")) -> None:
-        """Puts a new certificate and key in place, or only one of the files."""
-        made = self.folder.parent / f"made-{len(list(self.folder.parent.iterdir()))}"
-        issue(self.authority, Role.CELL, principal_id, ["localhost", "127.0.0.1"], made, NOW)
-        self.folder.mkdir(exist_ok=True)
-        (made / "ca.crt").replace(self.folder / "ca.crt")
+        """Install a new certificate and key, or only the files in `names`."""
+        issued = self.directory.parent / f"made-{len(list(self.directory.parent.iterdir()))}"
+        issue(self.authority, Role.CELL, principal_id, ["localhost", "127.0.0.1"], issued, NOW)
+        self.directory.mkdir(exist_ok=True)
+        (issued / "ca.crt").replace(self.directory / "ca.crt")
         for name in names:
-            (made / name).replace(self.folder / name)
+            (issued / name).replace(self.directory / name)
 
     @property
     def serial(self) -> str:
         """The fingerprint of the certificate on disk."""
-        return fingerprint(parse_certificate((self.folder / "cell.crt").read_bytes()))
+        return fingerprint(parse_certificate((self.directory / "cell.crt").read_bytes()))
 
 
 @pytest.fixture
-def cell(place: Place) -> Cell:
-    return Cell(place.authority, place.tls.parent / "cell")
+def cell(user: UserDirectory) -> Cell:
+    return Cell(user.authority, user.tls.parent / "cell")
 
 
 def test_files_that_did_not_change_are_not_read(cell: Cell) -> None:
@@ -239,7 +239,7 @@ def test_files_that_did_not_change_are_not_read(cell: Cell) -> None:
     assert cell.source.current is before
 
 
-def test_a_renewed_certificate_is_taken_once(cell: Cell) -> None:
+def test_renewed_certificate_is_reloaded_once(cell: Cell) -> None:
     before = cell.source.current
     cell.renew("cell-1")
     assert cell.source.refresh()
@@ -248,7 +248,7 @@ def test_a_renewed_certificate_is_taken_once(cell: Cell) -> None:
     assert cell.problems == []
 
 
-def test_a_half_replaced_pair_changes_nothing_until_it_is_whole(cell: Cell) -> None:
+def test_partly_replaced_key_pair_is_ignored_until_complete(cell: Cell) -> None:
     before = cell.source.current
     cell.renew("cell-1", names=("cell.key",))
     assert not cell.source.refresh()
@@ -260,15 +260,15 @@ def test_a_half_replaced_pair_changes_nothing_until_it_is_whole(cell: Cell) -> N
     assert cell.source.refresh()
 
 
-def test_a_vanished_file_changes_nothing(cell: Cell) -> None:
+def test_missing_file_leaves_the_current_identity_in_use(cell: Cell) -> None:
     before = cell.source.current
-    (cell.folder / "cell.crt").unlink()
+    (cell.directory / "cell.crt").unlink()
     assert not cell.source.refresh()
     assert cell.source.current is before
     assert "is missing" in cell.problems[0]
 
 
-def test_a_running_process_does_not_become_somebody_else(cell: Cell) -> None:
+def test_reload_rejects_a_certificate_for_another_principal(cell: Cell) -> None:
     before = cell.source.current
     cell.renew("cell-2")
     assert not cell.source.refresh()
@@ -282,114 +282,116 @@ async def port(cell: Cell) -> AsyncIterator[int]:
         yield bound
 
 
-async def test_a_server_knows_its_caller(place: Place, port: int) -> None:
-    assert await call(port, channel_credentials(place.load())) == "user/alice"
+async def test_server_identifies_its_caller(user: UserDirectory, port: int) -> None:
+    assert await call(port, channel_credentials(user.load())) == "user/alice"
 
 
-async def test_a_server_is_a_client_too(cell: Cell, port: int) -> None:
+async def test_server_certificate_also_authenticates_a_client(cell: Cell, port: int) -> None:
     assert await call(port, channel_credentials(cell.source.current)) == "cell/cell-1"
 
 
-async def refused(port: int, credentials: grpc.ChannelCredentials) -> str:
+async def expect_rejection(port: int, credentials: grpc.ChannelCredentials) -> str:
     with pytest.raises(grpc.aio.AioRpcError) as error:
         await call(port, credentials)
     assert error.value.code() is grpc.StatusCode.UNAVAILABLE
     return error.value.details() or ""
 
 
-async def test_a_client_without_a_certificate_is_refused(place: Place, port: int) -> None:
-    await refused(port, grpc.ssl_channel_credentials(place.authority.certificate_pem))
+async def test_client_without_a_certificate_is_rejected(user: UserDirectory, port: int) -> None:
+    await expect_rejection(port, grpc.ssl_channel_credentials(user.authority.certificate_pem))
 
 
 @pytest.mark.parametrize("uri", ["spiffe://prod/bbs/bbs-1", "spiffe://prod/user/alice"])
-async def test_a_client_of_another_authority_is_refused(place: Place, port: int, uri: str) -> None:
+async def test_client_of_another_ca_is_rejected(user: UserDirectory, port: int, uri: str) -> None:
     pair = certificates.careless_authority(NOW).sign([certificates.uri(uri)], NOW)
-    await refused(port, pair_credentials(place, pair))
+    await expect_rejection(port, pair_credentials(user, pair))
 
 
 @pytest.mark.parametrize("valid_s", [(-2 * HOUR_S, -HOUR_S), (HOUR_S, 2 * HOUR_S)])
-async def test_a_client_out_of_its_dates_is_refused(
-    place: Place, port: int, valid_s: tuple[float, float]
+async def test_expired_or_future_client_certificate_is_rejected(
+    user: UserDirectory, port: int, valid_s: tuple[float, float]
 ) -> None:
-    await refused(port, pair_credentials(place, careless(place, valid_s=valid_s)))
+    await expect_rejection(port, pair_credentials(user, sign_unchecked(user, valid_s=valid_s)))
 
 
-async def test_a_client_with_a_certificate_for_servers_is_refused(place: Place, port: int) -> None:
-    pair = careless(place, purposes=[certificates.SERVER])
-    await refused(port, pair_credentials(place, pair))
-
-
-async def test_a_client_of_another_cluster_is_refused_even_if_our_ca_signed(
-    place: Place, port: int
+async def test_client_with_a_server_only_certificate_is_rejected(
+    user: UserDirectory, port: int
 ) -> None:
-    pair = careless(place, uri="spiffe://staging/bbs/bbs-1")
-    await refused(port, pair_credentials(place, pair))
+    pair = sign_unchecked(user, purposes=[certificates.SERVER])
+    await expect_rejection(port, pair_credentials(user, pair))
 
 
-async def test_an_authority_can_not_hand_on_its_power(place: Place, port: int) -> None:
-    """A user's key signs a certificate for a member and shows the chain."""
-    identity = place.load()
+async def test_client_of_another_cluster_is_rejected_even_if_our_ca_signed(
+    user: UserDirectory, port: int
+) -> None:
+    pair = sign_unchecked(user, uri="spiffe://staging/bbs/bbs-1")
+    await expect_rejection(port, pair_credentials(user, pair))
+
+
+async def test_certificate_signed_by_a_user_is_rejected(user: UserDirectory, port: int) -> None:
+    """A user's key signs a certificate for a member, and the client sends the chain."""
+    identity = user.load()
     user_key = load_pem_private_key(identity.key_pem, password=None)
     certificate = parse_certificate(identity.certificate_pem)
     forger = certificates.CarelessAuthority(certificate, user_key)  # type: ignore[arg-type]
     pair = forger.sign([certificates.uri("spiffe://prod/bbs/bbs-1")], NOW)
     chain = replace(pair, certificate_pem=pair.certificate_pem + identity.certificate_pem)
-    await refused(port, pair_credentials(place, chain))
+    await expect_rejection(port, pair_credentials(user, chain))
 
 
-async def test_a_user_can_not_pose_as_a_server(place: Place) -> None:
+async def test_a_user_can_not_pose_as_a_server(user: UserDirectory) -> None:
     names = [certificates.uri("spiffe://prod/user/alice"), *certificates.LOOPBACK]
-    forger = certificates.CarelessAuthority(place.authority.certificate, place.authority.key)
+    forger = certificates.CarelessAuthority(user.authority.certificate, user.authority.key)
     pair = forger.sign(names, NOW, purposes=[certificates.CLIENT])
     credentials = grpc.ssl_server_credentials(
-        [(pair.key_pem, pair.certificate_pem)], place.authority.certificate_pem, True
+        [(pair.key_pem, pair.certificate_pem)], user.authority.certificate_pem, True
     )
     async with serving(credentials) as port:
-        details = await refused(port, channel_credentials(place.load()))
+        details = await expect_rejection(port, channel_credentials(user.load()))
     assert "unsupported certificate purpose" in details
 
 
-def careless(
-    place: Place,
+def sign_unchecked(
+    user: UserDirectory,
     uri: str = "spiffe://prod/user/alice",
     **how: object,
 ) -> certificates.Pair:
-    """What our own CA would sign if it looked at nothing."""
-    forger = certificates.CarelessAuthority(place.authority.certificate, place.authority.key)
+    """Sign a certificate with the cluster's CA, without any validation."""
+    forger = certificates.CarelessAuthority(user.authority.certificate, user.authority.key)
     return forger.sign([certificates.uri(uri)], NOW, **how)  # type: ignore[arg-type]
 
 
-def pair_credentials(place: Place, pair: certificates.Pair) -> grpc.ChannelCredentials:
+def pair_credentials(user: UserDirectory, pair: certificates.Pair) -> grpc.ChannelCredentials:
     return grpc.ssl_channel_credentials(
-        place.authority.certificate_pem, pair.key_pem, pair.certificate_pem
+        user.authority.certificate_pem, pair.key_pem, pair.certificate_pem
     )
 
 
-async def shown(place: Place, port: int) -> str:
-    """The fingerprint of what the server shows to a new connection."""
-    _, writer = await asyncio.open_connection("127.0.0.1", port, ssl=client_context(place.load()))
+async def served_fingerprint(user: UserDirectory, port: int) -> str:
+    """Return the fingerprint of the certificate that the server sends on a new connection."""
+    _, writer = await asyncio.open_connection("127.0.0.1", port, ssl=client_context(user.load()))
     certificate = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
     writer.transport.abort()
     return fingerprint(parse_certificate(certificate))
 
 
-async def test_a_running_server_takes_renewed_files_at_the_next_connection(
-    place: Place, cell: Cell, port: int
+async def test_running_server_uses_renewed_files_for_the_next_connection(
+    user: UserDirectory, cell: Cell, port: int
 ) -> None:
-    assert await shown(place, port) == cell.serial
+    assert await served_fingerprint(user, port) == cell.serial
     old = cell.serial
     cell.renew("cell-1")
-    assert await shown(place, port) == cell.serial != old
-    assert await call(port, channel_credentials(place.load())) == "user/alice"
+    assert await served_fingerprint(user, port) == cell.serial != old
+    assert await call(port, channel_credentials(user.load())) == "user/alice"
 
 
-async def test_a_server_takes_what_somebody_else_has_read(
-    place: Place, cell: Cell, port: int
+async def test_server_uses_a_certificate_that_another_caller_reloaded(
+    user: UserDirectory, cell: Cell, port: int
 ) -> None:
-    """The channels of the same process look at the files, too."""
+    """The channels of the same process also reload the files."""
     cell.renew("cell-1")
     assert cell.source.refresh()
-    assert await shown(place, port) == cell.serial
+    assert await served_fingerprint(user, port) == cell.serial
 
 
 SAVED: dict[str, Callable[[bytes], bytes]] = {
@@ -404,57 +406,63 @@ SAVED: dict[str, Callable[[bytes], bytes]] = {
 
 
 @pytest.mark.parametrize("saved", SAVED)
-async def test_files_are_read_however_they_were_saved(place: Place, cell: Cell, saved: str) -> None:
-    """All three of a client and of a server; gRPC itself would refuse most of them."""
-    for folder in (place.tls, cell.folder):
-        for file in folder.iterdir():
+async def test_pem_files_are_read_despite_encoding_and_whitespace_changes(
+    user: UserDirectory, cell: Cell, saved: str
+) -> None:
+    """Change all files of a client and a server. gRPC itself would reject most of them."""
+    for directory in (user.tls, cell.directory):
+        for file in directory.iterdir():
             file.write_bytes(SAVED[saved](file.read_bytes()))
     cell.source.refresh()
     assert cell.problems == []
     async with serving(server_credentials(cell.source)) as port:
-        assert await call(port, channel_credentials(place.load())) == "user/alice"
-        assert await shown(place, port)
+        assert await call(port, channel_credentials(user.load())) == "user/alice"
+        assert await served_fingerprint(user, port)
 
 
-async def test_a_running_server_survives_spoilt_files(place: Place, cell: Cell, port: int) -> None:
+async def test_running_server_keeps_its_certificate_if_the_files_are_invalid(
+    user: UserDirectory, cell: Cell, port: int
+) -> None:
     old = cell.serial
     cell.renew("cell-1", names=("cell.crt",))
-    assert await shown(place, port) == old
+    assert await served_fingerprint(user, port) == old
     assert len(cell.problems) == 1
-    assert await call(port, channel_credentials(place.load())) == "user/alice"
+    assert await call(port, channel_credentials(user.load())) == "user/alice"
 
 
-async def test_a_running_server_changes_its_authority(place: Place, cell: Cell, port: int) -> None:
-    """Both are trusted for a while, then only the new one."""
-    new = create_authority("prod", place.tls.parent / "new", NOW)
-    issue(new, Role.USER, "bob", [], place.tls.parent / "bob", NOW)
-    bob = load_identity(place.tls.parent / "bob", Role.USER, NOW)
-    both = place.authority.certificate_pem + new.certificate_pem
-    old_client = channel_credentials(replace(place.load(), ca_pem=both))
+async def test_running_server_switches_to_a_new_ca(
+    user: UserDirectory, cell: Cell, port: int
+) -> None:
+    """Both CAs are trusted for a while, then only the new one."""
+    new = create_authority("prod", user.tls.parent / "new", NOW)
+    issue(new, Role.USER, "bob", [], user.tls.parent / "bob", NOW)
+    bob = load_identity(user.tls.parent / "bob", Role.USER, NOW)
+    both = user.authority.certificate_pem + new.certificate_pem
+    old_client = channel_credentials(replace(user.load(), ca_pem=both))
     new_client = channel_credentials(replace(bob, ca_pem=both))
 
-    await refused(port, new_client)
-    (cell.folder / "ca.crt").write_bytes(both)
+    await expect_rejection(port, new_client)
+    (cell.directory / "ca.crt").write_bytes(both)
     assert await call(port, old_client) == "user/alice"
     assert await call(port, new_client) == "user/bob"
 
-    (cell.folder / "ca.crt").unlink()
+    (cell.directory / "ca.crt").unlink()
     cell.authority = new
     cell.renew("cell-1")
     assert await call(port, new_client) == "user/bob"
-    await refused(port, old_client)
+    await expect_rejection(port, old_client)
 
 
-def test_an_end_is_said_a_week_before_and_once_a_day(place: Place) -> None:
-    said: list[str] = []
+def test_expiry_warning_starts_a_week_ahead_and_repeats_daily(user: UserDirectory) -> None:
+    messages: list[str] = []
     clock = MovingClock(NOW + 357 * DAY_S)
-    source = IdentitySource(place.load(), clock, said.append, said.append)
+    source = IdentitySource(user.load(), clock, messages.append, messages.append)
     source.refresh()
-    assert said == []
+    assert messages == []
     for _ in range(4):
         clock.now += 0.6 * DAY_S
         source.refresh()
-    assert [line.partition(" (")[0] for line in said] == [
+    assert [line.partition(" (")[0] for line in messages] == [
         "the certificate of user/alice expires in 6 days",
         "the certificate of user/alice expires in 5 days",
     ]

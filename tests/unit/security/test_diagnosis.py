@@ -1,4 +1,4 @@
-"""One real case for each reason why a connection fails, each with a line of its own."""
+"""One real server for each cause of a connection failure, and the message that it produces."""
 
 import asyncio
 import contextlib
@@ -28,14 +28,14 @@ FORM = re.compile(r"[^\n]+ \([^\n]+\)\. [^\n]+")
 
 @dataclass(frozen=True)
 class Scene:
-    """Alice of cluster prod, and the CA that her servers may have certificates of."""
+    """The user alice of the cluster prod, and that cluster's CA."""
 
     authority: Authority
     alice: Identity
 
     @property
     def forger(self) -> certificates.CarelessAuthority:
-        """Our CA, if it signed whatever it is asked to."""
+        """The cluster's CA, without any validation of what it signs."""
         return certificates.CarelessAuthority(self.authority.certificate, self.authority.key)
 
     def server(self, pair: Pair, client_ca_pem: bytes = b"") -> grpc.ServerCredentials:
@@ -68,23 +68,23 @@ async def good(scene: Scene) -> AsyncIterator[str]:
 
 
 @asynccontextmanager
-async def distrustful(scene: Scene) -> AsyncIterator[str]:
-    """Its `ca.crt` is another one than ours, though we trust its certificate."""
-    stranger = certificates.careless_authority(NOW).certificate_pem
+async def rejects_client(scene: Scene) -> AsyncIterator[str]:
+    """Run a server that has a trusted certificate, but does not trust the client's CA."""
+    other_ca = certificates.careless_authority(NOW).certificate_pem
     pair = scene.forger.sign([BBS_URI, *LOOPBACK], NOW)
-    async with serving(scene.server(pair, client_ca_pem=stranger)) as port:
+    async with serving(scene.server(pair, client_ca_pem=other_ca)) as port:
         yield at(port)
 
 
 @asynccontextmanager
-async def elsewhere(scene: Scene) -> AsyncIterator[str]:
+async def other_host_name(scene: Scene) -> AsyncIterator[str]:
     names = [BBS_URI, certificates.dns("bbs-1.example.com"), certificates.ip("10.0.0.11")]
     async with serving(scene.server(scene.forger.sign(names, NOW))) as port:
         yield at(port, "localhost")
 
 
 @asynccontextmanager
-async def elsewhere_by_address(scene: Scene) -> AsyncIterator[str]:
+async def other_ip_address(scene: Scene) -> AsyncIterator[str]:
     names = [BBS_URI, certificates.dns("localhost")]
     async with serving(scene.server(scene.forger.sign(names, NOW))) as port:
         yield at(port)
@@ -99,7 +99,7 @@ async def of_another_ca(scene: Scene) -> AsyncIterator[str]:
 
 @asynccontextmanager
 async def nameless(scene: Scene) -> AsyncIterator[str]:
-    """Some TLS server that has nothing to do with us."""
+    """Run an unrelated TLS server, whose certificate has no principal."""
     pair = certificates.careless_authority(NOW).sign(LOOPBACK, NOW)
     async with serving(scene.server(pair)) as port:
         yield at(port)
@@ -152,7 +152,7 @@ async def plaintext(_: Scene) -> AsyncIterator[str]:
 
 @asynccontextmanager
 async def a_banner(_: Scene) -> AsyncIterator[str]:
-    """Speaks first, as SSH does, and hangs up on what it does not understand."""
+    """Run a server that sends a banner like SSH, and disconnects after the first byte."""
 
     async def greet(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"SSH-2.0-OpenSSH_9.2\r\n")
@@ -165,15 +165,15 @@ async def a_banner(_: Scene) -> AsyncIterator[str]:
 
 
 @asynccontextmanager
-async def nothing(_: Scene) -> AsyncIterator[str]:
-    with socket.socket() as bound:  # bound, so that nobody else takes it; but not listening
+async def not_listening(_: Scene) -> AsyncIterator[str]:
+    with socket.socket() as bound:  # bound to reserve the port, but not listening
         bound.bind(("127.0.0.1", 0))
         yield at(bound.getsockname()[1])
 
 
 @asynccontextmanager
 async def silent(_: Scene) -> AsyncIterator[str]:
-    """The kernel accepts the connection, and nobody reads from it: a process that hangs."""
+    """Imitate a hung process: the kernel accepts the connection, but nothing reads from it."""
     with socket.socket() as listening:
         listening.bind(("127.0.0.1", 0))
         listening.listen(8)
@@ -181,8 +181,8 @@ async def silent(_: Scene) -> AsyncIterator[str]:
 
 
 @asynccontextmanager
-async def deaf(_: Scene) -> AsyncIterator[str]:
-    """Its queue of new connections is full, so the kernel drops ours: like a firewall."""
+async def full_backlog(_: Scene) -> AsyncIterator[str]:
+    """Imitate a firewall: the backlog is full, so the kernel drops new connections."""
     with contextlib.ExitStack() as sockets:
         listening = sockets.enter_context(socket.socket())
         listening.bind(("127.0.0.1", 0))
@@ -195,8 +195,8 @@ async def deaf(_: Scene) -> AsyncIterator[str]:
 
 
 @asynccontextmanager
-async def nowhere(_: Scene) -> AsyncIterator[str]:
-    yield "224.0.0.1:8889"  # a group of machines: there is never a route to connect to it
+async def unreachable(_: Scene) -> AsyncIterator[str]:
+    yield "224.0.0.1:8889"  # a multicast address, which TCP can never connect to
 
 
 @dataclass(frozen=True)
@@ -208,19 +208,21 @@ class Case:
 
 CASES = [
     Case(good, Kind.WORKS, r"accepts your certificate \(it is bbs/bbs-1, you are user/alice\)"),
-    Case(nothing, Kind.NOTHING_LISTENS, r"^no answer from [\d.:]+ \(connection refused\)"),
-    Case(deaf, Kind.TIMED_OUT, r"^no answer from [\d.:]+ \(timed out after 0\.5 s\)"),
+    Case(not_listening, Kind.NOTHING_LISTENS, r"^no answer from [\d.:]+ \(connection refused\)"),
+    Case(full_backlog, Kind.TIMED_OUT, r"^no answer from [\d.:]+ \(timed out after 0\.5 s\)"),
     Case(silent, Kind.TIMED_OUT, r"^no answer from [\d.:]+ \(connected, but no data for 0\.5 s\)"),
-    Case(nowhere, Kind.UNREACHABLE, r"^cannot reach 224\.0\.0\.1:8889 \(.*unreachable"),
+    Case(unreachable, Kind.UNREACHABLE, r"^cannot reach 224\.0\.0\.1:8889 \(.*unreachable"),
     Case(plaintext, Kind.NOT_TLS, r"does not use TLS"),
     Case(a_banner, Kind.NOT_TLS, r"does not use TLS"),
-    Case(distrustful, Kind.REFUSED, r"rejected your certificate .*user\.crt \(it completed the h"),
     Case(
-        elsewhere,
+        rejects_client, Kind.REFUSED, r"rejected your certificate .*user\.crt \(it completed the h"
+    ),
+    Case(
+        other_host_name,
         Kind.OTHER_HOST,
         r"^bbs/bbs-1's certificate is for bbs-1\.example\.com, 10\.0\.0\.11, not for \"localhost\"",
     ),
-    Case(elsewhere_by_address, Kind.OTHER_HOST, r"is for localhost, not for \"127\.0\.0\.1\""),
+    Case(other_ip_address, Kind.OTHER_HOST, r"is for localhost, not for \"127\.0\.0\.1\""),
     Case(of_another_ca, Kind.OTHER_CA, r"from a different CA \(not signed by .*ca\.crt\)"),
     Case(nameless, Kind.OTHER_CA, r"from a different CA \(not signed by .*ca\.crt\)"),
     Case(
@@ -244,25 +246,25 @@ CASES = [
 ]
 
 
-async def found(case: Case, scene: Scene) -> Diagnosis:
+async def diagnose_case(case: Case, scene: Scene) -> Diagnosis:
     timeout_s = 0.5 if case.kind is Kind.TIMED_OUT else 5.0
     async with case.serve(scene) as address:
         return await diagnose(address, scene.alice, timeout_s, context="work")
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: str(case.kind))
-async def test_each_failure_is_told_by_its_line(case: Case, scene: Scene) -> None:
-    diagnosis = await found(case, scene)
+async def test_each_failure_has_the_expected_kind_and_message(case: Case, scene: Scene) -> None:
+    diagnosis = await diagnose_case(case, scene)
     assert diagnosis.kind is case.kind
     assert re.search(case.line, diagnosis.line)
     assert FORM.fullmatch(diagnosis.line)
     assert diagnosis.line.isprintable()
 
 
-async def test_no_two_kinds_share_a_line_and_none_is_left_out(scene: Scene) -> None:
+async def test_every_kind_is_covered_and_has_a_distinct_message(scene: Scene) -> None:
     lines: dict[str, Kind] = {}
     for case in CASES:
-        line = re.sub(r"[\d.]+:\d+", "ADDRESS", (await found(case, scene)).line)
+        line = re.sub(r"[\d.]+:\d+", "ADDRESS", (await diagnose_case(case, scene)).line)
         lines.setdefault(line, case.kind)
         assert lines[line] is case.kind
     assert {case.kind for case in CASES} == set(Kind)
@@ -271,9 +273,18 @@ async def test_no_two_kinds_share_a_line_and_none_is_left_out(scene: Scene) -> N
 
 @pytest.mark.parametrize(
     "serve",
-    [good, distrustful, elsewhere, of_another_ca, staging, staging_of_our_ca, a_user, plaintext],
+    [
+        good,
+        rejects_client,
+        other_host_name,
+        of_another_ca,
+        staging,
+        staging_of_our_ca,
+        a_user,
+        plaintext,
+    ],
 )
-async def test_the_probe_and_grpc_are_of_one_opinion(serve: Serve, scene: Scene) -> None:
+async def test_probe_succeeds_exactly_when_grpc_connects(serve: Serve, scene: Scene) -> None:
     async with serve(scene) as address:
         host, _, port = address.rpartition(":")
         diagnosis = await diagnose(address, scene.alice, 5.0)
@@ -285,22 +296,22 @@ async def test_the_probe_and_grpc_are_of_one_opinion(serve: Serve, scene: Scene)
         assert answer == expected
 
 
-async def test_without_a_context_the_line_names_ones_own_cluster(scene: Scene) -> None:
+async def test_message_without_a_context_names_the_certificates_cluster(scene: Scene) -> None:
     async with staging(scene) as address:
         diagnosis = await diagnose(address, scene.alice, 5.0)
     assert diagnosis.line.startswith('this is cluster "staging"; your certificate is for "prod" (')
 
 
-async def test_the_role_that_is_dialled_may_be_another(scene: Scene) -> None:
+async def test_probe_accepts_a_cell_if_that_role_is_expected(scene: Scene) -> None:
     async with a_cell(scene) as address:
         diagnosis = await diagnose(address, scene.alice, 5.0, expected_role=Role.CELL)
     assert diagnosis.kind is Kind.WORKS
 
 
-async def test_a_host_is_tried_at_each_of_its_addresses(
+async def test_probe_tries_each_address_of_a_host(
     scene: Scene, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As `localhost`, which often is ::1 first, where nothing listens."""
+    """For example, `localhost` often resolves to ::1 first, where nothing listens."""
 
     async def two_addresses(_: str, port: int, **__: object) -> list[object]:
         return [
@@ -314,6 +325,6 @@ async def test_a_host_is_tried_at_each_of_its_addresses(
     assert diagnosis.kind is Kind.WORKS
 
 
-async def test_what_is_no_address_is_refused_before_anything_is_tried(scene: Scene) -> None:
+async def test_invalid_address_is_rejected_before_connecting(scene: Scene) -> None:
     with pytest.raises(SecurityError, match="is not a valid address"):
         await diagnose("bbs-1", scene.alice, 5.0)

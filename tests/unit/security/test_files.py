@@ -1,4 +1,4 @@
-"""The files of a TLS folder: secret where they must be, and made at most once."""
+"""The files of a TLS directory: their permissions, and that they are never overwritten."""
 
 import os
 import stat
@@ -11,7 +11,7 @@ from diegod.security.files import PUBLIC, SECRET, read_file, require_absent, wri
 
 
 @pytest.mark.parametrize("umask", [0o000, 0o022, 0o077])
-def test_a_secret_is_its_owners_alone_whatever_the_umask(tmp_path: Path, umask: int) -> None:
+def test_file_modes_do_not_depend_on_the_umask(tmp_path: Path, umask: int) -> None:
     before = os.umask(umask)
     try:
         write_new(tmp_path / "tls" / "ca.key", b"key", SECRET)
@@ -34,13 +34,13 @@ def test_nothing_is_overwritten_not_even_through_a_link(tmp_path: Path) -> None:
     assert not (tmp_path / "elsewhere").exists()
 
 
-def test_the_first_file_in_the_way_is_named(tmp_path: Path) -> None:
+def test_require_absent_names_the_first_existing_file(tmp_path: Path) -> None:
     (tmp_path / "b").write_bytes(b"")
     with pytest.raises(SecurityError, match=f"^{tmp_path / 'b'} already exists"):
         require_absent([tmp_path / "a", tmp_path / "b"])
 
 
-def test_what_can_not_be_read_says_why(tmp_path: Path) -> None:
+def test_read_error_gives_the_reason(tmp_path: Path) -> None:
     (tmp_path / "a").write_bytes(b"content")
     assert read_file(tmp_path / "a", "your file", "Make one.") == b"content"
     with pytest.raises(SecurityError) as missing:

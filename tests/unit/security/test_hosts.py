@@ -1,4 +1,4 @@
-"""What can be dialled, and so may stand in a server's certificate."""
+"""Parsing the host names and addresses that a server's certificate can contain."""
 
 from ipaddress import ip_address
 
@@ -19,7 +19,7 @@ from diegod.security.hosts import is_host, parse_host, split_address
         ("FE80::1", x509.IPAddress(ip_address("fe80::1"))),
     ],
 )
-def test_hosts(text: str, name: x509.GeneralName) -> None:
+def test_dns_names_and_ip_addresses_are_parsed(text: str, name: x509.GeneralName) -> None:
     assert parse_host(text) == name
     assert is_host(text)
 
@@ -49,11 +49,11 @@ def test_hosts(text: str, name: x509.GeneralName) -> None:
         ".".join(["a" * 63] * 4),
     ],
 )
-def test_what_is_no_host(text: str) -> None:
+def test_invalid_host_is_rejected(text: str) -> None:
     assert not is_host(text)
-    with pytest.raises(SecurityError, match="is not a valid host") as refusal:
+    with pytest.raises(SecurityError, match="is not a valid host") as raised:
         parse_host(text)
-    assert refusal.value.message.isprintable()
+    assert raised.value.message.isprintable()
 
 
 @pytest.mark.parametrize(
@@ -64,7 +64,7 @@ def test_what_is_no_host(text: str) -> None:
         ("[::1]:65535", ("::1", 65535)),
     ],
 )
-def test_addresses(address: str, parts: tuple[str, int]) -> None:
+def test_address_is_split_into_host_and_port(address: str, parts: tuple[str, int]) -> None:
     assert split_address(address) == parts
 
 
@@ -72,6 +72,6 @@ def test_addresses(address: str, parts: tuple[str, int]) -> None:
     "address",
     ["", "bbs-1", "bbs-1:", ":8889", "bbs-1:0", "bbs-1:65536", "bbs-1:٣", "bbs-1:-1", "a b:1"],
 )
-def test_what_is_no_address(address: str) -> None:
+def test_invalid_address_is_rejected(address: str) -> None:
     with pytest.raises(SecurityError, match="is not a valid address"):
         split_address(address)

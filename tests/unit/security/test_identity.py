@@ -1,4 +1,4 @@
-"""Who a certificate names, and all the ways in which one must name nobody."""
+"""Reading the principal from a certificate, and rejecting invalid or ambiguous ones."""
 
 import time
 
@@ -26,7 +26,7 @@ ALICE = Principal("prod", Role.USER, "alice")
 ids = st.from_regex(r"[a-z0-9]([a-z0-9_-]{0,126}[a-z0-9])?", fullmatch=True)
 
 
-def test_a_principal_is_written_as_a_uri_and_as_people_say_it() -> None:
+def test_principal_has_a_uri_and_a_short_form() -> None:
     assert ALICE.uri == "spiffe://prod/user/alice"
     assert str(ALICE) == "user/alice"
 
@@ -38,7 +38,7 @@ def test_a_uri_reads_back_as_its_principal(role: Role, principal_id: str) -> Non
 
 
 @given(st.one_of(st.text(), st.from_regex(r"spiffe://[^/]*/(user|bbs|cell)/.*")))
-def test_only_the_canonical_form_is_read(text: str) -> None:
+def test_only_canonical_uris_are_accepted(text: str) -> None:
     try:
         read = parse_uri(text).uri
     except SecurityError:
@@ -93,11 +93,11 @@ def test_only_the_canonical_form_is_read(text: str) -> None:
         "spiffe://-prod/user/alice",
     ],
 )
-def test_a_uri_that_is_not_exact_names_nobody(text: str) -> None:
-    with pytest.raises(SecurityError) as refusal:
+def test_malformed_uri_is_rejected_with_a_printable_message(text: str) -> None:
+    with pytest.raises(SecurityError) as raised:
         parse_uri(text)
-    assert refusal.value.message.isprintable()
-    assert len(refusal.value.message) < 1000
+    assert raised.value.message.isprintable()
+    assert len(raised.value.message) < 1000
 
 
 def test_the_longest_names_are_accepted() -> None:
@@ -105,7 +105,7 @@ def test_the_longest_names_are_accepted() -> None:
 
 
 @pytest.mark.parametrize("principal_id", ["", "..", "a/b", "Alice", "a" * 129])
-def test_a_malformed_principal_can_not_exist(principal_id: str) -> None:
+def test_principal_rejects_a_malformed_id(principal_id: str) -> None:
     with pytest.raises(SecurityError):
         Principal("prod", Role.USER, principal_id)
 
@@ -115,7 +115,7 @@ def make(*names: x509.GeneralName) -> bytes:
     return certificates.careless_authority(now).sign(names, now).certificate_pem
 
 
-def test_a_certificate_names_its_uri_in_pem_and_in_der() -> None:
+def test_principal_is_read_from_pem_and_der_certificates() -> None:
     pem = make(uri(ALICE.uri), *LOOPBACK)
     der = x509.load_pem_x509_certificate(pem).public_bytes(Encoding.DER)
     assert principal_from_certificate(pem) == principal_from_certificate(der) == ALICE
@@ -135,7 +135,7 @@ def test_a_certificate_names_its_uri_in_pem_and_in_der() -> None:
         (uri("spiffe://prod/user/alice\0/bbs"),),
     ],
 )
-def test_a_certificate_with_none_or_several_names_names_nobody(
+def test_certificate_without_exactly_one_valid_uri_is_rejected(
     names: tuple[x509.GeneralName, ...],
 ) -> None:
     with pytest.raises(SecurityError):
@@ -143,7 +143,7 @@ def test_a_certificate_with_none_or_several_names_names_nobody(
 
 
 @pytest.mark.parametrize("rubbish", [b"", b"\x30\x03", b"-----BEGIN CERTIFICATE-----\nMII\n"])
-def test_what_is_no_certificate_names_nobody(rubbish: bytes) -> None:
+def test_unparsable_certificate_is_rejected(rubbish: bytes) -> None:
     with pytest.raises(SecurityError, match="not a certificate"):
         principal_from_certificate(rubbish)
 
@@ -156,7 +156,7 @@ def auth_context(*names: bytes) -> dict[str, list[bytes]]:
 @pytest.mark.parametrize(
     "hosts", [(), (b"localhost", b"bbs-1.example.com", b"10.0.0.11", b"::1", b"fe80::1")]
 )
-def test_a_caller_is_its_one_uri_among_hosts(hosts: tuple[bytes, ...]) -> None:
+def test_caller_is_identified_by_the_only_uri_among_host_names(hosts: tuple[bytes, ...]) -> None:
     context = auth_context(b"localhost", ALICE.uri.encode(), *hosts)
     assert principal_from_auth_context(context) == ALICE
 
@@ -178,17 +178,17 @@ def test_a_caller_is_its_one_uri_among_hosts(hosts: tuple[bytes, ...]) -> None:
         (b"spiffe://prod/user/alice\xff",),
     ],
 )
-def test_a_caller_with_none_or_several_names_is_nobody(names: tuple[bytes, ...]) -> None:
+def test_caller_without_exactly_one_valid_uri_is_rejected(names: tuple[bytes, ...]) -> None:
     with pytest.raises(SecurityError):
         principal_from_auth_context(auth_context(*names))
 
 
-def test_a_caller_without_a_certificate_is_nobody() -> None:
+def test_caller_without_a_certificate_is_rejected() -> None:
     with pytest.raises(SecurityError, match="has no valid identity"):
         principal_from_auth_context({})
 
 
-def test_a_certificate_that_expires_while_connected_is_refused_from_then_on() -> None:
+def test_certificate_that_expires_while_connected_is_rejected() -> None:
     now = time.time()
     pair = certificates.careless_authority(now).sign([uri(ALICE.uri)], now)
     context = {"x509_pem_cert": [pair.certificate_pem]}
@@ -197,7 +197,7 @@ def test_a_certificate_that_expires_while_connected_is_refused_from_then_on() ->
         require_unexpired(context, now + HOUR_S + 2)
 
 
-def test_the_server_must_be_of_the_cluster_and_in_the_role_that_was_dialled() -> None:
+def test_server_must_have_the_expected_cluster_and_role() -> None:
     certificate = make(uri("spiffe://prod/bbs/bbs-1"))
     assert check_server(certificate, "prod", Role.BBS) == Principal("prod", Role.BBS, "bbs-1")
     with pytest.raises(SecurityError, match='this is cluster "prod", not "staging"'):

@@ -1,4 +1,4 @@
-"""Requests: what a host asks of the CA, and what the CA must not believe."""
+"""Creating certificate signing requests, and validating them before signing."""
 
 import stat
 from pathlib import Path
@@ -16,7 +16,7 @@ from tests.unit.security.certificates import LOOPBACK, common_name, csr, uri
 BBS_URI = uri("spiffe:///bbs/bbs-1")
 
 
-def test_a_request_leaves_the_key_at_home(tmp_path: Path) -> None:
+def test_csr_has_the_names_and_public_key_but_not_the_private_key(tmp_path: Path) -> None:
     csr_file = request_certificate(Role.BBS, "bbs-1", ["bbs-1", "10.0.0.11"], tmp_path / "tls")
     key_file = tmp_path / "tls" / "bbs.key"
     assert stat.S_IMODE(key_file.stat().st_mode) == 0o600
@@ -29,7 +29,7 @@ def test_a_request_leaves_the_key_at_home(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["bbs.key", "bbs.csr", "bbs.crt"])
-def test_nothing_is_overwritten(tmp_path: Path, name: str) -> None:
+def test_request_never_overwrites_existing_files(tmp_path: Path, name: str) -> None:
     (tmp_path / name).write_text("precious")
     with pytest.raises(SecurityError, match=f"{name} already exists"):
         request_certificate(Role.BBS, "bbs-1", ["bbs-1"], tmp_path)
@@ -48,7 +48,7 @@ def test_nothing_is_overwritten(tmp_path: Path, name: str) -> None:
         (Role.TASK, ["localhost"], "reserved"),
     ],
 )
-def test_a_request_that_would_be_refused_makes_no_file(
+def test_invalid_request_creates_no_files(
     tmp_path: Path, role: Role, hosts: list[str], why: str
 ) -> None:
     with pytest.raises(SecurityError, match=why):
@@ -56,7 +56,7 @@ def test_a_request_that_would_be_refused_makes_no_file(
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_folder_that_can_not_be_written_is_named(tmp_path: Path) -> None:
+def test_error_for_an_unwritable_directory_names_the_path(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(SecurityError, match=r"file/tls/user\.key cannot be written \(not a dir"):
         request_certificate(Role.USER, "alice", [], tmp_path / "file" / "tls")
@@ -67,7 +67,7 @@ def test_a_request_of_another_tool_may_name_the_cluster() -> None:
     assert request.principal == Principal("prod", Role.BBS, "bbs-1")
 
 
-def test_the_subject_of_a_request_means_nothing() -> None:
+def test_subject_of_a_request_is_ignored() -> None:
     request = parse_request(csr([uri("spiffe:///user/eve")], subject=common_name("bbs-1")), "prod")
     assert request.principal == Principal("prod", Role.USER, "eve")
 
@@ -90,7 +90,7 @@ def test_the_subject_of_a_request_means_nothing() -> None:
         ([uri("spiffe:///user/eve"), *LOOPBACK], "cannot have a host"),
     ],
 )
-def test_a_request_for_what_the_ca_does_not_give(names: list[x509.GeneralName], why: str) -> None:
+def test_request_with_invalid_names_is_rejected(names: list[x509.GeneralName], why: str) -> None:
     with pytest.raises(SecurityError, match=why):
         parse_request(csr(names), "prod")
 
@@ -104,7 +104,7 @@ def test_a_request_for_what_the_ca_does_not_give(names: list[x509.GeneralName], 
     ],
     ids=["RSA 1024", "P-192", "secp256k1"],
 )
-def test_weak_and_unusual_keys_are_refused(key: object) -> None:
+def test_weak_and_unusual_keys_are_rejected(key: object) -> None:
     with pytest.raises(SecurityError, match="the request's key is not supported"):
         parse_request(csr([BBS_URI, *LOOPBACK], key), "prod")
 
@@ -118,7 +118,7 @@ def test_strong_keys_of_other_tools_are_accepted(key: object) -> None:
     assert parse_request(csr([BBS_URI, *LOOPBACK], key), "prod").public_key is not None
 
 
-def test_a_key_that_tls_here_can_not_use_is_refused() -> None:
+def test_ed25519_key_is_rejected() -> None:
     key = ed25519.Ed25519PrivateKey.generate()
     builder = x509.CertificateSigningRequestBuilder().subject_name(x509.Name([]))
     builder = builder.add_extension(x509.SubjectAlternativeName([BBS_URI, *LOOPBACK]), False)
@@ -126,7 +126,7 @@ def test_a_key_that_tls_here_can_not_use_is_refused() -> None:
         parse_request(builder.sign(key, None).public_bytes(Encoding.PEM), "prod")
 
 
-def test_a_request_changed_on_its_way_is_refused() -> None:
+def test_modified_request_is_rejected() -> None:
     der = x509.load_pem_x509_csr(csr([BBS_URI, *LOOPBACK])).public_bytes(Encoding.DER)
     changed = x509.load_der_x509_csr(der.replace(b"/bbs/bbs-1", b"/bbs/bbs-2"))
     with pytest.raises(SecurityError, match="modified or damaged"):
@@ -134,6 +134,6 @@ def test_a_request_changed_on_its_way_is_refused() -> None:
 
 
 @pytest.mark.parametrize("rubbish", [b"", b"hello", b"-----BEGIN CERTIFICATE REQUEST-----\nMII\n"])
-def test_what_is_no_request(rubbish: bytes) -> None:
+def test_unparsable_request_is_rejected(rubbish: bytes) -> None:
     with pytest.raises(SecurityError, match="this is not a certificate request"):
         parse_request(rubbish, "prod")

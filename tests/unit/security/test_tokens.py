@@ -1,4 +1,4 @@
-"""A token is one word that holds whom to trust and who one is; a damaged one is refused as such."""
+"""Encoding and decoding join tokens, and rejecting damaged or expired ones."""
 
 from pathlib import Path
 
@@ -13,26 +13,26 @@ from diegod.security.tokens import Token, decode, encode, make_token
 NOW = 1_800_000_000.0
 
 
-def _token(folder: Path) -> Token:
-    authority = create_authority("prod", folder, NOW)
+def _token(directory: Path) -> Token:
+    authority = create_authority("prod", directory, NOW)
     key, csr = new_request(Role.JOIN, "4f1c9a2b00", ())
     return make_token(
         [Role.BBS, Role.BRAIN], authority.certificate_pem, sign(authority, csr, NOW, 1), key
     )
 
 
-def test_it_comes_back_whole_however_it_was_wrapped(tmp_path: Path) -> None:
+def test_line_wrapped_token_is_decoded(tmp_path: Path) -> None:
     token = _token(tmp_path)
     word = encode(token)
     assert word.startswith("DGJ1-bbs.brain-")
-    assert len(word) < 1000  # a terminal takes 4095 characters in a line
+    assert len(word) < 1000  # a terminal accepts 4095 characters per line
     wrapped = "\n".join(word[at : at + 70] for at in range(0, len(word), 70)) + "\r\n"
     read = decode(wrapped)
     assert (read.roles, read.authority_sha256) == (token.roles, token.authority_sha256)
     assert str(read.identity(NOW).principal) == "join/4f1c9a2b00"
 
 
-def test_a_damaged_one_is_refused_and_not_repeated(tmp_path: Path) -> None:
+def test_damaged_token_is_rejected_without_being_echoed(tmp_path: Path) -> None:
     word = encode(_token(tmp_path))
     middle = len(word) // 2
     other = "A" if word[middle] != "A" else "B"
@@ -44,13 +44,13 @@ def test_a_damaged_one_is_refused_and_not_repeated(tmp_path: Path) -> None:
         "hunter2",
     ]
     for text in damaged:
-        with pytest.raises(SecurityError) as refusal:
+        with pytest.raises(SecurityError) as raised:
             decode(text)
-        assert "diegod token create" in refusal.value.message
-        assert text[20:60] not in refusal.value.message or not text[20:60]
+        assert "diegod token create" in raised.value.message
+        assert text[20:60] not in raised.value.message or not text[20:60]
 
 
-def test_what_unpacks_to_much_is_refused() -> None:
+def test_decompression_bomb_is_rejected() -> None:
     import base64
     import zlib
 
@@ -59,6 +59,6 @@ def test_what_unpacks_to_much_is_refused() -> None:
         decode(f"DGJ1-cell-{bomb}")
 
 
-def test_one_that_expired_says_so(tmp_path: Path) -> None:
+def test_expired_token_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(SecurityError, match="expired"):
         _token(tmp_path).identity(NOW + 86_401)
