@@ -17,7 +17,7 @@ _NAMES_MAX = 10
 
 
 class AuditTrail:
-    """The changes that users make by one entry of the log."""
+    """The audit entries for the changes that users make in one log entry."""
 
     def __init__(self) -> None:
         self._entries: list[AuditEntry] = []
@@ -53,7 +53,7 @@ class AuditTrail:
 
 
 def _name(decision: Decision) -> str:
-    """Return the name of the record that a command was about. Instances go by their LRP's name."""
+    """Return the name of the record that a command changed. For an instance, return its LRP's."""
     match decision:
         case Changed(records=[*_, record]):  # the rows changed because of this record
             return key_of(record)

@@ -55,7 +55,7 @@ def update(
     old: Holder | None,
     new: Holder | None,
 ) -> None:
-    """Follow the change of one row. Keys are written in order: writes go into the state hash."""
+    """Update the index for one changed row. Keys are sorted, because writes are hashed in order."""
     before, after = keys_of(old), keys_of(new)
     for key in sorted(before - after):
         transaction.delete(tables.claims, key)

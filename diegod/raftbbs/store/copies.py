@@ -16,18 +16,18 @@ from diegod.security.at_rest import NO_KEYS, Keyring
 
 @contextmanager
 def opened_copy(
-    folder: Path,
+    directory: Path,
     keyring: Keyring = NO_KEYS,
     *,
     to_write: bool = False,
     durable: bool = True,
     map_size: int = MAP_SIZE_BYTES,
 ) -> Iterator[Environment]:
-    """`to_write`: it becomes one of this format, and what is written is under the active key.
+    """Open a copy. With `to_write`, migrate it to this format, and encrypt with the active key.
 
-    Raises KeysRefused, StoreFailed, StoreMissing, or ValueError where it can't be migrated.
+    Raises KeysRefused, StoreFailed or StoreMissing, or ValueError if it cannot be migrated.
     """
-    environment = Environment.open(folder, durable=durable, map_size=map_size)
+    environment = Environment.open(directory, durable=durable, map_size=map_size)
     try:
         if to_write:
             migration.migrate(environment)
@@ -39,8 +39,8 @@ def opened_copy(
         environment.close()
 
 
-def opened_like(folder: Path, like: Environment) -> AbstractContextManager[Environment]:
-    """A copy that becomes what another store is: with its keys, and as safely flushed."""
+def opened_like(directory: Path, like: Environment) -> AbstractContextManager[Environment]:
+    """Open a copy for writing, with the keys, durability and map size of another store."""
     return opened_copy(
-        folder, like.keyring, to_write=True, durable=like.durable, map_size=like.map_size
+        directory, like.keyring, to_write=True, durable=like.durable, map_size=like.map_size
     )

@@ -7,26 +7,28 @@ from typing import Self
 from diegod.raftbbs.core.formats import FORMAT_5
 
 HASH_BYTES = 32
-#: The latest format of a cluster that this version knows; `core.formats` says what each adds. The
-#: format of a store's own file (`identity`) is another thing, and changes more seldom.
+#: The latest cluster format that this version supports. `core.formats` lists what each format adds.
+#: The format of the store's file (`identity`) is separate, and changes less often.
 CLUSTER_FORMAT = FORMAT_5
 _COUNTERS = struct.Struct(">QqQQQI32sQ")
 
 
 @dataclass(slots=True)
 class Counters:
-    """Numbers of the whole state. Equal on all members that have applied the same entries."""
+    """The state's counters. They are equal on all members that have applied the same entries."""
 
     revision: int = 0
-    at_ns: int = 0  # replicated time: the greatest stamp applied
-    numbers: int = 0  # the last row number handed out
-    changes: int = 0  # how many are kept
-    compacted: int = 0  # changes up to this revision are no longer kept
-    cluster_format: int = 1  # what every member can read
+    at_ns: int = 0  # replicated time: the latest timestamp applied
+    numbers: int = 0  # the last row number assigned
+    changes: int = 0  # the number of changes in the history
+    compacted: int = 0  # changes up to this revision were removed from the history
+    cluster_format: int = 1  # the format that every member can read
     state_hash: bytes = bytes(HASH_BYTES)
-    """A chain: of the hash before the last entry, and of everything that entry wrote to the state.
-    Not part of it: how many changes are kept, which each member may decide for itself."""
-    collected_tasks: int = 0  # ended, kept for their retention, and removed
+    """A hash chain: it covers the previous hash and everything that the last entry wrote.
+
+    It excludes the change history, because each member can retain a different amount.
+    """
+    collected_tasks: int = 0  # finished tasks that were removed after their retention period
 
     def packed(self) -> bytes:
         return _COUNTERS.pack(

@@ -9,14 +9,14 @@ from pathlib import Path
 
 
 def flush_file(path: Path) -> None:
-    """Make the content of a file durable that was written by somebody else."""
+    """Flush a file that other code has written."""
     _flush(path, os.O_RDONLY)
 
 
-def flush_names(folders: Sequence[Path]) -> None:
-    """Make the new names durable: a file is on disk only when its folder says so."""
-    for folder in folders:
-        _flush(folder, os.O_RDONLY | os.O_DIRECTORY)
+def flush_names(directories: Sequence[Path]) -> None:
+    """Flush these directories. A new file is durable only after its directory entry is flushed."""
+    for directory in directories:
+        _flush(directory, os.O_RDONLY | os.O_DIRECTORY)
 
 
 def _flush(path: Path, flags: int) -> None:

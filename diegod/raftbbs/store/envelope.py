@@ -18,21 +18,21 @@ _HEADER = struct.Struct(">BBI")
 
 
 class EnvelopeError(ValueError):
-    """A stored value that is damaged, or that this version or this member's keys can't read."""
+    """A stored value is damaged, has an unsupported format, or needs an unavailable key."""
 
 
 class Envelope(Protocol):
-    """How the values of one store are closed and opened."""
+    """Wraps and unwraps stored values."""
 
     def wrap(self, place: bytes, payload: bytes) -> bytes:
-        """The payload as it is stored."""
+        """Return the stored form of a payload."""
 
     def unwrap(self, place: bytes, stored: bytes) -> bytes:
-        """The payload of a stored value. Raises EnvelopeError."""
+        """Return the payload of a stored value. Raises EnvelopeError."""
 
 
 class PlainEnvelope:
-    """Not encrypted, but checked."""
+    """An envelope with a checksum and no encryption."""
 
     def wrap(self, place: bytes, payload: bytes) -> bytes:
         return _HEADER.pack(FORMAT, PLAIN, zlib.crc32(payload, zlib.crc32(place))) + payload
@@ -42,23 +42,23 @@ class PlainEnvelope:
         if stored[: _HEADER.size] != _HEADER.pack(
             FORMAT, PLAIN, zlib.crc32(payload, zlib.crc32(place))
         ):
-            raise EnvelopeError(complaint(place, stored))
+            raise EnvelopeError(describe_damage(place, stored))
         return payload
 
 
 PLAIN_ENVELOPE = PlainEnvelope()
 
 
-def complaint(place: bytes, stored: bytes) -> str:
-    """What is wrong with a stored value, for an operator."""
-    where = place.split(b"\0", 1)[0].decode(errors="replace")
+def describe_damage(place: bytes, stored: bytes) -> str:
+    """Return an error message that explains why a stored value cannot be read."""
+    table = place.split(b"\0", 1)[0].decode(errors="replace")
     if len(stored) < _HEADER.size:
-        return f"a value in {where} is too short ({len(stored)} bytes): the store is damaged"
+        return f"a value in {table} is too short ({len(stored)} bytes): the store is damaged"
     if stored[0] != FORMAT:
         return (
-            f"a value in {where} has format {stored[0]}, but this version reads format {FORMAT}: "
+            f"a value in {table} has format {stored[0]}, but this version reads format {FORMAT}: "
             "the store is damaged or was written by a later version of diegod"
         )
     if stored[1] != PLAIN:
-        return f"a value in {where} is encrypted with key {stored[1]}, which is not available"
-    return f"a value in {where} has a wrong checksum: the store is damaged"
+        return f"a value in {table} is encrypted with key {stored[1]}, which is not available"
+    return f"a value in {table} has a wrong checksum: the store is damaged"

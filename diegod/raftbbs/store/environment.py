@@ -34,30 +34,30 @@ from diegod.security.at_rest import NO_KEYS, Keyring
 
 KEY_BYTES_MAX = 511  # LMDB's own limit
 MAP_SIZE_BYTES = 64 << 30  # address space, not disk: the file grows as it is used
-_HEADROOM_BYTES = 16 << 20  # at least, for a store that is opened with next to no room
+_HEADROOM_BYTES = 16 << 20  # the minimum extra space for a store that is nearly full when opened
 _FULL_DISK_BYTES = 1 << 20  # some file systems reject writes before the last block is used
 _TABLES_MAX = 64
-_LMDB_0_9 = 0  # the file format of liblmdb 0.9; later ones can't be read back by it
-STORE_FOLDER = "store"  # below the data folder of a member
+_LMDB_0_9 = 0  # the file format of liblmdb 0.9, which cannot read later formats
+STORE_FOLDER = "store"  # a subdirectory of the member's data directory
 DATA_FILE = "data.mdb"
 KEYS_TABLE = "keys"
-_NEVER_SEALED = ("meta", KEYS_TABLE)  # nothing secret, and read before any key is known
+_NEVER_SEALED = ("meta", KEYS_TABLE)  # these hold no secrets, and are read before any key is known
 _WRITTEN = struct.Struct(">HI")  # lengths of key and value, in the digest of a write set
-_READS_KEPT = 64
+_READ_CACHE_SIZE = 64
 _META_PAGES = 2
-_DELETED = 0xFFFFFFFF  # as the length of a value
+_DELETED = 0xFFFFFFFF  # the value length that marks a deletion
 
 
-class StoreFailed(Exception):  # noqa: N818 - it names an event: after it the process ends
-    """The store can't take or give data: the disk is full or broken. The process must end."""
+class StoreFailed(Exception):  # noqa: N818  # named for the event
+    """The store cannot be read or written: the disk is full or broken. The process must exit."""
 
 
-class StoreMissing(Exception):  # noqa: N818 - a refusal in the words of the operator
-    """There is no store in this folder."""
+class StoreMissing(Exception):  # noqa: N818  # named for the condition
+    """The directory does not contain a store."""
 
 
 class Hash(Protocol):
-    """What a digest of `hashlib` is good for."""
+    """The part of a `hashlib` digest's interface that a transaction uses."""
 
     def update(self, data: bytes, /) -> None: ...
 
@@ -71,28 +71,29 @@ class Table:
         self.name = name
         self.handle = handle
         self.place = name.encode() + b"\0"
-        """With a key behind it: where a value belongs, as its envelope knows it."""
+        """The prefix that, followed by a key, forms the place that a value's envelope is bound to.
+        """
         self.hashed = hashed
-        """Whether what is written here is part of a write set's digest."""
+        """Whether writes to this table go into the digest of a write set."""
         self.never_sealed = name in _NEVER_SEALED
-        """Whether its values are plain, whatever the store is."""
+        """Whether the table's values stay unencrypted, even in an encrypted store."""
 
     def __repr__(self) -> str:
         return f"Table({self.name!r})"
 
 
-class _Ended:
-    """In place of the transaction of one that is over: whoever uses it has made a mistake."""
+class _ClosedTransaction:
+    """Replaces a closed LMDB transaction, so that any further use raises an error."""
 
     def __getattr__(self, name: str) -> Any:
         raise RuntimeError("the transaction is closed")
 
 
-_ENDED: Any = _Ended()
+_CLOSED: Any = _ClosedTransaction()
 
 
 class ReadTransaction:
-    """The store as it was when this began. Close it soon: LMDB keeps old pages for it."""
+    """A snapshot of the store. Close it promptly, because LMDB retains old pages for it."""
 
     def __init__(self, transaction: "lmdb.Transaction[bytes]", envelope: Envelope) -> None:
         self._transaction = transaction
@@ -110,20 +111,20 @@ class ReadTransaction:
         self.abort()
 
     def get(self, table: Table, key: bytes) -> bytes | None:
-        """The value of a key, None when it has none. Raises EnvelopeError."""
+        """Return the value of a key, or None. Raises EnvelopeError."""
         stored = self.stored(table, key)
         if stored is None:
             return None
         return self._envelope_in(table).unwrap(table.place + key, stored)
 
     def stored(self, table: Table, key: bytes) -> bytes | None:
-        """The value of a key in its envelope."""
+        """Return the value of a key without removing its envelope, or None."""
         if not 0 < len(key) <= KEY_BYTES_MAX:
             raise _illegal_key(key)
         try:
             return self._transaction.get(key, None, table.handle)
         except lmdb.Error as error:
-            raise _failed("read", error) from error
+            raise _store_error("read", error) from error
 
     def scan(
         self,
@@ -134,10 +135,10 @@ class ReadTransaction:
         stop: bytes | None = None,
         reverse: bool = False,
     ) -> Iterator[tuple[bytes, bytes]]:
-        """Keys and values in key order: those under a prefix, or from `start` until before `stop`.
+        """Yield keys and values in key order, either under a prefix or in the range [start, stop).
 
-        A row that the same transaction changes behind the scan is not seen again; one that it
-        adds ahead of the scan is. Raises EnvelopeError.
+        If the same transaction changes a row that the scan has passed, the row is not yielded
+        again. A row that it adds ahead of the scan is yielded. Raises EnvelopeError.
         """
         unwrap, place = self._envelope_in(table).unwrap, table.place
         for key, stored in self.scan_stored(table, prefix, start=start, stop=stop, reverse=reverse):
@@ -152,75 +153,78 @@ class ReadTransaction:
         stop: bytes | None = None,
         reverse: bool = False,
     ) -> Generator[tuple[bytes, bytes], None, None]:
-        """As `scan`, with the values in their envelopes."""
+        """Like `scan`, but without removing the envelopes."""
         first, end = (prefix, _after_prefix(prefix)) if prefix else (start or b"", stop)
         try:
             with self._transaction.cursor(db=table.handle) as cursor:
-                yield from (_down if reverse else _up)(cursor, first, end)
+                yield from (_scan_backward if reverse else _scan_forward)(cursor, first, end)
         except lmdb.Error as error:
-            raise _failed("read", error) from error
+            raise _store_error("read", error) from error
 
     def whole(self, table: Table) -> Iterator[tuple[bytes, bytes]]:
-        """Every key and value, faster than `scan`: nothing may be written meanwhile. Raises
-        EnvelopeError."""
+        """Yield every key and value. Raises EnvelopeError.
+
+        This is faster than `scan`, but the caller must not write during the iteration.
+        """
         unwrap, place = self._envelope_in(table).unwrap, table.place
         try:
             with self._transaction.cursor(db=table.handle) as cursor:
                 for key, stored in cursor.iternext():
                     yield key, unwrap(place + key, stored)
         except lmdb.Error as error:
-            raise _failed("read", error) from error
+            raise _store_error("read", error) from error
 
     def first_key(self, table: Table) -> bytes | None:
-        """The least key of a table, None when the table is empty."""
+        """Return the smallest key of a table, or None if it is empty."""
         try:
             with self._transaction.cursor(db=table.handle) as cursor:
                 return cursor.key() if cursor.first() else None
         except lmdb.Error as error:
-            raise _failed("read", error) from error
+            raise _store_error("read", error) from error
 
     def last_key(self, table: Table, prefix: bytes = b"") -> bytes | None:
-        """The greatest key of a table that begins so, None when there is none."""
+        """Return the greatest key with this prefix, or None."""
         end = _after_prefix(prefix)
         try:
             with self._transaction.cursor(table.handle) as cursor:
                 found = cursor.prev() if end and cursor.set_range(end) else cursor.last()
                 return key if found and (key := cursor.key()).startswith(prefix) else None
         except lmdb.Error as error:
-            raise _failed("read", error) from error
+            raise _store_error("read", error) from error
 
     def count(self, table: Table) -> int:
-        """How many rows a table has."""
+        """Return the number of rows in a table."""
         try:
             return self._transaction.stat(table.handle)["entries"]
         except lmdb.Error as error:
-            raise _failed("read", error) from error
+            raise _store_error("read", error) from error
 
     def abort(self) -> None:
-        """End the transaction; what it wrote never was. Doing so twice is harmless.
+        """Close the transaction and discard its writes. A second call does nothing.
 
-        LMDB has room for 126 readers, and this one's is free when nobody has its transaction any
-        more. This object may live on, in the traceback of a refusal, so it lets go of it.
+        LMDB has 126 reader slots, and frees one only when its transaction is no longer referenced.
+        This object may live on in a traceback, so it drops its reference.
         """
-        if self._transaction is not _ENDED:
+        if self._transaction is not _CLOSED:
             self._transaction.abort()
-            self._transaction = _ENDED
+            self._transaction = _CLOSED
 
     def _envelope_in(self, table: Table) -> Envelope:
         return PLAIN_ENVELOPE if table.never_sealed else self._envelope
 
 
 class WriteTransaction(ReadTransaction):
-    """All or nothing. As a context it commits, unless an exception leaves the block."""
+    """An atomic transaction. As a context manager it commits, unless the block raises."""
 
     def __init__(self, transaction: "lmdb.Transaction[bytes]", environment: "Environment") -> None:
         super().__init__(transaction, environment.envelope)
         self._environment = environment
         self._open = True
         self.digest: Hash | None = None
-        """Fed with everything that is written to tables that are `hashed`."""
-        #: By place, what was read and not written since: guards and rules ask for the same rows.
-        self._read: dict[bytes, bytes | None] = {}
+        """A digest that receives every write to a `hashed` table."""
+        #: A cache of read values by place, because guards and rules read the same rows. A write
+        #: invalidates its entry.
+        self._read_cache: dict[bytes, bytes | None] = {}
 
     def __exit__(
         self,
@@ -234,10 +238,10 @@ class WriteTransaction(ReadTransaction):
             self.abort()
 
     def get(self, table: Table, key: bytes) -> bytes | None:
-        place, read = table.place + key, self._read
+        place, read = table.place + key, self._read_cache
         if place in read:
             return read[place]
-        if len(read) >= _READS_KEPT:
+        if len(read) >= _READ_CACHE_SIZE:
             read.clear()
         stored = self.stored(table, key)
         found = None if stored is None else self._envelope_in(table).unwrap(place, stored)
@@ -245,7 +249,7 @@ class WriteTransaction(ReadTransaction):
         return found
 
     def put(self, table: Table, key: bytes, value: bytes, *, append: bool = False) -> None:
-        """Set a key. `append` promises that the key is greater than all others: it is faster."""
+        """Set a key. `append` is faster, but requires the key to be greater than all others."""
         place = table.place + key
         envelope = PLAIN_ENVELOPE if table.never_sealed else self._envelope
         self._write(table, key, place, envelope.wrap(place, value), append)
@@ -253,30 +257,30 @@ class WriteTransaction(ReadTransaction):
             self.digest.update(place + _WRITTEN.pack(len(key), len(value)) + value)
 
     def put_stored(self, table: Table, key: bytes, stored: bytes, *, append: bool = False) -> None:
-        """Set a key to a value that is in its envelope already."""
+        """Set a key to a value that is already wrapped in its envelope."""
         self._write(table, key, table.place + key, stored, append)
 
     def _write(self, table: Table, key: bytes, place: bytes, stored: bytes, append: bool) -> None:
-        if place in self._read:
-            del self._read[place]
+        if place in self._read_cache:
+            del self._read_cache[place]
         if not 0 < len(key) <= KEY_BYTES_MAX:
             raise _illegal_key(key)
         try:
-            # dupdata and overwrite, as by default: py-lmdb is slow to take keywords.
+            # Pass the defaults of dupdata and overwrite by position: keywords are slow in py-lmdb.
             written = self._transaction.put(key, stored, True, True, append, table.handle)
         except lmdb.Error as error:
-            raise _write_failed("write", error, self._environment.path) from error
+            raise _write_error("write", error, self._environment.path) from error
         if not written:
             raise ValueError(f"the key {key!r} is not greater than the last key in {table.name}")
 
     def rewrap(self, table: Table, key: bytes, stored: bytes) -> None:
-        """Put a value of this table, as it was found, into an envelope as they are made now."""
+        """Rewrite a stored value in the current envelope, and thus with the active key."""
         envelope, place = self._envelope_in(table), table.place + key
         self.put_stored(table, key, envelope.wrap(place, envelope.unwrap(place, stored)))
 
     def delete(self, table: Table, key: bytes) -> bool:
-        """Remove a key; whether it was there."""
-        self._read.pop(table.place + key, None)
+        """Remove a key. Return whether it existed."""
+        self._read_cache.pop(table.place + key, None)
         if not 0 < len(key) <= KEY_BYTES_MAX:
             raise _illegal_key(key)
         if table.hashed and self.digest is not None:
@@ -284,41 +288,41 @@ class WriteTransaction(ReadTransaction):
         try:
             return self._transaction.delete(key, db=table.handle)
         except lmdb.Error as error:
-            raise _write_failed("write", error, self._environment.path) from error
+            raise _write_error("write", error, self._environment.path) from error
 
     def clear(self, table: Table) -> None:
         """Remove all keys of a table."""
-        self._read.clear()
+        self._read_cache.clear()
         try:
             self._transaction.drop(table.handle, delete=False)
         except lmdb.Error as error:
-            raise _write_failed("write", error, self._environment.path) from error
+            raise _write_error("write", error, self._environment.path) from error
 
     def commit(self) -> None:
-        """Make everything durable: one flush to disk, however much was written."""
+        """Commit durably, with one flush to disk regardless of the number of writes."""
         if self._environment.before_commit is not None:
             self._environment.before_commit()
         failpoints.passes("before_commit")
-        self._end()
+        self._release()
         try:
             self._transaction.commit()
         except lmdb.Error as error:
-            raise _write_failed("commit", error, self._environment.path) from error
+            raise _write_error("commit", error, self._environment.path) from error
         failpoints.passes("after_commit")
 
     def abort(self) -> None:
-        self._end()
+        self._release()
         super().abort()
 
-    def _end(self) -> None:
-        self._read.clear()
+    def _release(self) -> None:
+        self._read_cache.clear()
         if self._open:
             self._open = False
             self._environment.writing_thread = None
 
 
 class Environment:
-    """An open store. `Environment.open` opens one; there is one a process and folder."""
+    """An open store, created by `Environment.open`. A process opens each directory only once."""
 
     def __init__(
         self, path: Path, environment: lmdb.Environment, durable: bool, map_size: int
@@ -329,11 +333,11 @@ class Environment:
         self._environment = environment
         self._tables: dict[str, Table] = {}
         self.envelope: Envelope = PLAIN_ENVELOPE
-        """How values are closed and opened, by transactions that begin from now on."""
+        """The envelope that new transactions use to wrap and unwrap values."""
         self.keyring: Keyring = NO_KEYS
-        """The keys at hand, for this store and for copies of it; see `key_registry`."""
+        """The keys that are available for this store and its copies; see `key_registry`."""
         self.before_commit: Callable[[], None] | None = None
-        """Called before each commit. A simulation raises from it: a crash at the worst moment."""
+        """Called before each commit. A simulation raises an exception here to model a crash."""
         self.writing_thread: int | None = None
         """The thread that has the write transaction."""
 
@@ -346,9 +350,9 @@ class Environment:
         durable: bool = True,
         map_size: int = MAP_SIZE_BYTES,
     ) -> Self:
-        """Open the store of a folder; `create` makes one, otherwise it must be there.
+        """Open the store in a directory. It must exist, unless `create` is set.
 
-        `durable=False` flushes nothing: for simulation only.
+        `durable=False` disables flushing, and is only for simulations.
         """
         if not create and not (path / DATA_FILE).exists():
             raise StoreMissing(f"no store found in {path}")
@@ -367,76 +371,77 @@ class Environment:
                 lib_version=_LMDB_0_9,
             )
         except lmdb.Error as error:
-            raise _failed(f"open {path}", error) from error
-        _keep_from_children(path)
+            raise _store_error(f"open {path}", error) from error
+        _set_close_on_exec(path)
         return cls(path, environment, durable, map_size)
 
     def table(self, name: str, *, hashed: bool = False) -> Table:
-        """The table of this name, made when it is missing; `hashed` once a call has said so.
+        """Return a table, and create it if it is missing. Once a call sets `hashed`, it stays set.
 
-        Ask before the first transaction that uses it: a transaction knows only the tables that were
-        open when it began.
+        Call this before starting a transaction that uses the table. A transaction can access only
+        the tables that were open when it started.
         """
         if name not in self._tables:
-            self._refuse_to_wait_for_itself()
+            self._prevent_self_deadlock()
             try:
                 handle = self._environment.open_db(name.encode())
                 self._tables[name] = Table(name, handle, hashed)
             except lmdb.Error as error:
-                raise _write_failed(f"open the table {name}", error, self.path) from error
+                raise _write_error(f"open the table {name}", error, self.path) from error
         table = self._tables[name]
         table.hashed = table.hashed or hashed
         return table
 
     def table_names(self) -> list[str]:
-        """The names of all tables that there are, in order."""
+        """Return the sorted names of all tables in the file."""
         try:
             with self._environment.begin() as transaction, transaction.cursor() as cursor:
                 return [name.decode() for name in cursor.iternext(values=False)]
         except lmdb.Error as error:
-            raise _failed("read", error) from error
+            raise _store_error("read", error) from error
 
     @property
     def tables(self) -> tuple[Table, ...]:
-        """Those that were asked for, in that order."""
+        """The tables that were opened with `table`, in that order."""
         return tuple(self._tables.values())
 
     def begin_read(self) -> ReadTransaction:
-        """A view of what is committed now. Any thread may have one."""
-        envelope = self.envelope  # before the view: it opens what was there and what comes
+        """Start a read transaction on the committed state. Any thread can call this."""
+        # Read the envelope first: a later one may lack a key that the snapshot still needs.
+        envelope = self.envelope
         try:
             return ReadTransaction(self._environment.begin(), envelope)
         except lmdb.Error as error:
-            raise _failed("start a read transaction", error) from error
+            raise _store_error("start a read transaction", error) from error
 
     def begin_write(self) -> WriteTransaction:
-        """The one write transaction; waits while another thread has it."""
-        self._refuse_to_wait_for_itself()
+        """Start the write transaction. Block while another thread has it."""
+        self._prevent_self_deadlock()
         try:
             transaction = WriteTransaction(self._environment.begin(write=True), self)
         except lmdb.Error as error:
-            raise _failed("start a write transaction", error) from error
+            raise _store_error("start a write transaction", error) from error
         self.writing_thread = threading.get_ident()
         return transaction
 
-    def copy(self, folder: Path) -> None:
-        """A compact copy of what is committed now, into an empty folder."""
+    def copy(self, directory: Path) -> None:
+        """Write a compact copy of the committed state to an empty directory."""
         try:
-            self._environment.copy(str(folder), compact=True)
+            self._environment.copy(str(directory), compact=True)
         except lmdb.Error as error:
-            raise _failed(f"copy to {folder}", error) from error
+            raise _store_error(f"copy to {directory}", error) from error
 
     def used_bytes(self) -> int:
-        """How much of the file LMDB has used, free pages among it."""
+        """Return how much of the file LMDB has used, including free pages."""
         pages = self._environment.info()["last_pgno"] + 1
         return pages * self._environment.stat()["psize"]
 
     def room_bytes(self) -> int:
-        """How much it can still take before it has reached its map size, free pages among it."""
+        """Return how much more data fits within the map size. Free pages count as available."""
         return self.map_size - self.needed_bytes()
 
     def free_disk_bytes(self) -> int:
-        """How much the file system of the store can still take, for this process."""
+        """Return the free space that this process can use on the store's file system."""
         try:
             file_system = os.statvfs(self.path)
         except OSError as error:
@@ -444,53 +449,58 @@ class Environment:
         return file_system.f_bavail * file_system.f_frsize
 
     def needed_bytes(self) -> int:
-        """How much of it a compact copy would have, as far as the tables are known here."""
+        """Return the size of a compact copy, counting only the tables that were opened."""
         psize = self._environment.stat()["psize"]
         try:
             with self._environment.begin() as transaction:
                 stats = [self._environment.stat()]
                 stats += [transaction.stat(table.handle) for table in self.tables]
         except lmdb.Error as error:
-            raise _failed("read", error) from error
+            raise _store_error("read", error) from error
         pages = sum(s["branch_pages"] + s["leaf_pages"] + s["overflow_pages"] for s in stats)
         return psize * (_META_PAGES + pages)
 
-    def _refuse_to_wait_for_itself(self) -> None:
-        """LMDB would wait for this thread's own transaction, for ever and without a word."""
+    def _prevent_self_deadlock(self) -> None:
+        """Raise RuntimeError if this thread has the write transaction. LMDB would hang silently."""
         if self.writing_thread == threading.get_ident():
             raise RuntimeError("this thread already has an open write transaction")
 
     def close(self) -> None:
-        """Close the store. An open transaction is lost."""
+        """Close the store, and discard any open transaction."""
         self._environment.close()
 
 
 def _with_headroom(path: Path, map_size: int) -> int:
-    """What LMDB is told. A store that has reached its limit can still be opened and cleaned up:
-    that it takes nothing new is decided before (`core.cluster.load_limits`)."""
+    """Return LMDB's map size, with headroom so that a full store can be opened and cleaned up.
+
+    `core.cluster.load_limits` enforces the limit earlier, by rejecting new data.
+    """
     if sys.maxsize <= 2**32:
         return min(map_size, 1 << 30)
     file = path / DATA_FILE
-    held = file.stat().st_size if file.exists() else 0
-    if held < map_size - map_size // 8:
+    file_bytes = file.stat().st_size if file.exists() else 0
+    if file_bytes < map_size - map_size // 8:
         return map_size
-    return held + max(held // 8, _HEADROOM_BYTES)
+    return file_bytes + max(file_bytes // 8, _HEADROOM_BYTES)
 
 
-def _failed(action: str, error: lmdb.Error) -> StoreFailed:
+def _store_error(action: str, error: lmdb.Error) -> StoreFailed:
     if isinstance(error, lmdb.MapFullError):
         return StoreFailed(f"the store cannot {action}: it is full. Raise max_store_mb in [bbs]")
     return StoreFailed(f"the store cannot {action}: {error}")
 
 
-def _write_failed(action: str, error: lmdb.Error, path: Path) -> StoreFailed:
-    """LMDB reports a partial write as EIO, so a disk that fills up would look broken."""
+def _write_error(action: str, error: lmdb.Error, path: Path) -> StoreFailed:
+    """Return the error for a failed write, and detect whether a full disk caused it.
+
+    LMDB reports a partial write as EIO, so a disk that fills up would look broken.
+    """
     with suppress(OSError):
         if type(error) is lmdb.Error and shutil.disk_usage(path).free < _FULL_DISK_BYTES:
             return StoreFailed(
                 f"the store cannot {action}: {os.strerror(errno.ENOSPC)}; LMDB reported {error}"
             )
-    return _failed(action, error)
+    return _store_error(action, error)
 
 
 def _illegal_key(key: bytes) -> ValueError:
@@ -498,12 +508,12 @@ def _illegal_key(key: bytes) -> ValueError:
 
 
 def _after_prefix(prefix: bytes) -> bytes | None:
-    """The least key behind all keys with this prefix; None when there can't be one."""
+    """Return the smallest key that sorts after all keys with this prefix, or None."""
     stripped = prefix.rstrip(b"\xff")
     return stripped[:-1] + bytes([stripped[-1] + 1]) if stripped else None
 
 
-def _up(
+def _scan_forward(
     cursor: "lmdb.Cursor[bytes]", first: bytes, end: bytes | None
 ) -> Iterator[tuple[bytes, bytes]]:
     found = cursor.set_range(first) if first else cursor.first()
@@ -515,7 +525,7 @@ def _up(
         found = cursor.next()
 
 
-def _down(
+def _scan_backward(
     cursor: "lmdb.Cursor[bytes]", first: bytes, end: bytes | None
 ) -> Iterator[tuple[bytes, bytes]]:
     found = cursor.prev() if end is not None and cursor.set_range(end) else cursor.last()
@@ -527,16 +537,16 @@ def _down(
         found = cursor.prev()
 
 
-def _keep_from_children(path: Path) -> None:
-    """Close LMDB's files on exec: it leaves the data file open for every child process."""
+def _set_close_on_exec(path: Path) -> None:
+    """Set close-on-exec on LMDB's files. Otherwise every child process inherits the data file."""
     listing = Path("/proc/self/fd")
     if not listing.exists():
         return
-    folder = os.path.realpath(path)
+    directory = os.path.realpath(path)
     for entry in os.listdir(listing):
         try:
             target = os.readlink(f"{listing}/{entry}")
         except OSError:
-            continue  # closed since it was listed, as the listing's own descriptor is
-        if os.path.dirname(target) == folder:
+            continue  # closed since it was listed, like the descriptor of the listing itself
+        if os.path.dirname(target) == directory:
             os.set_inheritable(int(entry), False)

@@ -17,7 +17,7 @@ from diegod.v1.record_pb2 import (
 )
 
 NEWEST = 1000
-"""How many changes a start looks at; a check that may take its time looks at all."""
+"""The number of recent changes that are checked at startup. An offline check uses all of them."""
 
 
 def outdated_row(tables: Tables, transaction: ReadTransaction, newest: int | None = NEWEST) -> str:

@@ -28,16 +28,16 @@ from diegod.security.at_rest import NO_KEYS, Keyring
 STORE_FORMAT = envelope.FORMAT
 META_TABLE = "meta"
 _KEY = b"birth"
-_ADDED = ("learners", "members_revision")  # fields that not every store has
+_NEWER_FIELDS = ("learners", "members_revision")  # fields that older stores lack
 
 
-class StoreRefused(Exception):  # noqa: N818 - a refusal in the words of the operator
-    """This folder is not one to start from, or not one to make a store in. Says why."""
+class StoreRefused(Exception):  # noqa: N818  # named for the condition
+    """A store cannot be opened or created in this directory. The message gives the reason."""
 
 
 @dataclass(frozen=True)
 class Voter:
-    """One member, and where it is reached; its store where that is known, else the one it says."""
+    """A member and its addresses. If `store_id` is empty, the first ID it reports is accepted."""
 
     id: str
     api_address: str
@@ -47,10 +47,10 @@ class Voter:
 
 @dataclass(frozen=True)
 class StoreIdentity:
-    """What is said about a store when it is made; nothing in it changes while a member runs.
+    """The record that is written when a store is created. It does not change while a member runs.
 
-    Members are added and removed later: what the state says of them counts (`store/members.py`). A
-    member that joined has the record of that time here, since its state begins before it.
+    Later membership changes are in the state, which takes precedence (`store/members.py`). A member
+    that joined has the member list of that time here, because its state starts at an earlier point.
     """
 
     cluster_id: str
@@ -60,8 +60,8 @@ class StoreIdentity:
     voters: tuple[Voter, ...]
     epoch: int = 1
     store_format: int = STORE_FORMAT
-    learners: tuple[Voter, ...] = ()  # receive everything and don't vote yet
-    members_revision: int = 0  # of the record that voters and learners are from; 0: the first
+    learners: tuple[Voter, ...] = ()  # members that receive the log, but do not vote yet
+    members_revision: int = 0  # the revision of this member list; 0 for the initial list
 
     def __post_init__(self) -> None:
         ids = [member.id for member in (*self.voters, *self.learners)]
@@ -72,29 +72,29 @@ class StoreIdentity:
 
     @property
     def peers(self) -> tuple[str, ...]:
-        """The other voters, in the order of their ids."""
+        """The sorted IDs of the other voters."""
         return tuple(sorted(voter.id for voter in self.voters if voter.id != self.member_id))
 
 
-def create(folder: Path, identity: StoreIdentity, *, durable: bool = True) -> None:
-    """Make the store of a new member in a folder that is empty or not there yet."""
-    if folder.exists() and any(folder.iterdir()):
+def create(directory: Path, identity: StoreIdentity, *, durable: bool = True) -> None:
+    """Create a new member's store in a directory that is empty or does not exist."""
+    if directory.exists() and any(directory.iterdir()):
         raise StoreRefused(
-            f"{folder} is not empty: to prevent data loss, a store is only created in an empty "
+            f"{directory} is not empty: to prevent data loss, a store is only created in an empty "
             "directory"
         )
-    environment = Environment.open(folder, create=True, durable=durable)
+    environment = Environment.open(directory, create=True, durable=durable)
     try:
         meta = environment.table(META_TABLE)
         with environment.begin_write() as transaction:
             write(transaction, meta, identity)
     finally:
         environment.close()
-    flush_names((folder, folder.parent))
+    flush_names((directory, directory.parent))
 
 
 def load(
-    folder: Path,
+    directory: Path,
     *,
     member_id: str | None = None,
     cluster_id: str | None = None,
@@ -102,20 +102,19 @@ def load(
     map_size: int = MAP_SIZE_BYTES,
     keyring: Keyring = NO_KEYS,
 ) -> tuple[Environment, StoreIdentity]:
-    """Open the store of a folder and say whose it is; refuse a missing or foreign one.
+    """Return an open store and its identity. Raise StoreRefused if it is missing or foreign.
 
-    A store of an earlier format becomes one of this format. `member_id` and `cluster_id` are
-    whom the caller believes to be; None asks nothing. From now on the store is written under the
-    active key of `keyring`.
+    A store of an earlier format is migrated. The identity must match `member_id` and `cluster_id`,
+    unless they are None. All later writes are encrypted with the active key of `keyring`.
     """
     try:
-        environment = Environment.open(folder, durable=durable, map_size=map_size)
+        environment = Environment.open(directory, durable=durable, map_size=map_size)
     except StoreMissing:
-        raise StoreRefused(_no_store(folder)) from None
+        raise StoreRefused(_no_store_message(directory)) from None
     try:
-        _bring_up(environment)
+        _migrate(environment)
         identity = read(environment)
-        _check_expected(folder, identity, member_id, cluster_id)
+        _check_expected(directory, identity, member_id, cluster_id)
         unlock(environment, keyring)
     except KeysRefused as error:
         environment.close()
@@ -126,7 +125,7 @@ def load(
     return environment, identity
 
 
-def _bring_up(environment: Environment) -> None:
+def _migrate(environment: Environment) -> None:
     try:
         migration.migrate(environment)
     except ValueError as error:
@@ -151,7 +150,7 @@ def read(environment: Environment) -> StoreIdentity:
 
 
 def known_store(transaction: ReadTransaction, meta: Table, peer: str) -> str:
-    """The store that a peer said first, as this member remembers it; "" for none yet."""
+    """Return the store ID that a peer first reported to this member, or ""."""
     stored = transaction.get(meta, _store_key(peer))
     return "" if stored is None else stored.decode()
 
@@ -165,32 +164,31 @@ def _store_key(peer: str) -> bytes:
 
 
 def write(transaction: WriteTransaction, meta: Table, identity: StoreIdentity) -> None:
-    """Write the identity record of a store."""
     transaction.put(meta, _KEY, _to_json(identity))
 
 
 def _check_expected(
-    folder: Path, identity: StoreIdentity, member_id: str | None, cluster_id: str | None
+    directory: Path, identity: StoreIdentity, member_id: str | None, cluster_id: str | None
 ) -> None:
     if cluster_id is not None and identity.cluster_id != cluster_id:
         raise StoreRefused(
-            f"the store in {folder} belongs to the cluster {identity.cluster_id}, not to "
+            f"the store in {directory} belongs to the cluster {identity.cluster_id}, not to "
             f"{cluster_id}"
         )
     if member_id is not None and identity.member_id != member_id:
         raise StoreRefused(
-            f"the store in {folder} belongs to the member {identity.member_id!r}, not to "
+            f"the store in {directory} belongs to the member {identity.member_id!r}, not to "
             f"{member_id!r}"
         )
 
 
-def _no_store(folder: Path) -> str:
-    if not folder.exists():
-        state = f"the directory {folder} does not exist"
-    elif any(folder.iterdir()):
-        state = f"the directory {folder} does not contain a BBS store"
+def _no_store_message(directory: Path) -> str:
+    if not directory.exists():
+        state = f"the directory {directory} does not exist"
+    elif any(directory.iterdir()):
+        state = f"the directory {directory} does not contain a BBS store"
     else:
-        state = f"the directory {folder} is empty"
+        state = f"the directory {directory} is empty"
     return (
         f"{state}. If this member had a store, check that its disk is mounted. If the store is "
         "lost, rejoin the cluster with `diegod bbs join ADDRESS --replace`. To add a new member, "
@@ -199,9 +197,9 @@ def _no_store(folder: Path) -> str:
 
 
 def _to_json(identity: StoreIdentity) -> bytes:
-    """Without what is as in stores that were made before there was such a field."""
+    """Encode the record. Omit the newer fields if they are empty, as earlier releases did."""
     record = asdict(identity)
-    for name in _ADDED:
+    for name in _NEWER_FIELDS:
         if not record[name]:
             del record[name]
     for member in (*record["voters"], *record.get("learners", ())):
@@ -211,7 +209,7 @@ def _to_json(identity: StoreIdentity) -> bytes:
 
 
 def _from_json(payload: bytes) -> StoreIdentity:
-    """Parse a record, the format first: the rest means something only in a known one."""
+    """Parse the record. Check the format first, because the other fields depend on it."""
     record: dict[str, Any] = json.loads(payload)
     if record.get("store_format") != STORE_FORMAT:
         raise StoreRefused(

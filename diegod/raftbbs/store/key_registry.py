@@ -31,13 +31,13 @@ _PASS_KEY = b"pass"
 _LABEL_MAX = 255
 
 
-class KeysRefused(Exception):  # noqa: N818 - a refusal in the words of the operator
-    """A store that can't be opened with the keys at hand. Says which, and what to do."""
+class KeysRefused(Exception):  # noqa: N818  # named for the condition
+    """The available keys cannot open a store. The message names the keys and the fix."""
 
 
 @dataclass(frozen=True)
 class KeyRow:
-    """A key that values are closed with; without a name: they are plain."""
+    """A key that values are encrypted with. An empty name stands for unencrypted values."""
 
     name: str = ""
     check: str = ""
@@ -45,28 +45,28 @@ class KeyRow:
 
 @dataclass(frozen=True)
 class Pass:
-    """One walk through all tables, after which everything is under `target`."""
+    """The progress of a re-encryption pass, after which all values have the label `target`."""
 
     target: int
-    table: str = ""  # the walk goes on there,
-    key: str = ""  # behind this key (hexadecimal)
-    walked: int = 0  # values behind it, over all tables
+    table: str = ""  # the table in which the pass continues
+    key: str = ""  # the last key processed in that table, in hexadecimal
+    walked: int = 0  # the number of values processed, in all tables
 
 
 @dataclass(frozen=True)
 class Registry:
-    """What the table says. Without rows the store is plain."""
+    """The contents of the table `keys`. A store without rows in it is not encrypted."""
 
     rows: Mapping[int, KeyRow] = field(default_factory=dict)
     walk: Pass | None = None
 
     def named(self) -> tuple[str, ...]:
-        """The names of the keys that are needed."""
+        """Return the names of the keys that the store needs."""
         return tuple(row.name for label, row in self.rows.items() if label != PLAIN)
 
 
 def read_registry(environment: Environment) -> Registry:
-    """What the store says of its keys. Makes no table where there is none."""
+    """Read the table `keys`, without creating it if it is missing."""
     if KEYS_TABLE not in environment.table_names():
         return Registry()
     table = environment.table(KEYS_TABLE)
@@ -78,7 +78,7 @@ def read_registry(environment: Environment) -> Registry:
 
 
 def open_to_read(environment: Environment, keyring: Keyring) -> Registry:
-    """Open a store, or a copy of one, with these keys; it is not to be written to."""
+    """Set up decryption for a store or a copy with these keys. The caller must not write to it."""
     registry = read_registry(environment)
     _refuse_missing(registry, keyring)
     environment.keyring = keyring
@@ -89,10 +89,10 @@ def open_to_read(environment: Environment, keyring: Keyring) -> Registry:
 
 
 def unlock(environment: Environment, keyring: Keyring) -> None:
-    """Open a store with these keys. Whatever is written from now on is under the active one.
+    """Set up decryption with these keys, and encrypt all later writes with the active key.
 
-    Where anything in the store is under another key, a pass through all of it is due; it is
-    written down here, before the first value under the new key.
+    If any value may use another key, the store needs a re-encryption pass. That pass is recorded
+    here, before any value is written with the new key.
     """
     registry = open_to_read(environment, keyring)
     if not registry.rows and not keyring.active:
@@ -106,7 +106,7 @@ def unlock(environment: Environment, keyring: Keyring) -> None:
 
 
 def write_registry(transaction: WriteTransaction, table: Table, registry: Registry) -> None:
-    """Make this what the store says of its keys."""
+    """Replace the contents of the table `keys`."""
     transaction.clear(table)
     for label, row in registry.rows.items():
         transaction.put(table, bytes([label]), _json(row))
@@ -121,12 +121,12 @@ def write_pass(transaction: WriteTransaction, table: Table, walk: Pass | None) -
 
 
 def finished(registry: Registry, target: int) -> Registry:
-    """What is left of a registry when everything is under this label."""
+    """Return the registry that remains once all values have the label `target`."""
     return Registry({} if target == PLAIN else {target: registry.rows[target]})
 
 
 def _with_active(registry: Registry, keyring: Keyring) -> tuple[Registry, int]:
-    """The registry with the active key in it, and that key's label."""
+    """Return the registry with the active key added, and that key's label."""
     rows = dict(registry.rows) or {PLAIN: KeyRow()}
     if not keyring.active:
         active = PLAIN
@@ -134,7 +134,9 @@ def _with_active(registry: Registry, keyring: Keyring) -> tuple[Registry, int]:
     else:
         key = keyring.keys[keyring.active]
         row = KeyRow(key.name, key.check)
-        active = next((label for label, each in rows.items() if each == row), 0) or _free(rows)
+        active = next(
+            (label for label, each in rows.items() if each == row), 0
+        ) or _next_free_label(rows)
         rows[active] = row
     walk = registry.walk
     if rows.keys() == {active}:
@@ -144,7 +146,7 @@ def _with_active(registry: Registry, keyring: Keyring) -> tuple[Registry, int]:
     return Registry(dict(sorted(rows.items())), walk), active
 
 
-def _free(rows: Mapping[int, KeyRow]) -> int:
+def _next_free_label(rows: Mapping[int, KeyRow]) -> int:
     free = next((label for label in range(1, _LABEL_MAX + 1) if label not in rows), None)
     if free is None:
         raise KeysRefused(

@@ -14,7 +14,7 @@ _NAME = "members"
 
 
 def read(tables: Tables, transaction: ReadTransaction) -> Members:
-    """The record in the state; with revision 0, and empty, as long as nothing was changed."""
+    """Return the member list in the state. It is empty, with revision 0, until the first change."""
     return tables.members.get(transaction, _NAME) or Members()
 
 

@@ -27,7 +27,7 @@ class Step:
 
 
 STEPS: Mapping[int, Step] = {}
-"""By the format that a step begins with."""
+"""The migration steps, keyed by the format that they start from."""
 
 
 def stored_format(environment: Environment) -> int:
@@ -39,7 +39,7 @@ def stored_format(environment: Environment) -> int:
 
 
 def formats_read(steps: Mapping[int, Step] = STEPS, latest: int = FORMAT) -> range:
-    """The latest format, and those before it that steps lead on from."""
+    """Return the latest format and all earlier ones that can be migrated to it."""
     oldest = latest
     while oldest - 1 in steps:
         oldest -= 1
@@ -49,17 +49,17 @@ def formats_read(steps: Mapping[int, Step] = STEPS, latest: int = FORMAT) -> ran
 def migrate(
     environment: Environment, steps: Mapping[int, Step] = STEPS, latest: int = FORMAT
 ) -> int:
-    """Bring a store up to the latest format. All or nothing. Returns the format that it had.
+    """Migrate a store to the latest format atomically, and return its previous format.
 
-    One that no step leads on from is left alone: whoever reads it says what is wrong.
+    If a step is missing, leave the store unchanged. The code that reads it then reports the error.
     """
-    begins = stored_format(environment)
-    needed = [steps.get(each) for each in range(begins, latest)]
+    previous = stored_format(environment)
+    needed = [steps.get(each) for each in range(previous, latest)]
     known = [step for step in needed if step is not None]
     if not known or len(known) < len(needed):
-        return begins
+        return previous
     tables = {name: environment.table(name) for step in known for name in step.tables}
     with environment.begin_write() as transaction:
         for step in known:
             step.write(transaction, tables)
-    return begins
+    return previous

@@ -20,18 +20,18 @@ from diegod.security.at_rest import NO_KEYS, Keyring
 
 
 def open_verified(
-    folder: Path,
+    directory: Path,
     *,
     member_id: str | None = None,
     keyring: Keyring = NO_KEYS,
     map_size: int = MAP_SIZE_BYTES,
 ) -> tuple[Environment, StoreIdentity]:
-    """Open a store that may be served. Raises StoreRefused, or StoreFailed."""
-    quarantine.refuse_marked(folder)
-    tables = _checked_pages(folder)
+    """Open a store and verify that a member can use it. Raises StoreRefused or StoreFailed."""
+    quarantine.refuse_marked(directory)
+    tables = _check_pages(directory)
     try:
         environment, identity = load(
-            folder, member_id=member_id, keyring=keyring, map_size=map_size
+            directory, member_id=member_id, keyring=keyring, map_size=map_size
         )
     except StoreFailed as error:
         raise StoreRefused(
@@ -63,8 +63,11 @@ def _verify(environment: Environment, tables: tuple[str, ...]) -> None:
 
 
 def require_encryption(environment: Environment, keyring: Keyring) -> None:
-    """Whoever has a copy of the CA's key has the cluster. With a key of its own the member encrypts
-    what it has. Raises StoreRefused."""
+    """Raise StoreRefused if the store contains the CA key and no encryption key is active.
+
+    A copy of the CA key gives full control of the cluster. With an active key, the member encrypts
+    its existing data.
+    """
     if keyring.active:
         return
     with environment.begin_read() as transaction:
@@ -77,25 +80,25 @@ def require_encryption(environment: Environment, keyring: Keyring) -> None:
     )
 
 
-def damaged(folder: Path, what: str) -> StoreRefused:
-    """The refusal of a store that is not whole: what was found, and the way out."""
+def damaged(directory: Path, problem: str) -> StoreRefused:
+    """Return the error for a damaged store, with the problem and how to recover."""
     return StoreRefused(
-        f"the store in {folder} is damaged ({what}) and cannot be used. Move {folder} away and "
-        "replace this member with `diegod bbs join ADDRESS --replace`. If it is the only member, "
-        "restore the cluster from a backup"
+        f"the store in {directory} is damaged ({problem}) and cannot be used. Move {directory} "
+        "away and replace this member with `diegod bbs join ADDRESS --replace`. If it is the only "
+        "member, restore the cluster from a backup"
     )
 
 
-def _checked_pages(folder: Path) -> tuple[str, ...]:
-    """The tables of the file; none where there is no file."""
-    if not (folder / DATA_FILE).exists():
-        return ()  # said in other words when it is loaded
+def _check_pages(directory: Path) -> tuple[str, ...]:
+    """Check the file's pages, and return its table names, or () if there is no file."""
+    if not (directory / DATA_FILE).exists():
+        return ()  # `load` reports the missing store
     try:
-        return tuple(structure.check(folder).entries)
+        return tuple(structure.check(directory).entries)
     except PagesDamaged as error:
-        raise damaged(folder, str(error)) from None
+        raise damaged(directory, str(error)) from None
     except OSError as error:
         raise StoreRefused(
-            f"{folder / DATA_FILE} cannot be read ({error.strerror}): check its permissions and "
+            f"{directory / DATA_FILE} cannot be read ({error.strerror}): check its permissions and "
             "its disk"
         ) from None

@@ -13,18 +13,18 @@ from diegod.raftbbs.store.tables import Tables
 
 KEPT = 20
 _KEY = b"standstills"
-_PAIR = struct.Struct(">QQ")  # from when, until when; nanoseconds
+_PAIR = struct.Struct(">QQ")  # start and end, in nanoseconds
 
 
 def read(tables: Tables, transaction: ReadTransaction) -> list[Standstill]:
-    """The oldest first."""
+    """Return the stored outages, oldest first."""
     stored = transaction.get(tables.counters, _KEY) or b""
     pairs = _PAIR.iter_unpack(stored)
     return [Standstill(began / NS_PER_S, ended / NS_PER_S) for began, ended in pairs]
 
 
 def note(tables: Tables, transaction: WriteTransaction, began_ns: int, ended_ns: int) -> None:
-    """One more. Several entries may tell of the same one: each adds what is new."""
+    """Record an outage. Several entries may report the same one, so add only the new part."""
     stored = transaction.get(tables.counters, _KEY) or b""
     if stored:
         began_ns = max(began_ns, _PAIR.unpack(stored[-_PAIR.size :])[1])

@@ -18,8 +18,8 @@ INTEGER_KEYS = 0x08
 NO_PAGE = (1 << 64) - 1
 
 _MAGIC, _VERSION = 0xBEEFC0DE, 1
-_PAGE = struct.Struct("<QHHHH")  # number, padding, kind, begin and end of the room between
-_PAGES = struct.Struct("<I")  # instead of the room: of a value that has pages of its own
+_PAGE = struct.Struct("<QHHHH")  # number, padding, kind, start and end of the free space
+_PAGES = struct.Struct("<I")  # an overflow page has its page count instead of the free space
 _NODE = struct.Struct("<HHHH")  # low and high half of a size; flags; size of the key
 _META = struct.Struct("<IIQQ")  # magic, version, address, map size; two trees follow
 _TREE = struct.Struct("<IHHQQQQQ")
@@ -29,15 +29,15 @@ _META_PAGE_BYTES = _PAGE.size + _META.size + 2 * _TREE.size + _END.size
 _PAGE_BYTES_MAX = 65536
 
 
-class PagesDamaged(Exception):  # noqa: N818 - it says what was found
-    """A file that no transaction has left like this. Says where it is wrong."""
+class PagesDamaged(Exception):  # noqa: N818  # named for the condition
+    """The file's pages are not in a state that LMDB can produce. The message names the fault."""
 
 
 @dataclass(frozen=True, slots=True)
 class PageTree:
-    """What is said of a tree where it hangs: under a meta page, or under its table's name."""
+    """The descriptor of a B-tree, which is stored in a meta page or under its table's name."""
 
-    page_bytes: int  # said of the whole file, in the place of the free list
+    page_bytes: int  # the file's page size; set only in the descriptor of the free list
     flags: int
     depth: int
     branch_pages: int
@@ -49,7 +49,7 @@ class PageTree:
 
 @dataclass(frozen=True, slots=True)
 class Meta:
-    """What one transaction has left: the trees, and where the file ends."""
+    """A meta page: the trees and the last page of the file after one transaction."""
 
     number: int
     free: PageTree
@@ -60,7 +60,7 @@ class Meta:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """A branch or a leaf. Of a leaf `sizes` are those of values; of a branch, child pages."""
+    """A branch or leaf page. `sizes` holds value sizes in a leaf, and child pages in a branch."""
 
     number: int
     content: bytes
@@ -70,18 +70,18 @@ class Page:
     sizes: list[int]
 
     def value(self, position: int) -> bytes:
-        """What lies behind a key in this very page."""
+        """Return the bytes after a key in this page: a value, or a big value's page number."""
         begin = self.offsets[position] + _NODE.size + len(self.keys[position])
         size = _NUMBER.size if self.flags[position] & BIG_VALUE else self.sizes[position]
         return self.content[begin : begin + size]
 
     def value_page(self, position: int) -> int:
-        """The first of the pages of a big value."""
+        """Return the number of the first overflow page of a big value."""
         return int(_NUMBER.unpack(self.value(position))[0])
 
 
 class PageFile:
-    """A file of pages, read where it is asked for."""
+    """An LMDB data file whose pages are read on demand."""
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
@@ -90,10 +90,10 @@ class PageFile:
         self.page_bytes = first.free.page_bytes
         self.metas = first, self._meta(1, self.page_bytes)
         self.pages = self._size // self.page_bytes
-        """How many the file has. Those that were never written, at its end, are not there."""
+        """The number of pages in the file. It excludes trailing pages that were never written."""
 
     def read(self, begin: int, size: int) -> bytes:
-        """Bytes of the file; all of them."""
+        """Read exactly `size` bytes. Raise PagesDamaged if the file is too short."""
         if begin + size > self._size:
             raise PagesDamaged(
                 f"the file is truncated or points past its end: it has {self._size} bytes, but "
@@ -102,13 +102,13 @@ class PageFile:
         return os.pread(self._descriptor, size, begin)
 
     def node_page(self, number: int, kind: int) -> Page:
-        """A branch or a leaf, with its nodes."""
+        """Parse a branch or leaf page with its nodes."""
         content = self.read(number * self.page_bytes, self.page_bytes)
-        own_number, _, own_kind, room_begin, room_end = _PAGE.unpack_from(content)
-        count, odd = divmod(room_begin - _PAGE.size, 2)
+        own_number, _, own_kind, free_begin, free_end = _PAGE.unpack_from(content)
+        count, odd = divmod(free_begin - _PAGE.size, 2)
         if (own_number, own_kind) != (number, kind) or odd:
             raise PagesDamaged(f"page {number} has an invalid header")
-        if count < 1 or not room_begin <= room_end <= self.page_bytes:
+        if count < 1 or not free_begin <= free_end <= self.page_bytes:
             raise PagesDamaged(f"page {number} has no nodes")
         offsets = struct.unpack_from(f"<{count}H", content, _PAGE.size)
         if max(offsets) > self.page_bytes - _NODE.size:
@@ -128,25 +128,25 @@ class PageFile:
         else:
             sizes = [low | high << 16 | third << 32 for low, high, third, _ in nodes]
             flags = [0] * count
-        self._check_filled(number, offsets, ends, room_end)
+        self._check_filled(number, offsets, ends, free_end)
         return Page(number, content, offsets, keys, flags, sizes)
 
     def _check_filled(
-        self, number: int, offsets: tuple[int, ...], ends: list[int], room_end: int
+        self, number: int, offsets: tuple[int, ...], ends: list[int], free_end: int
     ) -> None:
-        """The nodes fill the page from the end of the room to its own, without a gap."""
+        """Check that the nodes fill the page after its free space, without gaps or overlaps."""
         begins = {*offsets, self.page_bytes}
         rounded = {end + (end & 1) for end in ends}
-        if len(begins) != len(offsets) + 1 or begins != rounded | {room_end}:
+        if len(begins) != len(offsets) + 1 or begins != rounded | {free_end}:
             raise PagesDamaged(f"page {number} has gaps or overlaps between its nodes")
 
     def big_value_pages(self, number: int, size: int) -> int:
-        """How many pages a value of this size has; they begin with a page of this number."""
+        """Check the first overflow page of a value of this size, and return its page count."""
         content = self.read(number * self.page_bytes, _PAGE.size)
         own_number, _, kind, _, _ = _PAGE.unpack(content)
-        (said,) = _PAGES.unpack_from(content, _PAGE.size - _PAGES.size)
+        (recorded,) = _PAGES.unpack_from(content, _PAGE.size - _PAGES.size)
         pages = (_PAGE.size - 1 + size) // self.page_bytes + 1
-        if (own_number, kind, said) != (number, OVERFLOW, pages):
+        if (own_number, kind, recorded) != (number, OVERFLOW, pages):
             raise PagesDamaged(f"page {number} is not the start of a value of {size} bytes")
         return pages
 
@@ -173,15 +173,15 @@ class PageFile:
         return Meta(number, free, main, last_page, transaction)
 
 
-def tree_of(value: bytes, name: str) -> PageTree:
-    """The tree of a table, from the value that its name has."""
+def parse_tree(value: bytes, name: str) -> PageTree:
+    """Parse the tree descriptor that is stored under a table's name."""
     if len(value) != _TREE.size:
         raise PagesDamaged(f"the table {name} has an invalid descriptor of {len(value)} bytes")
     return PageTree(*_TREE.unpack(value))
 
 
 def freed_pages(value: bytes) -> tuple[int, ...]:
-    """The pages that one transaction freed, from its value in the free list."""
+    """Parse a value of the free list: the pages that one transaction freed."""
     count = _NUMBER.unpack_from(value)[0] if len(value) >= _NUMBER.size else 0
     if not count < len(value) // _NUMBER.size:
         raise PagesDamaged("the free list has a truncated entry")
@@ -189,12 +189,12 @@ def freed_pages(value: bytes) -> tuple[int, ...]:
 
 
 def number_of(key: bytes) -> int:
-    """The transaction that a key of the free list stands for."""
+    """Parse a key of the free list: the number of a transaction."""
     if len(key) != _NUMBER.size:
         raise PagesDamaged(f"the free list has an invalid key of {len(key)} bytes")
     return int(_NUMBER.unpack(key)[0])
 
 
 def in_order(keys: list[bytes]) -> bool:
-    """Whether each key is less than the next."""
+    """Return whether the keys are strictly ascending."""
     return all(map(lt, keys, keys[1:]))

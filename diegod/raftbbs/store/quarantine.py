@@ -19,7 +19,7 @@ MARK_FILE = "quarantined"
 
 @dataclass(frozen=True)
 class Mark:
-    """What was found, and when, by this machine's clock."""
+    """The mismatch that was found, and the time on this machine's clock."""
 
     index: int
     own_hash: str
@@ -32,33 +32,33 @@ class Mark:
         return Mark(index, own.hex(), agreed.hex(), at)
 
 
-def put(folder: Path, mark: Mark) -> None:
-    """Mark a store, durably. Raises OSError."""
+def put(directory: Path, mark: Mark) -> None:
+    """Write the quarantine mark durably. Raises OSError."""
     descriptor = os.open(
-        folder / MARK_FILE, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600
+        directory / MARK_FILE, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600
     )
     try:
         os.write(descriptor, json.dumps(asdict(mark), sort_keys=True).encode() + b"\n")
         os.fsync(descriptor)
     finally:
         os.close(descriptor)
-    flush_names((folder,))
+    flush_names((directory,))
 
 
-def refuse_marked(folder: Path) -> None:
-    """Raises StoreRefused for a store that has a mark, whatever is in it."""
+def refuse_marked(directory: Path) -> None:
+    """Raise StoreRefused if the store has a quarantine mark, even an unreadable one."""
     try:
-        content = (folder / MARK_FILE).read_bytes()
+        content = (directory / MARK_FILE).read_bytes()
     except FileNotFoundError:
         return
     raise StoreRefused(
-        f"the store in {folder} is quarantined: {_found(content)}. It cannot be used again. Move "
-        f"{folder} away, keep it to investigate the cause, and replace this member with "
-        "`diegod bbs join ADDRESS --replace`"
+        f"the store in {directory} is quarantined: {_describe_mark(content)}. It cannot be used "
+        f"again. Move {directory} away, keep it to investigate the cause, and replace this member "
+        "with `diegod bbs join ADDRESS --replace`"
     )
 
 
-def _found(content: bytes) -> str:
+def _describe_mark(content: bytes) -> str:
     try:
         mark = Mark(**json.loads(content))
     except (ValueError, TypeError):

@@ -35,7 +35,7 @@ def outcome_of(
 def add(
     tables: Tables, transaction: WriteTransaction, command: Command, outcome: Outcome, now_ns: int
 ) -> None:
-    """Replaces a different request with the same ID, so a client may reuse its IDs."""
+    """Store an outcome. It replaces any other with the same ID, so a client may reuse its IDs."""
     key = _key(command)
     if (replaced := _read(tables, transaction, key)) is not None:
         transaction.delete(tables.requests_by_expiry, expiry_key(key, replaced))
@@ -60,7 +60,10 @@ def expiry_key(key: bytes, stored: RecentRequest) -> bytes:
 
 
 def _key(command: Command) -> bytes:
-    """Keys are not encrypted, so they exclude the digest: the request may contain a password."""
+    """Hash the user and the request ID.
+
+    Keys are not encrypted, so they exclude the request's digest: it may contain a password.
+    """
     text = f"{command.by}\0{command.request_id}"
     return hashlib.blake2b(text.encode(), digest_size=_KEY_BYTES).digest()
 

@@ -33,17 +33,17 @@ DONE_PERCENT = 100
 
 @dataclass(frozen=True, slots=True)
 class Slice:
-    """What one step does at most: about 2 ms, at most every 20. So writes lose a tenth at worst."""
+    """The limits of one step: about 2 ms of work every 20 ms, so writes slow by at most a tenth."""
 
-    values: int = 200  # encrypted anew,
-    bytes: int = 256 << 10  # and not many more than these,
-    looked_at: int = 4096  # and passed over, since they are under the right key
+    values: int = 200  # values re-encrypted
+    bytes: int = 256 << 10  # bytes re-encrypted; the last value may exceed this
+    skipped: int = 4096  # values skipped because they already use the target key
     pause_s: float = 0.02
 
 
 @dataclass(frozen=True, slots=True)
 class RekeyingProgress:
-    """How far it is. The keys are those that values in the store may still need."""
+    """The progress of a pass. `key_names` lists the keys that stored values may still need."""
 
     percent: int = DONE_PERCENT
     active_key: str = ""
@@ -51,11 +51,11 @@ class RekeyingProgress:
 
 
 class Rekeying:
-    """The walk of one open store; idle when there is nothing to do."""
+    """The re-encryption pass of one open store. It is idle if no pass is needed."""
 
-    def __init__(self, environment: Environment, at_most: Slice | None = None) -> None:
+    def __init__(self, environment: Environment, limits: Slice | None = None) -> None:
         self._environment = environment
-        self._at_most = at_most or Slice()
+        self._limits = limits or Slice()
         self._registry: Registry = read_registry(environment)
         self._walk = self._registry.walk
         self._due_at = NEVER if self._walk is None else float("-inf")
@@ -66,23 +66,23 @@ class Rekeying:
         if self._walk is not None:
             self._begin()
         self.progress = self._progress()
-        """Replaced as a whole: any thread may look."""
+        """The current progress. It is replaced atomically, so any thread can read it."""
 
     def due_at(self) -> float:
-        """When the next slice is due; `NEVER` when there is none."""
+        """Return when the next slice is due, or `NEVER`."""
         return self._due_at
 
     def go_on(self, transaction: WriteTransaction, now: float) -> None:
-        """The next slice, within somebody's transaction."""
+        """Re-encrypt the next slice in the caller's transaction."""
         walk = self._walk
         if walk is None:
             return
-        left = _Left(self._at_most)
+        budget = _Budget(self._limits)
         keys = self._environment.table(KEYS_TABLE)
         for table in self._tables:
             if table.name >= walk.table:
-                walk = _walked(transaction, table, walk, left)
-                if left.is_spent:
+                walk = _rekey_table(transaction, table, walk, budget)
+                if budget.is_spent:
                     break
         else:
             self._ending = True
@@ -90,10 +90,10 @@ class Rekeying:
         if not self._ending:
             write_pass(transaction, keys, walk)
         self._walk = walk
-        self._due_at = now + self._at_most.pause_s
+        self._due_at = now + self._limits.pause_s
 
     def committed(self) -> bool:
-        """The transaction of the last slice is durable; whether the walk has come to its end."""
+        """Record that the last slice was committed. Return whether that finished the pass."""
         if self._walk is None:
             return False
         self.progress = self._progress()
@@ -105,7 +105,7 @@ class Rekeying:
         assert isinstance(envelope, SealedEnvelope)
         self._environment.envelope = envelope.of_active_key_only()
         self.progress = self._progress()
-        self.notices.extend(_ends(before, self._registry))
+        self.notices.extend(_completion_notices(before, self._registry))
         return True
 
     def _begin(self) -> None:
@@ -131,61 +131,61 @@ class Rekeying:
         return RekeyingProgress(min(percent, DONE_PERCENT - 1), active, registry.named())
 
 
-class _Left:
-    """What of a slice is left."""
+class _Budget:
+    """The remaining budget of a slice."""
 
-    def __init__(self, at_most: Slice) -> None:
-        self._values, self._bytes = at_most.values, at_most.bytes
-        self._looked_at = at_most.looked_at
+    def __init__(self, limits: Slice) -> None:
+        self._values, self._bytes = limits.values, limits.bytes
+        self._skipped = limits.skipped
 
-    def encrypted(self, stored: bytes) -> None:
+    def count_encrypted(self, stored: bytes) -> None:
         self._values -= 1
         self._bytes -= len(stored)
 
-    def passed_over(self, stored: bytes) -> None:
-        self._looked_at -= 1
-        self._bytes -= len(stored) // 16  # it was only copied
+    def count_skipped(self, stored: bytes) -> None:
+        self._skipped -= 1
+        self._bytes -= len(stored) // 16  # a skipped value is only copied, which is cheaper
 
     @property
     def is_spent(self) -> bool:
-        return self._values <= 0 or self._bytes <= 0 or self._looked_at <= 0
+        return self._values <= 0 or self._bytes <= 0 or self._skipped <= 0
 
 
-def _walked(transaction: WriteTransaction, table: Table, walk: Pass, left: _Left) -> Pass:
-    """Go on through this table, as far as the slice allows."""
-    behind = bytes.fromhex(walk.key) if table.name == walk.table else b""
-    start, key, looked_at = behind + b"\0" if behind else b"", b"", 0
+def _rekey_table(transaction: WriteTransaction, table: Table, walk: Pass, budget: _Budget) -> Pass:
+    """Re-encrypt values in this table until the budget is spent, and return the new position."""
+    last_key = bytes.fromhex(walk.key) if table.name == walk.table else b""
+    start, key, visited = last_key + b"\0" if last_key else b"", b"", 0
     others: list[tuple[bytes, bytes]] = []
     with closing(transaction.scan_stored(table, start=start)) as following:
         for key, stored in following:
-            looked_at += 1
+            visited += 1
             if stored[1:2] == bytes([walk.target]):
-                left.passed_over(stored)
+                budget.count_skipped(stored)
             else:
-                left.encrypted(stored)
+                budget.count_encrypted(stored)
                 others.append((key, stored))
-            if left.is_spent:
+            if budget.is_spent:
                 break
-    for other, stored in others:  # after the scan: it would not like its rows to change
+    for other, stored in others:  # after the scan, so that no row changes under its cursor
         transaction.rewrap(table, other, stored)
-    if not looked_at:
+    if not visited:
         return walk
-    return replace(walk, table=table.name, key=key.hex(), walked=walk.walked + looked_at)
+    return replace(walk, table=table.name, key=key.hex(), walked=walk.walked + visited)
 
 
-def _ends(before: Registry, now: Registry) -> list[str]:
-    """What an operator is told."""
+def _completion_notices(before: Registry, now: Registry) -> list[str]:
+    """Return the messages for the operator after a pass has finished."""
     active = next(iter(now.named()), "")
     how = f'encrypted with the key "{active}"' if active else "unencrypted"
-    said = [f"everything in the store is now {how}"]
-    said += [
+    notices = [f"everything in the store is now {how}"]
+    notices += [
         f'the key "{name}" can now be removed from this member; older backups still need it'
         for name in before.named()
         if name != active
     ]
     if PLAIN in before.rows and active:
-        said.append(
+        notices.append(
             "free pages in the store's file may contain unencrypted data until they are reused: "
             "run `diegod bbs compact` to remove them"
         )
-    return said
+    return notices

@@ -9,12 +9,18 @@ Does not belong here: cryptography (`security.at_rest`), and re-encryption (`rek
 
 from collections.abc import Mapping
 
-from diegod.raftbbs.store.envelope import FORMAT, PLAIN, PLAIN_ENVELOPE, EnvelopeError, complaint
+from diegod.raftbbs.store.envelope import (
+    FORMAT,
+    PLAIN,
+    PLAIN_ENVELOPE,
+    EnvelopeError,
+    describe_damage,
+)
 from diegod.security.at_rest import MasterKey, NotOpened, Opener, Sealer
 
 
 class SealedEnvelope:
-    """Closes under one label and opens under several; label 0 is plain."""
+    """Encrypts with one key label and decrypts with several. Label 0 means not encrypted."""
 
     def __init__(self, active: int, keys: Mapping[int, MasterKey], *, opens_plain: bool) -> None:
         self._header = bytes([FORMAT, active])
@@ -33,23 +39,24 @@ class SealedEnvelope:
         if label == PLAIN:
             payload = PLAIN_ENVELOPE.unwrap(place, stored)
             if not self._opens_plain:
-                raise EnvelopeError(_said(place, "is not encrypted, but all others are"))
+                raise EnvelopeError(_damage_message(place, "is not encrypted, but all others are"))
             return payload
         opener = self._openers.get(label)
         if opener is None:
-            raise EnvelopeError(complaint(place, stored))
+            raise EnvelopeError(describe_damage(place, stored))
         try:
             return opener.open(place, stored[2:])
         except NotOpened:
             raise EnvelopeError(
-                _said(place, "failed the integrity check during decryption")
+                _damage_message(place, "failed the integrity check during decryption")
             ) from None
 
     def of_active_key_only(self) -> "SealedEnvelope":
-        """The same, when nothing in the store needs another key any more."""
+        """Return a copy that accepts only the active key, for use once no value needs another."""
         narrowed = object.__new__(SealedEnvelope)
         narrowed._header, narrowed._active = self._header, self._active
-        narrowed._sealer = self._sealer  # its numbers go on: both may be in use for a while
+        # Share the sealer and its nonce counter, because both envelopes may be in use for a while.
+        narrowed._sealer = self._sealer
         narrowed._openers = {
             label: opener for label, opener in self._openers.items() if label == self._active
         }
@@ -57,6 +64,6 @@ class SealedEnvelope:
         return narrowed
 
 
-def _said(place: bytes, what: str) -> str:
-    where = place.split(b"\0", 1)[0].decode(errors="replace")
-    return f"a value in {where} {what}: the store is damaged"
+def _damage_message(place: bytes, problem: str) -> str:
+    table = place.split(b"\0", 1)[0].decode(errors="replace")
+    return f"a value in {table} {problem}: the store is damaged"

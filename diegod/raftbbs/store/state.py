@@ -64,17 +64,17 @@ _SECRETS_KEY = b"secrets"
 _HASHED = struct.Struct(">QqQI")
 _FORMAT_HASHED = b"diegod cluster format %d"
 
-#: Members compare the hashes of their states where the index of the log is a multiple of this.
+#: Members compare their state hashes at each log index that is a multiple of this.
 COMPARED_EVERY = 1000
 _COMPARISONS_KEPT = 8
 
 
-class FormatUnknown(Exception):  # noqa: N818 - it names an event: this member can't go on
-    """The cluster has a format that this version does not know."""
+class FormatUnknown(Exception):  # noqa: N818  # named for the condition
+    """The cluster has a format that this version does not support."""
 
 
 class StateView:
-    """Reads of one moment; see `diegod.raftbbs.core.view`."""
+    """A consistent snapshot of the state; see `diegod.raftbbs.core.view`."""
 
     def __init__(self, tables: Tables, transaction: ReadTransaction) -> None:
         self.tables = tables
@@ -88,16 +88,16 @@ class StateView:
         return self.counters().cluster_format
 
     def standstills(self) -> list[Standstill]:
-        """When the cluster stood still, the last times, the oldest first."""
+        """Return the most recent cluster outages, oldest first."""
         return standstills.read(self.tables, self.transaction)
 
     def last_comparison(self) -> Comparison | None:
-        """The last point at which this state can be compared with another member's."""
+        """Return the latest stored hash that can be compared with another member's."""
         key = self.transaction.last_key(self.tables.comparisons)
         return None if key is None else self.comparison(number_of(key))
 
     def comparison(self, index: int) -> Comparison | None:
-        """The hash at this index, if it is one of the last that are kept."""
+        """Return the state hash at this log index, or None if it is not retained."""
         found = self.transaction.get(self.tables.comparisons, number_key(index))
         return None if found is None else Comparison(index, found)
 
@@ -139,9 +139,10 @@ class StateView:
         return self.transaction.get(self.tables.schedule_task_definitions, name.encode())
 
     def story(self, row: Row) -> list[Transition]:
-        """What became of the row of this name, the oldest first; of an instance, of its index.
+        """Return a row's story, oldest first. For an instance, return the story of its index.
 
-        Only the names of `row` count. [] is of a row that is as it was created, or never was.
+        Only the key fields of `row` are used. The story is empty if the row has not changed since
+        its creation, or never existed.
         """
         return stories.read(self.tables, self.transaction, row)
 
@@ -223,15 +224,15 @@ class StateView:
         return members.read(self.tables, self.transaction)
 
     def login(self, host: str) -> StoredLogin | None:
-        """With its password: for cells alone."""
+        """Return a registry login with its password. Only cells may receive it."""
         return self.get(StoredLogin, host)
 
     def secret(self, domain: str, name: str) -> StoredSecret | None:
-        """With its values: for cells alone."""
+        """Return a secret with its values. Only cells may receive it."""
         return self.get(StoredSecret, secret_key(domain, name))
 
     def secrets_revision(self) -> int:
-        """When one of them was last set; 0: never."""
+        """Return the revision at which any secret was last set, or 0."""
         stored = self.transaction.get(self.tables.secrets_set, _SECRETS_KEY)
         return 0 if stored is None else number_of(stored)
 
@@ -242,7 +243,7 @@ class StateView:
         return list(self.scan(StoredToken))
 
     def authority(self) -> StoredAuthority | None:
-        """With its key: for whoever issues certificates."""
+        """Return the CA with its private key, for issuing certificates."""
         return self.get(StoredAuthority, AUTHORITY_KEY)
 
     def imported_image(self, digest: str) -> ImportedImage | None:
@@ -282,7 +283,7 @@ class StateView:
 
 
 class StateWriter(StateView):
-    """The state while one entry is applied to it. `close` writes the counters."""
+    """The state while one log entry is being applied. `close` writes the counters."""
 
     transaction: WriteTransaction
 
@@ -301,10 +302,10 @@ class StateWriter(StateView):
             standstills.note(self.tables, self.transaction, stood_still_since_ns, at_ns)
 
     def cluster_format(self) -> int:
-        return self.now.cluster_format  # what an earlier command of this entry raised is in here
+        return self.now.cluster_format  # an earlier command of this entry may have raised it
 
     def raise_format(self, cluster_format: int) -> None:
-        """From here on, whatever members did before, those of this format have the same hash."""
+        """Set the cluster format, and restart the hash chain to ignore earlier differences."""
         if cluster_format > CLUSTER_FORMAT:
             raise FormatUnknown(
                 f"the cluster has format {cluster_format}, but this version of diegod supports "
@@ -324,7 +325,7 @@ class StateWriter(StateView):
         return [self._record(change, provenance, ordinal) for ordinal, change in enumerate(changes)]
 
     def record_members(self, record: Members) -> None:
-        """Write a new record of members under its own revision."""
+        """Write a new member list under its own revision."""
         self.now.revision = record.revision
         members.write(self.tables, self.transaction, record)
 
@@ -344,13 +345,13 @@ class StateWriter(StateView):
         self.now.collected_tasks += 1
 
     def close(self, index: int) -> None:
-        """End the entry with this index of the log."""
+        """Finish the log entry with this index."""
         self.transaction.digest = None
-        self._close_hash(index)
+        self._finish_hash(index)
         self._compact()
         write_counters(self.tables, self.transaction, self.now)
 
-    def _close_hash(self, index: int) -> None:
+    def _finish_hash(self, index: int) -> None:
         now = self.now
         self._hash.update(_HASHED.pack(now.revision, now.at_ns, now.numbers, now.cluster_format))
         now.state_hash = self._hash.digest()
@@ -369,11 +370,11 @@ class StateWriter(StateView):
             self._index_claims(row, is_removed=decided.verb == Change.REMOVED)
         if decided.verb == Change.REMOVED:
             self._remove(row)
-            self._keep_guid(decided)
-            stories.forget_what_is_gone(self, row)
+            self._reserve_guid(decided)
+            stories.forget_removed(self, row)
         else:
             self._put(row, decided, is_new=decided.verb == Change.CREATED)
-        change = Change()  # field by field: quicker than by keywords
+        change = Change()  # setting fields is faster than passing keywords
         change.revision, change.verb = provenance.revision, decided.verb
         change.by, change.cause = provenance.by, provenance.cause
         change.left_cell_id = decided.left_cell_id
@@ -386,7 +387,7 @@ class StateWriter(StateView):
         return change
 
     def _index_claims(self, row: claim_index.Holder, *, is_removed: bool) -> None:
-        """Before the row is written: the index follows the difference from the stored one."""
+        """Update the index of claims. Call this before writing the row: it needs the old one."""
         old: claim_index.Holder | None
         if isinstance(row, Task):
             if not row.name and not row.app:  # most tasks claim nothing
@@ -398,8 +399,8 @@ class StateWriter(StateView):
             old = self.desired_lrp(row.process_guid)
         claim_index.update(self.tables, self.transaction, old, None if is_removed else row)
 
-    def _keep_guid(self, decided: RowChange) -> None:
-        """Of a task that was deleted. What was kept long enough goes, a few at a time."""
+    def _reserve_guid(self, decided: RowChange) -> None:
+        """Reserve the guid of a deleted task, and remove a few expired reservations."""
         if not isinstance(decided.row, Task) or not decided.guid_free_at_ns:
             return
         tombstones.write(
@@ -437,7 +438,7 @@ class StateWriter(StateView):
         if not row.HasField("element"):
             transaction.put(self.tables.task_definitions, number, definition or b"", append=True)
         if tombstones.remove(self.tables, transaction, row.task_guid):
-            stories.forget(self.tables, transaction, row)  # it was another task's
+            stories.forget(self.tables, transaction, row)  # the story belongs to an earlier task
 
     def _put_desired(self, row: DesiredLrp, decided: RowChange, is_new: bool) -> None:
         desired, transaction = self.tables.desired_lrps, self.transaction
@@ -462,7 +463,7 @@ class StateWriter(StateView):
             versions.drop_unused_definitions(self.tables, transaction, number, row, instances)
 
     def _free_routes(self, process_guid: str) -> None:
-        """Those that the LRP had until now."""
+        """Remove the LRP's currently stored routes from the route index."""
         before = self.desired_lrp(process_guid)
         for claim in claims(before.routes) if before is not None else ():
             self.transaction.delete(self.tables.routes, route_key(claim))
@@ -512,7 +513,7 @@ class StateWriter(StateView):
         return self.now.numbers
 
     def _compact(self) -> None:
-        """Keep no more of the history than was asked for; what is gone is said by `compacted`."""
+        """Trim the change history to its limit, and record the last removed revision."""
         excess = self.now.changes - self._history_changes
         if excess <= 0:
             return
@@ -525,7 +526,6 @@ class StateWriter(StateView):
 
 
 def write_counters(tables: Tables, transaction: WriteTransaction, counters: Counters) -> None:
-    """Make these the counters of the state."""
     transaction.put(tables.counters, _COUNTERS_KEY, counters.packed())
 
 

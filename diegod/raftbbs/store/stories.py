@@ -33,7 +33,7 @@ _ORDINAL = struct.Struct(">I")
 
 
 class StoryState(Protocol):
-    """What a story needs of the state that is being written."""
+    """The part of a state writer that is needed to write stories."""
 
     @property
     def tables(self) -> Tables: ...
@@ -44,14 +44,14 @@ class StoryState(Protocol):
 
 @dataclass(frozen=True)
 class StoryWriter:
-    """A writer for those who write rows without a command."""
+    """A `StoryState` for code that writes rows without a command."""
 
     tables: Tables
     transaction: WriteTransaction
 
 
 def prefix_of(row: Row) -> bytes:
-    """What all keys of its story begin with; b"" for rows that have none."""
+    """Return the key prefix of a row's story, or b"" if its kind has no stories."""
     match row:
         case Task():
             return b"t" + _name(row.task_guid)
@@ -67,7 +67,7 @@ def prefix_of(row: Row) -> bytes:
 
 
 def _name(name: str) -> bytes:
-    return name.encode() + b"\0"  # no name of ours has one
+    return name.encode() + b"\0"  # names never contain a NUL
 
 
 def read(tables: Tables, transaction: ReadTransaction, row: Row) -> list[Transition]:
@@ -77,37 +77,40 @@ def read(tables: Tables, transaction: ReadTransaction, row: Row) -> list[Transit
 
 
 def tell(state: StoryState, verb: Change.Verb.ValueType, row: Row, at: Timestamp) -> None:
-    """Before the row is written: what becomes of it now, and how it began if nobody told yet."""
+    """Append a change to the row's story. Call this before writing the row.
+
+    If the story is empty, first add the row's creation.
+    """
     prefix = prefix_of(row)
     is_new = verb == Change.CREATED
     if not prefix or (is_new and isinstance(row, Task)):
-        return  # a task's guid is never another one's while there is a story of it
+        return  # a new task has no story: a guid is not reused while its story exists
     if verb == Change.CHANGED and _is_array_progress(row, at):
         return
     transaction, table = state.transaction, state.tables.stories
-    last = _last(state, prefix)
+    last = _last_ordinal(state, prefix)
     if last is None:
         if is_new:
             return
-        before = _stored(state, row)
+        before = _stored_row(state, row)
         if before is not None:
-            begun = transition_of(before, Change.CREATED, began_at(before))
-            transaction.put(table, prefix + _ORDINAL.pack(0), _closed(begun))
+            creation = transition_of(before, Change.CREATED, began_at(before))
+            transaction.put(table, prefix + _ORDINAL.pack(0), _encode(creation))
         last = 0
     ordinal = last + 1
     now = transition_of(row, verb, at)
-    transaction.put(table, prefix + _ORDINAL.pack(ordinal), _closed(now))
+    transaction.put(table, prefix + _ORDINAL.pack(ordinal), _encode(now))
     if ordinal >= KEPT:
         transaction.delete(table, prefix + _ORDINAL.pack(ordinal - KEPT))
 
 
 def _is_array_progress(row: Row, at: Timestamp) -> bool:
-    """Updates of an array's counts would displace its state changes from the story."""
+    """Return whether only an array's counts changed. Such updates would crowd out its story."""
     return isinstance(row, Task) and row.HasField("array") and row.since != at
 
 
 def began_at(row: Row) -> Timestamp:
-    """When a row began to be as it is, as far as the row itself can tell."""
+    """Return when a row entered its current state, as far as its own fields show."""
     match row:
         case Task() | ActualLrp() | Cell() if row.HasField("since"):
             return row.since
@@ -120,8 +123,8 @@ def forget(tables: Tables, transaction: WriteTransaction, row: Row) -> None:
     _forget_under(tables, transaction, prefix_of(row))
 
 
-def forget_what_is_gone(state: StoryState, row: Row) -> None:
-    """After the row was removed: its story, unless somebody may still ask for it."""
+def forget_removed(state: StoryState, row: Row) -> None:
+    """Delete the story of a removed row, unless users can still request it."""
     tables, transaction = state.tables, state.transaction
     match row:
         case Cell() | TaskSchedule():
@@ -129,12 +132,12 @@ def forget_what_is_gone(state: StoryState, row: Row) -> None:
         case DesiredLrp() | ActualLrp():
             name = _name(row.process_guid)
             has_row = tables.desired_lrps.number(transaction, row.process_guid) is not None
-            if not has_row and not _has_keys(state, name):
+            if not has_row and not _has_instances(state, name):
                 _forget_under(tables, transaction, b"l" + name)
                 _forget_under(tables, transaction, b"i" + name)
 
 
-def _has_keys(state: StoryState, process: bytes) -> bool:
+def _has_instances(state: StoryState, process: bytes) -> bool:
     with closing(
         state.transaction.scan_stored(state.tables.instances_of_process, process)
     ) as found:
@@ -146,14 +149,14 @@ def _forget_under(tables: Tables, transaction: WriteTransaction, prefix: bytes) 
         transaction.delete(tables.stories, key)
 
 
-def _last(state: StoryState, prefix: bytes) -> int | None:
-    """The number of the last line of a story; None when nothing is told yet."""
+def _last_ordinal(state: StoryState, prefix: bytes) -> int | None:
+    """Return the number of a story's last line, or None if the story is empty."""
     key = state.transaction.last_key(state.tables.stories, prefix)
     return None if key is None else int(_ORDINAL.unpack(key[len(prefix) :])[0])
 
 
-def _stored(state: StoryState, row: Row) -> Row | None:
-    """The row as it was until now."""
+def _stored_row(state: StoryState, row: Row) -> Row | None:
+    """Return the stored version of the row, from before this change."""
     tables, transaction = state.tables, state.transaction
     match row:
         case Task():
@@ -169,5 +172,5 @@ def _stored(state: StoryState, row: Row) -> Row | None:
     return None
 
 
-def _closed(transition: Transition) -> bytes:
+def _encode(transition: Transition) -> bytes:
     return transition.SerializeToString(deterministic=True)

@@ -36,7 +36,7 @@ from diegod.raftbbs.store.pages import (
     freed_pages,
     in_order,
     number_of,
-    tree_of,
+    parse_tree,
 )
 
 _DEPTH_MAX = 32
@@ -45,18 +45,18 @@ _META_PAGES = 2
 
 @dataclass(frozen=True)
 class Structure:
-    """A file without fault: the transaction that it ends with, its pages, its tables."""
+    """A summary of a valid file: its last transaction, its pages and its tables."""
 
     transaction: int
     pages: int
     free_pages: tuple[int, ...]
     entries: dict[str, int] = field(default_factory=dict)
-    """How many rows each table has."""
+    """The number of rows in each table."""
 
 
 @dataclass(slots=True)
 class _Counts:
-    """What was met in a tree."""
+    """The pages and entries that were found in a tree."""
 
     branch_pages: int = 0
     leaf_pages: int = 0
@@ -64,9 +64,9 @@ class _Counts:
     entries: int = 0
 
 
-def check(folder: Path) -> Structure:
-    """Check the store of a folder. Raises PagesDamaged, or OSError where it can't be read."""
-    descriptor = os.open(folder / DATA_FILE, os.O_RDONLY | os.O_CLOEXEC)
+def check(directory: Path) -> Structure:
+    """Check the store in a directory. Raise PagesDamaged, or OSError if it cannot be read."""
+    descriptor = os.open(directory / DATA_FILE, os.O_RDONLY | os.O_CLOEXEC)
     try:
         file = PageFile(descriptor)
         return _Walk(file, newest(file)).check()
@@ -75,7 +75,7 @@ def check(folder: Path) -> Structure:
 
 
 def newest(file: PageFile) -> Meta:
-    """The meta page that counts, if both are what the last two transactions wrote."""
+    """Return the later meta page, after checking that both are from the last two transactions."""
     first, second = file.metas
     if second.free.page_bytes != file.page_bytes:
         raise PagesDamaged("the meta pages specify different page sizes")
@@ -90,8 +90,11 @@ def newest(file: PageFile) -> Meta:
 
 
 def _check_transaction(file: PageFile, meta: Meta) -> None:
-    """A transaction frees the pages that it replaces, under its number. Only a file's first one
-    replaces none."""
+    """Check that the last key of the free list is the meta page's transaction.
+
+    Each transaction records the pages that it replaces under its own number. Only the first
+    transaction of a file replaces none.
+    """
     if meta.transaction & 1 != meta.number and meta.transaction:
         raise PagesDamaged(f"meta page {meta.number} cannot hold transaction {meta.transaction}")
     freed_last = _last_key(file, meta)
@@ -103,7 +106,7 @@ def _check_transaction(file: PageFile, meta: Meta) -> None:
 
 
 def _last_key(file: PageFile, meta: Meta) -> int:
-    """The last transaction in a free list, 0 when it is empty."""
+    """Return the last transaction in a free list, or 0 if it is empty."""
     number, depth = meta.free.root, meta.free.depth
     if number == NO_PAGE:
         return 0
@@ -115,26 +118,26 @@ def _last_key(file: PageFile, meta: Meta) -> int:
 
 
 class _Walk:
-    """One walk through all trees of a file. Each page is taken once."""
+    """A traversal of all trees in a file, which checks that no page is used twice."""
 
     def __init__(self, file: PageFile, meta: Meta) -> None:
         self._file = file
         self._meta = meta
-        self._taken = bytearray(min(meta.last_page + 1, file.pages))
-        self._beyond: set[int] = set()  # pages that are free and were never written
+        self._marked = bytearray(min(meta.last_page + 1, file.pages))
+        self._unwritten: set[int] = set()  # pages that are free and were never written
 
     def check(self) -> Structure:
         meta = self._meta
-        self._take(0, _META_PAGES)
+        self._mark(0, _META_PAGES)
         freed: list[int] = []
         self._walk("free list", meta.free, lambda page: self._collect_freed(page, freed))
         tables: dict[str, PageTree] = {}
         self._walk("list of tables", meta.main, lambda page: self._collect_tables(page, tables))
         for name, tree in tables.items():
-            self._walk(f"table {name}", tree, _no_trees)
+            self._walk(f"table {name}", tree, _reject_subtrees)
         for number in freed:
-            self._take_freed(number)
-        if len(self._taken) + len(self._beyond) != meta.last_page + 1:
+            self._mark_freed(number)
+        if len(self._marked) + len(self._unwritten) != meta.last_page + 1:
             raise PagesDamaged(
                 f"the file is truncated: it has {self._file.pages} pages, but its last page should "
                 f"be {meta.last_page}"
@@ -142,40 +145,40 @@ class _Walk:
         entries = {name: tree.entries for name, tree in tables.items()}
         return Structure(meta.transaction, meta.last_page + 1, tuple(freed), entries)
 
-    def _take(self, number: int, count: int) -> None:
-        """Mark pages as what they are: nobody else has them."""
-        if number + count > len(self._taken):
+    def _mark(self, number: int, count: int) -> None:
+        """Mark pages as used. Raise PagesDamaged if they are out of range or already marked."""
+        if number + count > len(self._marked):
             raise PagesDamaged(f"page {number} is beyond the last page of the file")
-        if any(self._taken[number : number + count]):
+        if any(self._marked[number : number + count]):
             raise PagesDamaged(f"page {number} is used twice")
-        self._taken[number : number + count] = b"\1" * count
+        self._marked[number : number + count] = b"\1" * count
 
-    def _take_freed(self, number: int) -> None:
-        if not len(self._taken) <= number <= self._meta.last_page:
-            self._take(number, 1)
-        elif number in self._beyond:
+    def _mark_freed(self, number: int) -> None:
+        if not len(self._marked) <= number <= self._meta.last_page:
+            self._mark(number, 1)
+        elif number in self._unwritten:
             raise PagesDamaged(f"page {number} is in the free list twice")
         else:
-            self._beyond.add(number)
+            self._unwritten.add(number)
 
     def _walk(self, name: str, tree: PageTree, on_leaf: Callable[[Page], None]) -> None:
-        """A whole tree, and whether its counts are right."""
+        """Traverse a tree, and check its recorded counts."""
         counts = _Counts()
         if tree.root != NO_PAGE:
             if not 0 < tree.depth <= _DEPTH_MAX:
                 raise PagesDamaged(f"the {name} has an invalid depth of {tree.depth}")
-            _Branches(self, tree, counts, on_leaf).down(tree.root, 1, b"", None)
+            _TreeWalk(self, tree, counts, on_leaf).descend(tree.root, 1, b"", None)
         elif tree.depth:
             raise PagesDamaged(f"the {name} has no pages, but a depth of {tree.depth}")
-        said = _Counts(tree.branch_pages, tree.leaf_pages, tree.overflow_pages, tree.entries)
-        if counts != said:
+        recorded = _Counts(tree.branch_pages, tree.leaf_pages, tree.overflow_pages, tree.entries)
+        if counts != recorded:
             raise PagesDamaged(
                 f"the {name} does not match its recorded counts ({counts.entries} entries found, "
-                f"{said.entries} recorded)"
+                f"{recorded.entries} recorded)"
             )
 
     def _collect_freed(self, page: Page, freed: list[int]) -> None:
-        _no_trees(page)
+        _reject_subtrees(page)
         for position, flags in enumerate(page.flags):
             value = page.value(position)
             if flags & BIG_VALUE:
@@ -185,62 +188,62 @@ class _Walk:
     def _collect_tables(self, page: Page, tables: dict[str, PageTree]) -> None:
         for position, key in enumerate(page.keys):
             name = key.decode(errors="replace")
-            tree = tree_of(page.value(position), name)
+            tree = parse_tree(page.value(position), name)
             if page.flags[position] != TREE_VALUE or tree.flags:
                 raise PagesDamaged(f"the table {name} has an unsupported type")
             tables[name] = tree
 
     def node_page(self, number: int, kind: int) -> Page:
-        self._take(number, 1)
+        self._mark(number, 1)
         return self._file.node_page(number, kind)
 
-    def take_big_value(self, number: int, size: int) -> int:
+    def mark_big_value(self, number: int, size: int) -> int:
         """Mark the overflow pages of a value as used, and return their count."""
-        if number >= len(self._taken):
+        if number >= len(self._marked):
             raise PagesDamaged(f"page {number} is beyond the last page")
         count = self._file.big_value_pages(number, size)
-        self._take(number, count)
+        self._mark(number, count)
         return count
 
 
 @dataclass(frozen=True, slots=True)
-class _Branches:
-    """The way through one tree."""
+class _TreeWalk:
+    """A recursive traversal of one tree."""
 
     walk: _Walk
     tree: PageTree
     counts: _Counts
     on_leaf: Callable[[Page], None]
 
-    def down(self, number: int, level: int, low: bytes, high: bytes | None) -> None:
-        """A page and all below it, with keys from `low` until before `high`."""
+    def descend(self, number: int, level: int, low: bytes, high: bytes | None) -> None:
+        """Check a page and its descendants, whose keys must be in the range [low, high)."""
         is_leaf = level == self.tree.depth
         page = self.walk.node_page(number, LEAF if is_leaf else BRANCH)
         keys = page.keys
         if self.tree.flags & INTEGER_KEYS:
             keys = [key[::-1] for key in keys]  # little-endian, so that they compare as numbers
         if not is_leaf:
-            keys = [low, *keys[1:]]  # the first stands for all that are less than the second
+            keys = [low, *keys[1:]]  # the first child holds all keys below the second key
         if not in_order(keys) or keys[0] < low or (high is not None and keys[-1] >= high):
             raise PagesDamaged(f"the keys of page {number} are not in order")
         if is_leaf:
-            self._leaf(page)
+            self._visit_leaf(page)
             return
         self.counts.branch_pages += 1
         for child, begin, end in zip(page.sizes, keys, [*keys[1:], high], strict=True):
-            self.down(child, level + 1, begin, end)
+            self.descend(child, level + 1, begin, end)
 
-    def _leaf(self, page: Page) -> None:
+    def _visit_leaf(self, page: Page) -> None:
         self.counts.leaf_pages += 1
         self.counts.entries += len(page.keys)
         if any(page.flags):
             for position, flags in enumerate(page.flags):
                 if flags & BIG_VALUE:
                     number, size = page.value_page(position), page.sizes[position]
-                    self.counts.overflow_pages += self.walk.take_big_value(number, size)
+                    self.counts.overflow_pages += self.walk.mark_big_value(number, size)
         self.on_leaf(page)
 
 
-def _no_trees(page: Page) -> None:
+def _reject_subtrees(page: Page) -> None:
     if any(flags & ~BIG_VALUE for flags in page.flags):
         raise PagesDamaged(f"page {page.number} has values of an unknown kind")

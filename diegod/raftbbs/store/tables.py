@@ -44,7 +44,7 @@ def number_of(key: bytes) -> int:
 
 @dataclass(frozen=True)
 class KeyedRows(Generic[R]):
-    """Few rows, keyed by their own name."""
+    """A table of few rows, keyed by their names."""
 
     message: type[R]
     rows: Table
@@ -59,15 +59,15 @@ class KeyedRows(Generic[R]):
     def delete(self, transaction: WriteTransaction, name: str) -> None:
         transaction.delete(self.rows, name.encode())
 
-    def scan(self, transaction: ReadTransaction, beginning: str = "") -> Iterator[R]:
-        """Those whose names begin so."""
-        for _, stored in transaction.scan(self.rows, beginning.encode()):
+    def scan(self, transaction: ReadTransaction, prefix: str = "") -> Iterator[R]:
+        """Yield the rows whose names start with `prefix`."""
+        for _, stored in transaction.scan(self.rows, prefix.encode()):
             yield self.message.FromString(stored)
 
 
 @dataclass(frozen=True)
 class NumberedRows(Generic[R]):
-    """Many rows, keyed by a number in order of creation, found by guid."""
+    """A table of many rows, keyed by a number in order of creation, with an index by guid."""
 
     message: type[R]
     rows: Table
@@ -86,14 +86,14 @@ class NumberedRows(Generic[R]):
         return None if stored is None else self.message.FromString(stored)
 
     def insert(self, transaction: WriteTransaction, number: int, guid: str, row: R) -> bytes:
-        """`number` is greater than every one that was handed out before."""
+        """Insert a row, and return its key. `number` must be greater than all earlier ones."""
         key = number_key(number)
         transaction.put(self.rows, key, row.SerializeToString(deterministic=True), append=True)
         transaction.put(self.numbers, guid.encode(), key)
         return key
 
     def update(self, transaction: WriteTransaction, guid: str, row: R) -> bytes:
-        """The row is there already. Returns its number."""
+        """Replace an existing row, and return its number."""
         number = self.number(transaction, guid)
         if number is None:
             raise ValueError(f"cannot update row {guid!r}: it does not exist")
@@ -101,7 +101,7 @@ class NumberedRows(Generic[R]):
         return number
 
     def put(self, transaction: WriteTransaction, number: bytes, row: R) -> None:
-        """The row with this number is this one from now on."""
+        """Write the row with this number."""
         transaction.put(self.rows, number, row.SerializeToString(deterministic=True))
 
     def delete(self, transaction: WriteTransaction, guid: str) -> bytes | None:
@@ -112,16 +112,16 @@ class NumberedRows(Generic[R]):
         return number
 
     def scan(self, transaction: ReadTransaction, after: bytes = b"") -> Iterator[tuple[bytes, R]]:
-        """Rows in order of creation, those behind `after`."""
+        """Yield the rows in order of creation, starting after the number `after`."""
         start = after + b"\0" if after else None
         for number, stored in transaction.scan(self.rows, start=start):
             yield number, self.message.FromString(stored)
 
     def scan_for(self, transaction: ReadTransaction, words: Sequence[bytes]) -> Iterator[R | None]:
-        """As `scan`; None for each row in whose bytes one of the words is nowhere.
+        """Yield each row that contains all these byte strings, and None for every other row.
 
-        A stored row holds its strings as they are, so one that has a field with this value has its
-        bytes; and to look for bytes costs a small part of what parsing a row does.
+        An encoded row holds its strings verbatim, so a row with a matching field is never missed.
+        Searching the bytes is much faster than parsing the row.
         """
         for _, stored in transaction.scan(self.rows):
             is_candidate = all(word in stored for word in words)
@@ -138,8 +138,8 @@ class Tables:
     tasks: NumberedRows[Task]
     task_definitions: Table  # number -> definition; an element of an array has none
     array_outcomes: Table  # see store/arrays.py
-    tombstones: Table  # guid of a deleted task -> until when it is reserved
-    tombstones_by_end: Table  # until when, guid -> nothing
+    tombstones: Table  # guid of a deleted task -> end of its reservation
+    tombstones_by_end: Table  # end of the reservation, guid -> nothing
     task_schedules: KeyedRows[TaskSchedule]
     schedule_definitions: Table  # name -> definition without its task
     schedule_task_definitions: Table  # name -> definition of its tasks, without a guid
@@ -161,7 +161,7 @@ class Tables:
     changes: Table  # revision, ordinal -> change
     audits: Table  # revision -> who changed what (store/audits.py)
     counters: Table
-    comparisons: Table  # index of the log -> hash of the state
+    comparisons: Table  # log index -> state hash
 
     @staticmethod
     def open(environment: Environment) -> "Tables":
@@ -220,5 +220,5 @@ class Tables:
 
 
 def route_key(claim: str) -> bytes:
-    """Keys are not encrypted, and a host name is nobody's business."""
+    """Hash a route, because keys are not encrypted and host names can be confidential."""
     return hashlib.blake2b(claim.encode(), digest_size=16).digest()

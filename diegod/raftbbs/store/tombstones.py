@@ -11,12 +11,12 @@ from diegod.raftbbs.store.environment import ReadTransaction, WriteTransaction
 from diegod.raftbbs.store.tables import Tables
 
 _END = struct.Struct(">Q")
-#: Each time that one is added: more than one, so that they become fewer.
+#: Each deletion removes up to this many expired reservations: more than one, so a backlog shrinks.
 PRUNED_AT_ONCE = 8
 
 
 def read(tables: Tables, transaction: ReadTransaction, guid: str) -> int | None:
-    """Until when it is kept; None: it is not."""
+    """Return when the guid's reservation ends, or None if there is none."""
     stored = transaction.get(tables.tombstones, guid.encode()) if guid else None
     return None if stored is None else int(_END.unpack(stored)[0])
 
@@ -28,7 +28,7 @@ def write(tables: Tables, transaction: WriteTransaction, guid: str, end_ns: int)
 
 
 def remove(tables: Tables, transaction: WriteTransaction, guid: str) -> bool:
-    """Whether there was one."""
+    """Remove a reservation. Return whether it existed."""
     end_ns = read(tables, transaction, guid)
     if end_ns is None:
         return False
@@ -38,9 +38,9 @@ def remove(tables: Tables, transaction: WriteTransaction, guid: str) -> bool:
 
 
 def prune(tables: Tables, transaction: WriteTransaction, now_ns: int) -> list[str]:
-    """Remove some of those whose time is over; their guids."""
-    over = transaction.scan(tables.tombstones_by_end, stop=_END.pack(now_ns + 1))
-    guids = [key[_END.size :].decode() for key, _ in islice(over, PRUNED_AT_ONCE)]
+    """Remove a few expired reservations, and return their guids."""
+    expired = transaction.scan(tables.tombstones_by_end, stop=_END.pack(now_ns + 1))
+    guids = [key[_END.size :].decode() for key, _ in islice(expired, PRUNED_AT_ONCE)]
     for guid in guids:
         remove(tables, transaction, guid)
     return guids

@@ -22,40 +22,40 @@ _TASK_STATES = {number: name for name, number in Task.State.items()}
 
 
 def transition_of(row: Row, verb: Change.Verb.ValueType, at: Timestamp) -> Transition:
-    """The version of a row that came to be at this time, or what was removed then."""
-    said, line = row.provenance, Transition()  # field by field: quicker than by keywords
-    line.revision, line.verb, line.by, line.cause = said.revision, verb, said.by, said.cause
+    """Return the story line for a row that was created, changed or removed at this time."""
+    source, line = row.provenance, Transition()  # setting fields is faster than passing keywords
+    line.revision, line.verb, line.by, line.cause = source.revision, verb, source.by, source.cause
     line.at.CopyFrom(at)
     match row:
         case Task():
-            _of_task(row, line)
+            _describe_task(row, line)
         case DesiredLrp():
-            _of_desired(row, line)
+            _describe_desired(row, line)
         case ActualLrp():
-            _of_actual(row, line)
+            _describe_actual(row, line)
         case Cell():
-            _of_cell(row, line)
+            _describe_cell(row, line)
         case TaskSchedule():
-            _of_schedule(row, line)
+            _describe_schedule(row, line)
     return line
 
 
-def _of_task(task: Task, line: Transition) -> None:
+def _describe_task(task: Task, line: Transition) -> None:
     line.state = _TASK_STATES[task.state]
     line.cell_id = task.cell_id or task.placed_cell_id
     line.attempt = task.attempt
     if task.state == Task.PENDING:
         line.detail = task.placement_error or task.rejection_reason
     else:
-        line.detail = task.failure_reason or _unheard(task)
+        line.detail = task.failure_reason or _callback_error(task)
 
 
-def _unheard(task: Task) -> str:
-    is_unheard = task.HasField("callback") and not task.callback.delivered
-    return task.callback.last_error if is_unheard else ""
+def _callback_error(task: Task) -> str:
+    is_undelivered = task.HasField("callback") and not task.callback.delivered
+    return task.callback.last_error if is_undelivered else ""
 
 
-def _of_desired(desired: DesiredLrp, line: Transition) -> None:
+def _describe_desired(desired: DesiredLrp, line: Transition) -> None:
     if desired.removing:
         line.state = stored_text.LRP_REMOVING
     elif desired.stopped:
@@ -65,17 +65,17 @@ def _of_desired(desired: DesiredLrp, line: Transition) -> None:
     line.detail = stored_text.lrp_detail(desired.instances, desired.version, desired.rollout.reason)
 
 
-def _of_actual(row: ActualLrp, line: Transition) -> None:
+def _describe_actual(row: ActualLrp, line: Transition) -> None:
     presence = "" if row.presence == ActualLrp.ORDINARY else ActualLrp.Presence.Name(row.presence)
     line.state = f"{ActualLrp.State.Name(row.state)} {presence}".rstrip()
     if row.finished:
         line.state = stored_text.INSTANCE_FINISHED
     line.cell_id = row.cell_id or row.placed_cell_id or row.last_cell_id
     line.instance_guid = row.instance_guid
-    line.detail = _why(row)
+    line.detail = _instance_detail(row)
 
 
-def _why(row: ActualLrp) -> str:
+def _instance_detail(row: ActualLrp) -> str:
     if row.state == ActualLrp.UNCLAIMED:
         return row.placement_error
     if row.state == ActualLrp.CRASHED:
@@ -85,7 +85,7 @@ def _why(row: ActualLrp) -> str:
     return row.unhealthy_reason or row.unready_reason or row.health_reason
 
 
-def _of_cell(cell: Cell, line: Transition) -> None:
+def _describe_cell(cell: Cell, line: Transition) -> None:
     words = [Cell.State.Name(cell.state)]
     if cell.HasField("drain"):
         words.append(stored_text.CELL_DRAINING)
@@ -96,11 +96,11 @@ def _of_cell(cell: Cell, line: Transition) -> None:
     line.detail = stored_text.CELL_LOSS_ACCEPTED if cell.loss_accepted else cell.unhealthy_reason
 
 
-def _of_schedule(schedule: TaskSchedule, line: Transition) -> None:
+def _describe_schedule(schedule: TaskSchedule, line: Transition) -> None:
     line.state = stored_text.SCHEDULE_PAUSED if schedule.paused else stored_text.SCHEDULE_ACTIVE
     was_skipped = schedule.HasField("last_skipped_slot") and (
         schedule.last_skipped_slot == schedule.last_slot
     )
     was_retried = schedule.HasField("last_retried_at") and schedule.last_retried_at == line.at
-    is_made = was_retried or not was_skipped
-    line.detail = schedule.last_task_guid if is_made else schedule.last_skip_reason
+    has_task = was_retried or not was_skipped
+    line.detail = schedule.last_task_guid if has_task else schedule.last_skip_reason

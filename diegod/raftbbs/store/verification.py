@@ -55,13 +55,13 @@ from diegod.v1.record_pb2 import (
 _NUMBER_BYTES = 8
 
 
-class RowsDamaged(Exception):  # noqa: N818 - it says what was found
-    """Rows that no member of ours has left like this. Says which table is wrong."""
+class RowsDamaged(Exception):  # noqa: N818  # named for the condition
+    """The store's rows are invalid or inconsistent. The message names the table."""
 
 
 @dataclass(slots=True)
 class _Sum:
-    """An order-free digest of many byte strings: how many, and the sum of their hashes."""
+    """An order-independent digest of byte strings: their count and the sum of their hashes."""
 
     count: int = 0
     total: int = 0
@@ -72,9 +72,10 @@ class _Sum:
 
 
 def verify(environment: Environment, names: Sequence[str] = ()) -> int:
-    """How many values a store has, all of them right. Raises RowsDamaged.
+    """Verify a store, and return its number of values. Raises RowsDamaged.
 
-    `names` are all tables that the file has; of those that hold no rows only the envelopes count.
+    `names` lists all tables in the file. For those outside the state, only the envelopes are
+    checked.
     """
     tables = Tables.open(environment)
     named = [environment.table(name) for name in names]
@@ -86,7 +87,7 @@ def verify(environment: Environment, names: Sequence[str] = ()) -> int:
 
 
 class Verification:
-    """One pass over all tables, in one view of the store."""
+    """One pass over all tables, in a single read transaction."""
 
     def __init__(
         self,
@@ -94,7 +95,7 @@ class Verification:
         transaction: ReadTransaction,
         newest_changes: int | None = freshness.NEWEST,
     ) -> None:
-        """`newest_changes`: how many of them the rows are held against; None: all."""
+        """Prepare to compare the rows with the last `newest_changes` changes, or all if None."""
         self._tables = tables
         self._newest_changes = newest_changes
         self._transaction = transaction
@@ -104,34 +105,34 @@ class Verification:
         self.values = 0
 
     def problems(self, named: Iterable[Table] = ()) -> Iterator[str]:
-        """The first thing that is wrong in each part; what is behind it is not read.
+        """Yield the first problem in each part, and skip the rest of that part.
 
-        Of the tables that are named and hold no rows, that each value can be opened is all.
+        For the `named` tables that no part reads, check only that each value can be unwrapped.
         """
         for part in self._parts():
             yield from self._first_problem(part)
         for table in named:
             if table.name not in self._read:
-                yield from self._first_problem(partial(self._open_values, table))
+                yield from self._first_problem(partial(self._unwrap_values, table))
 
     def _parts(self) -> Sequence[Callable[[], None]]:
         tables = self._tables
         return (
             self._read_counters,
-            self._tasks,
-            self._tombstones,
-            self._schedules,
-            self._desired_lrps,
-            self._actual_lrps,
-            self._lrp_versions,
-            *(partial(self._keyed, rows, key_of) for rows in tables.plain.values()),
-            self._removed_cells,
-            self._claims,
-            self._requests,
-            self._changes,
-            self._latest,
-            self._stories,
-            self._comparisons,
+            self._check_tasks,
+            self._check_tombstones,
+            self._check_schedules,
+            self._check_desired_lrps,
+            self._check_actual_lrps,
+            self._check_lrp_versions,
+            *(partial(self._check_keyed, rows, key_of) for rows in tables.plain.values()),
+            self._check_removed_cells,
+            self._check_claims,
+            self._check_requests,
+            self._check_changes,
+            self._check_freshness,
+            self._check_stories,
+            self._check_comparisons,
         )
 
     def _first_problem(self, part: Callable[[], None]) -> Iterator[str]:
@@ -151,20 +152,20 @@ class Verification:
             "has a compacted revision above the current revision",
         )
 
-    def _open_values(self, table: Table) -> None:
+    def _unwrap_values(self, table: Table) -> None:
         deque(self._scan(table), maxlen=0)
 
-    def _tasks(self) -> None:
+    def _check_tasks(self) -> None:
         tables, numbers = self._tables, _Sum()
         outcomes = OutcomeCheck(tables, self._transaction)
 
-        def look(number: bytes, row: Task) -> str:
+        def visit(number: bytes, row: Task) -> str:
             if not row.HasField("element"):
                 numbers.add(number)
             _require(outcomes.matches_row(row), tables.array_outcomes, "does not match the tasks")
             return row.task_guid
 
-        self._numbered(tables.tasks, look)
+        self._check_numbered(tables.tasks, visit)
         definitions = _Sum()
         for key, _ in self._scan(tables.task_definitions):
             definitions.add(key)
@@ -172,8 +173,8 @@ class Verification:
         matches = outcomes.matches_chunks(self._scan(tables.array_outcomes))
         _require(matches, tables.array_outcomes, "does not match the arrays")
 
-    def _tombstones(self) -> None:
-        """By guid and by end they are the same ones."""
+    def _check_tombstones(self) -> None:
+        """Check that the index by guid and the index by expiry list the same reservations."""
         tables, by_guid, by_end = self._tables, _Sum(), _Sum()
         for guid, stored in self._scan(tables.tombstones):
             by_guid.add(tombstones.key_by_end(number_of(stored), guid))
@@ -181,7 +182,7 @@ class Verification:
             by_end.add(key)
         _require(by_guid == by_end, tables.tombstones_by_end, "does not match the reserved guids")
 
-    def _requests(self) -> None:
+    def _check_requests(self) -> None:
         tables, expected, found = self._tables, _Sum(), _Sum()
         for key, stored in self._scan(tables.requests):
             expected.add(recent_requests.expiry_key(key, RecentRequest.FromString(stored)))
@@ -189,35 +190,38 @@ class Verification:
             found.add(key)
         _require(found == expected, tables.requests_by_expiry, "does not match the requests")
 
-    def _schedules(self) -> None:
-        """Each has its definition and that of its tasks, and nothing else has one."""
+    def _check_schedules(self) -> None:
+        """Check that each schedule has both its definitions, and that no definition is orphaned."""
         tables, names = self._tables, _Sum()
 
         def name_of(schedule: TaskSchedule) -> str:
             names.add(schedule.name.encode())
             return schedule.name
 
-        self._keyed(tables.task_schedules, name_of)
+        self._check_keyed(tables.task_schedules, name_of)
         for table in (tables.schedule_definitions, tables.schedule_task_definitions):
             found = _Sum()
             for key, _ in self._scan(table):
                 found.add(key)
             _require(found == names, table, "does not match the schedules")
 
-    def _stories(self) -> None:
+    def _check_stories(self) -> None:
         stories, newest = self._tables.stories, self._counters.revision
         for _, stored in self._scan(stories):
             line = Transition.FromString(stored)
             _require(line.revision <= newest, stories, "has an entry with a future revision")
 
-    def _desired_lrps(self) -> None:
-        """Each has the definition that it runs; definitions lie in the order of their LRPs."""
+    def _check_desired_lrps(self) -> None:
+        """Check each LRP's definitions, version, address and routes.
+
+        The definitions are sorted like their LRPs, so both tables are scanned in step.
+        """
         tables, transaction = self._tables, self._transaction
         addresses, routes = _Sum(), _Sum()
         definitions = self._scan(tables.lrp_definitions)
         following = next(definitions, (b"", b""))[0]
 
-        def look(number: bytes, row: DesiredLrp) -> str:
+        def visit(number: bytes, row: DesiredLrp) -> str:
             nonlocal following
             if row.virtual_address:
                 addresses.add(f"{row.virtual_address} {row.process_guid}".encode())
@@ -245,7 +249,7 @@ class Verification:
             )
             return row.process_guid
 
-        self._numbered(tables.desired_lrps, look)
+        self._check_numbered(tables.desired_lrps, visit)
         _require(not following, tables.lrp_definitions, "has an entry that belongs to no LRP")
         found = _Sum()
         for address, guid in self._scan(tables.virtual_addresses):
@@ -256,7 +260,7 @@ class Verification:
             found.add(key + guid)
         _require(found == routes, tables.routes, "does not match the LRPs")
 
-    def _claims(self) -> None:
+    def _check_claims(self) -> None:
         tables, expected, found = self._tables, _Sum(), _Sum()
         if self._counters.cluster_format >= FORMAT_4:
             for key in claim_index.expected_keys(tables, self._transaction):
@@ -265,68 +269,67 @@ class Verification:
             found.add(key)
         _require(found == expected, tables.claims, "does not match the LRPs, tasks and domains")
 
-    def _lrp_versions(self) -> None:
-        """Of each LRP the last ones up to its present one, each with its definition.
+    def _check_lrp_versions(self) -> None:
+        """Check that each LRP has its recent versions in sequence, each with its definition.
 
-        Before them there may be an older one: that which a failed update would go back to.
+        One older version may precede them: the one that a failed update would roll back to.
         """
         tables, transaction = self._tables, self._transaction
-        number, following, present, stable = b"", 0, 0, 0
+        number, following, latest, stable = b"", 0, 0, 0
         for key, stored in self._scan(tables.lrp_versions):
             if key[:_NUMBER_BYTES] != number:
                 _require(
-                    following == present,
+                    following == latest,
                     tables.lrp_versions,
                     "is missing the latest version of an LRP",
                 )
                 number = key[:_NUMBER_BYTES]
-                present, following, stable = self._kept_versions(number)
+                latest, following, stable = self._kept_versions(number)
             version = LrpVersion.FromString(stored)
             if stable == version.definition_revision and version.version <= following:
-                stable, its_number = 0, version.version
+                stable, expected = 0, version.version
             else:
-                following = its_number = following + 1
-            in_order = version_key(number, its_number) == key and version.version == its_number
+                following = expected = following + 1
+            in_order = version_key(number, expected) == key and version.version == expected
             _require(in_order, tables.lrp_versions, "has a version that is out of sequence")
             definition = number + number_key(version.definition_revision)
             is_kept = transaction.get(tables.lrp_definitions, definition) is not None
             _require(is_kept, tables.lrp_versions, "refers to a missing definition")
         _require(
-            following == present, tables.lrp_versions, "is missing the latest version of an LRP"
+            following == latest, tables.lrp_versions, "is missing the latest version of an LRP"
         )
 
     def _kept_versions(self, number: bytes) -> tuple[int, int, int]:
-        """The present version of an LRP, the one before the oldest of the last ones that are kept,
-        and the definition to go back to."""
+        """Return an LRP's current version, the last dropped version, and the stable definition."""
         row = self._tables.desired_lrps.at(self._transaction, number)
         _require(row is not None, self._tables.lrp_versions, "has an entry that belongs to no LRP")
-        present = row.version if row is not None else 0
+        latest = row.version if row is not None else 0
         stable = row.rollout.stable_definition_revision if row is not None else 0
-        return present, max(0, present - VERSIONS_KEPT), stable
+        return latest, max(0, latest - VERSIONS_KEPT), stable
 
-    def _removed_cells(self) -> None:
+    def _check_removed_cells(self) -> None:
         for _, stored in self._scan(self._tables.removed_cells):
             number_of(stored)
 
-    def _actual_lrps(self) -> None:
+    def _check_actual_lrps(self) -> None:
         tables, expected = self._tables, _Sum()
 
-        def look(number: bytes, row: ActualLrp) -> str:
+        def visit(number: bytes, row: ActualLrp) -> str:
             expected.add(process_key(row, number))
             return row.instance_guid
 
-        self._numbered(tables.actual_lrps, look)
+        self._check_numbered(tables.actual_lrps, visit)
         found = _Sum()
         for key, _ in self._scan(tables.instances_of_process):
             found.add(key)
         _require(found == expected, tables.instances_of_process, "does not match the instances")
 
-    def _numbered(self, rows: NumberedRows[R], look: Callable[[bytes, R], str]) -> None:
-        """Rows and the table of their guids lead to one another. `look` gives a row's guid."""
+    def _check_numbered(self, rows: NumberedRows[R], visit: Callable[[bytes, R], str]) -> None:
+        """Check that the rows match their guid index. `visit` returns a row's guid."""
         by_number, by_guid, parse = _Sum(), _Sum(), rows.message.FromString
         number = b""
         for number, stored in self._scan(rows.rows):
-            by_number.add(number + look(number, parse(stored)).encode())
+            by_number.add(number + visit(number, parse(stored)).encode())
         for guid, stored in self._scan(rows.numbers):
             by_guid.add(stored + guid)
         _require(by_number == by_guid, rows.numbers, f"does not match the table {rows.rows.name}")
@@ -337,13 +340,13 @@ class Verification:
             "has a row number above the last assigned one",
         )
 
-    def _keyed(self, rows: KeyedRows[R], name_of: Callable[[R], str]) -> None:
+    def _check_keyed(self, rows: KeyedRows[R], name_of: Callable[[R], str]) -> None:
         for key, stored in self._scan(rows.rows):
             row = rows.message.FromString(stored)
             _require(name_of(row).encode() == key, rows.rows, "has a row under the wrong key")
 
-    def _changes(self) -> None:
-        """They are as many as is said, and none is of a revision that has not been, or is gone."""
+    def _check_changes(self) -> None:
+        """Check the number of changes, and that none has a future or compacted revision."""
         changes, counters = self._tables.changes, self._counters
         first = self._transaction.first_key(changes)
         is_kept = first is None or number_of(first) > counters.compacted
@@ -359,12 +362,12 @@ class Verification:
         is_known = not key or number_of(key) <= counters.revision
         _require(is_known, changes, "is ahead of the counters")
 
-    def _latest(self) -> None:
+    def _check_freshness(self) -> None:
         found = freshness.outdated_row(self._tables, self._transaction, self._newest_changes)
         if found:
             raise RowsDamaged(found)
 
-    def _comparisons(self) -> None:
+    def _check_comparisons(self) -> None:
         for _, stored in self._scan(self._tables.comparisons):
             _require(len(stored) == HASH_BYTES, self._tables.comparisons, "has an invalid hash")
 
@@ -375,6 +378,6 @@ class Verification:
         return self._transaction.whole(table)
 
 
-def _require(right: bool, table: Table, what: str) -> None:
-    if not right:
-        raise RowsDamaged(f"the table {table.name} {what}")
+def _require(condition: bool, table: Table, problem: str) -> None:
+    if not condition:
+        raise RowsDamaged(f"the table {table.name} {problem}")

@@ -21,7 +21,7 @@ def version_key(number: bytes, version: int) -> bytes:
 
 
 def read(tables: Tables, transaction: ReadTransaction, number: bytes) -> Sequence[LrpVersion]:
-    """The oldest first."""
+    """Return an LRP's versions, oldest first."""
     stored = transaction.scan(tables.lrp_versions, number)
     return [LrpVersion.FromString(each) for _, each in stored]
 
@@ -33,23 +33,23 @@ def write(
     row: DesiredLrp,
     versions: Sequence[LrpVersion],
 ) -> None:
-    """Write what is new or changed of its history; of the rest the oldest goes.
+    """Write an LRP's new or changed versions, and delete those beyond the limit.
 
-    But for the one that a failed update would go back to, however long ago it was.
+    The version that a failed update would roll back to is retained, however old it is.
     """
     for each in versions:
         key = version_key(number, each.version)
         transaction.put(tables.lrp_versions, key, each.SerializeToString(deterministic=True))
     first = version_key(number, max(0, row.version - VERSIONS_KEPT + 1))
     old = list(transaction.scan(tables.lrp_versions, start=number, stop=first))
-    way_back = _way_back(old, row.rollout.stable_definition_revision)
+    rollback_key = _rollback_key(old, row.rollout.stable_definition_revision)
     for key, _ in old:
-        if key != way_back:
+        if key != rollback_key:
             transaction.delete(tables.lrp_versions, key)
 
 
-def _way_back(old: Sequence[tuple[bytes, bytes]], stable: int) -> bytes:
-    """The key of the latest of them that has the stable definition; empty: none has."""
+def _rollback_key(old: Sequence[tuple[bytes, bytes]], stable: int) -> bytes:
+    """Return the key of the latest of these versions that has the stable definition, or b""."""
     for key, stored in reversed(old):
         if stable and LrpVersion.FromString(stored).definition_revision == stable:
             return key
@@ -63,7 +63,7 @@ def drop_unused_definitions(
     row: DesiredLrp,
     instances: Iterable[ActualLrp],
 ) -> None:
-    """`instances` is not looked at where no definition could go: there may be thousands."""
+    """Delete unused definitions. Read `instances` only if necessary: there may be thousands."""
     kept = {row.definition_revision, row.rollout.stable_definition_revision}
     kept.add(row.waiting.definition_revision)
     kept.update(each.definition_revision for each in read(tables, transaction, number))
@@ -76,7 +76,7 @@ def drop_unused_definitions(
 
 
 def delete(tables: Tables, transaction: WriteTransaction, number: bytes) -> None:
-    """The LRP is gone, and with it all that it could go back to."""
+    """Delete all versions and definitions of a removed LRP."""
     for key, _ in list(transaction.scan(tables.lrp_versions, number)):
         transaction.delete(tables.lrp_versions, key)
     for key in list(_definitions(tables, transaction, number)):

@@ -1,9 +1,9 @@
-"""A member started on damaged copies of its store, one after another: what it says to each.
+"""Starts a member on damaged copies of its store, and prints the result of each start.
 
-A program of its own, since a damaged store may end the process that opens it. The first line on
-stdin is the folder of the store as it was; each further one is a flip, `OFFSET MASK`. For each a
-line of JSON is printed: what the start came to, and a digest of everything that the member then
-answered. It opens and starts as a role does; only the network is left out.
+This is a separate process, because a damaged store may crash the process that opens it. The first
+line on stdin is the directory of the intact store. Each further line is a flip, `OFFSET MASK`. For
+each flip it prints one line of JSON: the error, or a digest of everything that the member serves.
+The store is opened as in a real role, but without the network.
 """
 
 import hashlib
@@ -39,43 +39,45 @@ def main() -> None:
             print(json.dumps(_start(pristine, Path(scratch) / "store", offset, mask)), flush=True)
 
 
-def _start(pristine: Path, folder: Path, offset: int, mask: int) -> dict[str, str]:
-    shutil.rmtree(folder, ignore_errors=True)
-    shutil.copytree(pristine, folder)
-    with (folder / DATA_FILE).open("r+b") as file:
+def _start(pristine: Path, directory: Path, offset: int, mask: int) -> dict[str, str]:
+    shutil.rmtree(directory, ignore_errors=True)
+    shutil.copytree(pristine, directory)
+    with (directory / DATA_FILE).open("r+b") as file:
         file.seek(offset)
         [byte] = file.read(1)
         file.seek(offset)
         file.write(bytes([byte ^ mask]))
     try:
-        environment, birth = open_verified(folder, member_id="m1")
-    except (StoreRefused, StoreFailed) as refusal:
-        return {"refused": str(refusal)}
+        environment, store_identity = open_verified(directory, member_id="m1")
+    except (StoreRefused, StoreFailed) as error:
+        return {"refused": str(error)}
     try:
-        return {"answers": _answers(environment, birth)}
+        return {"answers": _digest_answers(environment, store_identity)}
     except Fatal as error:
         return {"refused": str(error)}
     finally:
         environment.close()
 
 
-def _answers(environment: Environment, birth: StoreIdentity) -> str:
-    """A digest of all that the member says once it leads."""
+def _digest_answers(environment: Environment, store_identity: StoreIdentity) -> str:
+    """Return a digest of everything that the member serves once it is the leader."""
     tables = Tables.open(environment)
     replica = Replica(tables)
-    engine = Engine(environment, birth, replica.apply_entry, SeededIds(1), 0.0, state=replica)
+    engine = Engine(
+        environment, store_identity, replica.apply_entry, SeededIds(1), 0.0, state=replica
+    )
     for step in range(STEPS_MAX):
         engine.step([], [], [], step / 10)
     digest = hashlib.blake2b(repr(engine.leadership()).encode())
     with environment.begin_read() as transaction:
-        for answer in _said(StateView(tables, transaction)):
+        for answer in _read_everything(StateView(tables, transaction)):
             digest.update(json.dumps(answer, sort_keys=True).encode())
     engine.close()
     return digest.hexdigest()
 
 
-def _said(state: StateView) -> Iterator[object]:
-    """Every row in a list, by its name, and what belongs to it; the counters; the history."""
+def _read_everything(state: StateView) -> Iterator[object]:
+    """Yield each row (by scan and by name) with its related data, the counters and the history."""
     tables, transaction = state.tables, state.transaction
     yield repr(state.counters())
     for _, task in tables.tasks.scan(transaction):

@@ -1,4 +1,4 @@
-"""Encryption keys for tests, made of their names."""
+"""Encryption keys for tests, derived from their names."""
 
 import hashlib
 
@@ -6,11 +6,11 @@ from diegod.security.at_rest import Keyring, MasterKey
 
 
 def ring(active: str, *others: str) -> Keyring:
-    """A keyring with these keys at hand; "" as the active one encrypts nothing."""
+    """Return a keyring with these keys. An empty `active` disables encryption."""
     names = [name for name in (active, *others) if name]
     return Keyring(active, {name: key(name) for name in names})
 
 
 def key(name: str, secret_of: str = "") -> MasterKey:
-    """The key of this name; with the bytes of another one if that is said."""
+    """Return the key with this name. Its bytes are derived from `secret_of`, if that is given."""
     return MasterKey(name, hashlib.sha256((secret_of or name).encode()).digest())

@@ -1,6 +1,6 @@
-"""Everything that a store holds, as text: what a release said of its store, a later one says, too.
+"""Dumps a store's contents as JSON, to check that later releases read the same data.
 
-Each release in `tests/releases` ran this on its own store, to write its `told.jsonl.gz`.
+Each release in `tests/releases` ran this on its own store, to write its `dump_store.jsonl.gz`.
 """
 
 from collections.abc import Iterator
@@ -18,11 +18,11 @@ from diegod.v1.imported_image_pb2 import ImportedImage
 from diegod.v1.record_pb2 import Cell, Domain, Lock, Volume
 from diegod.v1.user_pb2 import User
 
-Told = dict[str, Any]
+Line = dict[str, Any]
 
 
-def told(tables: Tables, transaction: ReadTransaction) -> Iterator[Told]:
-    """One line a record: its kind, its row, and what belongs to it."""
+def dump_store(tables: Tables, transaction: ReadTransaction) -> Iterator[Line]:
+    """Yield one line for each record: its kind, its row, and its related data."""
     state = StateView(tables, transaction)
     counters = state.counters()
     yield {"kind": "counters", "revision": counters.revision, "at_ns": counters.at_ns}
@@ -31,9 +31,9 @@ def told(tables: Tables, transaction: ReadTransaction) -> Iterator[Told]:
         yield _line("task", task, definition=_form(definition), story=_story(state, task))
     for schedule in tables.task_schedules.scan(transaction):
         name = schedule.name
-        whole = TaskScheduleDefinition.FromString(state.schedule_definition(name) or b"")
-        made = TaskDefinition.FromString(state.schedule_task_definition(name) or b"")
-        yield _line("schedule", schedule, definition=_form(whole), task_definition=_form(made))
+        own = TaskScheduleDefinition.FromString(state.schedule_definition(name) or b"")
+        of_tasks = TaskDefinition.FromString(state.schedule_task_definition(name) or b"")
+        yield _line("schedule", schedule, definition=_form(own), task_definition=_form(of_tasks))
     for _, desired in tables.desired_lrps.scan(transaction):
         guid = desired.process_guid
         versions = state.lrp_versions(guid)
@@ -73,13 +73,13 @@ def told(tables: Tables, transaction: ReadTransaction) -> Iterator[Told]:
         yield {"kind": "tombstone", "guid": guid.decode(), "end_ns": state.tombstone(guid.decode())}
 
 
-def _line(kind: str, row: Message, **more: Any) -> Told:
+def _line(kind: str, row: Message, **more: Any) -> Line:
     return {"kind": kind, "row": _form(row), **more}
 
 
-def _form(message: Message) -> Told:
+def _form(message: Message) -> Line:
     return MessageToDict(message, preserving_proto_field_name=True)
 
 
-def _story(state: StateView, row: Any) -> list[Told]:
+def _story(state: StateView, row: Any) -> list[Line]:
     return [_form(each) for each in state.story(row)]

@@ -1,4 +1,4 @@
-"""Stores with all kinds of rows, as a member that is stopped has left them on its disk."""
+"""Builds stores with all kinds of rows, as a stopped member leaves them on disk."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,17 +18,19 @@ BIRTH = StoreIdentity("cluster-id", "test", "m1", "store-1", (Voter("m1", "m1:88
 _LOCK = "brain"
 
 
-def write_store(folder: Path, lrps: int = 120) -> None:
-    """The store of a cluster's only member, written by its engine: rows that came, changed, went.
+def write_store(directory: Path, lrps: int = 120) -> None:
+    """Write the store of a single member, in which rows were created, changed and removed.
 
-    Several hundred pages: branches, big values, free pages, and each table with something in it.
+    It has several hundred pages, including branches, big values and free pages. No table is empty.
     """
-    identity.create(folder, BIRTH, durable=False)
-    environment, birth = identity.load(folder, durable=False, map_size=MAP_SIZE)
+    identity.create(directory, BIRTH, durable=False)
+    environment, store_identity = identity.load(directory, durable=False, map_size=MAP_SIZE)
     replica = Replica(Tables.open(environment))
-    engine = Engine(environment, birth, replica.apply_entry, SeededIds(1), 0.0, state=replica)
+    engine = Engine(
+        environment, store_identity, replica.apply_entry, SeededIds(1), 0.0, state=replica
+    )
     now = 1.0
-    for number, commands in enumerate(_story(lrps), 1):
+    for number, commands in enumerate(_entries(lrps), 1):
         proposals = [Proposal(number, _entry(*commands))] if commands else []
         before = engine.leadership().applied_index
         engine.step([], proposals, [], now)
@@ -43,18 +45,18 @@ def _entry(*commands: c.Command) -> bytes:
     return c.Batch(at_ns=1_800_000_000 * 10**9, commands=commands).SerializeToString()
 
 
-def _story(lrps: int) -> Iterator[list[c.Command]]:
-    """One entry after another; an empty one is a step without a proposal, to be elected in."""
+def _entries(lrps: int) -> Iterator[list[c.Command]]:
+    """Yield the commands of each log entry. An empty list is an idle step for the election."""
     yield []
     yield []
     yield [c.Command(by="bbs/m1", raise_format=c.RaiseFormat(cluster_format=2))]
     yield [c.Command(by="brain/b1", acquire_lock=c.AcquireLock(name=_LOCK))]  # revision 1: token
-    yield [_registered(f"c{number}") for number in range(3)]  # up to revision 4
+    yield [_register_cell(f"c{number}") for number in range(3)]  # up to revision 4
     yield [_domain("default"), _domain("other")]  # 6
     revision = 6
     for number in range(lrps):
         guid = f"lrp-{number:04}"
-        definition = guid.encode() * (20 if number % 10 else 800)  # some have pages of their own
+        definition = guid.encode() * (20 if number % 10 else 800)  # some need overflow pages
         lrp = DesiredLrp(process_guid=guid, domain="default", instances=2)
         desire = c.DesireLrp(desired_lrp=lrp, definition=definition)
         created = [
@@ -86,7 +88,7 @@ def _story(lrps: int) -> Iterator[list[c.Command]]:
     yield [c.Command(by="user/ann", desire_schedule=schedule)]
 
 
-def _registered(cell_id: str) -> c.Command:
+def _register_cell(cell_id: str) -> c.Command:
     row = Cell(cell_id=cell_id, zone="z1")
     return c.Command(by=f"cell/{cell_id}", register_cell=c.RegisterCell(cell=row))
 

@@ -9,14 +9,14 @@ wrap, unwrap = PLAIN_ENVELOPE.wrap, PLAIN_ENVELOPE.unwrap
 
 
 @pytest.mark.parametrize("payload", [b"", b"x", b"\x00" * 1000])
-def test_what_is_wrapped_comes_out(payload: bytes) -> None:
+def test_unwrap_returns_the_wrapped_payload(payload: bytes) -> None:
     stored = wrap(PLACE, payload)
     assert stored[:2] == b"\x02\x00"
     assert unwrap(PLACE, stored) == payload
 
 
 @pytest.mark.parametrize(
-    ("stored", "complaint"),
+    ("stored", "pattern"),
     [
         (b"", r"a value in task is too short \(0 bytes\): the store is damaged"),
         (b"\x02\x00xxx", r"is too short \(5 bytes\): the store is damaged"),
@@ -26,12 +26,12 @@ def test_what_is_wrapped_comes_out(payload: bytes) -> None:
         (b"\x02\x00xxxxx", "has a wrong checksum: the store is damaged"),
     ],
 )
-def test_anything_else_is_refused(stored: bytes, complaint: str) -> None:
-    with pytest.raises(EnvelopeError, match=complaint):
+def test_invalid_envelope_is_rejected_with_the_reason(stored: bytes, pattern: str) -> None:
+    with pytest.raises(EnvelopeError, match=pattern):
         unwrap(PLACE, stored)
 
 
-def test_every_flipped_bit_is_found() -> None:
+def test_every_flipped_bit_is_detected() -> None:
     stored = wrap(PLACE, b"a payload")
     for bit in range(8 * len(stored)):
         flipped = bytearray(stored)
@@ -41,6 +41,6 @@ def test_every_flipped_bit_is_found() -> None:
 
 
 @pytest.mark.parametrize("elsewhere", [b"task\x00kez", b"tasl\x00key", b"task\x00"])
-def test_a_value_belongs_to_its_place(elsewhere: bytes) -> None:
+def test_value_under_another_table_or_key_is_rejected(elsewhere: bytes) -> None:
     with pytest.raises(EnvelopeError, match="wrong checksum"):
         unwrap(elsewhere, wrap(PLACE, b"a payload"))

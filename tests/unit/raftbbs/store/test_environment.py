@@ -1,4 +1,4 @@
-"""Tables, transactions, and what a store that can't write says."""
+"""Tables, transactions, and the errors of a store that cannot write."""
 
 import os
 import subprocess
@@ -28,7 +28,7 @@ def fruits(environment: Environment) -> Table:
     return table
 
 
-def test_what_is_committed_is_there_after_a_restart(tmp_path: Path) -> None:
+def test_committed_data_survives_a_restart(tmp_path: Path) -> None:
     environment = Environment.open(tmp_path, create=True)
     table = environment.table("t")
     with environment.begin_write() as transaction:
@@ -41,19 +41,19 @@ def test_what_is_committed_is_there_after_a_restart(tmp_path: Path) -> None:
     environment.close()
 
 
-def test_a_store_is_made_only_when_that_is_meant(tmp_path: Path) -> None:
+def test_opening_a_missing_store_fails_without_creating_files(tmp_path: Path) -> None:
     with pytest.raises(StoreMissing, match="no store found in"):
         Environment.open(tmp_path)
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_store_is_its_owners_alone(tmp_path: Path) -> None:
+def test_store_is_accessible_only_to_its_owner(tmp_path: Path) -> None:
     Environment.open(tmp_path / "new" / "store", create=True).close()
     assert (tmp_path / "new" / "store").stat().st_mode & 0o077 == 0
     assert (tmp_path / "new" / "store" / "data.mdb").stat().st_mode & 0o077 == 0
 
 
-def test_a_store_takes_disk_only_as_it_is_used(tmp_path: Path) -> None:
+def test_store_file_grows_only_as_data_is_written(tmp_path: Path) -> None:
     environment = Environment.open(tmp_path, create=True)
     used = environment.used_bytes()
     assert used < 1 << 20
@@ -65,7 +65,9 @@ def test_a_store_takes_disk_only_as_it_is_used(tmp_path: Path) -> None:
     environment.close()
 
 
-def test_a_view_stays_as_it_was(environment: Environment, fruits: Table) -> None:
+def test_read_transaction_does_not_see_later_writes(
+    environment: Environment, fruits: Table
+) -> None:
     with environment.begin_read() as view:
         with environment.begin_write() as transaction:
             transaction.put(fruits, b"apple", b"other")
@@ -78,11 +80,11 @@ def test_a_view_stays_as_it_was(environment: Environment, fruits: Table) -> None
         assert view.get(fruits, b"banana") is None
 
 
-def test_who_remembers_a_view_that_is_over_keeps_no_place_of_a_reader(
+def test_reference_to_a_closed_transaction_does_not_hold_a_reader_slot(
     environment: Environment, fruits: Table
 ) -> None:
     remembered = []
-    for _ in range(300):  # LMDB has room for 126
+    for _ in range(300):  # LMDB has 126 reader slots
         with environment.begin_read() as view:
             rows = view.scan(fruits)
             assert next(rows) == (b"apple", b"APPLE")
@@ -131,7 +133,7 @@ ALL = [b"apple", b"apricot", b"banana", b"cherry", b"\xff\xff", b"\xff\xffz"]
         ({"start": b"\xff\xffzz"}, []),
     ],
 )
-def test_a_scan_keeps_to_its_bounds_in_both_directions(
+def test_scan_respects_its_bounds_in_both_directions(
     environment: Environment, fruits: Table, bounds: dict[str, bytes], expected: list[bytes]
 ) -> None:
     with environment.begin_read() as view:
@@ -151,7 +153,7 @@ def test_an_empty_table_has_no_last_key(environment: Environment, fruits: Table)
         assert view.count(fruits) == 6
 
 
-def test_append_takes_only_a_greater_key(environment: Environment, fruits: Table) -> None:
+def test_append_requires_a_greater_key(environment: Environment, fruits: Table) -> None:
     with environment.begin_write() as transaction:
         transaction.put(fruits, b"\xff\xffzz", b"", append=True)
         with pytest.raises(ValueError, match="is not greater than the last key in fruits"):
@@ -159,7 +161,7 @@ def test_append_takes_only_a_greater_key(environment: Environment, fruits: Table
 
 
 @pytest.mark.parametrize("key", [b"", b"x" * 512])
-def test_a_key_that_lmdb_would_not_take_is_refused_before(
+def test_empty_or_oversized_key_is_rejected(
     environment: Environment, fruits: Table, key: bytes
 ) -> None:
     with environment.begin_write() as transaction:
@@ -173,7 +175,7 @@ def test_a_key_that_lmdb_would_not_take_is_refused_before(
         transaction.put(fruits, b"x" * 511, b"v")
 
 
-def test_a_full_map_is_a_failed_store(environment: Environment, fruits: Table) -> None:
+def test_full_map_raises_store_failed(environment: Environment, fruits: Table) -> None:
     def fill() -> None:
         with environment.begin_write() as transaction:
             for number in range(1000):
@@ -196,7 +198,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.mark.root
-def test_a_full_disk_is_a_failed_store_that_keeps_what_it_had(small_disk: Path) -> None:
+def test_full_disk_raises_store_failed_and_preserves_committed_data(small_disk: Path) -> None:
     environment = Environment.open(small_disk, create=True)
     table = environment.table("t")
     with environment.begin_write() as transaction:
@@ -216,7 +218,9 @@ def test_a_full_disk_is_a_failed_store_that_keeps_what_it_had(small_disk: Path) 
 
 @pytest.mark.root
 @pytest.mark.parametrize("free_pages", range(6))
-def test_a_full_disk_is_named_wherever_a_write_stops(small_disk: Path, free_pages: int) -> None:
+def test_full_disk_is_reported_even_after_a_partial_write(
+    small_disk: Path, free_pages: int
+) -> None:
     """LMDB reports ENOSPC only if a write stores nothing, and EIO if it stores a part."""
     with closing(Environment.open(small_disk, create=True)) as environment:
         table = environment.table("t")
@@ -228,19 +232,19 @@ def test_a_full_disk_is_named_wherever_a_write_stops(small_disk: Path, free_page
             transaction.commit()
 
 
-def test_a_file_that_is_no_store_is_a_failed_store(tmp_path: Path) -> None:
+def test_opening_an_invalid_file_raises_store_failed(tmp_path: Path) -> None:
     (tmp_path / "data.mdb").write_bytes(b"no" * 9000)
     with pytest.raises(StoreFailed, match="the store cannot open"):
         Environment.open(tmp_path)
 
 
-def test_a_failpoint_strikes_before_anything_is_durable(
+def test_failure_before_commit_leaves_the_store_unchanged(
     environment: Environment, fruits: Table
 ) -> None:
-    def strike() -> None:
+    def crash() -> None:
         raise ZeroDivisionError
 
-    environment.before_commit = strike
+    environment.before_commit = crash
     transaction = environment.begin_write()
     transaction.put(fruits, b"apple", b"other")
     with pytest.raises(ZeroDivisionError):
@@ -250,8 +254,7 @@ def test_a_failpoint_strikes_before_anything_is_durable(
         assert view.get(fruits, b"apple") == b"APPLE"
 
 
-def test_a_thread_does_not_wait_for_itself(environment: Environment) -> None:
-    """LMDB would, for ever."""
+def test_nested_write_in_one_thread_raises_instead_of_deadlocking(environment: Environment) -> None:
     for act in (environment.begin_write, lambda: environment.table("new")):
         with (
             environment.begin_write(),
@@ -261,13 +264,13 @@ def test_a_thread_does_not_wait_for_itself(environment: Environment) -> None:
     environment.table("new")
 
 
-def test_a_copy_has_what_was_committed(
+def test_copy_contains_the_committed_data(
     environment: Environment, fruits: Table, tmp_path: Path
 ) -> None:
-    folder = tmp_path / "copy"
-    folder.mkdir()
-    environment.copy(folder)
-    copy = Environment.open(folder)
+    directory = tmp_path / "copy"
+    directory.mkdir()
+    environment.copy(directory)
+    copy = Environment.open(directory)
     table = copy.table("fruits")
     with copy.begin_read() as view:
         assert view.count(table) == 6
@@ -287,8 +290,11 @@ def test_children_do_not_inherit_the_store(environment: Environment) -> None:
 
 @pytest.mark.parametrize("durable", [True, False])
 def test_a_durable_store_flushes_each_commit(tmp_path: Path, durable: bool) -> None:
-    """Data and meta pages both; and the file is never written through memory, where a crash of the
-    process would leave half of a transaction. Only simulation asks for less."""
+    """Both data and meta pages are flushed, except in simulations.
+
+    The file is never written through the memory map, where a crash of the process would leave a
+    partial transaction.
+    """
     environment = Environment.open(tmp_path, create=True, durable=durable)
     flags = environment._environment.flags()
     environment.close()
@@ -303,7 +309,7 @@ def fill(environment: Environment, table: Table) -> None:
             transaction.put(table, number.to_bytes(4, "big"), bytes(20_000))
 
 
-def test_a_store_that_reached_its_limit_can_be_opened_cleaned_up_and_enlarged(
+def test_full_store_can_be_opened_cleaned_up_and_enlarged(
     tmp_path: Path,
 ) -> None:
     size = 1 << 20
@@ -322,18 +328,18 @@ def test_a_store_that_reached_its_limit_can_be_opened_cleaned_up_and_enlarged(
         environment.close()
 
 
-def test_a_transaction_reads_what_it_has_written_since_it_last_read(tmp_path: Path) -> None:
+def test_writes_invalidate_the_read_cache_of_a_transaction(tmp_path: Path) -> None:
     environment = Environment.open(tmp_path, create=True, durable=False)
     table = environment.table("rows")
     with environment.begin_write() as transaction:
-        for take_away in (
+        for remove in (
             lambda: transaction.delete(table, b"a"),
             lambda: transaction.clear(table),
         ):
             for value in (b"1", b"2"):
                 transaction.put(table, b"a", value)
                 assert transaction.get(table, b"a") == value
-            take_away()
+            remove()
             assert transaction.get(table, b"a") is None
         for key in (b"a1", b"a2", b"c", b"\xff1"):
             transaction.put(table, key, b"")

@@ -1,9 +1,9 @@
-"""Every field that is stored, found by reflection, planted with a canary, and looked for on disk.
+"""Checks that encryption covers every stored field, by searching the file for canary values.
 
-Each text and each bytes field that a stored message can have, however deep, gets a message of its
-own with nothing in it but a canary (and a key). The log is written by the engine, rows, definitions
-and changes by the writer of the state. With encryption off every canary lies in the file; with
-encryption on none does, but for the few fields that are keys of the store.
+Reflection finds each string and bytes field of the stored messages, at any depth. Each field gets
+its own message, which contains only a canary and a key. The engine writes the log, and the state
+writer writes rows, definitions and changes. Without encryption, every canary appears in the file.
+With encryption, only those in the few key fields do.
 """
 
 import re
@@ -73,7 +73,7 @@ ROOTS: tuple[type[Message], ...] = (
     StoredRouter,
 )
 
-#: What a message is found by. Keys of the store can't be encrypted: it sorts by them.
+#: The fields that are used as keys. Keys cannot be encrypted, because the store sorts by them.
 KEYS = {
     "diegod.internal.v1.StoredRouter.node_id",
     "diegod.v1.Task.task_guid",
@@ -102,8 +102,8 @@ KEYS = {
     "diegod.v1.Credential.credential_id",
     "diegod.v1.RemovedMachine.node_id",
 }
-#: Messages of these files that are stored nowhere by themselves: what no command carries
-#: yet, and what lies in the bytes of another field, which is planted.
+#: Messages in these files that are never stored directly. Either no command carries them yet, or
+#: they are encoded in a bytes field that has its own canary.
 NEVER_STORED = {
     "diegod.internal.v1.EncodedSteps",  # in DesireSchedule.task_definition
     "diegod.internal.v1.Member",
@@ -112,7 +112,7 @@ NEVER_STORED = {
     "diegod.v1.VolumeDefinition",  # a document: its row is a Volume
     "diegod.v1.PeerProblem",  # only in the memory of the leader
     "diegod.v1.CellPort",  # only in the service feed
-    "diegod.v1.CellPublishedPort",  # the same
+    "diegod.v1.CellPublishedPort",  # only in the service feed
 }
 
 _TEXT = (FieldDescriptor.TYPE_STRING, FieldDescriptor.TYPE_BYTES)
@@ -120,7 +120,7 @@ _CANARY = re.compile(rb"canary-[0-9]{5}")
 
 
 def leaves(message: Descriptor, above: tuple[Descriptor, ...] = ()) -> Iterator[Path_]:
-    """The path to every text in a message; a message within itself is looked at once."""
+    """Yield the path to each string or bytes field. Recursive messages are visited once."""
     for field in message.fields:
         if field.message_type in (message, *above):
             continue
@@ -132,7 +132,7 @@ def leaves(message: Descriptor, above: tuple[Descriptor, ...] = ()) -> Iterator[
 
 
 def plant(message: Any, path: Path_, canary: str) -> None:
-    """Put a canary at the end of a path, and nothing beside it."""
+    """Set the field at the end of a path to a canary, and set nothing else."""
     field, *rest = path
     if field.message_type is None:
         value = canary.encode() if field.type == FieldDescriptor.TYPE_BYTES else canary
@@ -184,18 +184,18 @@ def all_planted() -> list[Planted]:
 PLANTED = all_planted()
 
 
-def write_log(made: Parts) -> None:
+def write_log(member: Parts) -> None:
     now = 1000.0
     for number, planted in enumerate(each for each in PLANTED if each.root is Batch):
         proposal = Proposal(number, planted.message.SerializeToString())
         now += 1.0
-        made.log.step([], [proposal], [], now)
-    made.log.step([], [], [], now + 1.0)
+        member.log.step([], [proposal], [], now)
+    member.log.step([], [], [], now + 1.0)
 
 
-def write_state(made: Parts) -> None:
-    with made.environment.begin_write() as transaction:
-        writer = StateWriter(made.tables, transaction, history_changes=10**6)
+def write_state(member: Parts) -> None:
+    with member.environment.begin_write() as transaction:
+        writer = StateWriter(member.tables, transaction, history_changes=10**6)
         revision = 10**6
         for planted in PLANTED:
             revision += 1
@@ -207,10 +207,10 @@ def write_state(made: Parts) -> None:
                 definition = planted.message.SerializeToString()
                 write(writer, row, Provenance(), revision, definition)
             elif planted.root is LrpVersion:
-                made_of = Provenance(revision=revision)
+                origin = Provenance(revision=revision)
                 lrp = DesiredLrp(process_guid=f"key-{revision}")
                 change = RowChange(Change.CREATED, lrp, b"", versions=(planted.message,))
-                writer.record([change], made_of)
+                writer.record([change], origin)
             elif planted.root is StoredLogin:
                 stored = planted.message
                 stored.login.host = stored.login.host or f"key-{revision}"
@@ -220,7 +220,8 @@ def write_state(made: Parts) -> None:
                 stored.token.token_id = stored.token.token_id or f"key-{revision}"
                 writer.keep_records([stored], revision)
             elif planted.root is StoredAuthority:
-                only = writer.authority() or StoredAuthority()  # there is one for all canaries
+                # all canaries share the single record
+                only = writer.authority() or StoredAuthority()
                 only.MergeFrom(planted.message)
                 writer.keep_records([only], revision)
             elif planted.root is StoredBackups:
@@ -252,15 +253,15 @@ def write_state(made: Parts) -> None:
                 writer.keep_records([removed], revision)
             elif planted.root is RecentRequest:
                 stored = planted.message.SerializeToString()
-                transaction.put(made.tables.requests, number_key(revision), stored)
+                transaction.put(member.tables.requests, number_key(revision), stored)
             elif planted.root is Change:
                 key = number_key(revision) + b"\0"
                 stored = planted.message.SerializeToString()
-                transaction.put(made.tables.changes, key, stored)
+                transaction.put(member.tables.changes, key, stored)
             elif planted.root is Transition:
                 key = b"t" + number_key(revision)
                 stored = planted.message.SerializeToString()
-                transaction.put(made.tables.stories, key, stored)
+                transaction.put(member.tables.stories, key, stored)
         writer.close(10**6)
 
 
@@ -271,32 +272,32 @@ def write(
     revision: int,
     definition: bytes | None = None,
 ) -> None:
-    """A row as a command leaves it, under a key of its own where its key is no canary."""
+    """Write a row as a command would. Give it a unique key, unless its key is the canary."""
     for name in ("task_guid", "process_guid", "instance_guid", "cell_id", "domain", "name"):
         is_key = f"{row.DESCRIPTOR.full_name}.{name}" in KEYS
         if is_key and not getattr(row, name):
             setattr(row, name, f"key-{revision}")
-    made = Provenance()
-    made.CopyFrom(provenance)
-    made.revision = revision
-    writer.record([RowChange(Change.CREATED, row, definition)], made)
+    copied = Provenance()
+    copied.CopyFrom(provenance)
+    copied.revision = revision
+    writer.record([RowChange(Change.CREATED, row, definition)], copied)
 
 
 def found_in(file: Path) -> set[str]:
     return {canary.decode() for canary in _CANARY.findall(file.read_bytes())}
 
 
-def planted_store(folder: Path, keyring: Keyring) -> tuple[set[str], set[str]]:
-    """The canaries in the file of a store, and in a copy of it."""
-    made = parts(folder / "store", now=0.0, keyring=keyring)
+def planted_store(directory: Path, keyring: Keyring) -> tuple[set[str], set[str]]:
+    """Write a store, and return the canaries found in its file and in a copy of it."""
+    member = parts(directory / "store", now=0.0, keyring=keyring)
     try:
-        write_log(made)
-        write_state(made)
-        (folder / "copy").mkdir()
-        made.environment.copy(folder / "copy")
+        write_log(member)
+        write_state(member)
+        (directory / "copy").mkdir()
+        member.environment.copy(directory / "copy")
     finally:
-        made.environment.close()
-    return found_in(folder / "store" / DATA_FILE), found_in(folder / "copy" / DATA_FILE)
+        member.environment.close()
+    return found_in(directory / "store" / DATA_FILE), found_in(directory / "copy" / DATA_FILE)
 
 
 def test_without_encryption_every_canary_is_found(tmp_path: Path) -> None:
@@ -304,7 +305,7 @@ def test_without_encryption_every_canary_is_found(tmp_path: Path) -> None:
     assert planted_store(tmp_path, NO_KEYS) == (everything, everything)
 
 
-def test_with_encryption_none_is_found_that_is_no_key(tmp_path: Path) -> None:
+def test_with_encryption_only_canaries_in_keys_are_found(tmp_path: Path) -> None:
     store, copy = planted_store(tmp_path, ring("A"))
     fields = {planted.canary: planted.path[-1].full_name for planted in PLANTED}
     assert {fields[canary] for canary in store} == KEYS
@@ -312,8 +313,8 @@ def test_with_encryption_none_is_found_that_is_no_key(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("file", [command_pb2, definition_pb2, record_pb2])
-def test_no_stored_message_was_left_out(file: Any) -> None:
-    """A message that is new must be reached from one of the roots, or be said to be no record."""
+def test_every_stored_message_has_a_canary(file: Any) -> None:
+    """A new message must be reachable from one of the roots, or be listed in `NEVER_STORED`."""
     reached = {field.containing_type.full_name for each in PLANTED for field in each.path}
     with_text = {
         message.full_name
@@ -323,12 +324,12 @@ def test_no_stored_message_was_left_out(file: Any) -> None:
     assert with_text - reached <= NEVER_STORED
 
 
-def test_every_secret_field_was_planted() -> None:
+def test_every_secret_field_has_a_canary() -> None:
     secret = {
         field.full_name
         for file in (command_pb2, definition_pb2, record_pb2)
         for message in file.DESCRIPTOR.message_types_by_name.values()
-        if message is not definition_pb2.VolumeDefinition.DESCRIPTOR  # it stays in the client
+        if message is not definition_pb2.VolumeDefinition.DESCRIPTOR  # never leaves the client
         for field in message.fields
         if field.GetOptions().Extensions[options_pb2.secret]
     }

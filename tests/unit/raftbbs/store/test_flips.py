@@ -1,7 +1,7 @@
-"""One byte of a stopped member's store is wrong: it refuses, it leaves, or it answers rightly.
+"""After one byte of its store is damaged, a member rejects the store, exits, or answers correctly.
 
-`DIEGOD_FLIPS=5000 pytest …` tries more of them. A flip that does no harm is one in a place that
-nobody reads: the room between nodes, what is left of a removed row, a page that is free.
+`DIEGOD_FLIPS=5000 pytest …` tries more flips. A flip is harmless if its byte is never read: in the
+free space of a page, in the remains of a removed row, or in a free page.
 """
 
 import json
@@ -34,19 +34,19 @@ Flip = tuple[int, int]
 
 @dataclass(frozen=True)
 class Started:
-    """What came of a member on a damaged store."""
+    """The result of starting a member on a damaged store."""
 
     flip: Flip
     refused: str = ""
     answers: str = ""
-    left: int = 0  # the status that it left with, without having answered
+    exit_status: int = 0  # the exit status, if the process died before it answered
 
 
 @pytest.fixture(scope="module")
 def store(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    folder = tmp_path_factory.mktemp("flips") / "store"
-    write_store(folder)
-    return folder
+    directory = tmp_path_factory.mktemp("flips") / "store"
+    write_store(directory)
+    return directory
 
 
 @pytest.fixture
@@ -56,15 +56,15 @@ def small(tmp_path: Path) -> Path:
 
 
 @pytest.fixture(scope="module")
-def right(store: Path) -> str:
-    """What the member answers on its store as it was."""
+def expected(store: Path) -> str:
+    """Return the digest of the member's answers on the intact store."""
     first, again = _start(store, [NO_FLIP, NO_FLIP])
     assert first.answers == again.answers != ""
     return first.answers
 
 
 def _start(store: Path, flips: Sequence[Flip]) -> list[Started]:
-    """Start a member on each; one that takes its process with it has left."""
+    """Start a member for each flip. If the process crashes, record its status and restart it."""
     results: list[Started] = []
     while len(results) < len(flips):
         ahead = flips[len(results) :]
@@ -76,20 +76,20 @@ def _start(store: Path, flips: Sequence[Flip]) -> list[Started]:
             text=True,
             check=False,
         )
-        said = [json.loads(line) for line in done.stdout.splitlines()]
+        reports = [json.loads(line) for line in done.stdout.splitlines()]
         results += [
             Started(flip, each.get("refused", ""), each.get("answers", ""))
-            for flip, each in zip(ahead, said, strict=False)
+            for flip, each in zip(ahead, reports, strict=False)
         ]
-        if len(said) < len(ahead):
-            assert done.returncode < 0, f"{ahead[len(said)]}: {done.stderr}"
-            results.append(Started(ahead[len(said)], left=done.returncode))
+        if len(reports) < len(ahead):
+            assert done.returncode < 0, f"{ahead[len(reports)]}: {done.stderr}"
+            results.append(Started(ahead[len(reports)], exit_status=done.returncode))
     return results
 
 
-def _check(results: Sequence[Started], right: str) -> int:
-    """No wrong answer, and one line for each refusal; how many were refused or left."""
-    wrong = [each.flip for each in results if each.answers not in ("", right)]
+def _check(results: Sequence[Started], expected: str) -> int:
+    """Check that no answer is wrong and each error is one line. Return how many starts failed."""
+    wrong = [each.flip for each in results if each.answers not in ("", expected)]
     assert wrong == [], "served wrongly"
     for each in results:
         assert "\n" not in each.refused, each
@@ -98,29 +98,32 @@ def _check(results: Sequence[Started], right: str) -> int:
 
 
 def _flips_of_used_pages(store: Path, group: int) -> list[Flip]:
-    chance = random.Random(f"flips {group}")
+    rng = random.Random(f"flips {group}")
     found = structure.check(store)
     used = sorted(set(range(found.pages)) - set(found.free_pages))
     flips = []
     for _ in range(FLIPS // GROUPS):
-        offset = chance.choice(used) * PAGE_BYTES + chance.randrange(PAGE_BYTES)
-        one_bit = chance.random() < 0.5
-        flips.append((offset, 1 << chance.randrange(8) if one_bit else chance.randrange(1, 256)))
+        offset = rng.choice(used) * PAGE_BYTES + rng.randrange(PAGE_BYTES)
+        one_bit = rng.random() < 0.5
+        flips.append((offset, 1 << rng.randrange(8) if one_bit else rng.randrange(1, 256)))
     return flips
 
 
 @pytest.mark.parametrize("group", range(GROUPS))
 def test_a_flipped_byte_in_a_used_page_gives_no_wrong_answer(
-    store: Path, right: str, group: int
+    store: Path, expected: str, group: int
 ) -> None:
     flips = _flips_of_used_pages(store, group)
-    assert _check(_start(store, flips), right) > len(flips) // 4
+    assert _check(_start(store, flips), expected) > len(flips) // 4
 
 
-def test_each_bit_of_both_meta_pages(small: Path) -> None:
-    """The later one counts, so a bit in it could bring back the transaction before: a vote or an
-    acknowledged entry forgotten. What the check of the pages lets pass is started for real; of the
-    earlier one, which LMDB writes next and does not read, one bit of each byte."""
+def test_flipped_bit_in_a_meta_page_gives_no_wrong_answer(small: Path) -> None:
+    """A flip in the later meta page could restore the previous transaction.
+
+    That would lose a vote or an acknowledged entry. A member is started for each flip that passes
+    the page check. For the earlier meta page, which LMDB overwrites next and does not read, one bit
+    of each byte is enough.
+    """
     data = small / DATA_FILE
     original = data.read_bytes()
     later = structure.check(small).transaction & 1
@@ -136,8 +139,8 @@ def test_each_bit_of_both_meta_pages(small: Path) -> None:
         for offset, mask in passed
         if offset // PAGE_BYTES == later or mask == 1 << offset % 8
     ]
-    [right, *results] = _start(small, [NO_FLIP, *started])
-    _check(results, right.answers)
+    [expected, *results] = _start(small, [NO_FLIP, *started])
+    _check(results, expected.answers)
     in_meta = {offset % PAGE_BYTES for offset, _ in passed}
     assert not in_meta & {*range(16, 24), *range(META_BYTES - 8, META_BYTES)}, "magic, transaction"
     in_later = {offset % PAGE_BYTES for offset, _ in passed if offset // PAGE_BYTES == later}
@@ -156,8 +159,8 @@ def _passes(store: Path, original: bytes, flip: Flip) -> bool:
     return True
 
 
-def test_an_earlier_transaction_never_passes_for_the_last(small: Path) -> None:
-    """Whatever number the later meta page says instead of its own."""
+def test_meta_page_with_an_earlier_transaction_number_is_rejected(small: Path) -> None:
+    """Try every earlier number in the later meta page."""
     data = small / DATA_FILE
     original = data.read_bytes()
     transaction = structure.check(small).transaction

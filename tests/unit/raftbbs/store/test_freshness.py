@@ -1,4 +1,4 @@
-"""An older version of a row in its own place."""
+"""Detecting a row that was replaced by an older version of itself."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -22,48 +22,48 @@ from tests.unit.raftbbs.store.keyrings import ring
 
 
 @pytest.fixture
-def made(tmp_path: Path) -> Iterator[Parts]:
-    made = parts(tmp_path / "m1", now=0.0, keyring=ring("A"))
-    yield made
-    made.environment.close()
+def member(tmp_path: Path) -> Iterator[Parts]:
+    member = parts(tmp_path / "m1", now=0.0, keyring=ring("A"))
+    yield member
+    member.environment.close()
 
 
 class Writer:
-    def __init__(self, made: Parts) -> None:
-        self.made, self.now = made, 1.0
-        while not made.log.leadership().noop_applied:
-            made.log.step([], [], [], self.now)
+    def __init__(self, member: Parts) -> None:
+        self.member, self.now = member, 1.0
+        while not member.log.leadership().noop_applied:
+            member.log.step([], [], [], self.now)
 
     def apply(self, **command: object) -> None:
         self.now += 1.0
         entry = Batch(at_ns=int(self.now * 1e9), commands=[Command(by=str(ANN), **command)])  # type: ignore[arg-type]
         proposals = [Proposal(1, entry.SerializeToString())]
-        while not (applied := self.made.log.step([], proposals, [], self.now).applied):
+        while not (applied := self.member.log.step([], proposals, [], self.now).applied):
             proposals = []
         assert isinstance(applied[0].result, AppliedEntry)
         (outcome,) = applied[0].result.outcomes
         assert not outcome.reason, outcome.message
 
 
-def stale(made: Parts, newest: int | None = 1000) -> str:
-    with made.environment.begin_read() as transaction:
-        return outdated_row(made.tables, transaction, newest)
+def stale(member: Parts, newest: int | None = 1000) -> str:
+    with member.environment.begin_read() as transaction:
+        return outdated_row(member.tables, transaction, newest)
 
 
-def domain_as_stored(made: Parts) -> bytes:
-    with made.environment.begin_read() as transaction:
-        stored = transaction.stored(made.tables.of(Domain).rows, b"d")
+def domain_as_stored(member: Parts) -> bytes:
+    with member.environment.begin_read() as transaction:
+        stored = transaction.stored(member.tables.of(Domain).rows, b"d")
     assert stored is not None
     return stored
 
 
-def put_back(made: Parts, stored: bytes) -> None:
-    with made.environment.begin_write() as transaction:
-        transaction.put_stored(made.tables.of(Domain).rows, b"d", stored)
+def put_back(member: Parts, stored: bytes) -> None:
+    with member.environment.begin_write() as transaction:
+        transaction.put_stored(member.tables.of(Domain).rows, b"d", stored)
 
 
-def test_what_was_written_in_order_is_fresh(made: Parts) -> None:
-    writer = Writer(made)
+def test_normally_written_rows_are_not_outdated(member: Parts) -> None:
+    writer = Writer(member)
     for ttl_s in (1, 2):
         writer.apply(upsert_domain=UpsertDomain(domain="d", ttl_s=ttl_s))
         writer.apply(upsert_domain=UpsertDomain(domain="e", ttl_s=ttl_s))
@@ -71,33 +71,33 @@ def test_what_was_written_in_order_is_fresh(made: Parts) -> None:
     writer.apply(desire_task=DesireTask(task=task, definition=b"x"))
     writer.apply(cancel_task=CancelTask(task_guid="t1"))
     writer.apply(delete_task=DeleteTask(task_guid="t1"))
-    assert stale(made) == stale(made, None) == ""
+    assert stale(member) == stale(member, None) == ""
 
 
-def test_an_older_version_of_a_row_is_found(made: Parts) -> None:
-    writer = Writer(made)
+def test_older_version_of_a_row_is_detected(member: Parts) -> None:
+    writer = Writer(member)
     writer.apply(upsert_domain=UpsertDomain(domain="d", ttl_s=1))
-    older = domain_as_stored(made)
+    older = domain_as_stored(member)
     writer.apply(upsert_domain=UpsertDomain(domain="d", ttl_s=2))
-    put_back(made, older)
-    assert stale(made) == (
+    put_back(member, older)
+    assert stale(member) == (
         "the domain 'd' is outdated: it is at revision 1, but the change history expects revision 2"
     )
 
 
-def test_a_row_that_is_gone_is_missed(made: Parts) -> None:
-    Writer(made).apply(upsert_domain=UpsertDomain(domain="d", ttl_s=1))
-    with made.environment.begin_write() as transaction:
-        transaction.delete(made.tables.of(Domain).rows, b"d")
-    assert "is outdated: it is at revision 0" in stale(made)
+def test_missing_row_is_detected(member: Parts) -> None:
+    Writer(member).apply(upsert_domain=UpsertDomain(domain="d", ttl_s=1))
+    with member.environment.begin_write() as transaction:
+        transaction.delete(member.tables.of(Domain).rows, b"d")
+    assert "is outdated: it is at revision 0" in stale(member)
 
 
-def test_only_the_newest_changes_are_looked_at_when_that_is_asked(made: Parts) -> None:
-    writer = Writer(made)
+def test_limit_restricts_the_check_to_the_newest_changes(member: Parts) -> None:
+    writer = Writer(member)
     writer.apply(upsert_domain=UpsertDomain(domain="d", ttl_s=1))
-    older = domain_as_stored(made)
+    older = domain_as_stored(member)
     writer.apply(upsert_domain=UpsertDomain(domain="d", ttl_s=2))
     writer.apply(upsert_domain=UpsertDomain(domain="e", ttl_s=2))
-    put_back(made, older)
-    assert stale(made, 1) == ""
-    assert "'d'" in stale(made, 2)
+    put_back(member, older)
+    assert stale(member, 1) == ""
+    assert "'d'" in stale(member, 2)

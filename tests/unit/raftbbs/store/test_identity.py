@@ -1,4 +1,4 @@
-"""The birth record: made once, and checked at each start."""
+"""A store's identity record, which is written once and checked at each start."""
 
 import json
 from dataclasses import replace
@@ -11,28 +11,28 @@ from diegod.raftbbs.store.environment import Environment
 from diegod.raftbbs.store.identity import StoreIdentity, StoreRefused, Voter, create, load
 
 VOTERS = (Voter("b2", "b2:8889", "b2:8892"), Voter("b1", "b1:8889", "b1:8892"))
-BIRTH = StoreIdentity("c-1", "test", "b1", "s-1", VOTERS)
+IDENTITY = StoreIdentity("c-1", "test", "b1", "s-1", VOTERS)
 
 
-def test_a_store_says_whose_it_is(tmp_path: Path) -> None:
-    create(tmp_path / "store", BIRTH)
-    environment, birth = load(tmp_path / "store", member_id="b1", cluster_id="c-1")
+def test_load_returns_the_identity_that_was_created(tmp_path: Path) -> None:
+    create(tmp_path / "store", IDENTITY)
+    environment, loaded = load(tmp_path / "store", member_id="b1", cluster_id="c-1")
     environment.close()
-    assert birth == BIRTH
-    assert birth.peers == ("b2",)
-    assert (birth.epoch, birth.store_format) == (1, 2)
+    assert loaded == IDENTITY
+    assert loaded.peers == ("b2",)
+    assert (loaded.epoch, loaded.store_format) == (1, 2)
 
 
-def test_a_store_is_made_only_in_an_empty_folder(tmp_path: Path) -> None:
-    create(tmp_path, BIRTH)
+def test_store_is_created_only_in_an_empty_directory(tmp_path: Path) -> None:
+    create(tmp_path, IDENTITY)
     with pytest.raises(StoreRefused, match="is not empty: to prevent data loss"):
-        create(tmp_path, replace(BIRTH, store_id="s-2"))
-    environment, birth = load(tmp_path)
+        create(tmp_path, replace(IDENTITY, store_id="s-2"))
+    environment, loaded = load(tmp_path)
     environment.close()
-    assert birth.store_id == "s-1"
+    assert loaded.store_id == "s-1"
 
 
-def test_an_empty_folder_is_no_store(tmp_path: Path) -> None:
+def test_loading_a_directory_without_a_store_fails(tmp_path: Path) -> None:
     with pytest.raises(
         StoreRefused, match=r"is empty\. If this member had a store, check that its disk is mounted"
     ):
@@ -46,30 +46,30 @@ def test_an_empty_folder_is_no_store(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("expected", "complaint"),
+    ("expected", "pattern"),
     [
         ({"member_id": "b2"}, "belongs to the member 'b1', not to 'b2'"),
         ({"cluster_id": "c-2"}, "belongs to the cluster c-1, not to c-2"),
     ],
 )
-def test_a_foreign_store_is_refused_and_closed(
-    tmp_path: Path, expected: dict[str, Any], complaint: str
+def test_foreign_store_is_rejected_and_closed(
+    tmp_path: Path, expected: dict[str, Any], pattern: str
 ) -> None:
-    create(tmp_path, BIRTH)
+    create(tmp_path, IDENTITY)
     for _ in range(2):
-        with pytest.raises(StoreRefused, match=complaint):
+        with pytest.raises(StoreRefused, match=pattern):
             load(tmp_path, **expected)
     load(tmp_path)[0].close()
 
 
-def test_a_store_without_a_birth_record_is_refused(tmp_path: Path) -> None:
+def test_store_without_an_identity_record_is_rejected(tmp_path: Path) -> None:
     Environment.open(tmp_path, create=True).close()
     with pytest.raises(StoreRefused, match="its creation was interrupted"):
         load(tmp_path)
 
 
-def test_a_store_of_a_later_version_is_refused(tmp_path: Path) -> None:
-    create(tmp_path, BIRTH)
+def test_store_of_a_later_format_is_rejected(tmp_path: Path) -> None:
+    create(tmp_path, IDENTITY)
     environment = Environment.open(tmp_path)
     meta = environment.table("meta")
     record = json.dumps({"store_format": 3, "shape": "unknown"}).encode()
@@ -81,7 +81,7 @@ def test_a_store_of_a_later_version_is_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("fields", "complaint"),
+    ("fields", "pattern"),
     [
         ({"member_id": "b3"}, "include 'b3'"),
         ({"voters": (*VOTERS, VOTERS[0])}, "must be unique"),
@@ -89,26 +89,26 @@ def test_a_store_of_a_later_version_is_refused(tmp_path: Path) -> None:
         ({"store_id": ""}, "needs a cluster ID and a store ID"),
     ],
 )
-def test_a_birth_makes_sense(fields: dict[str, Any], complaint: str) -> None:
-    with pytest.raises(ValueError, match=complaint):
-        replace(BIRTH, **fields)
+def test_invalid_identity_is_rejected(fields: dict[str, Any], pattern: str) -> None:
+    with pytest.raises(ValueError, match=pattern):
+        replace(IDENTITY, **fields)
 
 
-def test_who_joins_is_born_with_the_record_of_that_time(tmp_path: Path) -> None:
+def test_joining_member_stores_its_learners_and_members_revision(tmp_path: Path) -> None:
     learner = Voter("b3", "b3:8889", "b3:8892", "s-3")
     voters = (Voter("b1", "b1:8889", "b1:8892", "s-1"),)
     joiner = StoreIdentity(
         "c-1", "test", "b3", "s-3", voters, learners=(learner,), members_revision=7
     )
     create(tmp_path / "store", joiner)
-    environment, birth = load(tmp_path / "store")
+    environment, loaded = load(tmp_path / "store")
     environment.close()
-    assert birth == joiner
+    assert loaded == joiner
 
 
-def test_a_first_member_is_born_as_before_there_were_changes(tmp_path: Path) -> None:
-    """So that an earlier version can start from the store that it made itself."""
-    create(tmp_path / "store", BIRTH)
+def test_initial_member_omits_the_newer_identity_fields(tmp_path: Path) -> None:
+    """An earlier release can then start from this store, as from one that it created."""
+    create(tmp_path / "store", IDENTITY)
     environment = Environment.open(tmp_path / "store")
     meta = environment.table("meta")
     with environment.begin_read() as transaction:

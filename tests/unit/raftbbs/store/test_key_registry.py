@@ -1,4 +1,4 @@
-"""Which keys a store needs, and what is refused; values in encrypted envelopes."""
+"""The keys that a store needs, encrypted envelopes, and the errors for missing keys."""
 
 import shutil
 from collections.abc import Iterator
@@ -24,8 +24,8 @@ from tests.unit.raftbbs.store.keyrings import key, ring
 
 
 @contextmanager
-def opened(folder: Path, keyring: Keyring = NO_KEYS) -> Iterator[Environment]:
-    environment = Environment.open(folder, create=True, durable=False, map_size=8 << 20)
+def opened(directory: Path, keyring: Keyring = NO_KEYS) -> Iterator[Environment]:
+    environment = Environment.open(directory, create=True, durable=False, map_size=8 << 20)
     try:
         unlock(environment, keyring)
         yield environment
@@ -52,7 +52,7 @@ def stored(environment: Environment, table: str) -> dict[bytes, bytes]:
         return dict(transaction.scan_stored(rows))
 
 
-def test_a_store_that_never_had_a_key_is_left_as_it_is(tmp_path: Path) -> None:
+def test_store_without_an_active_key_stays_unencrypted(tmp_path: Path) -> None:
     with opened(tmp_path, ring("", "spare")) as environment:
         put(environment, "task", a=b"plain value")
         assert environment.envelope is PLAIN_ENVELOPE
@@ -60,7 +60,7 @@ def test_a_store_that_never_had_a_key_is_left_as_it_is(tmp_path: Path) -> None:
     assert b"plain value" in (tmp_path / DATA_FILE).read_bytes()
 
 
-def test_what_is_written_is_encrypted_from_the_first_value(tmp_path: Path) -> None:
+def test_new_store_is_encrypted_from_the_first_value(tmp_path: Path) -> None:
     with opened(tmp_path, ring("A")) as environment:
         put(environment, "task", a=b"secret value")
         assert get(environment, "task", "a") == b"secret value"
@@ -71,7 +71,7 @@ def test_what_is_written_is_encrypted_from_the_first_value(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("table", ["meta", KEYS_TABLE])
-def test_what_is_needed_before_any_key_stays_plain(tmp_path: Path, table: str) -> None:
+def test_meta_and_keys_tables_stay_unencrypted(tmp_path: Path, table: str) -> None:
     with opened(tmp_path, ring("A")) as environment:
         if table == "meta":
             put(environment, "meta", raft=b"term and vote")
@@ -79,7 +79,7 @@ def test_what_is_needed_before_any_key_stays_plain(tmp_path: Path, table: str) -
             assert PLAIN_ENVELOPE.unwrap(table.encode() + b"\0" + place, value)
 
 
-def test_a_plain_store_takes_a_key_and_reads_what_it_had(tmp_path: Path) -> None:
+def test_plain_store_stays_readable_after_encryption_is_enabled(tmp_path: Path) -> None:
     with opened(tmp_path) as environment:
         put(environment, "task", a=b"before")
     with opened(tmp_path, ring("A")) as environment:
@@ -92,7 +92,7 @@ def test_a_plain_store_takes_a_key_and_reads_what_it_had(tmp_path: Path) -> None
     assert registry.named() == ("A",)
 
 
-def test_another_active_key_gets_a_label_of_its_own(tmp_path: Path) -> None:
+def test_each_active_key_gets_its_own_label(tmp_path: Path) -> None:
     for number, keyring in enumerate((ring("A"), ring("B", "A"), ring("A", "B")), 1):
         with opened(tmp_path, keyring) as environment:
             put(environment, "task", **{f"v{number}": b"%d" % number})
@@ -102,7 +102,7 @@ def test_another_active_key_gets_a_label_of_its_own(tmp_path: Path) -> None:
         assert [get(environment, "task", name) for name in ("v1", "v2", "v3")] == [b"1", b"2", b"3"]
 
 
-def test_a_walk_to_another_target_begins_anew(tmp_path: Path) -> None:
+def test_changing_the_active_key_restarts_the_pass(tmp_path: Path) -> None:
     with opened(tmp_path) as environment:
         put(environment, "task", a=b"before")
     for keyring, target in ((ring("A"), 1), (ring("B", "A"), 2), (ring("", "A", "B"), 0)):
@@ -110,21 +110,21 @@ def test_a_walk_to_another_target_begins_anew(tmp_path: Path) -> None:
             assert read_registry(environment).walk == Pass(target=target)
 
 
-REFUSALS = [
+KEY_ERRORS = [
     (NO_KEYS, r'is encrypted with the key "A", which is not in \[bbs.encryption.keys\]'),
     (ring("B"), r'is encrypted with the key "A", which is not in .* Add it again'),
     (Keyring("A", {"A": key("A", "other")}), r'the key "A" does not match .* Restore the original'),
 ]
 
 
-@pytest.mark.parametrize(("keyring", "refusal"), REFUSALS)
-def test_a_store_whose_key_is_not_at_hand_is_refused(
-    tmp_path: Path, keyring: Keyring, refusal: str
+@pytest.mark.parametrize(("keyring", "pattern"), KEY_ERRORS)
+def test_store_with_a_missing_or_wrong_key_is_rejected_and_unchanged(
+    tmp_path: Path, keyring: Keyring, pattern: str
 ) -> None:
     with opened(tmp_path, ring("A")) as environment:
         put(environment, "task", a=b"value")
     before = (tmp_path / DATA_FILE).read_bytes()
-    with pytest.raises(KeysRefused, match=refusal), opened(tmp_path, keyring):
+    with pytest.raises(KeysRefused, match=pattern), opened(tmp_path, keyring):
         pass
     assert (tmp_path / DATA_FILE).read_bytes() == before
 
@@ -134,25 +134,25 @@ def test_every_missing_key_is_named(tmp_path: Path) -> None:
         put(environment, "task", a=b"value")
     with opened(tmp_path, ring("B", "A")) as environment:
         put(environment, "task", b=b"value")
-    with pytest.raises(KeysRefused) as refused, opened(tmp_path, ring("C")):
+    with pytest.raises(KeysRefused) as raised, opened(tmp_path, ring("C")):
         pass
-    lines = str(refused.value).splitlines()
+    lines = str(raised.value).splitlines()
     assert ['"A"' in lines[0], '"B"' in lines[1], len(lines)] == [True, True, 2]
 
 
-def test_a_member_says_so_when_it_loads_its_store(tmp_path: Path) -> None:
-    birth = StoreIdentity("c", "prod", "m1", "s", (Voter("m1", "", ""),))
-    identity.create(tmp_path / "store", birth, durable=False)
+def test_loading_a_store_without_its_key_raises_store_refused(tmp_path: Path) -> None:
+    store_identity = StoreIdentity("c", "prod", "m1", "s", (Voter("m1", "", ""),))
+    identity.create(tmp_path / "store", store_identity, durable=False)
     environment, _ = identity.load(tmp_path / "store", durable=False, keyring=ring("A"))
     environment.close()
     with pytest.raises(StoreRefused, match='encrypted with the key "A"'):
         identity.load(tmp_path / "store", durable=False)
     environment, loaded = identity.load(tmp_path / "store", durable=False, keyring=ring("A"))
     environment.close()
-    assert loaded == birth
+    assert loaded == store_identity
 
 
-def test_a_copy_is_opened_by_what_it_says_itself(tmp_path: Path) -> None:
+def test_copy_is_opened_with_the_keys_in_its_own_registry(tmp_path: Path) -> None:
     with opened(tmp_path / "store", ring("A")) as environment:
         put(environment, "task", a=b"value")
         (tmp_path / "copy").mkdir()
@@ -169,52 +169,54 @@ def test_a_copy_is_opened_by_what_it_says_itself(tmp_path: Path) -> None:
     assert (tmp_path / "copy" / DATA_FILE).read_bytes() == content
 
 
-def moved(environment: Environment, stored: bytes, table: str, name: bytes) -> None:
-    """Put a value, as it is stored, somewhere else."""
+def put_wrapped(environment: Environment, stored: bytes, table: str, name: bytes) -> None:
+    """Write a wrapped value under this table and key."""
     rows = environment.table(table)
     with environment.begin_write() as transaction:
         transaction.put_stored(rows, name, stored)
 
 
 @pytest.mark.parametrize(("table", "name"), [("task", b"b"), ("cell", b"a")])
-def test_a_value_at_another_place_is_refused(tmp_path: Path, table: str, name: bytes) -> None:
+def test_value_under_another_table_or_key_is_rejected(
+    tmp_path: Path, table: str, name: bytes
+) -> None:
     with opened(tmp_path, ring("A")) as environment:
         put(environment, "task", a=b"value")
-        moved(environment, stored(environment, "task")[b"a"], table, name)
+        put_wrapped(environment, stored(environment, "task")[b"a"], table, name)
         with pytest.raises(EnvelopeError, match=f"a value in {table} failed the integrity check"):
             get(environment, table, name.decode())
 
 
-def test_every_flipped_bit_is_refused(tmp_path: Path) -> None:
+def test_every_flipped_bit_is_detected(tmp_path: Path) -> None:
     with opened(tmp_path, ring("A")) as environment:
         put(environment, "task", a=b"value")
         right = stored(environment, "task")[b"a"]
         for bit in range(8 * len(right)):
             flipped = bytearray(right)
             flipped[bit // 8] ^= 1 << bit % 8
-            moved(environment, bytes(flipped), "task", b"a")
+            put_wrapped(environment, bytes(flipped), "task", b"a")
             with pytest.raises(EnvelopeError, match="a value in task "):
                 get(environment, "task", "a")
 
 
-def test_a_plain_value_among_encrypted_ones_is_refused(tmp_path: Path) -> None:
+def test_plain_value_in_an_encrypted_store_is_rejected(tmp_path: Path) -> None:
     with opened(tmp_path, ring("A")) as environment:
         put(environment, "task", a=b"value")
         environment.envelope = environment.envelope.of_active_key_only()  # type: ignore[attr-defined]
-        moved(environment, PLAIN_ENVELOPE.wrap(b"task\0a", b"forged"), "task", b"a")
+        put_wrapped(environment, PLAIN_ENVELOPE.wrap(b"task\0a", b"forged"), "task", b"a")
         with pytest.raises(EnvelopeError, match="is not encrypted, but all others are"):
             get(environment, "task", "a")
 
 
-@pytest.mark.parametrize("lives", [8])
-def test_no_nonce_comes_twice_under_a_key(tmp_path: Path, lives: int) -> None:
-    """Over restarts, crashes, overwritten values, and a store that goes on twice from one copy."""
+@pytest.mark.parametrize("starts", [8])
+def test_nonce_is_never_reused_with_the_same_key(tmp_path: Path, starts: int) -> None:
+    """Covers restarts, crashes, overwritten values, and two stores cloned from one."""
     seen: set[bytes] = set()
     values = 0
 
-    def live(folder: Path, keyring: Keyring) -> None:
+    def run(directory: Path, keyring: Keyring) -> None:
         nonlocal values
-        with opened(folder, keyring) as environment:
+        with opened(directory, keyring) as environment:
             rows = environment.table("task")
             for number in range(50):
                 with environment.begin_write() as transaction:
@@ -225,11 +227,11 @@ def test_no_nonce_comes_twice_under_a_key(tmp_path: Path, lives: int) -> None:
                         seen.add(found[1 : 2 + SALT_BYTES + 8])  # label, salt, number
                         values += 1
                     if number % 3 == 0:
-                        transaction.abort()  # a crash: what was numbered is lost
+                        transaction.abort()  # a crash: the used nonces are not recorded
 
-    for life in range(lives):
-        live(tmp_path / "store", ring("A", "B") if life % 2 else ring("B", "A"))
-        if life == 0:
+    for start in range(starts):
+        run(tmp_path / "store", ring("A", "B") if start % 2 else ring("B", "A"))
+        if start == 0:
             shutil.copytree(tmp_path / "store", tmp_path / "clone")
-            live(tmp_path / "clone", ring("A", "B"))
-    assert len(seen) == values == (lives + 1) * 100
+            run(tmp_path / "clone", ring("A", "B"))
+    assert len(seen) == values == (starts + 1) * 100

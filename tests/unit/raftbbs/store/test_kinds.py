@@ -1,4 +1,4 @@
-"""One declaration is enough for a record kind, and no kind in the protos lacks one."""
+"""A record kind needs only one declaration, and every kind in the protos has one."""
 
 from collections import Counter
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Which record of members counts: the state's, or the one that a store was born with."""
+"""Which member list applies: the one in the state, or the one in the store's identity record."""
 
 from diegod.internal.v1.command_pb2 import Member, Members
 from diegod.raftbbs.store.identity import StoreIdentity, Voter
@@ -26,18 +26,18 @@ def record(revision: int) -> Members:
     return Members(members=[Member(member_id="b9")], revision=revision)
 
 
-def test_before_there_is_a_record_the_birth_record_counts() -> None:
+def test_identity_record_applies_while_the_state_has_no_member_list() -> None:
     members = effective(FIRST, Members())
     assert ids(members) == [("b1", False), ("b2", False)]
     assert members.revision == 0
     assert members.members[1].raft_address == "b2:2"
 
 
-def test_a_record_counts_more_than_the_first_birth() -> None:
+def test_member_list_in_the_state_overrides_the_initial_one() -> None:
     assert effective(FIRST, record(1)) == record(1)
 
 
-def test_a_record_of_the_past_does_not_make_a_joiner_forget() -> None:
+def test_joining_member_ignores_replayed_older_member_lists() -> None:
     for replayed in (Members(), record(3), record(6)):
         members = effective(JOINER, replayed)
         assert ids(members) == [("b1", False), ("b3", True)]

@@ -1,4 +1,4 @@
-"""A store of an earlier format is brought up step by step, all or nothing."""
+"""Migrating a store from an earlier format, step by step and atomically."""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -16,7 +16,7 @@ LATER = FORMAT + 2
 
 @pytest.fixture
 def environment(tmp_path: Path) -> Iterator[Environment]:
-    """A store of today; the steps of the tests lead on from it."""
+    """Yield a store in the current format, from which the test steps start."""
     write_store(tmp_path / "store", lrps=1)
     environment = Environment.open(tmp_path / "store", durable=False)
     yield environment
@@ -24,7 +24,7 @@ def environment(tmp_path: Path) -> Iterator[Environment]:
 
 
 def _step(name: str, to: int) -> Step:
-    """Writes every envelope of its table anew, as a format changes it, and the birth record."""
+    """Return a step that sets the format of each envelope in this table and in `meta`."""
 
     def write(transaction: WriteTransaction, tables: Mapping[str, Table]) -> None:
         for each in (name, "meta"):
@@ -43,7 +43,7 @@ def _formats(environment: Environment, name: str) -> set[int]:
         return {stored[0] for _, stored in transaction.scan_stored(table)}
 
 
-def test_a_store_goes_through_every_step_that_it_needs(environment: Environment) -> None:
+def test_migration_runs_every_required_step(environment: Environment) -> None:
     assert migration.migrate(environment, STEPS, LATER) == FORMAT
     assert migration.stored_format(environment) == LATER
     assert _formats(environment, "desired_lrp") == {FORMAT + 1}
@@ -51,7 +51,7 @@ def test_a_store_goes_through_every_step_that_it_needs(environment: Environment)
     assert migration.migrate(environment, STEPS, LATER) == LATER
 
 
-def test_a_crash_in_the_middle_changes_nothing(environment: Environment) -> None:
+def test_crash_during_migration_leaves_the_store_unchanged(environment: Environment) -> None:
     def crash() -> None:
         raise KeyboardInterrupt
 
@@ -62,13 +62,13 @@ def test_a_crash_in_the_middle_changes_nothing(environment: Environment) -> None
     assert _formats(environment, "desired_lrp") == {FORMAT}
 
 
-def test_without_a_way_to_the_latest_nothing_is_done(environment: Environment) -> None:
+def test_migration_does_nothing_if_a_step_is_missing(environment: Environment) -> None:
     assert migration.migrate(environment, {FORMAT: STEPS[FORMAT]}, LATER) == FORMAT
     assert migration.stored_format(environment) == FORMAT
     assert migration.migrate(environment) == FORMAT
 
 
-def test_what_steps_lead_on_from_can_be_read() -> None:
+def test_readable_formats_are_those_with_steps_to_the_latest() -> None:
     step = Step((), lambda transaction, tables: None)
     assert [*formats_read({}, 5)] == [5]
     assert [*formats_read({1: step, 3: step, 4: step}, 5)] == [3, 4, 5]

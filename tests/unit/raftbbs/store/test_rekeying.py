@@ -1,4 +1,4 @@
-"""Everything encrypted anew, in slices, whatever happens between two of them."""
+"""Re-encrypting a store in slices, with writes, crashes and key changes between them."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -15,14 +15,14 @@ from diegod.raftbbs.store.rekeying import NEVER, Rekeying, RekeyingProgress, Sli
 from diegod.security.at_rest import NO_KEYS, Keyring
 from tests.unit.raftbbs.store.keyrings import ring
 
-SMALL = Slice(values=7, looked_at=20)
+SMALL = Slice(values=7, skipped=20)
 TABLES = {"log": 40, "task": 25, "task_number": 3, "empty": 0, "zone": 1}
 PAUSE_S = SMALL.pause_s
 
 
 @contextmanager
-def opened(folder: Path, keyring: Keyring = NO_KEYS) -> Iterator[Environment]:
-    environment = Environment.open(folder, create=True, durable=False, map_size=8 << 20)
+def opened(directory: Path, keyring: Keyring = NO_KEYS) -> Iterator[Environment]:
+    environment = Environment.open(directory, create=True, durable=False, map_size=8 << 20)
     try:
         unlock(environment, keyring)
         yield environment
@@ -41,7 +41,7 @@ def fill(environment: Environment) -> None:
 
 
 def content(environment: Environment) -> dict[str, dict[bytes, bytes]]:
-    """Every value of every table, opened; but for what the store says of its keys."""
+    """Return the decrypted values of every table except `keys`."""
     names = [name for name in environment.table_names() if name != KEYS_TABLE]
     tables = {name: environment.table(name) for name in names}
     with environment.begin_read() as transaction:
@@ -49,7 +49,7 @@ def content(environment: Environment) -> dict[str, dict[bytes, bytes]]:
 
 
 def labels(environment: Environment) -> set[int]:
-    """The labels of all values but those that are never encrypted."""
+    """Return the key labels in use, except in the tables that are never encrypted."""
     names = [name for name in environment.table_names() if name not in ("meta", KEYS_TABLE)]
     tables = [environment.table(name) for name in names]
     with environment.begin_read() as transaction:
@@ -62,8 +62,8 @@ def one_slice(environment: Environment, rekeying: Rekeying, now: float = 0.0) ->
     return rekeying.committed()
 
 
-def finish(environment: Environment, at_most: Slice = SMALL) -> Rekeying:
-    rekeying = Rekeying(environment, at_most)
+def finish(environment: Environment, limits: Slice = SMALL) -> Rekeying:
+    rekeying = Rekeying(environment, limits)
     while rekeying.due_at() != NEVER:
         one_slice(environment, rekeying)
     return rekeying
@@ -78,7 +78,7 @@ def finish(environment: Environment, at_most: Slice = SMALL) -> Rekeying:
     ],
     ids=["encrypted", "another key", "decrypted"],
 )
-def test_a_store_changes_its_key(
+def test_rekeying_encrypts_rotates_or_decrypts_every_value(
     tmp_path: Path, before: Keyring, after: Keyring, label: int, names: tuple[str, ...]
 ) -> None:
     with opened(tmp_path, before) as environment:
@@ -97,33 +97,33 @@ def test_a_store_changes_its_key(
         assert Rekeying(environment).due_at() == NEVER
 
 
-def test_what_was_plain_is_gone_from_the_rows(tmp_path: Path) -> None:
+def test_compact_copy_has_no_plaintext_after_encryption(tmp_path: Path) -> None:
     with opened(tmp_path / "store") as environment:
         fill(environment)
     assert b"canary" in (tmp_path / "store" / DATA_FILE).read_bytes()
     with opened(tmp_path / "store", ring("A")) as environment:
         rekeying = finish(environment)
         (tmp_path / "copy").mkdir()
-        environment.copy(tmp_path / "copy")  # compact: without the pages that are free
+        environment.copy(tmp_path / "copy")  # a compact copy omits the free pages
     assert b"canary" not in (tmp_path / "copy" / DATA_FILE).read_bytes()
-    assert any("may contain unencrypted data" in said for said in rekeying.notices)
+    assert any("may contain unencrypted data" in notice for notice in rekeying.notices)
 
 
-def test_a_slice_does_no_more_than_it_may(tmp_path: Path) -> None:
+def test_slice_stays_within_its_limits(tmp_path: Path) -> None:
     with opened(tmp_path) as environment:
         fill(environment)
     with opened(tmp_path, ring("A")) as environment:
         rekeying = Rekeying(environment, SMALL)
         assert rekeying.due_at() < 0
-        slices, anew = 0, 0
+        slices, encrypted = 0, 0
         while rekeying.due_at() != NEVER:
             one_slice(environment, rekeying, now=100.0 + slices)
             done = sum(value[1] for table in TABLES for value in stored(environment, table))
-            assert done - anew <= SMALL.values
-            anew, slices = done, slices + 1
+            assert done - encrypted <= SMALL.values
+            encrypted, slices = done, slices + 1
             assert rekeying.due_at() in (NEVER, 100.0 + slices - 1 + PAUSE_S)
-        assert anew == sum(TABLES.values())
-        assert slices == -(-anew // SMALL.values)
+        assert encrypted == sum(TABLES.values())
+        assert slices == -(-encrypted // SMALL.values)
 
 
 def stored(environment: Environment, name: str) -> list[bytes]:
@@ -144,7 +144,7 @@ def test_large_values_end_a_slice_early(tmp_path: Path) -> None:
         assert [value[1] for value in stored(environment, "definition")] == [1, 1, 0, 0]
 
 
-def test_progress_goes_up_to_99_and_then_is_done(tmp_path: Path) -> None:
+def test_progress_stays_below_100_until_the_pass_finishes(tmp_path: Path) -> None:
     with opened(tmp_path) as environment:
         fill(environment)
     with opened(tmp_path, ring("A")) as environment:
@@ -158,7 +158,7 @@ def test_progress_goes_up_to_99_and_then_is_done(tmp_path: Path) -> None:
 
 
 class Crashed(Exception):  # noqa: N818 - it names an event
-    """Raised where a process would be gone."""
+    """A simulated crash of the process."""
 
 
 def crash_at(number: int) -> Callable[[], None]:
@@ -172,16 +172,16 @@ def crash_at(number: int) -> Callable[[], None]:
 
 
 @pytest.mark.parametrize("writes_meanwhile", [False, True])
-def test_it_goes_on_after_a_crash_between_any_two_slices(
+def test_rekeying_resumes_after_a_crash_between_any_two_slices(
     tmp_path: Path, writes_meanwhile: bool
 ) -> None:
     slices = -(-sum(TABLES.values()) // SMALL.values)
     for crash in range(1, slices + 2):
-        folder = tmp_path / str(crash)
-        with opened(folder) as environment:
+        directory = tmp_path / str(crash)
+        with opened(directory) as environment:
             fill(environment)
             expected = content(environment)
-        with opened(folder, ring("A")) as environment:
+        with opened(directory, ring("A")) as environment:
             environment.before_commit = crash_at(crash)
             rekeying = Rekeying(environment, SMALL)
             try:
@@ -191,7 +191,7 @@ def test_it_goes_on_after_a_crash_between_any_two_slices(
                 pass
             else:
                 assert crash == slices + 1
-        with opened(folder, ring("A")) as environment:
+        with opened(directory, ring("A")) as environment:
             walk = read_registry(environment).walk
             assert (walk is None) == (crash > slices)
             if walk is not None:
@@ -204,7 +204,7 @@ def test_it_goes_on_after_a_crash_between_any_two_slices(
 
 
 def overwrite(environment: Environment, expected: dict[str, dict[bytes, bytes]]) -> None:
-    """Change values on both sides of where the walk is, remove one, and add one."""
+    """Change values before and after the position of the pass, remove one, and add one."""
     log, zone = environment.table("log"), environment.table("zone")
     with environment.begin_write() as transaction:
         for key in (b"\0\1", b"\0\x27"):
@@ -216,8 +216,8 @@ def overwrite(environment: Environment, expected: dict[str, dict[bytes, bytes]])
         expected["zone"][b"\0\0\0"] = b"added"
 
 
-def test_it_turns_round_half_way(tmp_path: Path) -> None:
-    """A to B, and back to A before all is under B."""
+def test_rekeying_can_return_to_the_old_key_halfway(tmp_path: Path) -> None:
+    """Switch from A to B, and back to A before all values use B."""
     with opened(tmp_path, ring("A")) as environment:
         fill(environment)
         expected = content(environment)
@@ -234,11 +234,12 @@ def test_it_turns_round_half_way(tmp_path: Path) -> None:
         assert content(environment) == expected
         assert labels(environment) == {1}
         assert any(
-            'the key "B" can now be removed from this member' in said for said in rekeying.notices
+            'the key "B" can now be removed from this member' in notice
+            for notice in rekeying.notices
         )
 
 
-def test_a_view_that_began_before_the_end_reads_on(tmp_path: Path) -> None:
+def test_open_read_transaction_still_works_after_rekeying_finishes(tmp_path: Path) -> None:
     with opened(tmp_path, ring("A")) as environment:
         fill(environment)
         expected = content(environment)
@@ -254,23 +255,23 @@ def test_a_view_that_began_before_the_end_reads_on(tmp_path: Path) -> None:
 
 
 class Interrupted:
-    """An LMDB environment in which something happens just after a view has begun."""
+    """An LMDB environment that calls a function right after a read transaction starts."""
 
-    def __init__(self, inner: Any, what: Callable[[], object]) -> None:
-        self.inner, self.what = inner, [what]
+    def __init__(self, inner: Any, callback: Callable[[], object]) -> None:
+        self.inner, self.callback = inner, [callback]
 
     def begin(self, **options: Any) -> Any:
         transaction = self.inner.begin(**options)
-        if not options and self.what:
-            self.what.pop()()
+        if not options and self.callback:
+            self.callback.pop()()
         return transaction
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.inner, name)
 
 
-def test_a_view_that_begins_while_the_walk_ends_reads_what_it_sees(tmp_path: Path) -> None:
-    """Its thread is another than the one that walks."""
+def test_read_transaction_that_races_with_the_last_slice_can_decrypt(tmp_path: Path) -> None:
+    """The reader and the re-encryption pass run in different threads."""
     with opened(tmp_path, ring("A")) as environment:
         fill(environment)
         expected = content(environment)
@@ -286,7 +287,7 @@ def test_a_view_that_begins_while_the_walk_ends_reads_what_it_sees(tmp_path: Pat
             assert dict(view.scan(task)) == expected["task"]
 
 
-def test_after_the_end_the_old_key_opens_nothing(tmp_path: Path) -> None:
+def test_old_key_is_rejected_after_rekeying_finishes(tmp_path: Path) -> None:
     with opened(tmp_path, ring("A")) as environment:
         fill(environment)
         old = stored(environment, "task")[0]
@@ -300,8 +301,8 @@ def test_after_the_end_the_old_key_opens_nothing(tmp_path: Path) -> None:
             view.get(task, b"\0\0")
 
 
-def test_a_damaged_value_ends_it(tmp_path: Path) -> None:
-    """It is not carried over, and the key that it needs is not given up."""
+def test_damaged_value_stops_rekeying(tmp_path: Path) -> None:
+    """The value is not re-encrypted, and the store keeps requiring its old key."""
     with opened(tmp_path) as environment:
         fill(environment)
         task = environment.table("task")

@@ -1,4 +1,4 @@
-"""The store that each release wrote is opened by this version, with everything in it."""
+"""This version opens the store of each release, and reads all its data."""
 
 import gzip
 import json
@@ -15,7 +15,7 @@ from diegod.raftbbs.store.identity import read
 from diegod.raftbbs.store.opening import open_verified
 from diegod.raftbbs.store.tables import Tables
 from diegod.world.ids import SeededIds
-from tests.unit.raftbbs.store.released_store import told
+from tests.unit.raftbbs.store.released_store import dump_store
 
 RELEASES = Path(__file__).parents[3] / "releases"
 _FIRST_KINDS = {
@@ -46,34 +46,36 @@ def environment(tmp_path: Path, release: str) -> Iterator[Environment]:
     environment.close()
 
 
-def _kept(release: str) -> list[dict[str, Any]]:
-    """What that release said of it."""
+def _read_dump(release: str) -> list[dict[str, Any]]:
+    """Return the dump that the release wrote of its own store."""
     text = gzip.decompress((RELEASES / release / "told.jsonl.gz").read_bytes()).decode()
     return [json.loads(line) for line in text.splitlines()]
 
 
-def _known(now: Any, said: Any) -> Any:
-    """As far as that release knew the fields; what came later is left out."""
-    if isinstance(said, dict) and isinstance(now, dict):
-        return {name: _known(now.get(name), value) for name, value in said.items()}
-    if isinstance(said, list) and isinstance(now, list) and len(now) == len(said):
-        return [_known(one, other) for one, other in zip(now, said, strict=True)]
+def _known_fields(now: Any, dumped: Any) -> Any:
+    """Return `now` without the fields that the release's dump does not have."""
+    if isinstance(dumped, dict) and isinstance(now, dict):
+        return {name: _known_fields(now.get(name), value) for name, value in dumped.items()}
+    if isinstance(dumped, list) and isinstance(now, list) and len(now) == len(dumped):
+        return [_known_fields(one, other) for one, other in zip(now, dumped, strict=True)]
     return now
 
 
-def test_everything_is_what_the_release_said_it_is(environment: Environment, release: str) -> None:
-    said, tables = _kept(release), Tables.open(environment)
+def test_store_contents_match_the_dump_of_its_release(
+    environment: Environment, release: str
+) -> None:
+    dumped, tables = _read_dump(release), Tables.open(environment)
     with environment.begin_read() as transaction:
-        now = list(told(tables, transaction))
-    assert {line["kind"] for line in said} == KINDS[release]
-    states = {line["row"].get("state", "PENDING") for line in said if line["kind"] == "task"}
+        now = list(dump_store(tables, transaction))
+    assert {line["kind"] for line in dumped} == KINDS[release]
+    states = {line["row"].get("state", "PENDING") for line in dumped if line["kind"] == "task"}
     assert states >= STATES[release]
-    assert len(now) == len(said)
-    for one, other in zip(now, said, strict=True):
-        assert _known(one, other) == other
+    assert len(now) == len(dumped)
+    for one, other in zip(now, dumped, strict=True):
+        assert _known_fields(one, other) == other
 
 
-def test_the_member_goes_on_with_its_log_and_its_vote(environment: Environment) -> None:
+def test_member_resumes_with_the_log_and_term_of_a_released_store(environment: Environment) -> None:
     tables = Tables.open(environment)
     replica = Replica(tables)
     engine = Engine(environment, read(environment), replica.apply_entry, SeededIds(1), 0.0)

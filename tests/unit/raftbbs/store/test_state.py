@@ -1,4 +1,4 @@
-"""The state on disk: what the rules see of it, and what is written of a decision."""
+"""The state on disk: how the rules read it, and how their decisions are written."""
 
 from pathlib import Path
 
@@ -27,21 +27,21 @@ from tests.unit.raftbbs.core.replica_board import ReplicaBoard, a_task
 
 
 class Store:
-    def __init__(self, folder: Path, history_changes: int = 100) -> None:
-        self.environment = Environment.open(folder, create=True, durable=False)
+    def __init__(self, directory: Path, history_changes: int = 100) -> None:
+        self.environment = Environment.open(directory, create=True, durable=False)
         self.tables = Tables.open(self.environment)
         self.history_changes = history_changes
 
     def record(self, *decisions: Changed, index: int = 2) -> list[Change]:
-        """One entry with these decisions."""
-        told: list[Change] = []
+        """Apply one log entry with these decisions, and return its changes."""
+        recorded: list[Change] = []
         with self.environment.begin_write() as transaction:
             writer = StateWriter(self.tables, transaction, self.history_changes)
             for decision in decisions:
                 provenance = Provenance(revision=writer.now.revision + 1, by="user/ann")
-                told += writer.record(decision.changes, provenance)
+                recorded += writer.record(decision.changes, provenance)
             writer.close(index)
-        return told
+        return recorded
 
     def view(self) -> StateView:
         return StateView(self.tables, self.environment.begin_read())
@@ -58,7 +58,7 @@ def _instance(guid: str, index: int, process: str = "web", definition: int = 1) 
     )
 
 
-def test_every_kind_of_row_is_found_by_its_name_and_gone_when_removed(store: Store) -> None:
+def test_every_kind_of_row_is_found_by_name_until_removed(store: Store) -> None:
     rows = (
         Task(task_guid="t1"),
         DesiredLrp(process_guid="web"),
@@ -90,14 +90,14 @@ def test_every_kind_of_row_is_found_by_its_name_and_gone_when_removed(store: Sto
     assert not view.instances("web")
 
 
-def test_no_row_has_the_empty_name(store: Store) -> None:
+def test_lookup_of_an_empty_name_returns_none(store: Store) -> None:
     view = store.view()
     assert view.task("") is None
     assert view.cell("") is None
     assert view.task_definition("") is None
 
 
-def test_a_task_keeps_its_definition_until_it_is_gone(store: Store) -> None:
+def test_task_definition_is_retained_until_the_task_is_removed(store: Store) -> None:
     store.record(created(Task(task_guid="t1"), b"closed"))
     store.record(Changed((RowChange(Change.CHANGED, Task(task_guid="t1", domain="d")),)))
     assert store.view().task_definition("t1") == b"closed"
@@ -106,7 +106,7 @@ def test_a_task_keeps_its_definition_until_it_is_gone(store: Store) -> None:
     assert store.view().transaction.count(store.tables.task_definitions) == 0
 
 
-def test_a_guid_that_is_used_again_is_another_row(store: Store) -> None:
+def test_reused_guid_gets_a_new_row_and_definition(store: Store) -> None:
     store.record(created(Task(task_guid="t1", rejection_count=2), b"first"))
     store.record(removed(Task(task_guid="t1")), created(Task(task_guid="t1"), b"second"))
     task = store.view().task("t1")
@@ -115,7 +115,7 @@ def test_a_guid_that_is_used_again_is_another_row(store: Store) -> None:
     assert store.view().task_definition("t1") == b"second"
 
 
-def test_rows_are_scanned_in_order_of_creation_from_where_a_page_ended(store: Store) -> None:
+def test_scan_is_in_creation_order_and_resumes_after_a_row(store: Store) -> None:
     guids = ["z", "a", "m", "b"]
     store.record(*(created(Task(task_guid=guid)) for guid in guids))
     view = store.view()
@@ -125,7 +125,7 @@ def test_rows_are_scanned_in_order_of_creation_from_where_a_page_ended(store: St
     assert [task.task_guid for _, task in rest] == ["m", "b"]
 
 
-def test_instances_come_by_index_then_by_age_and_those_of_one_index_alone(store: Store) -> None:
+def test_instances_are_sorted_by_index_and_age_and_filtered_by_index(store: Store) -> None:
     store.record(
         *(created(_instance(guid, index)) for guid, index in (("i1", 1), ("i2", 0), ("i3", 1))),
         created(_instance("other", 0, process="web2")),
@@ -138,7 +138,7 @@ def test_instances_come_by_index_then_by_age_and_those_of_one_index_alone(store:
     assert not view.instances_at("web", 2)
 
 
-def test_definitions_stay_while_an_instance_runs_them(store: Store) -> None:
+def test_definition_is_retained_while_an_instance_runs_that_revision(store: Store) -> None:
     def desired(revision: int) -> DesiredLrp:
         return DesiredLrp(process_guid="web", definition_revision=revision)
 
@@ -156,26 +156,26 @@ def test_definitions_stay_while_an_instance_runs_them(store: Store) -> None:
     assert store.view().transaction.count(store.tables.lrp_definitions) == 0
 
 
-def test_the_feed_is_what_was_written(store: Store) -> None:
+def test_change_feed_returns_the_recorded_changes(store: Store) -> None:
     old, new = _instance("i1", 0), _instance("i2", 0)
     store.record(Changed((*created(old).changes, *created(Task(task_guid="t1")).changes)))
-    told = store.record(
+    recorded = store.record(
         Changed((RowChange(Change.REMOVED, old), RowChange(Change.CREATED, new))),
         Changed((RowChange(Change.CHANGED, Task(task_guid="t1"), left_cell_id="c1"),)),
     )
-    assert [change.revision for change in told] == [2, 2, 3]
-    assert told[2].left_cell_id == "c1"
-    assert list(store.view().changes_after(1)) == told
+    assert [change.revision for change in recorded] == [2, 2, 3]
+    assert recorded[2].left_cell_id == "c1"
+    assert list(store.view().changes_after(1)) == recorded
     assert not list(store.view().changes_after(3))
 
 
-def test_a_row_that_is_not_there_is_not_changed(store: Store) -> None:
+def test_updating_a_missing_row_fails(store: Store) -> None:
     for row in (Task(task_guid="t"), DesiredLrp(process_guid="p"), _instance("i", 0)):
         with pytest.raises(ValueError, match=r"cannot update row '[tpi]': it does not exist"):
             store.record(changed(row))
 
 
-def test_what_is_no_longer_kept_is_said(tmp_path: Path) -> None:
+def test_compaction_records_the_last_removed_revision(tmp_path: Path) -> None:
     store = Store(tmp_path, history_changes=3)
     for number in range(5):
         store.record(created(Task(task_guid=f"t{number}")))
@@ -184,7 +184,7 @@ def test_what_is_no_longer_kept_is_said(tmp_path: Path) -> None:
     assert [change.revision for change in store.view().changes_after(2)] == [3, 4, 5]
 
 
-def test_a_revision_half_of_which_is_gone_counts_as_gone(tmp_path: Path) -> None:
+def test_partly_compacted_revision_counts_as_compacted(tmp_path: Path) -> None:
     store = Store(tmp_path, history_changes=2)
     pair = (
         RowChange(Change.CREATED, Task(task_guid="a")),
@@ -197,14 +197,14 @@ def test_a_revision_half_of_which_is_gone_counts_as_gone(tmp_path: Path) -> None
     assert [change.revision for change in store.view().changes_after(1)] == [2]
 
 
-def test_an_entry_larger_than_the_history_leaves_its_end(tmp_path: Path) -> None:
+def test_entry_larger_than_the_history_retains_its_last_changes(tmp_path: Path) -> None:
     store = Store(tmp_path, history_changes=2)
     store.record(*(created(Task(task_guid=f"t{number}")) for number in range(10)))
     assert [change.revision for change in store.view().changes_after(8)] == [9, 10]
     assert store.view().counters().compacted == 8
 
 
-def test_time_never_goes_back(store: Store) -> None:
+def test_replicated_time_never_decreases(store: Store) -> None:
     for at_ns, expected in ((50, 50), (40, 50), (60, 60)):
         with store.environment.begin_write() as transaction:
             writer = StateWriter(store.tables, transaction, 10)
@@ -213,19 +213,19 @@ def test_time_never_goes_back(store: Store) -> None:
         assert store.view().counters().at_ns == expected
 
 
-def test_the_last_standstills_are_kept_each_once(store: Store) -> None:
-    def stand_still(since_s: int, until_s: int) -> None:
+def test_recent_outages_are_stored_without_overlap(store: Store) -> None:
+    def record_outage(since_s: int, until_s: int) -> None:
         with store.environment.begin_write() as transaction:
             writer = StateWriter(store.tables, transaction, 10)
             writer.advance_time(until_s * NS_PER_S, since_s * NS_PER_S)
             writer.close(2)
 
     assert store.view().standstills() == []
-    stand_still(100, 200)
-    stand_still(100, 201)  # an entry that was under way with the first
+    record_outage(100, 200)
+    record_outage(100, 201)  # an entry that was in flight together with the first
     assert store.view().standstills() == [Standstill(100, 200), Standstill(200, 201)]
     for number in range(3, 3 + outages.KEPT):
-        stand_still(100 * number, 100 * number + 50)
+        record_outage(100 * number, 100 * number + 50)
     kept = store.view().standstills()
     assert len(kept) == outages.KEPT
     assert kept[0] == Standstill(300, 350)
@@ -250,7 +250,7 @@ def test_two_members_that_apply_the_same_entries_are_equal(tmp_path: Path) -> No
     assert [*first.changes_after(0)] == [*second.changes_after(0)]
 
 
-def test_equal_histories_hash_equally_however_much_of_them_is_kept(tmp_path: Path) -> None:
+def test_state_hash_does_not_depend_on_the_history_limit(tmp_path: Path) -> None:
     stores = [Store(tmp_path / name, history) for name, history in (("a", 2), ("b", 100))]
     for store in stores:
         for number in range(5):
@@ -262,7 +262,9 @@ def test_equal_histories_hash_equally_however_much_of_them_is_kept(tmp_path: Pat
 
 
 @pytest.mark.parametrize("row", [Task(task_guid="t2"), Task(task_guid="t1", domain="d")])
-def test_another_row_makes_another_hash_for_ever(store: Store, tmp_path: Path, row: Task) -> None:
+def test_different_rows_make_all_later_state_hashes_differ(
+    store: Store, tmp_path: Path, row: Task
+) -> None:
     other = Store(tmp_path / "other")
     store.record(created(Task(task_guid="t1")))
     other.record(created(row))
@@ -271,9 +273,8 @@ def test_another_row_makes_another_hash_for_ever(store: Store, tmp_path: Path, r
     assert store.view().counters().state_hash != other.view().counters().state_hash
 
 
-def test_another_row_that_is_gone_makes_another_hash(store: Store, tmp_path: Path) -> None:
-    """A domain has no story: nothing tells the two apart but the changes, which are no part of the
-    hash, and what is deleted."""
+def test_deleting_different_rows_gives_different_state_hashes(store: Store, tmp_path: Path) -> None:
+    """A domain has no story, and changes are not hashed, so only the deletion differs."""
     other = Store(tmp_path / "other")
     for each, gone in ((store, "d1"), (other, "d2")):
         each.record(created(Domain(domain="d1")), created(Domain(domain="d2")))
@@ -281,7 +282,7 @@ def test_another_row_that_is_gone_makes_another_hash(store: Store, tmp_path: Pat
     assert store.view().counters().state_hash != other.view().counters().state_hash
 
 
-def test_states_are_compared_at_round_indexes_and_the_last_few_are_kept(store: Store) -> None:
+def test_last_state_hashes_at_comparison_indexes_are_retained(store: Store) -> None:
     hashes = {}
     for index in range(500, 12_001, 500):
         store.record(created(Task(task_guid=f"t{index}")), index=index)

@@ -1,4 +1,4 @@
-"""What a row has been: told when it changes, kept for fifty lines, gone with what it is about."""
+"""The story of a row: written on each change, limited to fifty lines, removed with the row."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -28,8 +28,8 @@ def story(
     return board.state().story(row)
 
 
-def lines(told: list[Transition]) -> list[str]:
-    return [f"{Change.Verb.Name(line.verb)} {line.state}" for line in told]
+def lines(transitions: list[Transition]) -> list[str]:
+    return [f"{Change.Verb.Name(line.verb)} {line.state}" for line in transitions]
 
 
 def desire(board: ReplicaBoard, guid: str = "t1") -> None:
@@ -53,7 +53,7 @@ def delete(board: ReplicaBoard, guid: str = "t1") -> None:
     assert not board.say("user/ann", delete_task=c.DeleteTask(task_guid=guid)).reason
 
 
-def test_a_creation_alone_is_not_told(board: ReplicaBoard) -> None:
+def test_creating_a_row_stores_no_story(board: ReplicaBoard) -> None:
     for number in range(20):
         desire(board, f"t{number}")
     board.say("user/ann", desire_lrp=c.DesireLrp(desired_lrp=an_lrp(), definition=b"v1"))
@@ -61,7 +61,7 @@ def test_a_creation_alone_is_not_told(board: ReplicaBoard) -> None:
         assert transaction.count(board.tables.stories) == 0
 
 
-def test_a_task_from_its_creation_to_its_end(board: ReplicaBoard) -> None:
+def test_task_story_lists_each_transition_from_creation_to_completion(board: ReplicaBoard) -> None:
     desire(board)
     board.later(1)
     refuse(board, "no cell has 128 MB free")
@@ -70,30 +70,44 @@ def test_a_task_from_its_creation_to_its_end(board: ReplicaBoard) -> None:
     board.say("cell/c1", start_task=c.StartTask(task_guid="t1", attempt=attempt))
     done = c.CompleteTask(task_guid="t1", attempt=attempt, failed=True, failure_reason="exit 3")
     board.say("cell/c1", complete_task=done)
-    told = story(board, Task(task_guid="t1"))
-    assert lines(told) == [
+    transitions = story(board, Task(task_guid="t1"))
+    assert lines(transitions) == [
         *("CREATED PENDING", "CHANGED PENDING", "CHANGED PENDING"),
         *("CHANGED RUNNING", "CHANGED COMPLETED"),
     ]
-    assert [line.by for line in told] == ["user/ann", "brain/b1", "brain/b1", "cell/c1", "cell/c1"]
-    assert [(nanoseconds(line.at) - BEGIN) // SECOND for line in told] == [0, 1, 1, 2, 2]
-    assert [line.detail for line in told] == ["", "no cell has 128 MB free", "", "", "exit 3"]
-    assert [line.cell_id for line in told] == ["", "", "c1", "c1", "c1"]
-    assert told[3].attempt == attempt
-    assert told[-1].revision == board.task("t1").provenance.revision
-    assert [line.revision for line in told] == sorted({line.revision for line in told})
+    assert [line.by for line in transitions] == [
+        "user/ann",
+        "brain/b1",
+        "brain/b1",
+        "cell/c1",
+        "cell/c1",
+    ]
+    assert [(nanoseconds(line.at) - BEGIN) // SECOND for line in transitions] == [0, 1, 1, 2, 2]
+    assert [line.detail for line in transitions] == [
+        "",
+        "no cell has 128 MB free",
+        "",
+        "",
+        "exit 3",
+    ]
+    assert [line.cell_id for line in transitions] == ["", "", "c1", "c1", "c1"]
+    assert transitions[3].attempt == attempt
+    assert transitions[-1].revision == board.task("t1").provenance.revision
+    assert [line.revision for line in transitions] == sorted(
+        {line.revision for line in transitions}
+    )
 
 
-def post(board: ReplicaBoard, **came_to: Any) -> None:
-    """One try of the callback, claimed and told."""
+def post(board: ReplicaBoard, **result: Any) -> None:
+    """Claim one callback attempt, and report its result."""
     claim = c.ClaimCallback(task_guid="t1", row_revision=board.task("t1").provenance.revision)
     claimed = board.say("brain/b1", claim_callback=claim).task.provenance.revision
-    finish = c.FinishCallback(task_guid="t1", row_revision=claimed, **came_to)
+    finish = c.FinishCallback(task_guid="t1", row_revision=claimed, **result)
     assert not board.say("brain/b1", finish_callback=finish).reason
     board.later(3600)
 
 
-def test_why_a_callback_was_not_heard_is_told_until_it_is(board: ReplicaBoard) -> None:
+def test_story_shows_the_callback_error_until_delivery(board: ReplicaBoard) -> None:
     task = a_task("t1")
     task.callback.url = "http://127.0.0.1:9/"
     board.say("user/ann", desire_task=c.DesireTask(task=task, definition=b"d"))
@@ -102,25 +116,25 @@ def test_why_a_callback_was_not_heard_is_told_until_it_is(board: ReplicaBoard) -
     board.say("cell/c1", complete_task=c.CompleteTask(task_guid="t1", attempt=attempt))
     post(board, http_status=503, error="status 503")
     post(board, delivered=True, http_status=200)
-    told = story(board, Task(task_guid="t1"))[-4:]
-    assert [line.state for line in told] == ["RESOLVING", "COMPLETED"] * 2
-    assert [line.detail for line in told] == ["", "status 503", "status 503", ""]
+    transitions = story(board, Task(task_guid="t1"))[-4:]
+    assert [line.state for line in transitions] == ["RESOLVING", "COMPLETED"] * 2
+    assert [line.detail for line in transitions] == ["", "status 503", "status 503", ""]
 
 
-def test_the_last_fifty_lines_are_kept(board: ReplicaBoard) -> None:
+def test_story_retains_the_last_fifty_lines(board: ReplicaBoard) -> None:
     desire(board)
     for number in range(KEPT + 10):
         refuse(board, f"reason {number}")
-    told = story(board, Task(task_guid="t1"))
-    assert [line.detail for line in told] == [f"reason {n}" for n in range(10, KEPT + 10)]
+    transitions = story(board, Task(task_guid="t1"))
+    assert [line.detail for line in transitions] == [f"reason {n}" for n in range(10, KEPT + 10)]
 
 
-def test_the_story_of_a_deleted_task_is_kept_with_its_guid(board: ReplicaBoard) -> None:
+def test_story_of_a_deleted_task_lasts_while_its_guid_is_reserved(board: ReplicaBoard) -> None:
     desire(board)
     delete(board)
-    told = story(board, Task(task_guid="t1"))
-    assert lines(told) == ["CREATED PENDING", "CHANGED COMPLETED", "REMOVED COMPLETED"]
-    assert told[1].detail == "task was cancelled"
+    transitions = story(board, Task(task_guid="t1"))
+    assert lines(transitions) == ["CREATED PENDING", "CHANGED COMPLETED", "REMOVED COMPLETED"]
+    assert transitions[1].detail == "task was cancelled"
     board.later(25 * 3600)
     desire(board, "t2")
     delete(board, "t2")
@@ -129,7 +143,7 @@ def test_the_story_of_a_deleted_task_is_kept_with_its_guid(board: ReplicaBoard) 
     assert story(board, Task(task_guid="t2"))
 
 
-def test_another_task_of_the_guid_does_not_go_on_with_the_story_of_the_first(
+def test_task_that_reuses_a_guid_starts_a_new_story(
     board: ReplicaBoard,
 ) -> None:
     desire(board)
@@ -141,7 +155,7 @@ def test_another_task_of_the_guid_does_not_go_on_with_the_story_of_the_first(
     assert lines(story(board, Task(task_guid="t1"))) == ["CREATED PENDING", "CHANGED PENDING"]
 
 
-def test_guids_that_were_kept_long_enough_go_a_few_at_a_time(board: ReplicaBoard) -> None:
+def test_expired_guid_reservations_are_pruned_a_few_at_a_time(board: ReplicaBoard) -> None:
     count = 3 * tombstones.PRUNED_AT_ONCE
     for number in range(count):
         desire(board, f"t{number}")
@@ -175,29 +189,29 @@ def retire(board: ReplicaBoard, row: ActualLrp) -> None:
     assert not board.say("brain/b1", retire_instance=retire).reason
 
 
-def test_an_index_has_one_story_whichever_instance_has_it(board: ReplicaBoard) -> None:
+def test_story_of_an_index_continues_across_instances(board: ReplicaBoard) -> None:
     board.say("user/ann", desire_lrp=c.DesireLrp(desired_lrp=an_lrp(), definition=b"v1"))
     first = create_instance(board)
     retire(board, first)
     second = create_instance(board)
-    told = story(board, ActualLrp(process_guid="web", index=0))
-    assert lines(told) == ["CREATED UNCLAIMED", "REMOVED UNCLAIMED", "CREATED UNCLAIMED"]
-    assert [line.instance_guid for line in told] == [
+    transitions = story(board, ActualLrp(process_guid="web", index=0))
+    assert lines(transitions) == ["CREATED UNCLAIMED", "REMOVED UNCLAIMED", "CREATED UNCLAIMED"]
+    assert [line.instance_guid for line in transitions] == [
         *(first.instance_guid, first.instance_guid, second.instance_guid)
     ]
     assert story(board, ActualLrp(process_guid="web", index=1)) == []
 
 
-def test_a_cell_that_is_lost_and_comes_back(board: ReplicaBoard) -> None:
+def test_cell_story_shows_loss_and_return(board: ReplicaBoard) -> None:
     board.later(7)
     board.say("bbs/m1", expire_cell=c.ExpireCell(cell_id="c1", incarnation=1))
     board.with_cell("c1")
-    told = story(board, Cell(cell_id="c1"))
-    assert lines(told) == ["CREATED PRESENT", "CHANGED MISSING", "CHANGED PRESENT"]
-    assert nanoseconds(told[0].at) == BEGIN
+    transitions = story(board, Cell(cell_id="c1"))
+    assert lines(transitions) == ["CREATED PRESENT", "CHANGED MISSING", "CHANGED PRESENT"]
+    assert nanoseconds(transitions[0].at) == BEGIN
 
 
-def test_a_schedule_says_what_became_of_its_slots(board: ReplicaBoard) -> None:
+def test_schedule_story_shows_fired_and_skipped_slots(board: ReplicaBoard) -> None:
     row = TaskSchedule(name="nightly", domain="default", cron="* * * * *", task=a_task(""))
     desire = c.DesireSchedule(schedule=row, definition=b"s", task_definition=b"")
     seen = board.say("user/ann", desire_schedule=desire).revision
@@ -210,9 +224,14 @@ def test_a_schedule_says_what_became_of_its_slots(board: ReplicaBoard) -> None:
     board.say("brain/b1", skip_slots=skip)
     pause = c.ControlSchedule(name="nightly", verb=Control.PAUSE)
     board.say("user/ann", control_schedule=pause)
-    told = story(board, TaskSchedule(name="nightly"))
-    assert lines(told) == ["CREATED ACTIVE", "CHANGED ACTIVE", "CHANGED ACTIVE", "CHANGED PAUSED"]
-    assert told[1].detail == "nightly-20270115T080100Z"
-    assert told[2].detail == "still runs"
+    transitions = story(board, TaskSchedule(name="nightly"))
+    assert lines(transitions) == [
+        "CREATED ACTIVE",
+        "CHANGED ACTIVE",
+        "CHANGED ACTIVE",
+        "CHANGED PAUSED",
+    ]
+    assert transitions[1].detail == "nightly-20270115T080100Z"
+    assert transitions[2].detail == "still runs"
     board.say("user/ann", control_schedule=c.ControlSchedule(name="nightly", verb=Control.REMOVE))
     assert story(board, TaskSchedule(name="nightly")) == []

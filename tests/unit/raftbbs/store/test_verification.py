@@ -1,4 +1,4 @@
-"""Rows that do not fit together are found before they are served."""
+"""Inconsistent rows are detected before a member serves them."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -25,7 +25,7 @@ Damage = Callable[[Tables, WriteTransaction], None]
 
 
 @pytest.fixture
-def folder(tmp_path: Path) -> Path:
+def directory(tmp_path: Path) -> Path:
     write_store(tmp_path / "store", lrps=7)
     return tmp_path / "store"
 
@@ -72,17 +72,17 @@ def _lrp_definition_lost(tables: Tables, transaction: WriteTransaction) -> None:
     transaction.delete(definitions, _first(transaction, definitions)[0])
 
 
-def _lrp_definition_of_nobody(tables: Tables, transaction: WriteTransaction) -> None:
+def _orphaned_lrp_definition(tables: Tables, transaction: WriteTransaction) -> None:
     transaction.put(tables.lrp_definitions, number_key(10**6) + number_key(1), b"x")
 
 
 def _first_version_lost(tables: Tables, transaction: WriteTransaction) -> None:
-    """Of the first LRP, which then has none."""
+    """Delete the only version of the first LRP."""
     versions = tables.lrp_versions
     transaction.delete(versions, _first(transaction, versions)[0])
 
 
-def _version_of_nobody(tables: Tables, transaction: WriteTransaction) -> None:
+def _orphaned_version(tables: Tables, transaction: WriteTransaction) -> None:
     _, stored = _first(transaction, tables.lrp_versions)
     transaction.put(tables.lrp_versions, version_key(number_key(10**6), 1), stored)
 
@@ -99,7 +99,7 @@ def _version_without_definition(tables: Tables, transaction: WriteTransaction) -
     transaction.put(tables.lrp_versions, key, version.SerializeToString())
 
 
-def _versions_fewer_than_the_row_says(tables: Tables, transaction: WriteTransaction) -> None:
+def _earlier_version_lost(tables: Tables, transaction: WriteTransaction) -> None:
     number, stored = _first(transaction, tables.desired_lrps.rows)
     row = DesiredLrp.FromString(stored)
     row.version = 2
@@ -150,20 +150,20 @@ def _counters_cut_short(tables: Tables, transaction: WriteTransaction) -> None:
     transaction.put(tables.counters, b"counters", counters.packed()[:-1])
 
 
-def _no_row(tables: Tables, transaction: WriteTransaction) -> None:
+def _unparsable_row(tables: Tables, transaction: WriteTransaction) -> None:
     key, _ = _first(transaction, tables.tasks.rows)
     transaction.put(tables.tasks.rows, key, b"\xff\xff\xff")
 
 
-def _row_of_an_earlier_day(tables: Tables, transaction: WriteTransaction) -> None:
-    """Whole, in its place, and not what its last change made of it."""
+def _outdated_row(tables: Tables, transaction: WriteTransaction) -> None:
+    """Write a valid row that is older than its last change."""
     number, stored = _first(transaction, tables.tasks.rows)
     row = Task.FromString(stored)
     row.provenance.revision -= 1
     tables.tasks.put(transaction, number, row)
 
 
-def _kept_guid_without_an_end(tables: Tables, transaction: WriteTransaction) -> None:
+def _reserved_guid_without_expiry(tables: Tables, transaction: WriteTransaction) -> None:
     ends = tables.tombstones_by_end
     transaction.delete(ends, _first(transaction, ends)[0])
 
@@ -177,11 +177,11 @@ def _schedule_under_another_name(tables: Tables, transaction: WriteTransaction) 
     transaction.put(tables.task_schedules.rows, b"other", row)
 
 
-def _definition_of_no_schedule(tables: Tables, transaction: WriteTransaction) -> None:
+def _orphaned_schedule_definition(tables: Tables, transaction: WriteTransaction) -> None:
     transaction.put(tables.schedule_definitions, b"other", b"x")
 
 
-def _story_of_what_is_to_come(tables: Tables, transaction: WriteTransaction) -> None:
+def _story_with_future_revision(tables: Tables, transaction: WriteTransaction) -> None:
     key, _ = _first(transaction, tables.stories)
     line = Transition(revision=10**9).SerializeToString()
     transaction.put(tables.stories, key, line)
@@ -196,7 +196,7 @@ def _wrong_checksum(tables: Tables, transaction: WriteTransaction) -> None:
 
 
 @pytest.mark.parametrize(
-    ("damage", "says"),
+    ("damage", "pattern"),
     [
         (_guid_lost, "the table task_number does not match the table task"),
         (_guid_of_another, "the table desired_number does not match the table desired_lrp"),
@@ -205,12 +205,12 @@ def _wrong_checksum(tables: Tables, transaction: WriteTransaction) -> None:
         (_process_lost, "the table instance_of_process does not match the instances"),
         (_task_definition_lost, "the table task_definition does not match the tasks"),
         (_lrp_definition_lost, "the table lrp_definition is missing a definition of 'lrp-0000'"),
-        (_lrp_definition_of_nobody, "the table lrp_definition has an entry that belongs to no LRP"),
+        (_orphaned_lrp_definition, "the table lrp_definition has an entry that belongs to no LRP"),
         (_first_version_lost, "the table lrp_version is missing a version of 'lrp-0000'"),
-        (_version_of_nobody, "the table lrp_version has an entry that belongs to no LRP"),
+        (_orphaned_version, "the table lrp_version has an entry that belongs to no LRP"),
         (_version_under_another_number, "lrp_version has a version that is out of sequence"),
         (_version_without_definition, "lrp_version refers to a missing definition"),
-        (_versions_fewer_than_the_row_says, "has a version that is out of sequence"),
+        (_earlier_version_lost, "has a version that is out of sequence"),
         (_removed_cells_cut_short, "removed_cell has an invalid row"),
         (_cell_under_another_name, "the table cell has a row under the wrong key"),
         (_change_lost, r"the table change has \d+ entries, expected \d+"),
@@ -222,37 +222,40 @@ def _wrong_checksum(tables: Tables, transaction: WriteTransaction) -> None:
         ),
         (_numbers_behind, "the table task has a row number above the last assigned"),
         (_counters_cut_short, "unpack requires a buffer"),
-        (_row_of_an_earlier_day, r"the task 't\S*' is outdated: it is at revision \d+, but"),
-        (_no_row, "Error parsing message"),
-        (_kept_guid_without_an_end, "the table tombstone_by_end does not match the reserved guids"),
+        (_outdated_row, r"the task 't\S*' is outdated: it is at revision \d+, but"),
+        (_unparsable_row, "Error parsing message"),
+        (
+            _reserved_guid_without_expiry,
+            "the table tombstone_by_end does not match the reserved guids",
+        ),
         (
             _schedule_without_a_task,
             "the table schedule_task_definition does not match the schedules",
         ),
         (_schedule_under_another_name, "the table task_schedule has a row under the wrong key"),
         (
-            _definition_of_no_schedule,
+            _orphaned_schedule_definition,
             "the table schedule_definition does not match the schedules",
         ),
-        (_story_of_what_is_to_come, "the table story has an entry with a future revision"),
+        (_story_with_future_revision, "the table story has an entry with a future revision"),
         (_wrong_checksum, "a value in task_definition has a wrong checksum"),
     ],
 )
-def test_what_does_not_fit_together_is_refused(folder: Path, damage: Damage, says: str) -> None:
-    _damage(folder, damage)
-    environment = Environment.open(folder, durable=False, map_size=MAP_SIZE)
+def test_inconsistent_rows_are_rejected(directory: Path, damage: Damage, pattern: str) -> None:
+    _damage(directory, damage)
+    environment = Environment.open(directory, durable=False, map_size=MAP_SIZE)
     try:
-        with pytest.raises(RowsDamaged, match=says):
+        with pytest.raises(RowsDamaged, match=pattern):
             verification.verify(environment)
     finally:
         environment.close()
-    with pytest.raises(StoreRefused, match="is damaged") as refusal:
-        open_verified(folder)
-    assert "\n" not in str(refusal.value)
+    with pytest.raises(StoreRefused, match="is damaged") as raised:
+        open_verified(directory)
+    assert "\n" not in str(raised.value)
 
 
-def _damage(folder: Path, damage: Damage) -> None:
-    environment = Environment.open(folder, durable=False, map_size=MAP_SIZE)
+def _damage(directory: Path, damage: Damage) -> None:
+    environment = Environment.open(directory, durable=False, map_size=MAP_SIZE)
     tables = Tables.open(environment)
     with environment.begin_write() as transaction:
         damage(tables, transaction)
@@ -260,41 +263,41 @@ def _damage(folder: Path, damage: Damage) -> None:
 
 
 @pytest.mark.parametrize("name", ["log", "meta"])
-def test_a_value_of_the_log_counts_too(folder: Path, name: str) -> None:
-    environment = Environment.open(folder, durable=False, map_size=MAP_SIZE)
+def test_damaged_value_in_the_log_or_meta_table_is_rejected(directory: Path, name: str) -> None:
+    environment = Environment.open(directory, durable=False, map_size=MAP_SIZE)
     table = environment.table(name)
     with environment.begin_write() as transaction:
         transaction.put_stored(table, _first(transaction, table)[0], b"\2\0rubbish")
     environment.close()
     with pytest.raises(StoreRefused, match=f"a value in {name} has a wrong checksum"):
-        open_verified(folder)
+        open_verified(directory)
 
 
-def test_a_store_that_is_whole_is_opened(folder: Path) -> None:
-    entries = structure.check(folder).entries
-    environment, birth = open_verified(folder, member_id="m1")
-    assert birth.member_id == "m1"
+def test_intact_store_is_opened(directory: Path) -> None:
+    entries = structure.check(directory).entries
+    environment, loaded = open_verified(directory, member_id="m1")
+    assert loaded.member_id == "m1"
     assert verification.verify(environment, tuple(entries)) == sum(entries.values())
     environment.close()
 
 
-def test_a_quarantined_store_is_not_even_looked_at(folder: Path) -> None:
-    quarantine.put(folder, Mark.of(1000, b"a" * 32, b"b" * 32, 0.0))
-    (folder / DATA_FILE).write_bytes(b"")
+def test_quarantine_is_checked_before_the_data_file(directory: Path) -> None:
+    quarantine.put(directory, Mark.of(1000, b"a" * 32, b"b" * 32, 0.0))
+    (directory / DATA_FILE).write_bytes(b"")
     with pytest.raises(StoreRefused, match="is quarantined"):
-        open_verified(folder)
+        open_verified(directory)
 
 
-def test_a_file_that_can_not_be_read_is_refused(tmp_path: Path) -> None:
+def test_unreadable_data_file_is_rejected(tmp_path: Path) -> None:
     (tmp_path / DATA_FILE).mkdir()
     with pytest.raises(StoreRefused, match=r"cannot be read \(Is a directory\)"):
         open_verified(tmp_path)
 
 
-def test_an_encrypted_store_is_verified_with_what_is_never_encrypted_in_it(folder: Path) -> None:
-    """StoreIdentity, term and the names of keys stay plain where nothing else does."""
+def test_encrypted_store_is_verified_with_its_unencrypted_tables(directory: Path) -> None:
+    """Only the identity record, the Raft term and the key names stay unencrypted."""
     keyring = ring("A")
-    environment, _ = identity.load(folder, durable=False, map_size=MAP_SIZE, keyring=keyring)
+    environment, _ = identity.load(directory, durable=False, map_size=MAP_SIZE, keyring=keyring)
     registry, table = read_registry(environment), environment.table("keys")
     names = [name for name in environment.table_names() if name not in ("keys", "meta")]
     tables = [environment.table(name) for name in names]
@@ -306,10 +309,10 @@ def test_an_encrypted_store_is_verified_with_what_is_never_encrypted_in_it(folde
         write_registry(transaction, table, finished(registry, registry.walk.target))
     environment.close()
     with pytest.raises(StoreRefused, match='encrypted with the key "A"'):
-        open_verified(folder)
-    environment, _ = open_verified(folder, keyring=keyring)
+        open_verified(directory)
+    environment, _ = open_verified(directory, keyring=keyring)
     assert check(environment).problems == []
     environment.close()
-    _damage(folder, lambda tables, t: t.put(tables.counters, b"counters", b""))
+    _damage(directory, lambda tables, t: t.put(tables.counters, b"counters", b""))
     with pytest.raises(StoreRefused, match="is not encrypted, but all others are"):
-        open_verified(folder, keyring=keyring)
+        open_verified(directory, keyring=keyring)
