@@ -22,53 +22,56 @@ from diegod.cellruntime.process_backend.signals import signal_number
 from diegod.contracts.backend import BackendError, ContainerStatus
 from diegod.contracts.exec import StandardStreams
 
-_PIECE_BYTES = 64 * 1024
+_CHUNK_BYTES = 64 * 1024
 _KILLED = 128 + 9
 
 
 class WaitingInputs:
-    """The inputs of programs that nobody has begun to give: open, so that none of them ends."""
+    """Holds open the inputs that no client has attached to yet, so that they do not reach EOF."""
 
     def __init__(self) -> None:
         self._held: dict[str, int] = {}
 
     def hold(self, handle: str, files: ContainerFiles) -> None:
-        if handle not in self._held and files.given.state is InputState.WAITS:
-            self._held[handle] = files.given.hold()
+        if handle not in self._held and files.stdin_fifo.state is InputState.WAITING:
+            self._held[handle] = files.stdin_fifo.hold()
 
-    def let_go(self, handle: str) -> None:
+    def release(self, handle: str) -> None:
         held = self._held.pop(handle, None)
         if held is not None:
             os.close(held)
 
     def close(self) -> None:
         for handle in list(self._held):
-            self.let_go(handle)
+            self.release(handle)
 
 
-async def settle(
+async def recover_input(
     handle: str, files: ContainerFiles, supervisor: SupervisorClient, waiting: WaitingInputs
 ) -> None:
-    """Bring to its end what the agent before us had begun. None of it goes on by itself."""
-    given = files.given
-    match given.state:
-        case InputState.WAITS:
+    """Finish any input handling that the previous agent left incomplete.
+
+    A transfer cannot be resumed, so a process that received only part of its input is killed.
+    """
+    fifo = files.stdin_fifo
+    match fifo.state:
+        case InputState.WAITING:
             waiting.hold(handle, files)
         case InputState.OPEN if files.exit_status is None:
-            given.becomes(InputState.CUT)
+            fifo.set_state(InputState.TRUNCATED)
             await supervisor.request_with_retry(
                 "signal", handle=handle, signal=signal_number("KILL")
             )
-        case InputState.CUT:  # the agent that wrote this may have died before it did the rest
+        case InputState.TRUNCATED:  # the previous agent may have died before sending the signal
             await supervisor.request_with_retry(
                 "signal", handle=handle, signal=signal_number("KILL")
             )
-        case InputState.HAD:
+        case InputState.COMPLETE:
             await supervisor.request_with_retry("end input", handle=handle)
 
 
 class AttachedInput:
-    """Implements `ExecProcess` for a container's own program."""
+    """Implements `ExecProcess` for a container's main process."""
 
     def __init__(
         self,
@@ -78,85 +81,87 @@ class AttachedInput:
         wait: Callable[[str], Coroutine[Any, Any, ContainerStatus]],
     ) -> None:
         self._handle = handle
-        self._given = files.given
+        self._fifo = files.stdin_fifo
         self._supervisor = supervisor
         self._wait = wait
         self._stdin = self._writing = -1
         self._is_terminal = False
-        self._giving: asyncio.Task[None] | None = None
-        self._over: asyncio.Task[int] | None = None
+        self._sender: asyncio.Task[None] | None = None
+        self._exit_task: asyncio.Task[int] | None = None
 
-    def begin(self, streams: StandardStreams) -> None:
-        """Nothing is awaited: who is cancelled in the middle would leave a half behind."""
-        self._writing = self._given.open_to_write()
-        self._given.becomes(InputState.OPEN)
+    def start(self, streams: StandardStreams) -> None:
+        """Start forwarding input. It is synchronous, so cancellation cannot interrupt it."""
+        self._writing = self._fifo.open_to_write()
+        self._fifo.set_state(InputState.OPEN)
         self._stdin, self._is_terminal = os.dup(streams.stdin), streams.is_terminal
         os.set_blocking(self._stdin, False)
         if self._is_terminal:
             tty.setraw(self._stdin)
-        self._giving = asyncio.create_task(self._give())
-        self._over = asyncio.create_task(self._until_over())
+        self._sender = asyncio.create_task(self._send_input())
+        self._exit_task = asyncio.create_task(self._wait_for_exit())
 
     async def wait(self) -> int:
-        assert self._over is not None
-        return await asyncio.shield(self._over)
+        assert self._exit_task is not None
+        return await asyncio.shield(self._exit_task)
 
     async def signal(self, signal: str) -> None:
         await self._request("signal", signal=signal_number(signal))
 
     async def resized(self) -> None:
-        if self._is_terminal and self._over is not None and not self._over.done():
+        if self._is_terminal and self._exit_task is not None and not self._exit_task.done():
             size = fcntl.ioctl(self._stdin, termios.TIOCGWINSZ, b"\0" * 8)
             rows, columns, _, _ = struct.unpack("HHHH", size)
             if rows and columns:
                 await self._request("resize", rows=rows, columns=columns)
 
     async def kill(self) -> None:
-        assert self._giving is not None
-        assert self._over is not None
-        if self._given.state is InputState.OPEN and not self._over.done():
-            self._giving.cancel()  # first of all: its source may end now, which is not the end
+        assert self._sender is not None
+        assert self._exit_task is not None
+        if self._fifo.state is InputState.OPEN and not self._exit_task.done():
+            # Cancel first: the source may close now, which must not be treated as the end of input.
+            self._sender.cancel()
             await self._request("signal", signal=signal_number("KILL"))
         else:
-            self._over.cancel()
-        await asyncio.wait([self._over])
+            self._exit_task.cancel()
+        await asyncio.wait([self._exit_task])
 
     async def _request(self, op: str, **fields: Any) -> None:
         await self._supervisor.request_with_retry(op, handle=self._handle, **fields)
 
-    async def _until_over(self) -> int:
-        assert self._giving is not None
+    async def _wait_for_exit(self) -> int:
+        assert self._sender is not None
         try:
             status = await self._wait(self._handle)
             return _KILLED if status.exit is None else status.exit.status
         finally:
-            if self._given.state is not InputState.HAD:  # else it is about to say so
-                self._giving.cancel()
-            await asyncio.wait([self._giving])
+            # Otherwise the sender is about to report the end of input.
+            if self._fifo.state is not InputState.COMPLETE:
+                self._sender.cancel()
+            await asyncio.wait([self._sender])
             os.close(self._stdin)
             self._stop_writing()
 
-    async def _give(self) -> None:
-        """All of it, however slowly the program takes it."""
-        with suppress(BackendError):  # a size is no reason to lose the keys
+    async def _send_input(self) -> None:
+        """Forward all input, however slowly the process reads it."""
+        with suppress(BackendError):  # a failed resize must not stop the input
             await self.resized()
-        with suppress(BrokenPipeError):  # the program has closed its input, and wants no more
+        with suppress(BrokenPipeError):  # the process has closed its input
             while data := await self._read():
                 await self._write(data)
-        if self._is_terminal:  # one that is gone says nothing about what was to be typed
+        if self._is_terminal:  # a closed terminal does not mean that the input is complete
             return
-        self._given.becomes(InputState.HAD)
-        with suppress(BackendError):  # the next agent does it, or the program's end
+        self._fifo.set_state(InputState.COMPLETE)
+        with suppress(BackendError):  # the next agent retries, unless the process has exited
             await self._request("end input")
         self._stop_writing()
 
     async def _read(self) -> bytes:
-        # `kill` comes first where both are due: the streams are closed behind those who have gone.
+        # Let a pending `kill` run first: the streams also close when a client disconnects.
         await asyncio.sleep(0)
         loop = asyncio.get_running_loop()
         while True:
             try:
-                return os.read(self._stdin, _PIECE_BYTES)
+                return os.read(self._stdin, _CHUNK_BYTES)
             except BlockingIOError:
                 await until_ready(loop.add_reader, loop.remove_reader, self._stdin)
             except OSError:

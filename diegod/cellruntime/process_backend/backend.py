@@ -17,7 +17,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from diegod.cellruntime.process_backend import files
-from diegod.cellruntime.process_backend.attached import AttachedInput, WaitingInputs, settle
+from diegod.cellruntime.process_backend.attached import AttachedInput, WaitingInputs, recover_input
 from diegod.cellruntime.process_backend.client import SupervisorClient, SupervisorGoneError
 from diegod.cellruntime.process_backend.exec_process import PlainExecProcess
 from diegod.cellruntime.process_backend.given_input import InputState
@@ -32,7 +32,7 @@ from diegod.cellruntime.process_backend.records import (
 )
 from diegod.cellruntime.process_backend.rendezvous import make_private, socket_path
 from diegod.cellruntime.process_backend.signals import signal_number
-from diegod.cellruntime.process_backend.usage import usage_of
+from diegod.cellruntime.process_backend.usage import read_usage
 from diegod.cellruntime.process_backend.users import resolve_user
 from diegod.contracts.backend import (
     DEFAULT_PATH,
@@ -55,25 +55,27 @@ CAPABILITIES = Capabilities(
     rootfs=False,
     limits=False,
     options=frozenset({"standard_input", "terminal"}),
-    secrets=frozenset({"secret_variables"}),  # files would lie in the host's own file system
+    # no secret files: they would be in the host's file system
+    secrets=frozenset({"secret_variables"}),
 )
 
-#: What `rootfs` may name when nothing was configured: the host's own programs.
+#: The default root file systems. "" means the host's own executables.
 DEFAULT_PRELOADED: Mapping[str, str] = {"busybox": ""}
 
 _HANDLE = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.-]{0,127}")
 _CHECK_EVERY_S = 0.2
-_LEAVE_S = 5.0
+_SUPERVISOR_EXIT_S = 5.0
 
 
 class ExecBackend:
     """Implements `ContainerBackend`.
 
-    Settings: `preloaded`, root file systems by name, each a folder or "" (the host's programs).
+    The setting `preloaded` maps root file system names to directories, or to "" for the host's
+    executables.
     """
 
     def __init__(self, owner: Owner, state_dir: Path, settings: Mapping[str, object]) -> None:
-        self._cell = state_dir.absolute() / f"exec-{_short(owner)}"
+        self._cell = state_dir.absolute() / f"exec-{_owner_hash(owner)}"
         self._preloaded = _parse_preloaded(settings.get("preloaded", DEFAULT_PRELOADED))
         self._supervisor = SupervisorClient(self._cell)
         self._waiting_inputs = WaitingInputs()
@@ -85,10 +87,10 @@ class ExecBackend:
     async def open(self) -> None:
         make_private(self._cell)
         await self._supervisor.connect()
-        with suppress(BackendError):  # a supervisor of an earlier release, which has none
+        with suppress(BackendError):  # supervisors of earlier releases lack this request
             await self._supervisor.request("end strays")
         for handle in handles(self._cell):
-            await settle(handle, self._files(handle), self._supervisor, self._waiting_inputs)
+            await recover_input(handle, self._files(handle), self._supervisor, self._waiting_inputs)
 
     async def close(self) -> None:
         self._waiting_inputs.close()
@@ -99,11 +101,11 @@ class ExecBackend:
 
     async def prepare(self, spec: ContainerSpec) -> None:
         link = self._link(_check_handle(spec.handle))
-        launch = self._launch(spec)  # what can't be launched is refused before the start is granted
+        launch = self._launch(spec)  # reject an invalid spec before the start is granted
         link.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         if not link.is_symlink():
             link.symlink_to(spec.directory.absolute())
-        _make_work(spec.directory / WORK, launch.user)
+        _create_work_directory(spec.directory / WORK, launch.user)
 
     async def create(self, spec: ContainerSpec) -> None:
         """Write the launch record."""
@@ -113,17 +115,17 @@ class ExecBackend:
         if files.process is None:
             files.write_launch(self._launch(spec))
             if spec.options.standard_input:
-                files.given.make()
+                files.stdin_fifo.create()
 
     async def start(self, handle: str) -> ContainerStatus:
         files = self._files(_check_handle(handle))
 
         def recorded() -> bool:
-            """A supervisor records a process before its program may begin: no record, no start."""
+            """Return whether the process is recorded. If it is not, its command has never run."""
             return files.process is not None
 
         self._waiting_inputs.hold(handle, files)
-        op = "start" if files.given.state is None else "start with input"
+        op = "start" if files.stdin_fifo.state is None else "start with input"
         try:
             await self._supervisor.request_with_retry(op, unless=recorded, handle=handle)
         except SupervisorGoneError:
@@ -142,12 +144,12 @@ class ExecBackend:
         status = _status(handle, self._files(handle))
         if status.state is not ContainerState.LOST:
             return status
-        # Ended this very moment, perhaps: its supervisor then knows how.
+        # The process may have just exited. If so, its supervisor has the exit status.
         await self._supervisor.request_with_retry("wait", handle=handle)
         return _status(handle, self._files(handle)) if self._link(handle).is_symlink() else None
 
     async def wait(self, handle: str) -> ContainerStatus:
-        """Woken by the supervisor; looks now and then where its own supervisor was killed."""
+        """Wait until the container exits. Poll if the supervisor that started it was killed."""
         while True:
             status = await self.inspect(handle)
             if status is None:
@@ -172,7 +174,7 @@ class ExecBackend:
         if not link.is_symlink():
             return
         await self._supervisor.request_with_retry("destroy", handle=handle)
-        self._waiting_inputs.let_go(handle)
+        self._waiting_inputs.release(handle)
         self._files(handle).remove()
         link.unlink(missing_ok=True)
 
@@ -193,14 +195,14 @@ class ExecBackend:
     async def start_exec(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
     ) -> PlainExecProcess:
-        connection = await self._supervisor.connect_alone()
-        program = PlainExecProcess(connection)
+        connection = await self._supervisor.open_connection()
+        process = PlainExecProcess(connection)
         try:
-            await program.begin(_check_handle(handle), argv, env, streams)
+            await process.start(_check_handle(handle), argv, env, streams)
         except BaseException:
-            connection.close()  # whatever may have begun ends with it
+            connection.close()  # this kills the process if it has started
             raise
-        return program
+        return process
 
     async def run_beside(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
@@ -210,19 +212,19 @@ class ExecBackend:
 
     async def attach(self, handle: str, streams: StandardStreams) -> AttachedInput:
         files = self._files(_check_handle(handle))
-        if files.given.state is not InputState.WAITS:
+        if files.stdin_fifo.state is not InputState.WAITING:
             raise BackendError(
                 "the container does not accept input, or a client has already attached"
             )
         if files.process is None:
             raise BackendError(f"container {handle} is not running")
         attached = AttachedInput(handle, files, self._supervisor, self.wait)
-        attached.begin(streams)
-        self._waiting_inputs.let_go(handle)
+        attached.start(streams)
+        self._waiting_inputs.release(handle)
         return attached
 
     async def awaits_input(self, handle: str) -> bool:
-        return self._files(_check_handle(handle)).given.state is InputState.WAITS
+        return self._files(_check_handle(handle)).stdin_fifo.state is InputState.WAITING
 
     async def open_files(self, handle: str) -> FileAccess:
         launch = self._files(_check_handle(handle)).launch
@@ -239,7 +241,7 @@ class ExecBackend:
             process = self._files(_check_handle(handle)).process
             if process is not None and process.runs():
                 leaders[handle] = process.pid
-        return await asyncio.to_thread(usage_of, leaders)
+        return await asyncio.to_thread(read_usage, leaders)
 
     async def read_file(self, handle: str, path: str, bytes_max: int) -> bytes | None:
         launch = self._files(_check_handle(handle)).launch
@@ -256,11 +258,11 @@ class ExecBackend:
         return handles(self._cell)
 
     async def sweep(self) -> None:
-        """Ends the supervisor, too."""
+        """Destroy all containers, stop the supervisor and remove the cell's directory."""
         if not self._cell.exists():
             return
         await self._supervisor.request_with_retry("sweep")
-        await self._supervisor.ended(_LEAVE_S)
+        await self._supervisor.wait_closed(_SUPERVISOR_EXIT_S)
         for handle in handles(self._cell):
             self._files(handle).remove()
         shutil.rmtree(self._cell, ignore_errors=True)
@@ -275,10 +277,10 @@ class ExecBackend:
 
     def _launch(self, spec: ContainerSpec) -> Launch:
         path = spec.env.get("PATH", DEFAULT_PATH)
-        programs = _programs_of(self._rootfs(spec.rootfs))
+        bin_dirs = _bin_directories(self._rootfs(spec.rootfs))
         return Launch(
             argv=list(spec.argv),
-            env={**_without(spec.env, spec.secret_variables), "PATH": ":".join([path, *programs])},
+            env={**_without(spec.env, spec.secret_variables), "PATH": ":".join([path, *bin_dirs])},
             cwd=spec.working_dir or str(spec.directory.absolute() / WORK),
             log=str(spec.directory.absolute() / LOG_FILE),
             user=resolve_user(spec.user),
@@ -291,42 +293,42 @@ class ExecBackend:
         """Return the directory of a root file system, or "" for only the host's executables."""
         kind, _, name = rootfs.partition(":")
         if kind == "preloaded" and name in self._preloaded:
-            folder = self._preloaded[name]
+            directory = self._preloaded[name]
         elif kind == "dir" and name.startswith("/"):
-            folder = name
+            directory = name
         else:
             known = ", ".join(f"preloaded:{name}" for name in sorted(self._preloaded))
             raise RootfsNotFound(f"rootfs {rootfs}: this cell provides only {known} and dir:/PATH")
-        if folder and not Path(folder).is_dir():
-            raise RootfsNotFound(f"rootfs {rootfs}: directory {folder} does not exist")
-        return folder
+        if directory and not Path(directory).is_dir():
+            raise RootfsNotFound(f"rootfs {rootfs}: directory {directory} does not exist")
+        return directory
 
 
 def _without(env: Mapping[str, str], names: Collection[str]) -> dict[str, str]:
     return {name: value for name, value in env.items() if name not in names}
 
 
-def _short(owner: Owner) -> str:
-    """Tells owners apart in a file name, whatever their ids are made of."""
-    whole = f"{owner.cluster_id}\0{owner.cell_id}".encode()
-    return hashlib.sha256(whole).hexdigest()[:12]
+def _owner_hash(owner: Owner) -> str:
+    """Return a hash of the owner's ids that is safe in a file name."""
+    ids = f"{owner.cluster_id}\0{owner.cell_id}".encode()
+    return hashlib.sha256(ids).hexdigest()[:12]
 
 
 def _parse_preloaded(setting: object) -> dict[str, str]:
     if not isinstance(setting, Mapping):
         raise BackendError("setting `preloaded` must map names to directories")
-    return {str(name): str(folder) for name, folder in setting.items()}
+    return {str(name): str(directory) for name, directory in setting.items()}
 
 
-def _programs_of(rootfs: str) -> list[str]:
-    """Where a root file system keeps programs that the host's PATH may lack."""
+def _bin_directories(rootfs: str) -> list[str]:
+    """Return the bin directories that exist in a root file system."""
     if not rootfs:
         return []
-    folders = (os.path.join(rootfs, name) for name in ("usr/sbin", "usr/bin", "sbin", "bin"))
-    return [folder for folder in folders if os.path.isdir(folder)]
+    directories = (os.path.join(rootfs, name) for name in ("usr/sbin", "usr/bin", "sbin", "bin"))
+    return [directory for directory in directories if os.path.isdir(directory)]
 
 
-def _make_work(work: Path, user: UserIds | None) -> None:
+def _create_work_directory(work: Path, user: UserIds | None) -> None:
     work.mkdir(exist_ok=True)
     if user is not None:
         os.chown(work, user.uid, user.gid)
@@ -340,13 +342,14 @@ def _check_handle(handle: str) -> str:
 
 
 def _status(handle: str, files: ContainerFiles) -> ContainerStatus:
-    """Its ports listen on this host from the beginning, so an end never takes the address away."""
+    """Return the container's status. It always has the host's address, even after exit."""
     process = files.process
     runs = process is not None and process.runs()
     known = ContainerStatus(handle, ContainerState.PREPARED, address="127.0.0.1")
     exit_status = files.exit_status  # read last: it may have been written since
-    if exit_status is not None and files.given.state is InputState.CUT:
-        return replace(known, state=ContainerState.LOST)  # who knows what it would have done?
+    if exit_status is not None and files.stdin_fifo.state is InputState.TRUNCATED:
+        # its input was truncated, so the exit status is meaningless
+        return replace(known, state=ContainerState.LOST)
     if exit_status is not None:
         return replace(known, state=ContainerState.EXITED, exit=Exit(exit_status))
     if process is None:

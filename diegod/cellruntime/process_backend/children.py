@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from diegod.cellruntime.process_backend.processes import ProcessTable, members, process_table
 from diegod.cellruntime.process_backend.spawn import Descriptors, Program, fork
 
-#: Takes what a child wrote: the stream's name and the bytes.
+#: A callback that receives a child's output: the stream name and the bytes.
 Sink = Callable[[str, bytes], None]
 
 _CHUNK = 65536
@@ -24,16 +24,17 @@ _CHUNK = 65536
 class ContainerChild:
     pid: int
     sink: Sink
-    on_end: Callable[[int], None]  # called once, with 0–255, after the last byte went to `sink`
-    pipes: dict[int, str] = field(default_factory=dict)  # descriptor -> stream, until its end
+    on_exit: Callable[[int], None]  # called once, with 0–255, after the last byte went to `sink`
+    pipes: dict[int, str] = field(default_factory=dict)  # open descriptor -> stream name
 
 
 def kill_members(table: ProcessTable, leader: int) -> list[int]:
-    """Send KILL to a session leader and all that it brought into the world: those that lived."""
+    """Send SIGKILL to a session's processes and their descendants. Return the live pids."""
     living = members(table, leader)
     if living:
         with suppress(ProcessLookupError, PermissionError):
-            os.killpg(leader, signal.SIGKILL)  # reaches those forked since the table was made
+            # also reaches processes forked since the table was read
+            os.killpg(leader, signal.SIGKILL)
     for pid in living:
         with suppress(ProcessLookupError, PermissionError):
             os.kill(pid, signal.SIGKILL)
@@ -49,17 +50,18 @@ class Children:
         self,
         program: Program,
         sink: Sink,
-        on_end: Callable[[int], None],
+        on_exit: Callable[[int], None],
         streams: tuple[str, str] = ("stdout", "stderr"),
         before_run: Callable[[int], None] = lambda pid: None,
         stdin: int | None = None,
         terminal: int | None = None,
     ) -> int:
-        """Run a program and give its pid; `before_run` learns it while nothing has run yet.
+        """Start a process and return its pid. Call `before_run` with the pid before the command
+        runs.
 
-        Two streams of one name share one pipe, which keeps the order between them. `stdin` stays
-        the caller's. It may be a terminal, which is then all of its streams; `terminal` is our end
-        of that, and is closed with the program.
+        Two streams with the same name share one pipe, which preserves their order. The caller still
+        owns `stdin`. If `stdin` is a terminal, it is used for all three streams; `terminal` is then
+        its master side, and is closed when the process exits.
         """
         if stdin is not None and terminal is not None:
             pipes = {terminal: streams[0]}
@@ -75,7 +77,7 @@ class Children:
             raise
         finally:
             _close_all(ends.values())
-        child = ContainerChild(pid, sink, on_end, pipes)
+        child = ContainerChild(pid, sink, on_exit, pipes)
         self._children[pid] = child
         for pipe in pipes:
             self._selector.register(
@@ -83,37 +85,37 @@ class Children:
             )
         return pid
 
-    def start_with(
-        self, program: Program, streams: Descriptors, on_end: Callable[[int], None]
+    def start_with_streams(
+        self, program: Program, streams: Descriptors, on_exit: Callable[[int], None]
     ) -> int:
-        """Run a program whose streams are somebody else's; its pid."""
+        """Start a process with streams that the caller provides, and return its pid."""
         pid = _spawn(program, streams, lambda pid: None)
-        self._children[pid] = ContainerChild(pid, lambda stream, data: None, on_end)
+        self._children[pid] = ContainerChild(pid, lambda stream, data: None, on_exit)
         return pid
 
     def reap(self) -> None:
-        """Take the end of every child that has one; what it leaves behind in its session dies."""
+        """Reap every exited child, and kill the processes that remain in its session."""
         table: ProcessTable = {}
         for pid, status in _exited_children(self._children):
             child = self._children.pop(pid, None)
             if child is not None:
-                # Before the pid is given back and may be another's. One table does for all that
-                # ended together, and none is made for an adopted orphan.
+                # Kill before reaping, which frees the pid for reuse. One table serves all children
+                # that exited together, and adopted orphans do not need one.
                 table = table or process_table()
                 kill_members(table, pid)
-            taken = _exit_status(os.waitpid(pid, 0)[1]) if status is None else status
+            exit_status = _exit_status(os.waitpid(pid, 0)[1]) if status is None else status
             if child is not None:
                 self._drain(child)
-                child.on_end(taken)
+                child.on_exit(exit_status)
 
     def _read(self, child: ContainerChild, pipe: int) -> bool:
-        """Take one chunk. False: there is nothing more to take now."""
+        """Read one chunk. Return False if no more data is available now."""
         try:
             data = os.read(pipe, _CHUNK)
         except BlockingIOError:
             return False
         except OSError as error:
-            if error.errno != errno.EIO:  # how a terminal says that nobody has it any more
+            if error.errno != errno.EIO:  # EIO means that the terminal's other side is closed
                 raise
             data = b""
         if data:
@@ -123,7 +125,7 @@ class Children:
         return False
 
     def _drain(self, child: ContainerChild) -> None:
-        """Take what was written before the end; a stranger that holds the pipe isn't waited for."""
+        """Read the remaining output, without waiting for other processes that hold the pipe."""
         for pipe in list(child.pipes):
             while self._read(child, pipe):
                 pass
@@ -137,7 +139,7 @@ class Children:
 
 
 def _open_pipes(streams: tuple[str, str]) -> tuple[dict[int, str], dict[str, int]]:
-    """Our ends with their stream's name, and the child's end for each stream."""
+    """Return the stream name for each read end, and the write end for each stream name."""
     ours: dict[int, str] = {}
     theirs: dict[str, int] = {}
     for stream in dict.fromkeys(streams):
@@ -182,6 +184,6 @@ def _exited_children(known: Mapping[int, ContainerChild]) -> Iterator[tuple[int,
 
 
 def _exit_status(status: int) -> int:
-    """0–255; 128+n for signal n."""
+    """Convert a wait status to an exit status: 0–255, with 128+n for signal n."""
     code = os.waitstatus_to_exitcode(status)
     return 128 - code if code < 0 else code

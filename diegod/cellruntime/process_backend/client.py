@@ -22,7 +22,7 @@ from diegod.contracts.backend import BackendError, ProgramNotExecutable, Program
 
 Answer = Mapping[str, Any]
 
-_REFUSALS: Mapping[str | None, type[BackendError]] = {
+_ERRORS_BY_FAULT: Mapping[str | None, type[BackendError]] = {
     ProgramFault.NOT_FOUND: ProgramNotFound,
     ProgramFault.NOT_EXECUTABLE: ProgramNotExecutable,
 }
@@ -31,7 +31,7 @@ _LAUNCHES_MAX = 5
 _ATTEMPTS_MAX = 5
 
 
-def error_of(answer: Answer, op: str) -> BackendError:
+def error_from_reply(answer: Answer, op: str) -> BackendError:
     """Return the exception for a supervisor's error reply.
 
     The supervisor may be from an earlier release, because it outlives an upgrade of the agent.
@@ -41,15 +41,15 @@ def error_of(answer: Answer, op: str) -> BackendError:
             "this cell's process supervisor is from an earlier release and does not support this "
             "operation; a new one can start only when nothing is running on the cell"
         )
-    return _REFUSALS.get(answer.get("fault"), BackendError)(answer["error"])
+    return _ERRORS_BY_FAULT.get(answer.get("fault"), BackendError)(answer["error"])
 
 
 class SupervisorGoneError(BackendError):
-    """The supervisor ended before it had answered: what was asked may or may not be done."""
+    """The supervisor exited before it replied, so the request may or may not have been applied."""
 
 
 class _Connection:
-    """One connection, with the requests that wait for their answers on it."""
+    """One connection to the supervisor, and its pending requests."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader = reader
@@ -73,8 +73,8 @@ class _Connection:
         finally:
             self._answers.pop(number, None)
 
-    async def ended(self, timeout_s: float) -> None:
-        """Return once the other side has closed the connection, or when patience ends."""
+    async def wait_closed(self, timeout_s: float) -> None:
+        """Wait until the supervisor closes the connection, for at most `timeout_s`."""
         await asyncio.wait([self._receiver], timeout=timeout_s)
 
     async def close(self) -> None:
@@ -90,7 +90,7 @@ class _Connection:
                 if waiting is not None and not waiting.done():
                     waiting.set_result(answer)
         except OSError:
-            pass  # the same as the end of the stream
+            pass  # handled like EOF
         finally:
             self._writer.close()
             for waiting in self._answers.values():
@@ -105,19 +105,22 @@ class SupervisorClient:
         self._connecting = asyncio.Lock()
 
     async def connect(self) -> None:
-        """Make sure that a supervisor serves."""
+        """Connect to the supervisor, and start one if necessary."""
         await self._get_connection()
 
     async def request(self, op: str, **fields: Any) -> Answer:
-        """Raises SupervisorGoneError if the reply is lost, and BackendError for an error reply."""
+        """Send a request and return the reply.
+
+        Raise SupervisorGoneError if the reply is lost, and BackendError for an error reply.
+        """
         answer = await (await self._get_connection()).request(op, **fields)
         if "error" in answer:
-            raise error_of(answer, op)
+            raise error_from_reply(answer, op)
         return answer
 
-    async def connect_alone(self) -> socket.socket:
-        """A connection for one purpose: what is begun over it ends with it."""
-        await self._get_connection()  # so that a supervisor serves
+    async def open_connection(self) -> socket.socket:
+        """Open a separate connection. A process started over it is killed when it closes."""
+        await self._get_connection()  # starts a supervisor if necessary
         connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         connection.setblocking(False)
         try:
@@ -144,10 +147,10 @@ class SupervisorClient:
                     raise
         return await self.request(op, **fields)
 
-    async def ended(self, timeout_s: float) -> None:
+    async def wait_closed(self, timeout_s: float) -> None:
         """Return once the supervisor has closed our connection, or after `timeout_s`."""
         if self._connection is not None:
-            await self._connection.ended(timeout_s)
+            await self._connection.wait_closed(timeout_s)
 
     async def close(self) -> None:
         connection, self._connection = self._connection, None
@@ -167,6 +170,6 @@ class SupervisorClient:
                 return _Connection(*await asyncio.open_unix_connection(path, limit=_LINE_MAX))
             except OSError:
                 await launch_supervisor(self._cell)
-                await asyncio.sleep(0.02)  # one that is just leaving still holds the lock
+                await asyncio.sleep(0.02)  # an exiting supervisor still holds the lock
         log = self._cell / SUPERVISOR_LOG
         raise BackendError(f"the process supervisor is not responding; see {log}")

@@ -12,7 +12,7 @@ from diegod.contracts.log_format import encode, timestamp
 
 
 class CriLog:
-    """One container's log; the only writer of it."""
+    """The only writer of one container's log."""
 
     def __init__(self, path: Path, wall: Callable[[], float]) -> None:
         self._path = path
@@ -20,7 +20,7 @@ class CriLog:
         self._wall = wall
 
     def write(self, stream: str, data: bytes) -> None:
-        """Append all of the chunk's records, or none: half a record would spoil the next one."""
+        """Append all of the chunk's records, or none: half a record would corrupt the next one."""
         records = encode(timestamp(self._wall()), stream, data)
         size = os.fstat(self._fd).st_size
         try:
@@ -32,12 +32,12 @@ class CriLog:
             raise
 
     def reopen(self) -> None:
-        """Go on in a new file of the same name. Only if the old one has another name by now."""
+        """Switch to a new file of the same name, if the old file has a second hard link."""
         if os.fstat(self._fd).st_nlink < 2:
             return
-        aside = self._path.with_suffix(".new")
-        new = os.open(aside, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_TRUNC, 0o640)
-        aside.replace(self._path)
+        temporary = self._path.with_suffix(".new")
+        new = os.open(temporary, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_TRUNC, 0o640)
+        temporary.replace(self._path)
         os.close(self._fd)
         self._fd = new
 

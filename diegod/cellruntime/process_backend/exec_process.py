@@ -11,7 +11,7 @@ import socket
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from diegod.cellruntime.process_backend.client import SupervisorGoneError, error_of
+from diegod.cellruntime.process_backend.client import SupervisorGoneError, error_from_reply
 from diegod.cellruntime.process_backend.signals import signal_number
 from diegod.contracts.exec import StandardStreams
 
@@ -25,9 +25,9 @@ class PlainExecProcess:
     def __init__(self, connection: socket.socket) -> None:
         self._connection = connection
         self._received = b""
-        self._ended: asyncio.Task[int] | None = None
+        self._exit_task: asyncio.Task[int] | None = None
 
-    async def begin(
+    async def start(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
     ) -> None:
         request = {
@@ -42,40 +42,40 @@ class PlainExecProcess:
         descriptors = [streams.stdin, streams.stdout, streams.stderr]
         sent = socket.send_fds(self._connection, [line], descriptors)
         await asyncio.get_running_loop().sock_sendall(self._connection, line[sent:])
-        await self._answer()
-        self._ended = asyncio.create_task(self._end())
+        await self._read_reply()
+        self._exit_task = asyncio.create_task(self._read_exit_status())
 
     async def wait(self) -> int:
-        assert self._ended is not None
-        return await asyncio.shield(self._ended)
+        assert self._exit_task is not None
+        return await asyncio.shield(self._exit_task)
 
     async def signal(self, signal: str) -> None:
         await self._request("signal beside", signal=signal_number(signal))
 
     async def resized(self) -> None:
-        """The kernel has told the program: the terminal is its own."""
+        """Do nothing: the process owns the terminal, so the kernel has already notified it."""
 
     async def kill(self) -> None:
-        if self._ended is not None and not self._ended.done():
+        if self._exit_task is not None and not self._exit_task.done():
             await self._request("end beside")
-            await asyncio.wait([self._ended])
+            await asyncio.wait([self._exit_task])
         self._connection.close()
 
     async def _request(self, op: str, **fields: object) -> None:
-        if self._ended is not None and not self._ended.done():
+        if self._exit_task is not None and not self._exit_task.done():
             line = json.dumps({"id": 1, "op": op, **fields}).encode() + b"\n"
             try:
                 await asyncio.get_running_loop().sock_sendall(self._connection, line)
-            except OSError:  # the supervisor has gone, and `_end` knows
+            except OSError:  # the supervisor has exited, which `_read_exit_status` reports
                 return
 
-    async def _end(self) -> int:
+    async def _read_exit_status(self) -> int:
         while True:
-            answer = await self._answer()
+            answer = await self._read_reply()
             if answer["id"] == 0:
                 return int(answer["status"])
 
-    async def _answer(self) -> Mapping[str, Any]:
+    async def _read_reply(self) -> Mapping[str, Any]:
         loop = asyncio.get_running_loop()
         while b"\n" not in self._received:
             try:
@@ -88,5 +88,5 @@ class PlainExecProcess:
         line, _, self._received = self._received.partition(b"\n")
         answer: Mapping[str, Any] = json.loads(line)
         if "error" in answer:
-            raise error_of(answer, _OP)
+            raise error_from_reply(answer, _OP)
         return answer

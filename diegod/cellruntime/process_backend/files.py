@@ -16,18 +16,22 @@ _OPEN = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 
 
 def read_beginning(path: Path, bytes_max: int, user: UserIds | None) -> bytes | None:
-    """None: it is not a regular file that this user may show. OSError: it could not be read."""
+    """Return the start of a file, or None unless it is a regular file that `user` may read.
+
+    Raise OSError if reading fails.
+    """
     try:
-        if not _may_be_shown(path.lstat(), user):  # before it is opened: that may wake a device
+        if not _may_read(path.lstat(), user):  # check first: opening a device has side effects
             return None
         descriptor = os.open(path, _OPEN)
     except (FileNotFoundError, NotADirectoryError):
         return None
     with os.fdopen(descriptor, "rb") as file:
-        if not _may_be_shown(os.fstat(file.fileno()), user):  # it may be another one by now
+        # the file may have been replaced since
+        if not _may_read(os.fstat(file.fileno()), user):
             return None
         return file.read(bytes_max)
 
 
-def _may_be_shown(found: os.stat_result, user: UserIds | None) -> bool:
+def _may_read(found: os.stat_result, user: UserIds | None) -> bool:
     return stat.S_ISREG(found.st_mode) and (user is None or found.st_uid == user.uid)

@@ -15,14 +15,14 @@ from typing import Any, Protocol
 
 
 class InputState(StrEnum):
-    WAITS = "waits"  # nobody has come to give it
-    OPEN = "open"  # somebody is giving it
-    HAD = "had"  # the program was given all
-    CUT = "cut"  # it was given a part, and was ended by the next agent
+    WAITING = "waits"  # no client has attached yet
+    OPEN = "open"  # a client is sending input
+    COMPLETE = "had"  # all input was sent
+    TRUNCATED = "cut"  # only part was sent, so the next agent killed the process
 
 
 class InputRecords(Protocol):
-    """One small record that a crash can't halve."""
+    """One small record that is written atomically."""
 
     def read(self) -> Mapping[str, Any] | None: ...
 
@@ -36,26 +36,27 @@ class StdinFifo:
 
     @property
     def state(self) -> InputState | None:
-        """None: its program is given none."""
+        """The recorded state, or None if the process has no standard input."""
         record = self._records.read()
         return None if record is None else InputState(record["state"])
 
-    def make(self) -> None:
-        """May be done again as long as nothing was given."""
+    def create(self) -> None:
+        """Create the FIFO and its record, unless the record already exists."""
         if self.state is None:
-            self.fifo.unlink(missing_ok=True)  # of an agent that died just here
+            # left by an agent that died before writing the record
+            self.fifo.unlink(missing_ok=True)
             os.mkfifo(self.fifo, 0o600)
-            self.becomes(InputState.WAITS)
+            self.set_state(InputState.WAITING)
 
-    def becomes(self, state: InputState) -> None:
+    def set_state(self, state: InputState) -> None:
         self._records.write({"state": state})
 
     def hold(self) -> int:
-        """Open it so that it can't end, whoever else has it: a descriptor, for the caller."""
+        """Open the FIFO so that it cannot reach EOF. The caller must close the descriptor."""
         return os.open(self.fifo, os.O_RDWR | os.O_NONBLOCK)
 
     def open_ends(self) -> tuple[int, int]:
-        """To read and to write; both for the caller."""
+        """Open the FIFO's read end and write end. The caller must close both."""
         reading = os.open(self.fifo, os.O_RDONLY | os.O_NONBLOCK)
         try:
             writing = self.open_to_write()

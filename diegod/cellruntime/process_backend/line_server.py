@@ -14,29 +14,29 @@ from typing import Any
 Request = Mapping[str, Any]
 Reply = Callable[..., None]
 
-#: The standard streams of one program.
+#: The most file descriptors in one request: the standard streams of one process.
 DESCRIPTORS_MAX = 3
 
 
 class AgentConnection:
-    """One agent that is connected."""
+    """The connection to one agent, with its buffers."""
 
     def __init__(self, server: "LineServer", connection: socket.socket) -> None:
         self._server = server
         self.connection = connection
         self.received = bytearray()
         self.to_send = bytearray()
-        #: Open files that came with its requests and were not taken.
+        #: File descriptors that arrived with requests and that no handler has claimed.
         self.descriptors: list[int] = []
         self.connected = True
 
     def take_descriptors(self) -> list[int]:
-        """They are the caller's from now on."""
+        """Return the received file descriptors. The caller must close them."""
         taken, self.descriptors = self.descriptors, []
         return taken
 
     def reply_to(self, request: Request) -> Reply:
-        """The callable that answers this request, now or later; for nobody if the client left."""
+        """Return a function that replies to this request. Replies to a closed client are lost."""
 
         def reply(**fields: Any) -> None:
             self.to_send += json.dumps({"id": request.get("id"), **fields}).encode() + b"\n"
@@ -99,7 +99,7 @@ class LineServer:
             self._on_request(client, json.loads(line))
 
     def send(self, client: AgentConnection) -> None:
-        """Send what the client takes now, and ask to be told when it takes more."""
+        """Send as much as the socket accepts now, and watch for writability if data remains."""
         if not client.connected:
             return
         try:

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from diegod.contracts.backend import BackendError
 
-_MEMORY = Path("/dev/shm")  # noqa: S108 (made and read with care for who else writes there)
+_MEMORY = Path("/dev/shm")  # noqa: S108  # access is safe against other users
 
 
 def write(container: Path, variables: Mapping[str, str]) -> str:
@@ -32,7 +32,7 @@ def write(container: Path, variables: Mapping[str, str]) -> str:
 
 
 def read(name: str) -> dict[str, str]:
-    """Empty: the machine has been started again since, and no program of that time runs."""
+    """Return the stored variables, or {} if a reboot removed them or another user owns the file."""
     try:
         descriptor = os.open(_MEMORY / name, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC)
     except FileNotFoundError:

@@ -19,7 +19,7 @@ _PROC = Path("/proc")
 class HostProcess:
     pid: int
     parent: int
-    session: int  # where sessions can't be seen (no /proc): the process group
+    session: int  # without /proc, this is the process group
     started: str  # in whatever unit the system has; only compared for equality
     zombie: bool
 
@@ -28,7 +28,7 @@ ProcessTable = Mapping[int, HostProcess]
 
 
 def process_table() -> dict[int, HostProcess]:
-    """Every process of this machine that may be seen."""
+    """Return every visible process on this host, by pid."""
     if not _has_proc():
         return _parse_ps(_ps("-axo"))
     pids = (int(name) for name in os.listdir(_PROC) if name.isdigit())
@@ -36,23 +36,23 @@ def process_table() -> dict[int, HostProcess]:
 
 
 def find(pid: int) -> HostProcess | None:
-    """One process, or None when it is gone."""
+    """Return the process with this pid, or None if it does not exist."""
     if _has_proc():
         return _read_stat(pid)
     return _parse_ps(_ps("-p", str(pid), "-o")).get(pid)
 
 
 def start_time(pid: int) -> str:
-    """When a living process was started; "" when it is gone or has only its parent to tell."""
+    """Return a process's start time, or "" if it does not exist or is a zombie."""
     process = find(pid)
     return "" if process is None or process.zombie else process.started
 
 
 def members(table: ProcessTable, leader: int) -> list[int]:
-    """The living processes that a session leader has brought into the world, itself included.
+    """Return the live pids in the leader's session, including the leader and all descendants.
 
-    Those of its session, and the descendants of all of them. What left the session *and* lost its
-    parent (a daemon that forked twice) can't be told from a stranger and isn't found.
+    A process that left the session *and* lost its parent (a daemon that forked twice) looks
+    unrelated and is not found.
     """
     children: dict[int, list[int]] = {}
     for process in table.values():
@@ -71,7 +71,7 @@ def members(table: ProcessTable, leader: int) -> list[int]:
 
 @cache
 def boot_id() -> str:
-    """What distinguishes this boot of the machine from every other."""
+    """Return the unique id of the host's current boot."""
     try:
         return (_PROC / "sys/kernel/random/boot_id").read_text().strip()
     except OSError:
@@ -88,7 +88,7 @@ def _read_stat(pid: int) -> HostProcess | None:
         stat = (_PROC / str(pid) / "stat").read_bytes()
     except OSError:
         return None
-    # "pid (name) state ppid pgrp session …"; the name may hold blanks and parentheses.
+    # "pid (name) state ppid pgrp session …"; the name may contain spaces and parentheses.
     fields = stat[stat.rindex(b")") + 2 :].split()
     return HostProcess(
         pid=pid,

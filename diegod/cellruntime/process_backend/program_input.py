@@ -18,38 +18,39 @@ _KEYS_BYTES = 1024
 
 class ProgramInput:
     def __init__(self, stdin: int, writing: int) -> None:
-        self.stdin = stdin  # what the program inherits
-        self.terminal: int | None = None  # our end of one; whoever reads its output closes it
+        self.stdin = stdin  # inherited by the process
+        # The terminal's master side, if any. The reader of its output closes it.
+        self.terminal: int | None = None
         self._open = {stdin, writing}
         self._writing = writing
         self._keys: _Keyboard | None = None
 
     @classmethod
     def of(
-        cls, selector: selectors.BaseSelector, given: StdinFifo, launch: Launch
+        cls, selector: selectors.BaseSelector, fifo: StdinFifo, launch: Launch
     ) -> "ProgramInput | None":
-        """None where the program is given nothing."""
+        """Open the input for a launch. Return None if the process has no standard input."""
         if not launch.standard_input:
             return None
-        reading, writing = given.open_ends()
+        reading, writing = fifo.open_ends()
         if launch.terminal:
             ours, theirs = os.openpty()
             os.set_blocking(ours, False)
-            made = cls(theirs, writing)
-            made.terminal, made._keys = ours, _Keyboard(selector, reading, os.dup(ours))
+            opened = cls(theirs, writing)
+            opened.terminal, opened._keys = ours, _Keyboard(selector, reading, os.dup(ours))
         else:
             os.set_blocking(reading, True)
-            made = cls(reading, writing)
-        if launch.user is not None:  # so that it may open /dev/stdin, and its terminal by name
-            os.fchown(made.stdin, launch.user.uid, -1)
-        return made
+            opened = cls(reading, writing)
+        if launch.user is not None:  # lets the process open /dev/stdin, and its terminal by name
+            os.fchown(opened.stdin, launch.user.uid, -1)
+        return opened
 
-    def is_inherited(self) -> None:
-        """The program has its end, and nobody else may keep it."""
+    def close_child_end(self) -> None:
+        """Close the supervisor's copy of `stdin`, once the process has inherited it."""
         self._close(self.stdin)
 
     def end(self) -> None:
-        """All was given."""
+        """Close the write end, once all input has been sent."""
         self._close(self._writing)
 
     def resize(self, rows: int, columns: int) -> None:
@@ -69,7 +70,7 @@ class ProgramInput:
 
 
 class _Keyboard:
-    """Reads, or writes what it has read: never more than one piece is on the way."""
+    """Copies keys from the FIFO to the terminal, with at most one chunk in flight."""
 
     def __init__(self, selector: selectors.BaseSelector, keys: int, terminal: int) -> None:
         self._selector = selector
@@ -96,7 +97,7 @@ class _Keyboard:
             self._typed = self._typed[os.write(self._terminal, self._typed) :]
         except BlockingIOError:
             return
-        except OSError:  # nobody has the terminal any more
+        except OSError:  # the terminal's other side is closed
             self._typed = b""
         if not self._typed:
             self._watch(self._keys)

@@ -38,22 +38,22 @@ class UserIds:
 
 @dataclass(frozen=True)
 class Launch:
-    """All that the supervisor needs to run programs of one container."""
+    """The settings that the supervisor needs to run a container's processes."""
 
     argv: Sequence[str]
     env: Mapping[str, str]
     cwd: str
     log: str
-    user: UserIds | None  # None: the supervisor's own
-    secrets: Mapping[str, str] = field(default_factory=dict)  # more of its environment
-    standard_input: bool = False  # it is given some
-    terminal: bool = False  # its streams are one
-    sandboxed: bool = False  # the first process is no program, but what is around one
+    user: UserIds | None  # None: the supervisor's user
+    secrets: Mapping[str, str] = field(default_factory=dict)  # secret environment variables
+    standard_input: bool = False  # whether the process receives input
+    terminal: bool = False  # whether its streams are a terminal
+    sandboxed: bool = False  # whether the first process is a sandbox that wraps the command
 
 
 @dataclass(frozen=True)
 class ProcessRecord:
-    """A process that can be known again."""
+    """The identity of a process, which stays unique even if its pid is reused."""
 
     pid: int
     started: str
@@ -64,12 +64,12 @@ class ProcessRecord:
         return cls(pid, start_time(pid), boot_id())
 
     def runs(self) -> bool:
-        """Whether this very process is still alive."""
+        """Return whether this exact process is still alive."""
         same_boot = bool(self.started) and self.boot_id == boot_id()
         return same_boot and start_time(self.pid) == self.started
 
-    def is_somebody_else(self) -> bool:
-        """Whether the pid now belongs to a process that has nothing to do with this one."""
+    def pid_was_reused(self) -> bool:
+        """Return whether the pid now belongs to another process, or the host has rebooted."""
         if self.boot_id != boot_id():
             return True
         now = find(self.pid)
@@ -77,16 +77,18 @@ class ProcessRecord:
 
 
 class ContainerFiles:
-    """The records of one container. Each getter gives None where there is no record."""
+    """The records of one container. Each property is None if its record does not exist."""
 
     def __init__(self, container: Path) -> None:
         self.container = container
-        self._folder = container / "exec"
-        self.given = StdinFifo(self._folder / "input", _Record(self._folder / "input.json"))
+        self._directory = container / "exec"
+        self.stdin_fifo = StdinFifo(
+            self._directory / "input", _Record(self._directory / "input.json")
+        )
 
     @property
     def launch(self) -> Launch | None:
-        record = _read(self._folder / "launch.json")
+        record = _read(self._directory / "launch.json")
         if record is None:
             return None
         user, in_memory = record.pop("user"), record.pop("in_memory", "")
@@ -95,43 +97,44 @@ class ContainerFiles:
 
     @property
     def process(self) -> ProcessRecord | None:
-        record = _read(self._folder / "process.json")
+        record = _read(self._directory / "process.json")
         return None if record is None else ProcessRecord(**record)
 
     @property
     def exit_status(self) -> int | None:
-        record = _read(self._folder / "exit.json")
+        record = _read(self._directory / "exit.json")
         return None if record is None else int(record["status"])
 
     def write_launch(self, launch: Launch) -> None:
-        self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         record = asdict(launch)
         del record["secrets"]
         for name in ("standard_input", "terminal", "sandboxed"):
-            if not record[name]:  # so that a supervisor of an earlier release understands the rest
+            # omit defaults, which supervisors of earlier releases would reject
+            if not record[name]:
                 del record[name]
         if launch.secrets:
             record["in_memory"] = private.write(self.container, launch.secrets)
-        _write(self._folder / "launch.json", record)
+        _write(self._directory / "launch.json", record)
 
     def write_process(self, process: ProcessRecord) -> None:
-        _write(self._folder / "process.json", asdict(process))
+        _write(self._directory / "process.json", asdict(process))
 
     def write_exit(self, status: int) -> None:
-        _write(self._folder / "exit.json", {"status": status})
+        _write(self._directory / "exit.json", {"status": status})
 
     def forget_process(self) -> None:
-        """Of a program that could not be run: nothing of it has ever been."""
-        (self._folder / "process.json").unlink(missing_ok=True)
+        """Remove the process record of a command that could not be run."""
+        (self._directory / "process.json").unlink(missing_ok=True)
 
     def forbid_start(self) -> None:
-        (self._folder / "launch.json").unlink(missing_ok=True)
+        (self._directory / "launch.json").unlink(missing_ok=True)
 
     def remove(self) -> None:
-        """Everything but the log, which is the cell's."""
+        """Remove all files except the log, which the cell manages."""
         private.remove(self.container)
         shutil.rmtree(self.container / WORK, ignore_errors=True)
-        shutil.rmtree(self._folder, ignore_errors=True)
+        shutil.rmtree(self._directory, ignore_errors=True)
 
 
 class _Record:
@@ -152,7 +155,7 @@ def container_files(cell: Path, handle: str) -> ContainerFiles:
 
 
 def handles(cell: Path) -> list[str]:
-    """Every container that has left anything, in order of name."""
+    """Return the sorted handles of all containers that have any state."""
     try:
         return sorted(os.listdir(cell / CONTAINERS))
     except FileNotFoundError:

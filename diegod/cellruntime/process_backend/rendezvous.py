@@ -14,31 +14,31 @@ import diegod
 from diegod.contracts.backend import BackendError
 from diegod.world.async_programs import run_program_async
 
-#: The longest path of a unix socket that every system takes (macOS: 104 with its final zero).
+#: A portable length limit for a Unix socket path (macOS allows 104 bytes, including the NUL).
 _PATH_MAX = 100
 
-#: What the interpreter is told to run.
+#: The interpreter arguments that run the supervisor.
 SUPERVISOR = ("-m", "diegod.cellruntime.process_backend.supervisor")
 SUPERVISOR_LOG = "supervisor.log"
 
 
 def socket_path(cell: Path) -> Path:
-    """In the cell's folder, or in a private short one where that path is too long for a socket."""
-    near = cell / "supervisor.sock"
-    if len(os.fsencode(near)) <= _PATH_MAX:
-        return near
+    """Return the socket's path: in the cell's directory, or under /tmp if that is too long."""
+    preferred = cell / "supervisor.sock"
+    if len(os.fsencode(preferred)) <= _PATH_MAX:
+        return preferred
     name = hashlib.sha256(os.fsencode(cell)).hexdigest()[:16]
-    # Not tempfile's choice: an agent started with another TMPDIR must find the same place.
+    # Do not use tempfile: an agent started with another TMPDIR must find the same path.
     return Path(f"/tmp/diegod-{os.geteuid()}-{name}/sock")  # noqa: S108
 
 
-def make_private(folder: Path) -> None:
+def make_private(directory: Path) -> None:
     """Create a directory that only this user can enter, or verify an existing one."""
-    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    found = folder.lstat()
-    if found.st_uid != os.geteuid() or found.st_mode & 0o077 or folder.is_symlink():
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    found = directory.lstat()
+    if found.st_uid != os.geteuid() or found.st_mode & 0o077 or directory.is_symlink():
         raise BackendError(
-            f"{folder} must be a directory owned by uid {os.geteuid()} with mode 0700: remove it"
+            f"{directory} must be a directory owned by uid {os.geteuid()} with mode 0700: remove it"
         )
 
 
@@ -56,6 +56,6 @@ async def launch_supervisor(cell: Path) -> None:
 
 
 def _environment() -> dict[str, str]:
-    """No more of the agent's than the way to this very code."""
+    """Return a minimal environment, in which the supervisor imports this same diegod package."""
     home = str(Path(diegod.__file__).parent.parent)
     return {"PATH": os.environ.get("PATH", os.defpath), "PYTHONPATH": home}

@@ -6,7 +6,7 @@ from diegod.contracts.backend import BackendError
 
 
 def signal_number(name: str) -> int:
-    """Accepts a name with or without SIG. Raises BackendError for an unknown one."""
+    """Return the number of a signal, named with or without SIG. Raise BackendError if unknown."""
     try:
         return signal.Signals[f"SIG{name.upper().removeprefix('SIG')}"].value
     except KeyError:

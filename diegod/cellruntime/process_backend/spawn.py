@@ -19,14 +19,14 @@ from diegod.cellruntime.process_backend.records import UserIds
 
 
 class ProgramFault(StrEnum):
-    """What is wrong with the program itself, for the agent."""
+    """The reason why an executable cannot be run, as reported to the agent."""
 
     NOT_FOUND = "not found"
     NOT_EXECUTABLE = "not executable"
 
 
 class CannotRunError(Exception):
-    """The program could not be run; the message is for a person."""
+    """The command could not be run. The message is shown to the user."""
 
     def __init__(self, message: str, fault: ProgramFault | None = None) -> None:
         super().__init__(message)
@@ -43,61 +43,61 @@ class Program:
 
 @dataclass
 class Forked:
-    """A child that waits at its gate."""
+    """A forked child that waits on the gate pipe and has not run its command yet."""
 
     pid: int
     program: Program
     gate: int
-    refusal: int
+    error_pipe: int
 
     def release(self) -> None:
-        """Let the program begin. Raises CannotRunError if it can't; the child has then ended."""
-        with suppress(BrokenPipeError):  # killed while it waited; its end is seen as any other's
+        """Let the child run its command. If that fails, reap it and raise CannotRunError."""
+        with suppress(BrokenPipeError):  # killed while waiting; it is reaped like any other child
             os.write(self.gate, b"g")
-        told = b"".join(iter(lambda: os.read(self.refusal, 4096), b""))
+        failure = b"".join(iter(lambda: os.read(self.error_pipe, 4096), b""))
         self._close()
-        if told:
+        if failure:
             os.waitpid(self.pid, 0)
-            step, number = told.decode().split(":")
+            step, number = failure.decode().split(":")
             raise CannotRunError(
                 _explain(self.program, step, int(number)), _fault(step, int(number))
             )
 
     def abandon(self) -> None:
-        """Let the gate fall shut: the child ends without having run anything."""
+        """Close the gate and reap the child, which exits without running anything."""
         self._close()
         os.waitpid(self.pid, 0)
 
     def _close(self) -> None:
         os.close(self.gate)
-        os.close(self.refusal)
+        os.close(self.error_pipe)
 
 
 @dataclass(frozen=True)
 class Descriptors:
-    """The program's standard streams. They are closed by whoever opened them."""
+    """A process's standard streams. The code that opened them must close them."""
 
     stdout: int
     stderr: int
-    stdin: int | None = None  # None: it has no input
-    is_terminal: bool = False  # of all three, which is to be the program's own
+    stdin: int | None = None  # None: /dev/null
+    is_terminal: bool = False  # all three are one terminal, which becomes the controlling terminal
 
 
 def fork(program: Program, streams: Descriptors) -> Forked:
-    """A child in a session of its own, which waits."""
+    """Fork a child that starts a new session and waits on the gate."""
     gate_read, gate = os.pipe()
-    refusal, refusal_write = os.pipe()
+    error_pipe, error_pipe_write = os.pipe()
     pid = os.fork()
     if pid == 0:
         os.close(gate)
-        _become(program, gate_read, refusal_write, streams)
+        _run_child(program, gate_read, error_pipe_write, streams)
     os.close(gate_read)
-    os.close(refusal_write)
-    return Forked(pid, program, gate, refusal)
+    os.close(error_pipe_write)
+    return Forked(pid, program, gate, error_pipe)
 
 
-def _become(program: Program, gate: int, refusal: int, streams: Descriptors) -> None:
-    """The child's side; never returns. All descriptors but 0–2 close themselves at exec."""
+def _run_child(program: Program, gate: int, error_pipe: int, streams: Descriptors) -> None:
+    """Run the child's side of the fork; never return. All descriptors but 0–2 close on exec."""
     step = "start"
     try:
         os.setsid()
@@ -114,24 +114,28 @@ def _become(program: Program, gate: int, refusal: int, streams: Descriptors) -> 
         step = "user"
         _switch_user(program.user)
         step = "run"
-        os.execvpe(program.argv[0], list(program.argv), program.env)  # noqa: S606 (no shell is meant)
+        # no shell is intended
+        os.execvpe(program.argv[0], list(program.argv), program.env)  # noqa: S606
     except OSError as error:
-        os.write(refusal, f"{step}:{error.errno}".encode())
-    except (ValueError, OverflowError):  # a NUL byte, a number that is no user's
-        os.write(refusal, f"{step}:{errno.EINVAL}".encode())
+        os.write(error_pipe, f"{step}:{error.errno}".encode())
+    except (ValueError, OverflowError):  # a NUL byte, or an id that is out of range
+        os.write(error_pipe, f"{step}:{errno.EINVAL}".encode())
     finally:
         os._exit(127)
 
 
 def _reset_signals() -> None:
-    """Back to what programs expect: Python ignores SIGPIPE, and ignored signals are inherited."""
+    """Restore the default signal handling and umask.
+
+    Python ignores SIGPIPE, and an ignored signal stays ignored after exec.
+    """
     signal.set_wakeup_fd(-1)
     for number in signal.valid_signals():
         if number not in (signal.SIGKILL, signal.SIGSTOP):
             try:
                 signal.signal(number, signal.SIG_DFL)
             except (OSError, ValueError):
-                continue  # one that the C library keeps for itself
+                continue  # reserved by the C library
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     os.umask(0o022)
 

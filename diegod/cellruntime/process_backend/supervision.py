@@ -49,24 +49,24 @@ class RequestRejectedError(Exception):
 
 @dataclass
 class RunningContainer:
-    """A container whose program is our child and has not ended."""
+    """A container whose main process is a running child of this supervisor."""
 
     handle: str
     files: ContainerFiles
     log: CriLog
     waiting: list[Reply] = field(default_factory=list)
     pid: int = 0  # 0 only while it is being started
-    given: ProgramInput | None = None
+    stdin_input: ProgramInput | None = None
 
     def close(self) -> None:
         self.log.close()
-        if self.given is not None:
-            self.given.close()
+        if self.stdin_input is not None:
+            self.stdin_input.close()
 
 
 @dataclass
 class Execution:
-    """One `exec`: a process beside a container's program."""
+    """An exec process: an additional process in a running container."""
 
     handle: str
     client: AgentConnection
@@ -78,8 +78,8 @@ class Execution:
 
 
 @dataclass
-class EndingContainer:
-    """A container that is being destroyed: killed again and again until nobody is left."""
+class ContainerTeardown:
+    """A container that is being destroyed. It is killed repeatedly until no process remains."""
 
     leaders: list[int]  # sessions whose members must be gone
     deadline: float
@@ -87,8 +87,10 @@ class EndingContainer:
 
 
 class ContainerSupervisor:
-    def __init__(self, folder: Path, listener: socket.socket, clock: Clock, idle_s: float) -> None:
-        self._folder = folder
+    def __init__(
+        self, directory: Path, listener: socket.socket, clock: Clock, idle_s: float
+    ) -> None:
+        self._directory = directory
         self._clock = clock
         self._idle_s = idle_s
         self._selector = selectors.DefaultSelector()
@@ -96,14 +98,14 @@ class ContainerSupervisor:
         self._children = Children(self._selector)
         self._running: dict[str, RunningContainer] = {}
         self._executions: list[Execution] = []
-        self._endings: dict[str, EndingContainer] = {}
+        self._teardowns: dict[str, ContainerTeardown] = {}
         self._sweeping: list[Reply] = []
         self._idle_since: float | None = clock.monotonic()
-        self._child_ended = False
+        self._child_exited = False
         self._done = False
         self._requests: Mapping[str, Callable[[AgentConnection, Request, Reply], None]] = {
             "start": self._start,
-            "start with input": self._start,  # a name that earlier releases refuse
+            "start with input": self._start,  # supervisors of earlier releases reject this name
             "end input": self._end_input,
             "resize": self._resize,
             "wait": self._wait,
@@ -119,35 +121,37 @@ class ContainerSupervisor:
         }
 
     def serve(self) -> None:
-        """Work until there is nothing to do any more."""
+        """Run the event loop until the idle timeout expires or a sweep finishes."""
         self._watch_children()
         while not self._done:
             for key, events in self._selector.select(self._select_timeout_s()):
                 key.data(events)
-            if self._child_ended:  # only now: it closes pipes that had an event in the same round
-                self._child_ended = False
+            # Reap only after the loop: reaping closes pipes that may have events in this batch.
+            if self._child_exited:
+                self._child_exited = False
                 self._children.reap()
             self._tick(self._clock.monotonic())
 
-    # Requests. Each answers now, or keeps `reply` for later.
+    # Request handlers. Each replies immediately, or stores `reply` for later.
 
     def _on_request(self, client: AgentConnection, request: Request) -> None:
         reply = client.reply_to(request)
         try:
             self._requests[request["op"]](client, request, reply)
-        except CannotRunError as refusal:
-            reply(error=str(refusal), fault=refusal.fault)
-        except (RequestRejectedError, OSError) as refusal:
-            reply(error=str(refusal))
-        except Exception as error:  # our own mistake must not cost every container its parent
+        except CannotRunError as rejection:
+            reply(error=str(rejection), fault=rejection.fault)
+        except (RequestRejectedError, OSError) as rejection:
+            reply(error=str(rejection))
+        # A bug in one handler must not kill the parent of every container.
+        except Exception as error:
             traceback.print_exc()
             reply(error=f"{type(error).__name__}: {error}")
 
     def _start(self, client: AgentConnection, request: Request, reply: Reply) -> None:
         handle = request["handle"]
-        files = container_files(self._folder, handle)
+        files = container_files(self._directory, handle)
         launch = files.launch
-        if launch is None or handle in self._endings:
+        if launch is None or handle in self._teardowns:
             raise RequestRejectedError(f"container {handle} does not exist: prepare it first")
         if files.process is not None or handle in self._running:
             raise RequestRejectedError(
@@ -155,36 +159,38 @@ class ContainerSupervisor:
             )
         running = RunningContainer(handle, files, CriLog(Path(launch.log), self._clock.wall))
         try:
-            given = running.given = ProgramInput.of(self._selector, files.given, launch)
+            stdin_input = running.stdin_input = ProgramInput.of(
+                self._selector, files.stdin_fifo, launch
+            )
             running.pid = self._children.start(
                 _program(launch, launch.argv, {}),
                 sink=lambda stream, data: _log(running, stream, data),
-                on_end=lambda status: self._on_exit(running, status),
-                before_run=lambda pid: _record(files, pid),
-                stdin=None if given is None else given.stdin,
-                terminal=None if given is None else given.terminal,
+                on_exit=lambda status: self._on_exit(running, status),
+                before_run=lambda pid: _record_process(files, pid),
+                stdin=None if stdin_input is None else stdin_input.stdin,
+                terminal=None if stdin_input is None else stdin_input.terminal,
             )
         except BaseException as error:
             running.close()
             if isinstance(error, CannotRunError):
                 files.forget_process()
             raise
-        if given is not None:
-            given.is_inherited()
+        if stdin_input is not None:
+            stdin_input.close_child_end()
         self._running[handle] = running
         reply()
 
     def _end_input(self, client: AgentConnection, request: Request, reply: Reply) -> None:
-        """Its program was given all."""
+        """Close a container's input, because all of it has been sent."""
         running = self._running.get(request["handle"])
-        if running is not None and running.given is not None:
-            running.given.end()
+        if running is not None and running.stdin_input is not None:
+            running.stdin_input.end()
         reply()
 
     def _resize(self, client: AgentConnection, request: Request, reply: Reply) -> None:
         running = self._running.get(request["handle"])
-        if running is not None and running.given is not None:
-            running.given.resize(request["rows"], request["columns"])
+        if running is not None and running.stdin_input is not None:
+            running.stdin_input.resize(request["rows"], request["columns"])
         reply()
 
     def _wait(self, client: AgentConnection, request: Request, reply: Reply) -> None:
@@ -195,10 +201,10 @@ class ContainerSupervisor:
             running.waiting.append(reply)
 
     def _signal(self, client: AgentConnection, request: Request, reply: Reply) -> None:
-        files = container_files(self._folder, request["handle"])
+        files = container_files(self._directory, request["handle"])
         process = files.process
         if process is not None and process.runs():
-            _send(files.launch, process.pid, request["signal"])
+            _send_signal(files.launch, process.pid, request["signal"])
         reply()
 
     def _reopen(self, client: AgentConnection, request: Request, reply: Reply) -> None:
@@ -214,8 +220,8 @@ class ContainerSupervisor:
         execution = Execution(handle, client, reply, deadline)
         execution.pid = self._children.start(
             _program(launch, request["argv"], request["env"]),
-            sink=lambda _, data: _keep(execution, data),
-            on_end=lambda status: self._on_execution_exit(execution, status),
+            sink=lambda _, data: _append_output(execution, data),
+            on_exit=lambda status: self._on_execution_exit(execution, status),
             streams=("output", "output"),
         )
         self._executions.append(execution)
@@ -230,10 +236,10 @@ class ContainerSupervisor:
             handle = request["handle"]
             execution = Execution(handle, client, reply)
             stdin, stdout, stderr = streams
-            execution.pid = self._children.start_with(
+            execution.pid = self._children.start_with_streams(
                 _program(self._running_launch(handle), request["argv"], request["env"]),
                 Descriptors(stdout, stderr, stdin, request["is_terminal"]),
-                on_end=lambda status: self._on_execution_exit(execution, status),
+                on_exit=lambda status: self._on_execution_exit(execution, status),
             )
             self._executions.append(execution)
         finally:
@@ -244,8 +250,8 @@ class ContainerSupervisor:
     def _signal_interactive(self, client: AgentConnection, request: Request, reply: Reply) -> None:
         for execution in self._executions:
             if execution.client is client:
-                launch = container_files(self._folder, execution.handle).launch
-                _send(launch, execution.pid, request["signal"])
+                launch = container_files(self._directory, execution.handle).launch
+                _send_signal(launch, execution.pid, request["signal"])
         reply()
 
     def _kill_interactive(self, client: AgentConnection, request: Request, reply: Reply) -> None:
@@ -260,8 +266,8 @@ class ContainerSupervisor:
         reply()
 
     def _running_launch(self, handle: str) -> Launch:
-        """How programs of this container are run."""
-        files = container_files(self._folder, handle)
+        """Return a container's launch record. Reject the request if it is not running."""
+        files = container_files(self._directory, handle)
         launch, process = files.launch, files.process
         if launch is None or process is None or not process.runs():
             raise RequestRejectedError(f"container {handle} is not running")
@@ -271,30 +277,30 @@ class ContainerSupervisor:
         self._start_destroying(request["handle"]).waiting.append(reply)
 
     def _sweep(self, client: AgentConnection, request: Request, reply: Reply) -> None:
-        for handle in handles(self._folder):
+        for handle in handles(self._directory):
             self._start_destroying(handle)
         self._sweeping.append(reply)
 
-    def _start_destroying(self, handle: str) -> EndingContainer:
+    def _start_destroying(self, handle: str) -> ContainerTeardown:
         """Start to destroy a container. After this it cannot be started."""
-        files = container_files(self._folder, handle)
+        files = container_files(self._directory, handle)
         files.forbid_start()
-        if handle in self._endings:
-            return self._endings[handle]
+        if handle in self._teardowns:
+            return self._teardowns[handle]
         deadline = self._clock.monotonic() + _KILL_FOR_S
         leaders = [execution.pid for execution in self._executions if execution.handle == handle]
         process = files.process
         if handle in self._running:
             leaders.append(self._running[handle].pid)
-        elif process is not None and not process.is_somebody_else():
+        elif process is not None and not process.pid_was_reused():
             leaders.append(process.pid)
-        ending = self._endings[handle] = EndingContainer(leaders, deadline)
-        return ending
+        teardown = self._teardowns[handle] = ContainerTeardown(leaders, deadline)
+        return teardown
 
-    # What happens by itself.
+    # Events and timers.
 
     def _watch_children(self) -> None:
-        """Have the selector wake up when a child ends."""
+        """Make the selector wake up when a child exits."""
         reading, writing = os.pipe()
         for end in (reading, writing):
             os.set_blocking(end, False)
@@ -304,14 +310,14 @@ class ContainerSupervisor:
 
     def _on_child(self, wakeups: int) -> None:
         os.read(wakeups, 4096)
-        self._child_ended = True
+        self._child_exited = True
 
     def _on_exit(self, running: RunningContainer, status: int) -> None:
         del self._running[running.handle]
         running.close()
         try:
             running.files.write_exit(status)
-        except OSError:  # the status is lost then, which is what agents will find
+        except OSError:  # agents will report the container as lost
             traceback.print_exc()
         for execution in self._executions:
             if execution.handle == running.handle:
@@ -325,7 +331,7 @@ class ContainerSupervisor:
         execution.reply(status=status, output=output, timed_out=execution.timed_out)
 
     def _on_gone(self, client: AgentConnection) -> None:
-        """Nobody will take the answer of what this agent was executing."""
+        """Kill the exec processes of this client, which will not read their results."""
         for execution in self._executions:
             if execution.client is client:
                 kill_members(process_table(), execution.pid)
@@ -335,29 +341,29 @@ class ContainerSupervisor:
             if not execution.timed_out and now >= execution.deadline:
                 execution.timed_out = True
                 kill_members(process_table(), execution.pid)
-        table = process_table() if self._endings else {}
-        for handle in list(self._endings):
-            self._kill_on(handle, table, now)
-        if self._sweeping and not self._endings:
+        table = process_table() if self._teardowns else {}
+        for handle in list(self._teardowns):
+            self._continue_teardown(handle, table, now)
+        if self._sweeping and not self._teardowns:
             for reply in self._sweeping:
                 reply()
             self._done = True
-        self._leave_if_idle(now)
+        self._exit_if_idle(now)
 
-    def _kill_on(self, handle: str, table: ProcessTable, now: float) -> None:
-        ending = self._endings[handle]
-        living = [pid for leader in ending.leaders for pid in kill_members(table, leader)]
-        if living and now < ending.deadline:
+    def _continue_teardown(self, handle: str, table: ProcessTable, now: float) -> None:
+        teardown = self._teardowns[handle]
+        living = [pid for leader in teardown.leaders for pid in kill_members(table, leader)]
+        if living and now < teardown.deadline:
             return
         if not living and handle in self._running:
-            return  # its end is on the way, and its record comes first
-        del self._endings[handle]
+            return  # wait until the main process is reaped and its exit status is recorded
+        del self._teardowns[handle]
         why = {"error": f"container {handle}: cannot kill processes {living}"} if living else {}
-        for reply in ending.waiting:
+        for reply in teardown.waiting:
             reply(**why)
 
-    def _leave_if_idle(self, now: float) -> None:
-        if self._running or self._server.clients or self._endings:
+    def _exit_if_idle(self, now: float) -> None:
+        if self._running or self._server.clients or self._teardowns:
             self._idle_since = None
         elif self._idle_since is None:
             self._idle_since = now
@@ -366,7 +372,7 @@ class ContainerSupervisor:
 
     def _select_timeout_s(self) -> float | None:
         """Return the time until the next deadline, or None if there is none."""
-        if self._endings:
+        if self._teardowns:
             return _KILL_EVERY_S
         now = self._clock.monotonic()
         deadlines = (one.deadline for one in self._executions if not one.timed_out)
@@ -376,10 +382,11 @@ class ContainerSupervisor:
         return max(0.0, min(due) - now) if due else None
 
 
-def _send(launch: Launch | None, pid: int, number: int) -> None:
-    """To the whole process group, as a terminal does: a shell passes nothing on.
+def _send_signal(launch: Launch | None, pid: int, number: int) -> None:
+    """Signal the whole process group, as a terminal does, because shells do not forward signals.
 
-    A sandbox would end by it, and its program with it: there the first process within gets it.
+    In a sandbox, signal only the sandbox's first child. The signal would terminate the sandbox
+    command, and the container's process with it.
     """
     with suppress(ProcessLookupError):
         if launch is None or not launch.sandboxed:
@@ -389,7 +396,7 @@ def _send(launch: Launch | None, pid: int, number: int) -> None:
         os.kill(min(within, default=pid), number)
 
 
-def _record(files: ContainerFiles, pid: int) -> None:
+def _record_process(files: ContainerFiles, pid: int) -> None:
     try:
         files.write_process(ProcessRecord.of(pid))
     except OSError:
@@ -404,9 +411,9 @@ def _program(launch: Launch, argv: Sequence[str], env: Mapping[str, str]) -> Pro
 def _log(running: RunningContainer, stream: str, data: bytes) -> None:
     try:
         running.log.write(stream, data)
-    except OSError as error:  # a full disk costs output, not the program
+    except OSError as error:  # a full disk loses output, but must not kill the process
         print(f"{running.handle}: lost {len(data)} bytes of output: {error}", file=sys.stderr)
 
 
-def _keep(execution: Execution, data: bytes) -> None:
+def _append_output(execution: Execution, data: bytes) -> None:
     execution.output += data[: _EXEC_OUTPUT_MAX - len(execution.output)]

@@ -32,13 +32,13 @@ def main(arguments: Sequence[str]) -> int:
     options = parser.parse_args(arguments)
     lock = _lock(options.directory / "supervisor.lock")
     if lock is None:
-        return 0  # another one serves, or is about to
+        return 0  # another supervisor is running or starting
     listener = _listen(options.socket)
     if os.fork() > 0:
         return 0
-    _leave_terminal(options.directory)
+    _detach(options.directory)
     _adopt_orphans()
-    os.pwrite(lock, f"{os.getpid()}\n".encode(), 0)  # for people
+    os.pwrite(lock, f"{os.getpid()}\n".encode(), 0)  # for operators
     try:
         ContainerSupervisor(options.directory, listener, SystemClock(), options.idle_s).serve()
     finally:
@@ -47,7 +47,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _lock(path: Path) -> int | None:
-    """Held for the life of the process: one supervisor a cell."""
+    """Take the lock that allows one supervisor per cell, until exit. Return None if it is held."""
     lock = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -58,7 +58,7 @@ def _lock(path: Path) -> int | None:
 
 
 def _listen(path: Path) -> socket.socket:
-    path.unlink(missing_ok=True)  # of a supervisor that was killed: we hold its lock
+    path.unlink(missing_ok=True)  # the lock is held, so any existing socket is stale
     listener = socket.socket(socket.AF_UNIX)
     before = os.umask(0o177)
     try:
@@ -69,10 +69,10 @@ def _listen(path: Path) -> socket.socket:
     return listener
 
 
-def _leave_terminal(folder: Path) -> None:
-    """What is printed from here on is about our own mistakes, and goes to a file."""
+def _detach(directory: Path) -> None:
+    """Detach from the terminal, and redirect output (only internal errors) to a log file."""
     os.setsid()
-    os.chdir(folder)
+    os.chdir(directory)
     null = os.open(os.devnull, os.O_RDONLY)
     log = os.open("supervisor.log", os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
     for source, target in ((null, 0), (log, 1), (log, 2)):
@@ -80,7 +80,7 @@ def _leave_terminal(folder: Path) -> None:
 
 
 def _adopt_orphans() -> None:
-    """Become the parent of what our programs leave behind, so that it can be found and reaped."""
+    """Become a subreaper, so that orphaned container processes can be found and reaped."""
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 

@@ -11,27 +11,27 @@ from diegod.contracts.exec import Usage
 _PROC = Path("/proc")
 
 
-def usage_of(leaders: Mapping[str, int]) -> dict[str, Usage]:
-    """Of each session with all that it has started, by its leader. Blocking."""
+def read_usage(leaders: Mapping[str, int]) -> dict[str, Usage]:
+    """Return the usage of each leader's session, including descendants. This call blocks."""
     if not (_PROC / "self/stat").exists():
         return {}
     table = process_table()
-    return {name: _of_all(members(table, leader)) for name, leader in leaders.items()}
+    return {name: _total_usage(members(table, leader)) for name, leader in leaders.items()}
 
 
-def _of_all(pids: Iterable[int]) -> Usage:
+def _total_usage(pids: Iterable[int]) -> Usage:
     page, tick_ns = os.sysconf("SC_PAGE_SIZE"), 1_000_000_000 // os.sysconf("SC_CLK_TCK")
     memory = ticks = count = read = written = 0
     for pid in pids:
-        with suppress(OSError):  # it has ended meanwhile
+        with suppress(OSError):  # the process has exited in the meantime
             stat = (_PROC / str(pid) / "stat").read_bytes()
             fields = stat[stat.rindex(b")") + 2 :].split()
-            ticks += sum(map(int, fields[11:15]))  # its own, and of its children that have ended
+            ticks += sum(map(int, fields[11:15]))  # includes the CPU time of its reaped children
             memory += int(fields[21]) * page
             count += 1
-            moved = dict(line.split(b": ") for line in _lines(_PROC / str(pid) / "io"))
-            read += int(moved[b"read_bytes"])
-            written += int(moved[b"write_bytes"])
+            io_counters = dict(line.split(b": ") for line in _lines(_PROC / str(pid) / "io"))
+            read += int(io_counters[b"read_bytes"])
+            written += int(io_counters[b"write_bytes"])
     return Usage(memory, ticks * tick_ns, count, read, written)
 
 

@@ -42,7 +42,7 @@ def _by_number(uid: str, user: str) -> UserIds:
         group = _primary_group(int(uid))
         return UserIds(int(uid), group, [group])
     except (ValueError, OverflowError):
-        raise _no_number(user) from None
+        raise _malformed_user_error(user) from None
 
 
 def _group(name: str, user: str) -> int:
@@ -51,15 +51,15 @@ def _group(name: str, user: str) -> int:
     except KeyError:
         raise BackendError(f"user {user}: group {name} does not exist on this host") from None
     except ValueError:
-        raise _no_number(user) from None
+        raise _malformed_user_error(user) from None
 
 
-def _no_number(user: str) -> BackendError:
+def _malformed_user_error(user: str) -> BackendError:
     return BackendError(f"user {user}: expected NAME or UID, optionally followed by :GROUP or :GID")
 
 
 def _primary_group(uid: int) -> int:
-    """A user without an entry gets a group of its own number, never root's."""
+    """Return a user's primary gid. A user without a passwd entry gets its uid, never root's gid."""
     try:
         return pwd.getpwuid(uid).pw_gid
     except KeyError:

@@ -1,4 +1,4 @@
-"""A program's input when one of those who keep it open dies: no half passes for the whole."""
+"""A process never mistakes partial input for complete when the agent or the supervisor dies."""
 
 import asyncio
 import os
@@ -17,7 +17,7 @@ from diegod.contracts.backend import ContainerOptions, ContainerSpec, ContainerS
 from diegod.contracts.exec import StandardStreams
 from diegod.testing.backend_bench import Bench
 
-#: `whole` is there once the input has ended: the witness, also when nobody takes its output.
+#: Creates the file `whole` at EOF, which is visible even if no supervisor reads the output.
 SCRIPT = "cat >taken; touch whole"
 
 
@@ -34,7 +34,7 @@ async def bench(tmp_path: Path) -> AsyncIterator[Bench]:
         await bench.end()
 
 
-async def started(bench: Bench, backend: ExecBackend) -> ContainerSpec:
+async def start_reader(bench: Bench, backend: ExecBackend) -> ContainerSpec:
     options = ContainerOptions(standard_input=True)
     spec = bench.spec("/bin/sh", "-c", SCRIPT, options=options)
     await bench.start(backend, spec)
@@ -42,7 +42,7 @@ async def started(bench: Bench, backend: ExecBackend) -> ContainerSpec:
 
 
 async def attach(backend: ExecBackend, spec: ContainerSpec) -> tuple[AttachedInput, int]:
-    """And our end of its input."""
+    """Attach to a container. Return the attachment and the write end of its input."""
     theirs, ours = os.pipe()
     try:
         return await backend.attach(spec.handle, StandardStreams(theirs, theirs, theirs)), ours
@@ -50,7 +50,7 @@ async def attach(backend: ExecBackend, spec: ContainerSpec) -> tuple[AttachedInp
         os.close(theirs)
 
 
-async def taken(bench: Bench, spec: ContainerSpec, data: bytes) -> None:
+async def wait_for_input(bench: Bench, spec: ContainerSpec, data: bytes) -> None:
     file = spec.directory / "work/taken"
     await bench.until(lambda: file.exists() and file.read_bytes() == data, f"{data!r} arrived")
 
@@ -62,81 +62,80 @@ async def kill_supervisor(bench: Bench, tmp_path: Path) -> None:
     await bench.until(lambda: not start_time(pid), "the supervisor is gone")
 
 
-async def test_the_supervisor_dies_in_the_middle(bench: Bench, tmp_path: Path) -> None:
+async def test_input_continues_after_the_supervisor_dies(bench: Bench, tmp_path: Path) -> None:
     backend = await bench.agent()
-    spec = await started(bench, backend)
-    attached, given = await attach(backend, spec)
-    os.write(given, b"half")
-    await taken(bench, spec, b"half")
+    spec = await start_reader(bench, backend)
+    attached, writer = await attach(backend, spec)
+    os.write(writer, b"half")
+    await wait_for_input(bench, spec, b"half")
     await kill_supervisor(bench, tmp_path)
     await asyncio.sleep(0.3)
     assert not (spec.directory / "work/whole").exists()
-    os.write(given, b" and half")
-    os.close(given)
+    os.write(writer, b" and half")
+    os.close(writer)
     await bench.in_time(attached.wait())
     assert (spec.directory / "work/taken").read_bytes() == b"half and half"
     assert (spec.directory / "work/whole").exists()
 
 
-async def test_the_supervisor_dies_before_anybody_came(bench: Bench, tmp_path: Path) -> None:
+async def test_client_can_attach_after_the_supervisor_dies(bench: Bench, tmp_path: Path) -> None:
     backend = await bench.agent()
-    spec = await started(bench, backend)
+    spec = await start_reader(bench, backend)
     await kill_supervisor(bench, tmp_path)
     await asyncio.sleep(0.3)
     assert not (spec.directory / "work/whole").exists()
-    heir = await bench.agent()
-    assert await heir.awaits_input(spec.handle)
-    attached, given = await attach(heir, spec)
+    next_agent = await bench.agent()
+    assert await next_agent.awaits_input(spec.handle)
+    attached, writer = await attach(next_agent, spec)
     await backend.close()
-    os.write(given, b"all")
-    os.close(given)
+    os.write(writer, b"all")
+    os.close(writer)
     await bench.in_time(attached.wait())
     assert (spec.directory / "work/taken").read_bytes() == b"all"
 
 
-async def test_both_die_in_the_middle(bench: Bench, tmp_path: Path) -> None:
-    """Whatever the program made of the half: it does not count."""
+async def test_container_is_lost_if_agent_and_supervisor_die_during_input(
+    bench: Bench, tmp_path: Path
+) -> None:
     backend = await bench.agent()
-    spec = await started(bench, backend)
-    attached, given = await attach(backend, spec)
-    os.write(given, b"half")
-    await taken(bench, spec, b"half")
+    spec = await start_reader(bench, backend)
+    attached, writer = await attach(backend, spec)
+    os.write(writer, b"half")
+    await wait_for_input(bench, spec, b"half")
     await kill_supervisor(bench, tmp_path)
-    heir = await bench.agent()
-    assert (await bench.in_time(heir.wait(spec.handle))).state is ContainerState.LOST
+    next_agent = await bench.agent()
+    assert (await bench.in_time(next_agent.wait(spec.handle))).state is ContainerState.LOST
     assert not (spec.directory / "work/whole").exists()
-    os.close(given)
+    os.close(writer)
     await attached.kill()
 
 
-async def test_the_agent_dies_before_it_has_told_the_end(bench: Bench) -> None:
-    """All was given; the next agent says so."""
+async def test_next_agent_closes_input_that_was_completely_sent(bench: Bench) -> None:
     backend = await bench.agent()
-    spec = await started(bench, backend)
+    spec = await start_reader(bench, backend)
     files = ContainerFiles(spec.directory)
-    writing = files.given.open_to_write()
+    writing = files.stdin_fifo.open_to_write()
     os.write(writing, b"all")
-    files.given.becomes(InputState.HAD)
+    files.stdin_fifo.set_state(InputState.COMPLETE)
     os.close(writing)
     await backend.close()
-    heir = await bench.agent()
-    assert (await bench.in_time(heir.wait(spec.handle))).exit == Exit(0)
+    next_agent = await bench.agent()
+    assert (await bench.in_time(next_agent.wait(spec.handle))).exit == Exit(0)
     assert (spec.directory / "work/taken").read_bytes() == b"all"
 
 
-async def test_a_program_that_wants_no_more_is_not_ended(bench: Bench) -> None:
-    """What is not given does not matter then, nor that its giver leaves."""
+async def test_process_that_closed_its_input_survives_a_client_disconnect(bench: Bench) -> None:
     backend = await bench.agent()
     options = ContainerOptions(standard_input=True)
     script = "exec <&-; while [ ! -e go ]; do sleep 0.05; done; exit 3"
     spec = bench.spec("/bin/sh", "-c", script, options=options)
     await bench.start(backend, spec)
-    attached, given = await attach(backend, spec)
+    attached, writer = await attach(backend, spec)
     await asyncio.sleep(0.2)
-    os.write(given, b"unwanted")
-    state = ContainerFiles(spec.directory).given
-    await bench.until(lambda: state.state is InputState.HAD, "it is known to want none")
+    os.write(writer, b"unwanted")
+    state = ContainerFiles(spec.directory).stdin_fifo
+    await bench.until(lambda: state.state is InputState.COMPLETE, "it is known to want none")
     await attached.kill()
-    os.close(given)
+    os.close(writer)
     (spec.directory / "work/go").touch()
     assert (await bench.in_time(backend.wait(spec.handle))).exit == Exit(3)

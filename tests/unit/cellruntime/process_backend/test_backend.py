@@ -16,7 +16,7 @@ from diegod.testing.backend_bench import Bench, output
 
 @pytest.fixture
 def rootfs(tmp_path: Path) -> Path:
-    """A root file system with a program that no host has."""
+    """A root file system with an executable that the host does not have."""
     program = tmp_path / "root/usr/bin/applet-of-ours"
     program.parent.mkdir(parents=True)
     program.write_text("#!/bin/sh\necho from the rootfs\n")
@@ -39,7 +39,9 @@ async def bench(tmp_path: Path, rootfs: Path) -> AsyncIterator[Bench]:
         await bench.end()
 
 
-async def test_programs_of_the_rootfs_come_after_the_hosts(bench: Bench, rootfs: Path) -> None:
+async def test_rootfs_executables_come_after_host_executables_in_path(
+    bench: Bench, rootfs: Path
+) -> None:
     (rootfs / "usr/bin/true").write_text("#!/bin/sh\nexit 9\n")
     (rootfs / "usr/bin/true").chmod(0o755)
     backend = await bench.agent()
@@ -49,14 +51,14 @@ async def test_programs_of_the_rootfs_come_after_the_hosts(bench: Bench, rootfs:
     assert (await bench.run(backend, bench.spec("true"))).exit == Exit(0)
 
 
-async def test_a_path_of_the_spec_is_kept(bench: Bench, rootfs: Path) -> None:
+async def test_path_from_the_spec_is_preserved(bench: Bench, rootfs: Path) -> None:
     backend = await bench.agent()
     spec = bench.spec("/bin/sh", "-c", 'echo "$PATH"', env={"PATH": "/mine"})
     await bench.run(backend, spec)
     assert output(spec).decode() == f"/mine:{rootfs}/usr/bin\n"
 
 
-async def test_the_environment_is_the_specs_and_path(bench: Bench) -> None:
+async def test_environment_contains_only_spec_variables_and_path(bench: Bench) -> None:
     backend = await bench.agent()
     spec = bench.spec("env", env={"A": "1"}, rootfs="preloaded:host")
     await bench.run(backend, spec)
@@ -64,8 +66,8 @@ async def test_the_environment_is_the_specs_and_path(bench: Bench) -> None:
     assert names == {b"A", b"PATH"}
 
 
-async def test_an_end_takes_no_address_away(bench: Bench) -> None:
-    """An agent that was slow to ask finds the program ended, and still says where it was."""
+async def test_exited_container_keeps_its_address(bench: Bench) -> None:
+    """An agent that first inspects a container after it has exited still reports its address."""
     backend = await bench.agent()
     spec = bench.spec("sleep", "60")
     started = await bench.start(backend, spec)
@@ -74,7 +76,7 @@ async def test_an_end_takes_no_address_away(bench: Bench) -> None:
     assert started.address == ended.address == "127.0.0.1"
 
 
-async def test_a_directory_as_rootfs(bench: Bench, rootfs: Path) -> None:
+async def test_directory_can_be_used_as_rootfs(bench: Bench, rootfs: Path) -> None:
     backend = await bench.agent()
     spec = bench.spec("applet-of-ours", rootfs=f"dir:{rootfs}")
     await bench.run(backend, spec)
@@ -95,24 +97,24 @@ async def test_a_directory_as_rootfs(bench: Bench, rootfs: Path) -> None:
         ("", "this cell provides only"),
     ],
 )
-async def test_a_rootfs_that_is_not_there(bench: Bench, name: str, reason: str) -> None:
+async def test_missing_rootfs_is_rejected(bench: Bench, name: str, reason: str) -> None:
     backend = await bench.agent()
     with pytest.raises(RootfsNotFound, match=reason):
         await backend.prepare(bench.spec("true", rootfs=name))
     assert list(await backend.handles()) == []
 
 
-async def test_without_settings_the_hosts_programs_are_offered(tmp_path: Path) -> None:
+async def test_default_settings_offer_busybox_and_dir_providers(tmp_path: Path) -> None:
     backend = ExecBackend(Owner("c", "cell"), tmp_path, {})
     assert list(await backend.rootfs_providers()) == ["preloaded:busybox", "dir"]
 
 
-def test_settings_of_another_shape_are_refused(tmp_path: Path) -> None:
+def test_preloaded_setting_must_be_a_mapping(tmp_path: Path) -> None:
     with pytest.raises(BackendError, match="preloaded"):
         ExecBackend(Owner("c", "cell"), tmp_path, {"preloaded": ["busybox"]})
 
 
-async def test_programs_run_in_a_folder_of_their_container(bench: Bench) -> None:
+async def test_default_working_directory_is_removed_with_the_container(bench: Bench) -> None:
     backend = await bench.agent()
     spec = bench.spec("/bin/sh", "-c", "pwd; echo data >file")
     await bench.run(backend, spec)
@@ -122,8 +124,8 @@ async def test_programs_run_in_a_folder_of_their_container(bench: Bench) -> None
     assert [entry.name for entry in spec.directory.iterdir()] == ["container.log"]
 
 
-async def test_term_reaches_what_a_shell_runs(bench: Bench) -> None:
-    """A shell that waits for a program passes nothing on; the signal goes to the whole group."""
+async def test_sigterm_reaches_the_children_of_a_shell(bench: Bench) -> None:
+    """A shell does not forward signals to the command it waits for, so the group is signalled."""
     backend = await bench.agent()
     spec = bench.spec("/bin/sh", "-c", "echo up; sleep 60; echo never")
     await bench.start(backend, spec)
@@ -134,7 +136,9 @@ async def test_term_reaches_what_a_shell_runs(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize("name", ["USR1", "SIGUSR1", "usr1"])
-async def test_signals_have_several_spellings(bench: Bench, name: str) -> None:
+async def test_signal_names_accept_any_case_and_an_optional_sig_prefix(
+    bench: Bench, name: str
+) -> None:
     backend = await bench.agent()
     script = "trap 'exit 5' USR1; echo up; while :; do sleep 0.05; done"
     spec = bench.spec("/bin/sh", "-c", script)
@@ -145,7 +149,7 @@ async def test_signals_have_several_spellings(bench: Bench, name: str) -> None:
     assert (await bench.in_time(backend.wait(spec.handle))).exit == Exit(5)
 
 
-async def test_an_unknown_signal_is_refused(bench: Bench) -> None:
+async def test_unknown_signal_is_rejected(bench: Bench) -> None:
     with pytest.raises(BackendError, match="FOO is not a valid signal"):
         await (await bench.agent()).signal("t-1", "FOO")
 
@@ -159,7 +163,7 @@ CALLS: list[Callable[[ExecBackend, str], object]] = [
 
 
 @pytest.mark.parametrize("handle", ["", ".", "..", "../other", "a/b", "a" * 129])
-async def test_a_handle_never_leads_elsewhere(tmp_path: Path, handle: str) -> None:
+async def test_invalid_handle_is_rejected(tmp_path: Path, handle: str) -> None:
     backend = ExecBackend(Owner("c", "cell"), tmp_path, {})
     for call in CALLS:
         with pytest.raises(BackendError, match="is not a valid handle"):
@@ -167,15 +171,15 @@ async def test_a_handle_never_leads_elsewhere(tmp_path: Path, handle: str) -> No
     assert await backend.inspect(handle) is None
 
 
-async def test_create_wants_prepare(bench: Bench) -> None:
+async def test_create_fails_without_prepare(bench: Bench) -> None:
     backend = await bench.agent()
     spec: ContainerSpec = bench.spec("true")
     with pytest.raises(BackendError, match="prepare it first"):
         await backend.create(spec)
 
 
-async def test_a_long_path_still_has_a_socket(tmp_path: Path) -> None:
-    """A unix socket's path ends at about a hundred bytes."""
+async def test_long_state_path_uses_a_short_socket_path(tmp_path: Path) -> None:
+    """A Unix socket path is limited to about 100 bytes."""
     state = tmp_path / ("long" * 30)
     bench = Bench(
         lambda owner: ExecBackend(owner, state, {}), tmp_path / "c", "preloaded:busybox", 20
@@ -183,15 +187,15 @@ async def test_a_long_path_still_has_a_socket(tmp_path: Path) -> None:
     try:
         backend = await bench.agent()
         assert (await bench.run(backend, bench.spec("true"))).exit == Exit(0)
-        near = socket_path(next(state.iterdir()))
-        assert len(str(near)) < 100
-        assert near.parent.stat().st_mode & 0o777 == 0o700
+        socket_file = socket_path(next(state.iterdir()))
+        assert len(str(socket_file)) < 100
+        assert socket_file.parent.stat().st_mode & 0o777 == 0o700
     finally:
         await bench.end()
-    assert not near.parent.exists()
+    assert not socket_file.parent.exists()
 
 
-def test_a_folder_that_others_could_enter_is_refused(tmp_path: Path) -> None:
+def test_make_private_rejects_an_open_directory_or_a_symlink(tmp_path: Path) -> None:
     (tmp_path / "open").mkdir(mode=0o755)
     (tmp_path / "link").symlink_to(tmp_path / "open")
     for name in ("open", "link"):
@@ -199,6 +203,6 @@ def test_a_folder_that_others_could_enter_is_refused(tmp_path: Path) -> None:
             make_private(tmp_path / name)
 
 
-def test_the_plugin_record_tells_the_same_capabilities() -> None:
+def test_plugin_record_has_the_backend_capabilities() -> None:
     (record,) = diegod_backends()
     assert record.capabilities == CAPABILITIES

@@ -1,4 +1,4 @@
-"""Whatever is written in whatever chunks comes back byte for byte; no record is ever halved."""
+"""The container log: output round-trips for any chunking, and records are never truncated."""
 
 import errno
 import os
@@ -14,20 +14,20 @@ from diegod.contracts.log_format import LogRecord, encode, parse, timestamp
 AT = "2026-11-22T08:55:14.257444845+00:00"
 
 
-def test_a_full_and_a_partial_line() -> None:
+def test_full_and_partial_lines_round_trip() -> None:
     assert list(parse(encode(AT, "stderr", b"one\ntw"))) == [
         LogRecord(AT, "stderr", b"one\n"),
         LogRecord(AT, "stderr", b"tw"),
     ]
 
 
-def test_the_form_is_the_one_of_kubernetes() -> None:
+def test_records_use_the_kubernetes_cri_format() -> None:
     assert encode(AT, "stdout", b"out1\n") == f"{AT} stdout F out1\n".encode()
     assert encode(AT, "stdout", b"out1") == f"{AT} stdout P out1\n".encode()
 
 
 @given(st.lists(st.binary(max_size=60)))
-def test_chunks_come_back_whole(chunks: list[bytes]) -> None:
+def test_arbitrary_chunks_round_trip(chunks: list[bytes]) -> None:
     written = b"".join(encode(AT, "stdout", chunk) for chunk in chunks)
     assert b"".join(record.data for record in parse(written)) == b"".join(chunks)
 
@@ -39,11 +39,11 @@ def test_chunks_come_back_whole(chunks: list[bytes]) -> None:
         (1795337714.25, "2026-11-22T08:55:14.250000000+00:00"),
     ],
 )
-def test_timestamp(wall: float, expected: str) -> None:
+def test_timestamp_is_utc_with_nanoseconds(wall: float, expected: str) -> None:
     assert timestamp(wall) == expected
 
 
-def test_two_writers_in_a_row_append(tmp_path: Path) -> None:
+def test_second_writer_appends_to_the_log(tmp_path: Path) -> None:
     path = tmp_path / "container.log"
     for words in (b"first\n", b"second\n"):
         log = CriLog(path, lambda: 0.0)
@@ -52,7 +52,7 @@ def test_two_writers_in_a_row_append(tmp_path: Path) -> None:
     assert [record.data for record in parse(path.read_bytes())] == [b"first\n", b"second\n"]
 
 
-def test_a_disk_that_fills_up_leaves_whole_records(
+def test_full_disk_leaves_no_partial_record(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path = tmp_path / "container.log"

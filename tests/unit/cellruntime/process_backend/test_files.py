@@ -1,4 +1,4 @@
-"""A program's file is read with no more rights than the program has."""
+"""A process's file is read with no more permissions than the process has."""
 
 import os
 from pathlib import Path
@@ -9,17 +9,19 @@ from diegod.cellruntime.process_backend.files import read_beginning
 from diegod.cellruntime.process_backend.records import UserIds
 
 ME = UserIds(os.getuid(), os.getgid(), [])
-SOMEBODY = UserIds(os.getuid() + 1, os.getgid(), [])
+OTHER_USER = UserIds(os.getuid() + 1, os.getgid(), [])
 
 
-def test_its_beginning(tmp_path: Path) -> None:
+def test_read_returns_at_most_the_requested_bytes(tmp_path: Path) -> None:
     (tmp_path / "result").write_bytes(b"abcdef")
     assert read_beginning(tmp_path / "result", 4, None) == b"abcd"
     assert read_beginning(tmp_path / "result", 40, ME) == b"abcdef"
 
 
 @pytest.mark.parametrize("user", [None, ME])
-def test_neither_link_nor_fifo_nor_folder_nor_nothing(tmp_path: Path, user: UserIds | None) -> None:
+def test_symlink_fifo_directory_and_missing_file_return_none(
+    tmp_path: Path, user: UserIds | None
+) -> None:
     (tmp_path / "secret").write_bytes(b"x")
     (tmp_path / "link").symlink_to(tmp_path / "secret")
     os.mkfifo(tmp_path / "fifo")
@@ -27,7 +29,7 @@ def test_neither_link_nor_fifo_nor_folder_nor_nothing(tmp_path: Path, user: User
         assert read_beginning(tmp_path / name, 10, user) is None, name
 
 
-def test_another_users_file_is_not_shown_by_a_hard_link_or_a_link_on_the_way(
+def test_links_do_not_expose_another_users_file(
     tmp_path: Path,
 ) -> None:
     (tmp_path / "hidden").mkdir()
@@ -35,11 +37,11 @@ def test_another_users_file_is_not_shown_by_a_hard_link_or_a_link_on_the_way(
     (tmp_path / "way").symlink_to(tmp_path / "hidden")
     os.link(tmp_path / "hidden/secret", tmp_path / "hard")
     for name in ("hard", "way/secret"):
-        assert read_beginning(tmp_path / name, 10, SOMEBODY) is None
+        assert read_beginning(tmp_path / name, 10, OTHER_USER) is None
         assert read_beginning(tmp_path / name, 10, ME) == b"x"
 
 
-def test_a_file_exchanged_between_looking_and_opening_is_looked_at_again(
+def test_file_replaced_between_check_and_open_is_checked_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path, fifo = tmp_path / "result", tmp_path / "fifo"

@@ -1,4 +1,4 @@
-"""Requests come whole whatever the pieces; a client that doesn't read blocks nobody."""
+"""The line server reassembles requests, and a client that does not read blocks no others."""
 
 import json
 import selectors
@@ -17,13 +17,13 @@ from diegod.cellruntime.process_backend.line_server import (
 
 
 class Echo:
-    """A server that answers what it is told to, driven by hand."""
+    """An echo server that the test drives manually."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
         self.selector = selectors.DefaultSelector()
         self.gone: list[AgentConnection] = []
-        self.kept: list[Reply] = []
+        self.deferred: list[Reply] = []
         listener = socket.socket(socket.AF_UNIX)
         listener.bind(str(path))
         listener.listen()
@@ -31,11 +31,11 @@ class Echo:
 
     def answer(self, client: AgentConnection, request: Request) -> None:
         if request.get("later"):
-            self.kept.append(client.reply_to(request))
+            self.deferred.append(client.reply_to(request))
         else:
             client.reply_to(request)(said=request["say"] * request.get("times", 1))
 
-    def turn(self) -> None:
+    def run_ready(self) -> None:
         while ready := self.selector.select(0.05):
             for key, events in ready:
                 key.data(events)
@@ -57,36 +57,36 @@ def echo(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Echo]:
     server.selector.close()
 
 
-def test_pieces_and_bundles(echo: Echo) -> None:
+def test_split_and_batched_requests_are_parsed(echo: Echo) -> None:
     with echo.dial() as client:
         client.sendall(b'{"id": 1, "say"')
-        echo.turn()
+        echo.run_ready()
         client.sendall(b': "a"}\n{"id": 2, "say": "b"}\n')
-        echo.turn()
+        echo.run_ready()
         answers = [json.loads(line) for line in client.recv(4096).splitlines()]
     assert answers == [{"id": 1, "said": "a"}, {"id": 2, "said": "b"}]
 
 
-def test_a_client_that_does_not_read_blocks_nobody(echo: Echo) -> None:
+def test_client_that_does_not_read_does_not_block_others(echo: Echo) -> None:
     with echo.dial() as lazy, echo.dial() as quick:
         lazy.sendall(b'{"id": 1, "say": "x", "times": 3000000}\n')
-        echo.turn()
+        echo.run_ready()
         quick.sendall(b'{"id": 1, "say": "y"}\n')
-        echo.turn()
+        echo.run_ready()
         assert json.loads(quick.recv(4096)) == {"id": 1, "said": "y"}
         received = b""
         while not received.endswith(b"\n"):
             received += lazy.recv(65536)
-            echo.turn()
+            echo.run_ready()
         assert len(json.loads(received)["said"]) == 3000000
 
 
-def test_an_answer_for_a_client_that_left_goes_nowhere(echo: Echo) -> None:
+def test_reply_to_a_disconnected_client_is_dropped(echo: Echo) -> None:
     with echo.dial() as client:
         client.sendall(b'{"id": 1, "later": true}\n')
-        echo.turn()
-    echo.turn()
+        echo.run_ready()
+    echo.run_ready()
     assert len(echo.gone) == 1
     assert echo.server.clients == []
-    echo.kept[0](said="too late")
-    echo.turn()
+    echo.deferred[0](said="too late")
+    echo.run_ready()

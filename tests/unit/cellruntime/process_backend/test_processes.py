@@ -1,4 +1,4 @@
-"""Who belongs to whom, by a made-up table; and what the system says about ourselves."""
+"""Session membership in a fake process table, and reading the real process table."""
 
 import os
 import subprocess
@@ -24,39 +24,39 @@ def table(*rows: tuple[int, int, int] | tuple[int, int, int, bool]) -> dict[int,
     }
 
 
-def test_a_session_and_the_descendants_of_its_members_belong_to_the_leader() -> None:
+def test_members_include_the_session_and_its_descendants() -> None:
     seen = table(
         (1, 0, 1),
         (10, 1, 10),  # the leader
         (11, 10, 10),  # its child
         (12, 1, 10),  # an orphan, still in the session
-        (13, 12, 13),  # child of that one, in a session of its own
+        (13, 12, 13),  # the orphan's child, in its own session
         (14, 13, 14),
-        (20, 1, 20),  # a stranger
+        (20, 1, 20),  # an unrelated process
         (21, 20, 20),
     )
     assert members(seen, 10) == [10, 11, 12, 13, 14]
 
 
-def test_a_leader_that_is_gone_still_has_its_session() -> None:
+def test_members_are_found_after_the_leader_exits() -> None:
     assert members(table((1, 0, 1), (12, 1, 10), (20, 1, 20)), 10) == [12]
 
 
-def test_zombies_are_not_living_but_their_children_are_found() -> None:
+def test_members_exclude_zombies_but_include_their_children() -> None:
     assert members(table((10, 1, 10, True), (11, 10, 11)), 10) == [11]
 
 
-def test_nobody_belongs_to_a_leader_that_never_was() -> None:
+def test_unknown_leader_has_no_members() -> None:
     assert members(table((1, 0, 1), (20, 1, 20)), 10) == []
 
 
-def test_we_are_in_the_table() -> None:
+def test_process_table_contains_the_current_process() -> None:
     me = process_table()[os.getpid()]
     assert (me.parent, me.session, me.zombie) == (os.getppid(), os.getsid(0), False)
     assert me.started == start_time(os.getpid())
 
 
-def test_a_zombie_has_no_start_time() -> None:
+def test_zombie_has_no_start_time() -> None:
     child = subprocess.Popen(["true"])
     os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)
     seen = find(child.pid)
@@ -67,8 +67,8 @@ def test_a_zombie_has_no_start_time() -> None:
     assert find(child.pid) is None
 
 
-def test_names_with_parentheses_and_blanks_are_read() -> None:
-    """Linux puts the program's name, as it likes to be called, into the middle of the line."""
+def test_process_name_with_parentheses_and_spaces_is_parsed() -> None:
+    """Linux puts the name, which a process can choose freely, unescaped into /proc/PID/stat."""
     name = "import ctypes; ctypes.CDLL(None).prctl(15, b'a) R 1 (b', 0, 0, 0); print(flush=True)"
     argv = [sys.executable, "-c", f"{name}; input()"]
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
@@ -80,12 +80,12 @@ def test_names_with_parentheses_and_blanks_are_read() -> None:
     assert (seen.parent, seen.session) == (os.getpid(), os.getsid(0))
 
 
-def test_the_boot_has_an_id() -> None:
+def test_boot_id_is_stable() -> None:
     assert len(boot_id()) >= 32
     assert boot_id() == boot_id()
 
 
-def test_without_proc_the_same_comes_from_ps(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ps_fallback_matches_proc(monkeypatch: pytest.MonkeyPatch) -> None:
     by_proc = process_table()[os.getpid()]
     monkeypatch.setattr(processes, "_has_proc", lambda: False)
     by_ps = process_table()[os.getpid()]

@@ -1,4 +1,4 @@
-"""Records survive, are private, and a pid in them is believed only with its birth."""
+"""Container records persist, are private, and identify a process by pid and start time."""
 
 import os
 import subprocess
@@ -33,7 +33,7 @@ def child() -> Iterator[subprocess.Popen[bytes]]:
 
 
 @pytest.mark.parametrize("launch", [LAUNCH, replace(LAUNCH, user=None)])
-def test_what_is_written_is_read(files: ContainerFiles, launch: Launch) -> None:
+def test_records_round_trip(files: ContainerFiles, launch: Launch) -> None:
     files.write_launch(launch)
     files.write_process(ProcessRecord(7, "123", "boot"))
     files.write_exit(137)
@@ -43,19 +43,19 @@ def test_what_is_written_is_read(files: ContainerFiles, launch: Launch) -> None:
     assert again.exit_status == 137
 
 
-def test_nothing_is_there_before_it_is_written(files: ContainerFiles) -> None:
+def test_missing_records_read_as_none_and_can_be_removed(files: ContainerFiles) -> None:
     assert (files.launch, files.process, files.exit_status) == (None, None, None)
     files.forbid_start()
     files.forget_process()
     files.remove()
 
 
-def test_secrets_of_the_environment_are_private(files: ContainerFiles) -> None:
+def test_launch_record_is_readable_only_by_its_owner(files: ContainerFiles) -> None:
     files.write_launch(LAUNCH)
-    folder = files.container / "exec"
-    assert folder.stat().st_mode & 0o777 == 0o700
-    assert [entry.name for entry in folder.iterdir()] == ["launch.json"]
-    assert (folder / "launch.json").stat().st_mode & 0o777 == 0o600
+    directory = files.container / "exec"
+    assert directory.stat().st_mode & 0o777 == 0o700
+    assert [entry.name for entry in directory.iterdir()] == ["launch.json"]
+    assert (directory / "launch.json").stat().st_mode & 0o777 == 0o600
 
 
 def test_remove_leaves_the_log(files: ContainerFiles) -> None:
@@ -67,25 +67,27 @@ def test_remove_leaves_the_log(files: ContainerFiles) -> None:
     assert [entry.name for entry in files.container.iterdir()] == ["container.log"]
 
 
-def test_a_living_process_is_known_again(child: subprocess.Popen[bytes]) -> None:
+def test_process_record_matches_until_the_process_exits(child: subprocess.Popen[bytes]) -> None:
     record = ProcessRecord.of(child.pid)
     assert record.runs()
-    assert not record.is_somebody_else()
+    assert not record.pid_was_reused()
     child.kill()
     child.wait()
     assert not record.runs()
-    assert not record.is_somebody_else()  # nobody has the pid
+    assert not record.pid_was_reused()  # the pid is unused
 
 
-def test_another_birth_is_another_process(child: subprocess.Popen[bytes]) -> None:
+def test_different_start_time_or_boot_id_means_another_process(
+    child: subprocess.Popen[bytes],
+) -> None:
     record = ProcessRecord.of(child.pid)
     for other in (replace(record, started="1"), replace(record, boot_id="another")):
         assert not other.runs()
-        assert other.is_somebody_else()
+        assert other.pid_was_reused()
 
 
-def test_a_process_without_a_birth_is_nobody() -> None:
-    """One that was gone before its start time could be read."""
+def test_record_without_a_start_time_is_not_running() -> None:
+    """The process exited before its start time could be read."""
     with subprocess.Popen(["true"]) as gone:
         gone.wait()
     record = ProcessRecord.of(gone.pid)
@@ -93,7 +95,7 @@ def test_a_process_without_a_birth_is_nobody() -> None:
     assert not record.runs()
 
 
-def test_handles_are_links_also_to_folders_that_are_gone(tmp_path: Path) -> None:
+def test_handles_include_links_to_deleted_directories(tmp_path: Path) -> None:
     assert handles(tmp_path) == []
     (tmp_path / "containers").mkdir()
     for name in ("t-b-1", "t-a-1"):

@@ -1,4 +1,4 @@
-"""Two steps: nothing runs before the gate opens, and what can't run says why."""
+"""Two-step start: no command runs before its release, and a failed start reports the reason."""
 
 import os
 import re
@@ -21,19 +21,19 @@ def null() -> Iterator[int]:
     os.close(descriptor)
 
 
-def status_of(pid: int) -> int:
+def wait_for_exit(pid: int) -> int:
     return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
 
 
-def test_nothing_runs_before_the_gate_opens(tmp_path: Path, null: int) -> None:
+def test_command_runs_only_after_release(tmp_path: Path, null: int) -> None:
     forked = fork(Program(["touch", "ran"], PATH, str(tmp_path), None), Descriptors(null, null))
     assert not (tmp_path / "ran").exists()
     forked.release()
-    assert status_of(forked.pid) == 0
+    assert wait_for_exit(forked.pid) == 0
     assert (tmp_path / "ran").exists()
 
 
-def test_nothing_runs_when_the_gate_falls_shut(tmp_path: Path, null: int) -> None:
+def test_abandoned_child_never_runs_its_command(tmp_path: Path, null: int) -> None:
     forked = fork(Program(["touch", "ran"], PATH, str(tmp_path), None), Descriptors(null, null))
     forked.abandon()
     assert not (tmp_path / "ran").exists()
@@ -41,12 +41,12 @@ def test_nothing_runs_when_the_gate_falls_shut(tmp_path: Path, null: int) -> Non
         os.waitpid(forked.pid, 0)
 
 
-def test_a_child_that_is_killed_while_it_waits_has_an_ordinary_end(null: int) -> None:
+def test_child_killed_before_release_can_be_reaped_normally(null: int) -> None:
     forked = fork(Program(["true"], PATH, "/", None), Descriptors(null, null))
     os.kill(forked.pid, signal.SIGKILL)
     os.waitid(os.P_PID, forked.pid, os.WEXITED | os.WNOWAIT)
     forked.release()
-    assert status_of(forked.pid) == -signal.SIGKILL
+    assert wait_for_exit(forked.pid) == -signal.SIGKILL
 
 
 @pytest.mark.parametrize(
@@ -65,44 +65,44 @@ def test_a_child_that_is_killed_while_it_waits_has_an_ordinary_end(null: int) ->
         (Program(["true", "a\0b"], PATH, "/", None), "cannot run true: Invalid argument"),
     ],
 )
-def test_a_refusal_is_one_line_and_leaves_no_child(
+def test_failed_start_reports_the_reason_and_leaves_no_child(
     null: int, program: Program, reason: str
 ) -> None:
     forked = fork(program, Descriptors(null, null))
-    with pytest.raises(CannotRunError) as refusal:
+    with pytest.raises(CannotRunError) as raised:
         forked.release()
-    assert str(refusal.value) == reason
+    assert str(raised.value) == reason
     with pytest.raises(ChildProcessError):
         os.waitpid(forked.pid, 0)
 
 
-def test_a_user_that_cannot_be_is_refused(null: int) -> None:
-    """Not even root becomes minus one."""
-    nobody = UserIds(2**32 - 1, 2**32 - 1, [])
-    forked = fork(Program(["true"], PATH, "/", nobody), Descriptors(null, null))
+def test_invalid_uid_fails_the_start(null: int) -> None:
+    """Even root cannot switch to uid -1."""
+    invalid = UserIds(2**32 - 1, 2**32 - 1, [])
+    forked = fork(Program(["true"], PATH, "/", invalid), Descriptors(null, null))
     with pytest.raises(CannotRunError, match="failed to switch user"):
         forked.release()
 
 
-def test_the_program_gets_a_session_and_default_signals(tmp_path: Path, null: int) -> None:
-    """Python ignores SIGPIPE; `yes | head` would never end if that were inherited."""
+def test_child_gets_its_own_session_and_default_signals(tmp_path: Path, null: int) -> None:
+    """Python ignores SIGPIPE; `yes | head` would never exit if that were inherited."""
     script = "(yes; echo $? >&2) 2>status | head -1; ps -o sid= -p $$ >sid"
     forked = fork(
         Program(["bash", "-c", script], PATH, str(tmp_path), None), Descriptors(null, null)
     )
     forked.release()
-    assert status_of(forked.pid) == 0
+    assert wait_for_exit(forked.pid) == 0
     assert (tmp_path / "status").read_text() == "141\n"
     assert int((tmp_path / "sid").read_text()) == forked.pid
 
 
-def test_no_descriptor_of_ours_is_inherited(tmp_path: Path, null: int) -> None:
+def test_child_inherits_no_extra_file_descriptors(tmp_path: Path, null: int) -> None:
     program = Program(["sh", "-c", "ls -l /proc/self/fd >list"], PATH, str(tmp_path), None)
     with open(tmp_path / "ours", "w"):
         forked = fork(program, Descriptors(null, null))
         forked.release()
-        status_of(forked.pid)
+        wait_for_exit(forked.pid)
     inherited = (tmp_path / "list").read_text()
     assert "/list" in inherited
     assert "/ours" not in inherited
-    assert not re.search(r" [3-9]\d* -> pipe:", inherited)  # the gate, the refusal
+    assert not re.search(r" [3-9]\d* -> pipe:", inherited)  # the gate and the error pipe

@@ -1,4 +1,4 @@
-"""NAME and UID, with :GROUP and :GID, as root and as anybody."""
+"""Resolving NAME or UID with an optional :GROUP or :GID, as root and as another user."""
 
 import os
 import pwd
@@ -20,7 +20,7 @@ def as_1000(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
 
 
-def test_nobody_named_means_ourselves() -> None:
+def test_empty_user_means_the_current_user() -> None:
     assert resolve_user("") is None
 
 
@@ -35,12 +35,12 @@ def test_nobody_named_means_ourselves() -> None:
         ("71234:root", UserIds(71234, 0, [0])),
     ],
 )
-def test_by_number(user: str, ids: UserIds) -> None:
+def test_user_and_group_resolve_to_ids(user: str, ids: UserIds) -> None:
     assert resolve_user(user) == ids
 
 
 @pytest.mark.usefixtures("as_root")
-def test_by_name_with_all_groups() -> None:
+def test_user_name_resolves_with_its_groups() -> None:
     ids = resolve_user("daemon")
     entry = pwd.getpwnam("daemon")
     assert ids is not None
@@ -50,13 +50,13 @@ def test_by_name_with_all_groups() -> None:
 
 @pytest.mark.usefixtures("as_root")
 @pytest.mark.parametrize("user", ["no-such-user", "12x", "12:x", "root:no-such", "12:1x", "12:"])
-def test_what_is_nobody_is_refused(user: str) -> None:
+def test_unknown_or_malformed_user_is_rejected(user: str) -> None:
     with pytest.raises(BackendError, match=f"user {user}"):
         resolve_user(user)
 
 
 @pytest.mark.usefixtures("as_1000")
-def test_who_is_not_root_may_only_be_itself() -> None:
+def test_non_root_cell_can_use_only_its_own_user() -> None:
     assert resolve_user("1000") is None
     with pytest.raises(BackendError, match="only a cell that runs as root"):
         resolve_user("0")
