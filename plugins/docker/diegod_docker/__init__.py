@@ -7,8 +7,10 @@ from diegod.contracts.backend import ContainerBackend, Finding, Owner
 from diegod.plugins import BackendPlugin, hookimpl
 
 
-def _make(owner: Owner, state_dir: Path, settings: Mapping[str, object]) -> ContainerBackend:
-    from diegod_docker.backend import DockerBackend  # only now: a cell may use another backend
+def _create_backend(
+    owner: Owner, state_dir: Path, settings: Mapping[str, object]
+) -> ContainerBackend:
+    from diegod_docker.backend import DockerBackend  # imported lazily: it may be unused
 
     return DockerBackend(owner, state_dir, settings)
 
@@ -27,7 +29,7 @@ def diegod_backends() -> Iterator[BackendPlugin]:
     yield BackendPlugin(
         name="docker",
         interface_version=1,
-        factory=_make,
+        factory=_create_backend,
         description="runs containers with this host's Docker Engine",
         settings_schema=SCHEMA,
         platforms=("linux",),

@@ -34,7 +34,10 @@ def _entries(directory: Path) -> dict[str, os.DirEntry[str]]:
 
 
 def _identity(entry: os.DirEntry[str]) -> tuple[int, ...]:
-    """An unchanged file is a hard link, and an unchanged directory is a copy."""
+    """Return the values that show whether an entry differs from the base.
+
+    An unchanged file is a hard link, and an unchanged directory is a copy.
+    """
     if not entry.is_dir(follow_symlinks=False):
         return (entry.inode(),)
     status = entry.stat(follow_symlinks=False)

@@ -49,8 +49,8 @@ from diegod_docker import (
     usage,
 )
 from diegod_docker.cluster_link import ClusterLink
-from diegod_docker.container_setup import furnish
-from diegod_docker.engine import DockerEngine, NoAnswer
+from diegod_docker.container_setup import set_up_container
+from diegod_docker.engine import DockerEngine, DockerNoResponseError
 from diegod_docker.file_access import open_access
 from diegod_docker.images import DockerImages
 from diegod_docker.log_keeper import LOG_STATE, LogKeeper, LogSource
@@ -58,16 +58,16 @@ from diegod_docker.names import HANDLE, DockerNames
 from diegod_docker.network import DockerNetwork
 from diegod_docker.parent_cgroup import ParentCgroup
 from diegod_docker.records import DockerRecord, DockerRecords
-from diegod_docker.refusals import Refusal, explained
+from diegod_docker.refusals import DockerApiError, explain_error
 from diegod_docker.services import ServiceRules
 from diegod_docker.settings import DockerSettings
 from diegod_docker.watch import Watch
 
-#: Should an event be lost, the end of a container is seen after so long.
-_LOOK_EVERY_S = 30.0
-_LAST_WORDS_S = 5.0
+#: The polling interval that detects a container's exit if its event is lost.
+_POLL_EVERY_S = 30.0
+_OUTPUT_DRAIN_S = 5.0
 _PAUSE_S = 0.05
-_MEASURED_AT_ONCE = 8
+_CONCURRENT_STATS_MAX = 8
 _LOST = (-1,)
 
 CAPABILITIES = Capabilities(
@@ -82,13 +82,17 @@ CAPABILITIES = Capabilities(
 )
 
 
-def able(*, has_init: bool, has_memory: bool, has_shell: bool) -> Capabilities:
-    """`has_memory`: for secrets. `has_shell`: one that gives programs their secret variables."""
-    lacking = {"init": has_init, "secret_files": has_memory}
-    lacking["secret_variables"] = has_memory and has_shell
-    out = {name for name, is_there in lacking.items() if not is_there}
+def supported_capabilities(*, has_init: bool, has_memory: bool, has_shell: bool) -> Capabilities:
+    """Return the capabilities that this host supports.
+
+    Secrets need a tmpfs (`has_memory`). Secret variables also need a shell that exports them
+    (`has_shell`).
+    """
+    available = {"init": has_init, "secret_files": has_memory}
+    available["secret_variables"] = has_memory and has_shell
+    missing = {name for name, is_available in available.items() if not is_available}
     return replace(
-        CAPABILITIES, options=CAPABILITIES.options - out, secrets=CAPABILITIES.secrets - out
+        CAPABILITIES, options=CAPABILITIES.options - missing, secrets=CAPABILITIES.secrets - missing
     )
 
 
@@ -109,49 +113,52 @@ class DockerBackend:
         self._images = DockerImages(self._engine, self.names, self._preloaded)
         self._keepers: dict[str, LogKeeper] = {}
         self._capabilities = CAPABILITIES
-        self._measuring = asyncio.Semaphore(_MEASURED_AT_ONCE)
+        self._stats_semaphore = asyncio.Semaphore(_CONCURRENT_STATS_MAX)
 
     @property
     def capabilities(self) -> Capabilities:
         allowed = frozenset({*DEFAULT_CAPABILITIES, *self._settings.allow_capabilities})
         return replace(self._capabilities, allowed_capabilities=allowed)
 
-    # --- the backend's own life ---
+    # --- backend lifecycle ---
 
     async def open(self) -> None:
         self._records.open()
         await self._engine.open()
-        self._capabilities = able(
+        self._capabilities = supported_capabilities(
             has_init=await daemon.has_init(self._engine),
             has_memory=secret_files.is_in_memory(self._settings.run_dir),
             has_shell=shutil.which("busybox") is not None,
         )
         await asyncio.to_thread(self._offer_busybox)
         await self._network.open(is_empty=not await self.handles())
-        self._watch.begin()
+        self._watch.start()
         for handle in self._records.handles():
             record = self._records.load(handle)
             if record is not None and record.container:
-                await self._take_over(record)
+                await self._adopt(record)
 
     async def limit_total_memory(self, memory_mb: int) -> None:
         await self._parent_cgroup.limit(memory_mb)
 
-    async def _take_over(self, record: DockerRecord) -> None:
-        """What an agent before us has begun, and nobody can go on with, is ended."""
-        if not log_file.is_complete(_beside(record) / LOG_STATE):
-            self._keep_log(record)
-        await execution.end_strays(self._engine, _marks(record))
-        if standard_input.cut(_beside(record)):
+    async def _adopt(self, record: DockerRecord) -> None:
+        """Adopt a container from the previous agent.
+
+        Resume its log, kill its exec processes, and kill the container if its input was truncated.
+        """
+        if not log_file.is_complete(_backend_dir(record) / LOG_STATE):
+            self._ensure_log_keeper(record)
+        await execution.kill_strays(self._engine, _exec_markers_dir(record))
+        if standard_input.mark_truncated(_backend_dir(record)):
             await self.signal(record.handle, "KILL")
 
     def _offer_busybox(self) -> None:
-        """A first task needs some root file system. Blocking."""
-        busybox, made = shutil.which("busybox"), self._state_dir / "rootfs/busybox"
+        """Build a default root file system from the host's busybox. Blocking."""
+        busybox, rootfs = shutil.which("busybox"), self._state_dir / "rootfs/busybox"
         if busybox is not None and "busybox" not in self._preloaded:
-            made.parent.mkdir(parents=True, exist_ok=True)
-            build_busybox(made, Path(busybox))
-            self._preloaded["busybox"] = made
+            rootfs.parent.mkdir(parents=True, exist_ok=True)
+            build_busybox(rootfs, Path(busybox))
+            self._preloaded["busybox"] = rootfs
 
     async def rootfs_providers(self) -> Sequence[str]:
         return [*(f"preloaded:{name}" for name in sorted(self._preloaded)), "dir"]
@@ -162,16 +169,16 @@ class DockerBackend:
         return sorted({*self._records.handles(), *found})
 
     async def sweep(self) -> None:
-        ends = (self.destroy(handle) for handle in await self.handles())
-        for outcome in await asyncio.gather(*ends, return_exceptions=True):
-            if outcome is not None:  # what the others share stays, so that this can be done again
+        removals = (self.destroy(handle) for handle in await self.handles())
+        for outcome in await asyncio.gather(*removals, return_exceptions=True):
+            if outcome is not None:  # keep the shared resources, so that the sweep can be retried
                 raise outcome
-        secret_files.remove(self._private(""))
+        secret_files.remove(self._secrets_dir(""))
         with suppress(FileNotFoundError):
-            self._pins("").rmdir()
+            self._pins_dir("").rmdir()
         await self._images.sweep()
         await self._parent_cgroup.remove()
-        await self._services.lead_to(None)
+        await self._services.route_to(None)
         await self._cluster.leave()
         await self._network.sweep()
 
@@ -185,11 +192,11 @@ class DockerBackend:
         return ServiceNetwork(self._network.gateway)
 
     async def configure_service_routing(self, ports: ServicePorts | None) -> None:
-        await self._services.lead_to(ports)
+        await self._services.route_to(ports)
 
     async def repair_host(self, report: Callable[[str], None]) -> None:
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._services.guard(report))
+            group.create_task(self._services.repair(report))
             group.create_task(self._cluster.repair(report))
 
     # --- the cluster network ---
@@ -207,7 +214,7 @@ class DockerBackend:
 
     async def join_cluster_network(self, network: ClusterNetwork) -> None:
         await self._cluster.join(network)
-        await self._services.lead_to(None)  # redirected connections continue, by conntrack
+        await self._services.route_to(None)  # redirected connections continue, by conntrack
 
     def avoid_addresses(self, is_held: Callable[[str], bool]) -> None:
         self._network.is_held = is_held
@@ -222,10 +229,10 @@ class DockerBackend:
 
     async def run_beside(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
-    ) -> execution.ProgramInContainer:
+    ) -> execution.DockerExecProcess:
         return await self.start_exec(handle, argv, env, streams)
 
-    # --- a container's life ---
+    # --- container lifecycle ---
 
     async def prepare(self, spec: ContainerSpec) -> None:
         if spec.owner != self._owner:
@@ -236,14 +243,14 @@ class DockerBackend:
         if spec.options.devices:  # the engine would notice a missing one only at the start
             await asyncio.to_thread(device_nodes, spec.options.devices)
         if spec.options.mounts:  # after `prepare`, the cell records that a new volume exists
-            root = self._images.folder_of(spec.rootfs)
+            root = self._images.resolve_rootfs(spec.rootfs)
             await asyncio.to_thread(fill_mounts, root, spec.options.mounts)
         if (mode := spec.options.network_mode) is not NetworkMode.BRIDGE:
             address = "127.0.0.1" if mode is NetworkMode.HOST else ""
             record = DockerRecord(spec.handle, str(spec.directory), address, image)
             self._records.save(replace(record, is_off_bridge=True))
             return
-        # From here to the record nothing is awaited: no two containers get the same address.
+        # Do not await until the record is saved, or two containers could get the same address.
         address = self._network.next_address(self._addresses())
         ranges = list(map(astuple, self._cluster.long_ranges(spec.options.published_ports)))
         record = DockerRecord(spec.handle, str(spec.directory), address, image, long_ranges=ranges)
@@ -259,26 +266,34 @@ class DockerBackend:
             raise BackendError(f"container {spec.handle} has not been prepared")
         if record.start_called:
             return
-        folder, private = self._images.folder_of(spec.rootfs), self._private(spec.handle)
-        name_server = "" if record.is_off_bridge else self._cluster.name_server
+        root, secrets_dir = self._images.resolve_rootfs(spec.rootfs), self._secrets_dir(spec.handle)
+        dns_server = "" if record.is_off_bridge else self._cluster.dns_server
         owner = await self._network_owner(spec)
-        spec = resolver.with_shared_file(spec, _beside(owner), _beside(record)) if owner else spec
-        told = await asyncio.to_thread(furnish, spec, folder, _beside(record), private, name_server)
-        pins = self._pins(spec.handle)
-        mounts = await asyncio.to_thread(pinned_mounts.pin, pins, told.options.mounts)
+        spec = (
+            resolver.with_shared_file(spec, _backend_dir(owner), _backend_dir(record))
+            if owner
+            else spec
+        )
+        engine_spec = await asyncio.to_thread(
+            set_up_container, spec, root, _backend_dir(record), secrets_dir, dns_server
+        )
+        pins = self._pins_dir(spec.handle)
+        mounts = await asyncio.to_thread(pinned_mounts.pin, pins, engine_spec.options.mounts)
         bypassing = [PublishedRange(*each) for each in record.long_ranges]
         ports = [each for each in spec.options.published_ports if each not in bypassing]
-        told = replace(told, options=replace(told.options, mounts=mounts, published_ports=ports))
+        engine_spec = replace(
+            engine_spec, options=replace(engine_spec.options, mounts=mounts, published_ports=ports)
+        )
         image = await self._images.provide(spec.rootfs, spec.rootfs_base)
-        dns = resolver.engine_settings(name_server) if name_server else self._services.resolver()
-        place = description.ContainerParts(
+        dns = resolver.engine_settings(dns_server) if dns_server else self._services.resolver()
+        parts = description.ContainerParts(
             image, record.address, "init" in self._capabilities.options, dns, self._network.gateway
         )
         if record.is_off_bridge:
-            place = replace(place, resolver={}, network_owner=owner.container if owner else "")
-        place = replace(place, cgroup_parent=self._parent_cgroup.name)
-        described = description.container(told, place, self.names, self._settings)
-        container = await self._made(spec.handle, described)
+            parts = replace(parts, resolver={}, network_owner=owner.container if owner else "")
+        parts = replace(parts, cgroup_parent=self._parent_cgroup.name)
+        config = description.container(engine_spec, parts, self.names, self._settings)
+        container = await self._create_container(spec.handle, config)
         record = replace(
             record,
             image=image,
@@ -289,18 +304,21 @@ class DockerBackend:
             udp_ranges=[astuple(each) for each in ports if each.udp],
         )
         self._records.save(record)
-        await self._keep_log(record).ready()
+        await self._ensure_log_keeper(record).ready()
 
     async def _network_owner(self, spec: ContainerSpec) -> DockerRecord | None:
         if spec.options.network_mode is not NetworkMode.SHARED:
             return None
         try:
-            return await self._running(spec.options.network_owner)
+            return await self._require_running(spec.options.network_owner)
         except BackendError as error:
             raise BackendError(f"cannot share another container's network: {error}") from None
 
-    async def _made(self, handle: str, described: object) -> str:
-        """Its id. What an agent that died here has left may know less, and is replaced."""
+    async def _create_container(self, handle: str, config: object) -> str:
+        """Create the container and return its Docker ID.
+
+        A container left by an agent that died at this step may be outdated, so it is replaced.
+        """
         name = {"name": self.names.container(handle)}
         while True:
             if not await self._remove(handle):
@@ -309,30 +327,30 @@ class DockerBackend:
                     " cell: rename it"
                 )
             try:
-                made = await self._engine.post("/containers/create", name, described)
-            except Refusal as refusal:
-                if refusal.status != 409:
-                    raise explained(str(refusal)) from None
+                created = await self._engine.post("/containers/create", name, config)
+            except DockerApiError as rejection:
+                if rejection.status != 409:
+                    raise explain_error(str(rejection)) from None
             else:
-                return str(made["Id"])
+                return str(created["Id"])
 
     async def start(self, handle: str) -> ContainerStatus:
-        await self._keep_log(self._unstarted(handle)).ready()
-        life = await daemon.life(self._engine)
-        record = self._unstarted(handle)  # another call may have overtaken this one
-        record = replace(record, start_called=True, boot_id=daemon.boot_id(), daemon=life)
+        await self._ensure_log_keeper(self._require_unstarted(handle)).ready()
+        run_id = await daemon.run_id(self._engine)
+        record = self._require_unstarted(handle)  # another call may have overtaken this one
+        record = replace(record, start_called=True, boot_id=daemon.boot_id(), daemon=run_id)
         self._records.save(record)
         try:
             await self._engine.post(f"/containers/{record.container}/start")
-        except Refusal as refusal:
-            raise explained(str(refusal)) from None
+        except DockerApiError as rejection:
+            raise explain_error(str(rejection)) from None
         with suppress(BackendError, OSError):  # it runs; `repair_host` retries, and reports errors
             await self._cluster.connect(record)
         status = await self.inspect(handle)
         assert status is not None, f"{handle} was destroyed while it was starting"
         return status
 
-    def _unstarted(self, handle: str) -> DockerRecord:
+    def _require_unstarted(self, handle: str) -> DockerRecord:
         record = self._records.load(handle)
         if record is None or not record.container:
             raise BackendError(f"container {handle} has not been created")
@@ -356,30 +374,34 @@ class DockerBackend:
                 return known
             if state["Status"] in ("running", "paused"):
                 return replace(known, state=ContainerState.RUNNING, pid=int(state["Pid"]))
-            record = replace(record, ended=await self._end_of(record, state))
+            record = replace(record, ended=await self._read_exit(record, state))
             if self._records.load(handle) is not None:  # not destroyed meanwhile
                 self._records.save(record)
         if record.exit is None:
             return replace(known, state=ContainerState.LOST)
         return replace(known, state=ContainerState.EXITED, exit=record.exit)
 
-    async def _end_of(self, record: DockerRecord, state: Mapping[str, Any]) -> Sequence[int]:
-        """What Docker tells of it, if that is the program's own end."""
+    async def _read_exit(self, record: DockerRecord, state: Mapping[str, Any]) -> Sequence[int]:
+        """Return the value for `DockerRecord.ended`.
+
+        It is lost if the container was removed, its input was truncated, or the host or dockerd
+        stopped it.
+        """
         if state["Status"] == "removed" or record.boot_id != daemon.boot_id():
             return _LOST
-        if standard_input.is_cut(_beside(record)):
+        if standard_input.is_truncated(_backend_dir(record)):
             return _LOST
-        is_same = record.daemon == await daemon.life(self._engine)
-        if not is_same and not await daemon.keeps_containers(self._engine):
+        is_same = record.daemon == await daemon.run_id(self._engine)
+        if not is_same and not await daemon.has_live_restore(self._engine):
             return _LOST
         status = state["ExitCode"]
-        # A program that ended well was not killed, whatever happened to its children.
+        # A process that exited with 0 was not OOM-killed, even if one of its children was.
         return status, int(status != 0 and state["OOMKilled"])
 
     async def wait(self, handle: str) -> ContainerStatus:
         while True:
-            news = self._watch.next_news(handle)
-            with suppress(NoAnswer, TimeoutError):  # dockerd is away
+            changed = self._watch.next_change(handle)
+            with suppress(DockerNoResponseError, TimeoutError):  # dockerd is unavailable
                 status = await self.inspect(handle)
                 if status is None:
                     return ContainerStatus(handle, ContainerState.LOST)
@@ -388,7 +410,7 @@ class DockerBackend:
                         await keeper.complete()
                     return status
             with suppress(TimeoutError):
-                await asyncio.wait_for(news.wait(), _LOOK_EVERY_S)
+                await asyncio.wait_for(changed.wait(), _POLL_EVERY_S)
 
     async def signal(self, handle: str, signal: str) -> None:
         record = self._records.load(handle)
@@ -397,39 +419,42 @@ class DockerBackend:
         try:
             path = f"/containers/{record.container}/kill"
             await self._engine.post(path, {"signal": signal})
-        except Refusal as refusal:
-            if refusal.status not in (404, 409):  # it has ended
+        except DockerApiError as rejection:
+            if rejection.status not in (404, 409):  # the container has exited
                 raise
 
     async def renew_secrets(self, handle: str, files: Sequence[SecretFile]) -> bool:
         record = self._records.load(handle)
         if record is None:
             return False
-        return secret_files.renew(self._private(handle), record.secret_files, files)
+        return secret_files.renew(self._secrets_dir(handle), record.secret_files, files)
 
-    def _private(self, handle: str) -> Path:
+    def _secrets_dir(self, handle: str) -> Path:
         return self._settings.run_dir / f"docker-{self.names.short}" / handle
 
-    def _pins(self, handle: str) -> Path:
-        """Not below `_private`, which is deleted recursively."""
+    def _pins_dir(self, handle: str) -> Path:
+        """Return the directory for pinned mounts.
+
+        It must not be below `_secrets_dir`, which is deleted recursively.
+        """
         return self._settings.run_dir / f"docker-{self.names.short}-mounts" / handle
 
     async def reopen_log(self, handle: str) -> None:
         if keeper := self._keepers.get(handle):
             keeper.reopen()
 
-    # --- its inside ---
+    # --- access to a container ---
 
     async def exec(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], timeout_s: float
     ) -> ExecResult:
-        record = await self._running(handle)
+        record = await self._require_running(handle)
         argv = _with_secrets(record, argv)
         return await execution.run(self._engine, record.container, argv, env, timeout_s)
 
     async def start_exec(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
-    ) -> execution.ProgramInContainer:
+    ) -> execution.DockerExecProcess:
         return await self.start_exec_as(handle, argv, env, streams, ExecOverrides())
 
     async def start_exec_as(
@@ -439,22 +464,24 @@ class DockerBackend:
         env: Mapping[str, str],
         streams: StandardStreams,
         overrides: ExecOverrides,
-    ) -> execution.ProgramInContainer:
-        record = await self._running(handle)
-        argv, marks = _with_secrets(record, argv), _marks(record)
-        return await execution.begin_beside(
-            self._engine, record.container, argv, env, streams, marks, overrides=overrides
+    ) -> execution.DockerExecProcess:
+        record = await self._require_running(handle)
+        argv, markers_dir = _with_secrets(record, argv), _exec_markers_dir(record)
+        return await execution.start_interactive(
+            self._engine, record.container, argv, env, streams, markers_dir, overrides=overrides
         )
 
-    async def attach(self, handle: str, streams: StandardStreams) -> standard_input.InputByDocker:
-        record = await self._running(handle)
+    async def attach(
+        self, handle: str, streams: StandardStreams
+    ) -> standard_input.DockerAttachedInput:
+        record = await self._require_running(handle)
         return await standard_input.attach(
-            self._engine, record.container, _beside(record), streams, lambda: self.wait(handle)
+            self._engine, record.container, _backend_dir(record), streams, lambda: self.wait(handle)
         )
 
     async def awaits_input(self, handle: str) -> bool:
         record = self._records.load(handle)
-        return record is not None and standard_input.is_waiting(_beside(record))
+        return record is not None and standard_input.is_waiting(_backend_dir(record))
 
     async def usage(self, handles: Collection[str]) -> Mapping[str, Usage]:
         measured = await asyncio.gather(*(self._usage(handle) for handle in handles))
@@ -467,9 +494,9 @@ class DockerBackend:
         if record is None or not record.start_called or record.ended:
             return None
         path = f"/containers/{record.container}/stats"
-        async with self._measuring:
+        async with self._stats_semaphore:
             stats = await self._engine.find(path, {"stream": "0", "one-shot": "1"})
-        return usage.usage_of(stats) if stats else None
+        return usage.parse_usage(stats) if stats else None
 
     async def written_mb(self, handle: str) -> int:
         record = self._records.load(handle)
@@ -479,7 +506,7 @@ class DockerBackend:
         return int(found.get("SizeRw", 0)) // 1024**2 if found else 0
 
     async def open_files(self, handle: str) -> FileAccess:
-        record = await self._running(handle)
+        record = await self._require_running(handle)
         found = await self._engine.find(f"/containers/{record.container}/json")
         pid = found["State"]["Pid"] if found else 0
         access = open_access(pid, found["Config"]["WorkingDir"] or "/") if pid else None
@@ -487,7 +514,7 @@ class DockerBackend:
             raise BackendError(f"container {handle} has just exited")
         return access
 
-    async def _running(self, handle: str) -> DockerRecord:
+    async def _require_running(self, handle: str) -> DockerRecord:
         record = self._records.load(handle)
         status = await self.inspect(handle)
         if record is None or status is None or status.state is not ContainerState.RUNNING:
@@ -500,63 +527,65 @@ class DockerBackend:
             raise BackendError(f"cannot read {path}: container {handle} does not exist")
         return await files.read_beginning(self._engine, record.container, path, bytes_max)
 
-    # --- its end ---
+    # --- removal ---
 
     async def destroy(self, handle: str) -> None:
         record = self._records.load(handle)
         await self._remove(handle, was_started=record is not None and record.start_called)
-        secret_files.remove(self._private(handle))
-        pinned_mounts.release(self._pins(handle))
+        secret_files.remove(self._secrets_dir(handle))
+        pinned_mounts.release(self._pins_dir(handle))
         if record is None:
             self._records.forget(handle)
             return
         if keeper := self._keepers.pop(handle, None):
             with suppress(TimeoutError):
-                await asyncio.wait_for(keeper.complete(), _LAST_WORDS_S)
+                await asyncio.wait_for(keeper.complete(), _OUTPUT_DRAIN_S)
             await keeper.close()
-        await asyncio.to_thread(shutil.rmtree, _beside(record), ignore_errors=True)
+        await asyncio.to_thread(shutil.rmtree, _backend_dir(record), ignore_errors=True)
         self._records.forget(handle)
         self._network.mark_unused(record.address)
         await self._cluster.disconnect(handle)
 
     async def _remove(self, handle: str, *, was_started: bool = False) -> bool:
-        """Kill and remove a container of ours, with its anonymous volumes.
+        """Kill and remove one of this cell's containers, with its anonymous volumes.
 
-        Return False if another owner's container has its name. That one stays.
+        Return False, and remove nothing, if the container with that name has another owner.
         """
         path, was_running = f"/containers/{self.names.container(handle)}", False
         while (found := await self._engine.find(f"{path}/json")) is not None:
-            if not self.names.own(found["Config"]["Labels"]):
+            if not self.names.is_owned(found["Config"]["Labels"]):
                 return False
             was_running |= found["State"]["Running"]
             try:
                 await self._engine.delete(f"/containers/{found['Id']}", {"force": "1", "v": "1"})
-            except Refusal as refusal:
-                if refusal.status != 409:  # it is just being removed
+            except DockerApiError as rejection:
+                if rejection.status != 409:  # removal is already in progress
                     raise
                 await asyncio.sleep(_PAUSE_S)
         if was_started and not was_running:
             await self._network.release(self.names.container(handle))
         return True
 
-    def _keep_log(self, record: DockerRecord) -> LogKeeper:
+    def _ensure_log_keeper(self, record: DockerRecord) -> LogKeeper:
         keeper = self._keepers.get(record.handle)
         if keeper is None or keeper.container != record.container:
             source = LogSource(record.handle, record.container, is_terminal=record.is_terminal)
-            beside = _beside(record)
-            keeper = LogKeeper(self._engine, self._watch, source, Path(record.directory), beside)
+            backend_dir = _backend_dir(record)
+            keeper = LogKeeper(
+                self._engine, self._watch, source, Path(record.directory), backend_dir
+            )
             self._keepers[record.handle] = keeper
         return keeper
 
 
-def _beside(record: DockerRecord) -> Path:
-    """Where everything of ours in a container's directory lies, except its log."""
+def _backend_dir(record: DockerRecord) -> Path:
+    """Return the directory for the backend's files of a container, except for its log."""
     return Path(record.directory) / "docker"
 
 
-def _marks(record: DockerRecord) -> Path:
-    return _beside(record) / "running"
+def _exec_markers_dir(record: DockerRecord) -> Path:
+    return _backend_dir(record) / "running"
 
 
 def _with_secrets(record: DockerRecord, argv: Sequence[str]) -> Sequence[str]:
-    return secret_environment.given(argv) if record.has_secret_variables else argv
+    return secret_environment.wrap_command(argv) if record.has_secret_variables else argv

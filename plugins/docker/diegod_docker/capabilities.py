@@ -14,15 +14,15 @@ ALL = "ALL"
 
 
 def capabilities(options: ContainerOptions, settings: DockerSettings) -> dict[str, list[str]]:
-    """As HostConfig has them: everything is dropped, and what remains is named."""
+    """Return the HostConfig fields that drop all capabilities and add back the needed ones."""
     if options.privileged:
         return {}
     allowed = {*DEFAULT_CAPABILITIES, *settings.allow_capabilities, *options.granted_capabilities}
     added = {*options.add_capabilities}
-    if ALL not in allowed and (refused := sorted(added - allowed)):
+    if ALL not in allowed and (denied := sorted(added - allowed)):
         raise BackendError(
-            f"this cell does not allow adding the capabilities {', '.join(refused)}. To allow"
-            f" them, set allow_capabilities = {json.dumps(refused)} under [backends.docker]"
+            f"this cell does not allow adding the capabilities {', '.join(denied)}. To allow"
+            f" them, set allow_capabilities = {json.dumps(denied)} under [backends.docker]"
         )
     dropped = {*options.drop_capabilities}
     kept = set() if ALL in dropped else {*DEFAULT_CAPABILITIES} - dropped
@@ -30,7 +30,10 @@ def capabilities(options: ContainerOptions, settings: DockerSettings) -> dict[st
 
 
 def ulimits(options: ContainerOptions, settings: DockerSettings) -> list[dict[str, Any]]:
-    """Those that were asked for; the others are what dockerd gives. -1 is as much as allowed."""
+    """Return the requested ulimits; the others keep dockerd's defaults.
+
+    A value of -1 means the highest allowed value.
+    """
     return [
         {
             "Name": name,

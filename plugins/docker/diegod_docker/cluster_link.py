@@ -42,7 +42,7 @@ class ClusterLink:
         self._reading_ports = asyncio.Lock()
 
     @property
-    def name_server(self) -> str:
+    def dns_server(self) -> str:
         """The address to which containers send DNS queries, or "" if Docker resolves names."""
         return self._network.gateway if self._cluster and self._cluster.resolves_names else ""
 
@@ -53,7 +53,7 @@ class ClusterLink:
         await self.update_rules()
 
     def long_ranges(self, published: Sequence[PublishedRange]) -> list[PublishedRange]:
-        """Return the ranges to forward without Docker. Raises BackendError if a port is in use."""
+        """Return the ranges to forward without Docker. Raise BackendError if a port is in use."""
         if not published:
             return []
         others = (each for ranges in self._recorded_ranges().values() for each in ranges)
@@ -87,13 +87,13 @@ class ClusterLink:
             return
         if (namespace_fd := await self._open_namespace(record)) is not None:
             try:
-                if gateway := self.name_server:
+                if gateway := self.dns_server:
                     await resolver.redirect(namespace_fd, record.address, gateway)
             finally:
                 os.close(namespace_fd)
             await links.enable_hairpin(self._network.bridge)
             await self._update_ports()
-            # Docker leaves a sender that is already tracked to its proxy, which hides the source.
+            # Docker keeps sending tracked UDP flows to its proxy, which hides the source address.
             udp = [PublishedRange(*each) for each in record.udp_ranges]
             await published_ports.forget_udp_flows(udp, self._network.gateway)
             self._connected.add(record.handle)
@@ -106,7 +106,7 @@ class ClusterLink:
                 await self._update_ports()
 
     async def repair(self, report: Callable[[str], None]) -> None:
-        """Restore the rules, and connect the containers that an earlier agent started. Endless."""
+        """Loop forever, restoring the rules and connecting containers of an earlier agent."""
         while True:
             try:
                 if await self._rules.repair():

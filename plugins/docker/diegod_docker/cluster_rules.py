@@ -22,12 +22,12 @@ from diegod_docker.names import DockerNames
 #: The chain that Docker reserves for rules that precede its own.
 _USER_CHAIN = "DOCKER-USER"
 
-#: By protocol and host port: a container's address and port.
+#: Maps a protocol and host port to a container's address and port.
 PublishedPorts = Mapping[tuple[str, int], tuple[str, int]]
 
 
 class ClusterRules:
-    """The rules outlive the agent and dockerd."""
+    """The firewall rules for the cluster network. They outlive the agent and dockerd."""
 
     def __init__(self, names: DockerNames) -> None:
         self._table = f"inet {names.cluster_table}"
@@ -164,7 +164,7 @@ class ClusterRules:
 
 
 def _returns(rule: str) -> bool:
-    """The operator's deny rules come before the chain's first RETURN, and still apply."""
+    """Match a RETURN rule. The operator's deny rules precede the first one, and still apply."""
     return rule.endswith("-j RETURN")
 
 

@@ -15,42 +15,43 @@ from diegod_docker import resolver, secret_environment, secret_files, standard_i
 from diegod_docker.page import page
 
 
-def furnish(
-    spec: ContainerSpec, root: Path, beside: Path, private: Path, name_server: str = ""
+def set_up_container(
+    spec: ContainerSpec, root: Path, backend_dir: Path, secrets_dir: Path, dns_server: str = ""
 ) -> ContainerSpec:
-    """The same container, without anything that must reach no disk.
+    """Create the container's host files, and return a spec that has mounts instead of secrets.
 
-    `root`: its root file system. `beside`: a folder of the container's. `private`: one in memory.
-    `name_server`: the address for its resolv.conf, or "" if Docker writes that file.
+    `root` is its root file system, `backend_dir` its directory for backend files, and `secrets_dir`
+    a directory in memory. `dns_server` is the address for its resolv.conf, or "" if Docker writes
+    that file.
     """
-    if not _comes_with_a_mount(spec):
+    if not _is_executable_mounted(spec):
         check_program(root, spec.argv, spec.env, spec.working_dir)
-    beside.mkdir(mode=0o700, exist_ok=True)
-    secret_files.remove(private)
+    backend_dir.mkdir(mode=0o700, exist_ok=True)
+    secret_files.remove(secrets_dir)
     if spec.options.standard_input:
-        standard_input.begin_to_wait(beside)
+        standard_input.mark_waiting(backend_dir)
     mounts = [
         *spec.options.mounts,
-        *page(root, beside, spec),
-        *(resolver.resolv_conf(spec, beside, name_server) if name_server else ()),
-        *secret_files.furnish(private, root, spec),
-        *_environment(private, root, spec),
+        *page(root, backend_dir, spec),
+        *(resolver.resolv_conf(spec, backend_dir, dns_server) if dns_server else ()),
+        *secret_files.create(secrets_dir, root, spec),
+        *_secret_variable_mounts(secrets_dir, root, spec),
     ]
-    told = replace(spec, options=replace(spec.options, mounts=mounts), secret_files=())
+    engine_spec = replace(spec, options=replace(spec.options, mounts=mounts), secret_files=())
     if not spec.secret_variables:
-        return told
+        return engine_spec
     public = {name: value for name, value in spec.env.items() if name not in spec.secret_variables}
-    return replace(told, argv=secret_environment.given(spec.argv), env=public)
+    return replace(engine_spec, argv=secret_environment.wrap_command(spec.argv), env=public)
 
 
-def _comes_with_a_mount(spec: ContainerSpec) -> bool:
-    """Then the root file system does not have its program, and need not."""
+def _is_executable_mounted(spec: ContainerSpec) -> bool:
+    """Return whether a mount provides the executable, so the root file system need not have it."""
     program = spec.argv[0] if spec.argv else ""
     mounts = spec.options.mounts
     return any(f"{program}/".startswith(f"{mount.path.rstrip('/')}/") for mount in mounts)
 
 
-def _environment(private: Path, root: Path, spec: ContainerSpec) -> Iterator[Mount]:
+def _secret_variable_mounts(secrets_dir: Path, root: Path, spec: ContainerSpec) -> Iterator[Mount]:
     if not spec.secret_variables:
         return
     shell = shutil.which("busybox")
@@ -60,7 +61,10 @@ def _environment(private: Path, root: Path, spec: ContainerSpec) -> Iterator[Mou
         )
     secrets = {name: spec.env[name] for name in spec.secret_variables if name in spec.env}
     written = secret_files.write(
-        private / "environment", secret_environment.script(secrets, spec.env).encode(), root, spec
+        secrets_dir / "environment",
+        secret_environment.script(secrets, spec.env).encode(),
+        root,
+        spec,
     )
     yield Mount(secret_environment.SHELL, Path(shell).resolve(), read_only=True)
     yield Mount(secret_environment.VARIABLES, written, read_only=True)

@@ -12,23 +12,29 @@ _BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
 def boot_id() -> str:
-    """Another one after each start of the machine."""
+    """Return the host's boot ID, which changes on every reboot."""
     return _BOOT_ID.read_text().strip()
 
 
-async def life(engine: DockerEngine) -> str:
-    """dockerd makes its default network anew whenever it starts without running containers. ""
-    where it has none."""
+async def run_id(engine: DockerEngine) -> str:
+    """Return an ID of dockerd's current run, or "" if it has no default network.
+
+    The ID is that network's creation time: dockerd recreates it whenever it starts without running
+    containers.
+    """
     found = await engine.find("/networks/bridge")
     return str(found["Created"]) if found else ""
 
 
-async def keeps_containers(engine: DockerEngine) -> bool:
-    """`live-restore`: containers live on while dockerd is away, and it learns how they end."""
-    told = await engine.get("/info")
-    return bool(told["LiveRestoreEnabled"])
+async def has_live_restore(engine: DockerEngine) -> bool:
+    """Return whether dockerd has `live-restore`.
+
+    With it, containers keep running while dockerd is down, and it still learns their exit statuses.
+    """
+    info = await engine.get("/info")
+    return bool(info["LiveRestoreEnabled"])
 
 
 async def has_init(engine: DockerEngine) -> bool:
-    told = await engine.get("/info")
-    return bool(told["InitCommit"]["ID"] != "N/A")  # where it is, this may be empty
+    info = await engine.get("/info")
+    return bool(info["InitCommit"]["ID"] != "N/A")  # may be empty even if init is installed

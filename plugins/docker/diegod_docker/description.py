@@ -12,18 +12,18 @@ from diegod_docker.names import HANDLE, DockerNames
 from diegod_docker.settings import DockerSettings
 
 _MB = 1024 * 1024
-_MEMORY_MB_MIN = 6  # Docker refuses less
+_MEMORY_MB_MIN = 6  # Docker's minimum
 _CPU_SHARES_FULL, _CPU_SHARES_MIN = 1024, 2
 _CPU_PERIOD_US = 100_000
 _INITS = ("init", "tini", "tini-static", "dumb-init", "docker-init", "catatonit", "systemd")
-#: Docker's own log is only read after a break: when an agent has died, or dockerd was away. This
-#: kind keeps every byte, which the more usual json-file does not.
+#: Docker's own log is read only after an agent crash or a dockerd outage. The `local` driver
+#: preserves every byte, which the more common `json-file` does not.
 LOG_CONFIG = {"Type": "local", "Config": {"max-size": "20m", "max-file": "3"}}
 
 
 @dataclass(frozen=True)
 class ContainerParts:
-    """What a container is made of, besides its spec."""
+    """The inputs for a container's configuration, other than its spec."""
 
     image: str
     address: str
@@ -35,12 +35,12 @@ class ContainerParts:
 
 
 def container(
-    spec: ContainerSpec, place: ContainerParts, names: DockerNames, settings: DockerSettings
+    spec: ContainerSpec, parts: ContainerParts, names: DockerNames, settings: DockerSettings
 ) -> dict[str, Any]:
-    """The body of `POST /containers/create`."""
+    """Return the body of `POST /containers/create`."""
     takes_input = spec.options.standard_input
     return {
-        "Image": place.image,
+        "Image": parts.image,
         "Cmd": list(spec.argv),
         "Env": [f"{name}={value}" for name, value in {"PATH": DEFAULT_PATH, **spec.env}.items()],
         "WorkingDir": spec.working_dir or "/",
@@ -57,23 +57,23 @@ def container(
         },
         "ExposedPorts": {name: {} for name in _port_bindings(spec)},
         "Volumes": {volume: {} for volume in spec.options.volumes},
-        "HostConfig": _host_config(spec, place, names, settings),
-        "NetworkingConfig": {"EndpointsConfig": _endpoints(spec, place, names)},
+        "HostConfig": _host_config(spec, parts, names, settings),
+        "NetworkingConfig": {"EndpointsConfig": _endpoints(spec, parts, names)},
     }
 
 
 def _host_config(
-    spec: ContainerSpec, place: ContainerParts, names: DockerNames, settings: DockerSettings
+    spec: ContainerSpec, parts: ContainerParts, names: DockerNames, settings: DockerSettings
 ) -> dict[str, Any]:
     options = spec.options
     return {
-        "NetworkMode": _network_mode(spec, place, names),
+        "NetworkMode": _network_mode(spec, parts, names),
         "PortBindings": _port_bindings(spec),
-        "RestartPolicy": {"Name": "no"},  # whether something runs again is the brain's to say
+        "RestartPolicy": {"Name": "no"},  # only the brain decides on restarts
         "LogConfig": LOG_CONFIG,
-        "Init": has_init(spec, place.has_init),
+        "Init": has_init(spec, parts.has_init),
         "ReadonlyRootfs": options.read_only_root,
-        "CgroupParent": place.cgroup_parent,
+        "CgroupParent": parts.cgroup_parent,
         "OomScoreAdj": options.oom_score_adj,
         "ShmSize": options.shm_mb * _MB,
         "GroupAdd": list(options.groups),
@@ -93,39 +93,39 @@ def _host_config(
         "Ulimits": capabilities.ulimits(options, settings),
         "Mounts": _mounts(options.mounts),
         "Tmpfs": {mount.path: _tmpfs(mount) for mount in options.mounts if mount.source is None},
-        "ExtraHosts": _extra_hosts(spec, place),
-        **place.resolver,
+        "ExtraHosts": _extra_hosts(spec, parts),
+        **parts.resolver,
         **capabilities.capabilities(options, settings),
-        **_limits(spec, place),
+        **_limits(spec, parts),
     }
 
 
 def has_init(spec: ContainerSpec, host_has_one: bool) -> bool:
-    """Not above a program that is one itself: some insist on being the first process."""
+    """Return whether to add Docker's init. Skip it if the command is an init, which needs PID 1."""
     name = spec.argv[0].rpartition("/")[2] if spec.argv else ""
     return spec.options.init and host_has_one and name not in _INITS
 
 
-def _network_mode(spec: ContainerSpec, place: ContainerParts, names: DockerNames) -> str:
+def _network_mode(spec: ContainerSpec, parts: ContainerParts, names: DockerNames) -> str:
     return {
         NetworkMode.BRIDGE: names.network,
         NetworkMode.HOST: "host",
         NetworkMode.NONE: "none",
-        NetworkMode.SHARED: f"container:{place.network_owner}",
+        NetworkMode.SHARED: f"container:{parts.network_owner}",
     }[spec.options.network_mode]
 
 
-def _endpoints(spec: ContainerSpec, place: ContainerParts, names: DockerNames) -> dict[str, Any]:
+def _endpoints(spec: ContainerSpec, parts: ContainerParts, names: DockerNames) -> dict[str, Any]:
     if spec.options.network_mode is not NetworkMode.BRIDGE:
         return {}
-    return {names.network: {"IPAMConfig": {"IPv4Address": place.address}}}
+    return {names.network: {"IPAMConfig": {"IPv4Address": parts.address}}}
 
 
-def _extra_hosts(spec: ContainerSpec, place: ContainerParts) -> list[str]:
-    """Docker's own `host-gateway` is the address of its default bridge, not of this one."""
+def _extra_hosts(spec: ContainerSpec, parts: ContainerParts) -> list[str]:
+    """Return `ExtraHosts`. Docker's `host-gateway` is not used: it names the default bridge."""
     if spec.options.network_mode is NetworkMode.SHARED:
         return []  # it has the hosts file of the other container
-    special = {OWN_ADDRESS: place.address or "127.0.0.1", HOST_GATEWAY: place.gateway}
+    special = {OWN_ADDRESS: parts.address or "127.0.0.1", HOST_GATEWAY: parts.gateway}
     return [f"{name}:{special.get(address, address)}" for name, address in spec.extra_hosts]
 
 
@@ -143,13 +143,13 @@ def _port_bindings(spec: ContainerSpec) -> Mapping[str, Any]:
 
 
 def _by_protocol(port: PortSpec) -> list[str]:
-    """As Docker names them."""
+    """Return Docker's names for a port, such as `8080/tcp`, one per protocol."""
     protocols = ("tcp", "udp") if port.udp else ("tcp",)
     return [f"{port.container_port}/{protocol}" for protocol in protocols]
 
 
-def _limits(spec: ContainerSpec, place: ContainerParts) -> dict[str, int]:
-    """0 is no limit."""
+def _limits(spec: ContainerSpec, parts: ContainerParts) -> dict[str, int]:
+    """Return the HostConfig fields for resource limits. A limit of 0 means unlimited."""
     limits, options = spec.limits, spec.options
     found = {"CpuShares": max(_CPU_SHARES_MIN, _CPU_SHARES_FULL * limits.cpu_weight // 100)}
     if options.cpu_percent:
@@ -158,9 +158,9 @@ def _limits(spec: ContainerSpec, place: ContainerParts) -> dict[str, int]:
     if limits.memory_mb:
         memory_mb = max(limits.memory_mb, _MEMORY_MB_MIN)
         found["Memory"] = memory_mb * _MB
-        found["MemorySwap"] = (memory_mb + options.swap_mb) * _MB  # both together
-    if limits.max_pids:  # the program's, which knows nothing of an init
-        found["PidsLimit"] = limits.max_pids + has_init(spec, place.has_init)
+        found["MemorySwap"] = (memory_mb + options.swap_mb) * _MB  # memory plus swap
+    if limits.max_pids:  # the init process does not count against the limit
+        found["PidsLimit"] = limits.max_pids + has_init(spec, parts.has_init)
     return found
 
 

@@ -11,11 +11,11 @@ from diegod.contracts.backend import Finding
 from diegod_docker.secret_files import is_in_memory
 from diegod_docker.settings import DockerSettings
 
-_ANSWERS_S = 5.0
+_CONNECT_TIMEOUT_S = 5.0
 
 
 def problems() -> Sequence[Finding]:
-    """With the default settings: nobody has said others yet."""
+    """Check the host against the default settings, because no configuration is loaded yet."""
     settings = DockerSettings()
     found = [*_engine(settings.host)]
     if os.geteuid() != 0:
@@ -48,10 +48,10 @@ def problems() -> Sequence[Finding]:
 
 
 def _engine(host: Path) -> list[Finding]:
-    with socket.socket(socket.AF_UNIX) as asked:
-        asked.settimeout(_ANSWERS_S)
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.settimeout(_CONNECT_TIMEOUT_S)
         try:
-            asked.connect(str(host))
+            connection.connect(str(host))
         except OSError as error:
             why = error.strerror or str(error)
             return [

@@ -16,34 +16,34 @@ from typing import Any
 import aiohttp
 from diegod.contracts.backend import BackendError
 
-from diegod_docker.refusals import Refusal, message_of
+from diegod_docker.refusals import DockerApiError, error_message
 
-#: Of the API: the first is that of Docker 20.10, the last the newest that this was written for.
+#: The range of API versions: from that of Docker 20.10 to the newest that this client supports.
 _OLDEST, _NEWEST = (1, 41), (1, 52)
-#: For as long dockerd may be away before it counts as missing.
-_AWAY_S = 30.0
+#: How long to retry while dockerd is unavailable.
+_RETRY_S = 30.0
 _PAUSE_S = 0.2
-#: For an answer. What takes longer (an import) is told so.
-_ANSWER_S = 120.0
+#: The default response timeout. Longer requests, such as imports, override it.
+_RESPONSE_TIMEOUT_S = 120.0
 _HEAD_BYTES_MAX = 64 * 1024
 _STATUS = re.compile(rb"HTTP/1\.1 (\d{3})")
 
 Params = Mapping[str, str]
 
 
-class NoAnswer(OSError):  # noqa: N818 - it says what became of the request
-    """It was sent, and nobody knows whether it was carried out."""
+class DockerNoResponseError(OSError):
+    """The request was sent, but it is unknown whether dockerd carried it out."""
 
 
-class Conversation:
-    """A connection that has become a plain stream between us and a container."""
+class DockerRawStream:
+    """An HTTP connection that was upgraded to a raw stream to and from a container."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader = reader
         self._writer = writer
 
     async def read(self, bytes_max: int) -> bytes:
-        """Empty: its end, however it came."""
+        """Read some bytes. Return b"" at EOF or on a connection error."""
         try:
             return await self._reader.read(bytes_max)
         except OSError:
@@ -68,108 +68,110 @@ class DockerEngine:
         self._version = ""
 
     async def open(self) -> None:
-        """Agree on a version of the API. Raises BackendError where there is no engine to use."""
+        """Negotiate the API version. Raise BackendError if no usable engine is running."""
         if self._session is None:
             connector = aiohttp.UnixConnector(str(self._socket), limit=0, force_close=True)
             self._session = aiohttp.ClientSession("http://docker", connector=connector)
         self._version = ""
-        told = await self.get("/version", away_s=0.0)
-        self._version = f"/v{agreed_version(told['ApiVersion'], told.get('MinAPIVersion', ''))}"
+        version = await self.get("/version", retry_s=0.0)
+        self._version = (
+            f"/v{negotiate_version(version['ApiVersion'], version.get('MinAPIVersion', ''))}"
+        )
 
     async def close(self) -> None:
         if self._session is not None:
             await self._session.close()
 
-    async def get(self, path: str, params: Params | None = None, away_s: float = _AWAY_S) -> Any:
-        async with self.answer("GET", path, params, away_s=away_s) as response:
+    async def get(self, path: str, params: Params | None = None, retry_s: float = _RETRY_S) -> Any:
+        async with self.request("GET", path, params, retry_s=retry_s) as response:
             return await response.json()
 
     async def post(self, path: str, params: Params | None = None, body: object = None) -> Any:
-        """What it answers, None where it says nothing."""
-        async with self.answer("POST", path, params, body) as response:
+        """Send a POST request. Return the JSON response, or None if there is none."""
+        async with self.request("POST", path, params, body) as response:
             content = await response.read()
             return json.loads(content) if content.strip().startswith((b"{", b"[")) else None
 
     async def delete(self, path: str, params: Params | None = None) -> None:
-        """Nothing happens to what is not there."""
+        """Send a DELETE request. A missing resource is not an error."""
         try:
-            async with self.answer("DELETE", path, params):
+            async with self.request("DELETE", path, params):
                 pass
-        except Refusal as refusal:
-            if refusal.status != 404:
+        except DockerApiError as rejection:
+            if rejection.status != 404:
                 raise
 
     async def find(self, path: str, params: Params | None = None) -> Any:
-        """As `get`; None: there is no such thing."""
+        """Send a GET request. Return None if the resource does not exist."""
         try:
             return await self.get(path, params)
-        except Refusal as refusal:
-            if refusal.status != 404:
+        except DockerApiError as rejection:
+            if rejection.status != 404:
                 raise
             return None
 
     @asynccontextmanager
-    async def answer(
+    async def request(
         self,
         method: str,
         path: str,
         params: Params | None = None,
         body: object = None,
         *,
-        answer_s: float | None = _ANSWER_S,
-        away_s: float = _AWAY_S,
+        timeout_s: float | None = _RESPONSE_TIMEOUT_S,
+        retry_s: float = _RETRY_S,
     ) -> AsyncIterator[aiohttp.ClientResponse]:
-        """An answer whose content is still to come. `body`: JSON, or an iterator of bytes."""
-        response = await self._sent(method, path, params, body, answer_s, away_s)
+        """Send a request and yield the unread response. `body` is JSON or an iterator of bytes."""
+        response = await self._send(method, path, params, body, timeout_s, retry_s)
         try:
             if response.status >= 400:
-                raise Refusal(response.status, message_of(await response.read()))
+                raise DockerApiError(response.status, error_message(await response.read()))
             yield response
         except aiohttp.ClientError as error:
-            raise NoAnswer(
+            raise DockerNoResponseError(
                 f"the connection to dockerd was lost during the request {path}: {error}"
             ) from None
         finally:
             response.close()
 
-    async def _sent(
+    async def _send(
         self,
         method: str,
         path: str,
         params: Params | None,
         body: object,
-        answer_s: float | None,
-        away_s: float,
+        timeout_s: float | None,
+        retry_s: float,
     ) -> aiohttp.ClientResponse:
         assert self._session is not None, "the engine was not opened"
-        given: dict[str, Any] = {"data" if hasattr(body, "__aiter__") else "json": body}
-        give_up = asyncio.get_running_loop().time() + away_s
+        payload: dict[str, Any] = {"data" if hasattr(body, "__aiter__") else "json": body}
+        give_up = asyncio.get_running_loop().time() + retry_s
         while True:
             try:
                 return await self._session.request(
                     method,
                     self._version + path,
                     params=params,
-                    timeout=aiohttp.ClientTimeout(total=answer_s),
-                    **given,
+                    timeout=aiohttp.ClientTimeout(total=timeout_s),
+                    **payload,
                 )
             except aiohttp.ClientConnectorError as error:
                 if asyncio.get_running_loop().time() >= give_up:
-                    raise self._missing(error.os_error) from None
+                    raise self._connect_error(error.os_error) from None
                 await asyncio.sleep(_PAUSE_S)
             except aiohttp.ClientError as error:
                 if method != "GET" or asyncio.get_running_loop().time() >= give_up:
-                    raise NoAnswer(
+                    raise DockerNoResponseError(
                         f"dockerd did not respond to the request {path}: {error}"
                     ) from None
                 await asyncio.sleep(_PAUSE_S)
 
-    async def converse(self, path: str, body: object = None) -> Conversation:
-        """Ask for a stream to and from a container. `path` with its parameters."""
+    async def open_stream(self, path: str, body: object = None) -> DockerRawStream:
+        """Open a raw stream to and from a container. `path` includes the query string."""
         try:
             reader, writer = await asyncio.open_unix_connection(str(self._socket))
         except OSError as error:
-            raise self._missing(error) from None
+            raise self._connect_error(error) from None
         content = b"" if body is None else json.dumps(body).encode()
         head = (
             f"POST {self._version}{path} HTTP/1.1\r\nHost: docker\r\nConnection: Upgrade\r\n"
@@ -177,22 +179,22 @@ class DockerEngine:
         )
         try:
             writer.write(head.encode() + b"\r\n" + content)
-            answer = await reader.readuntil(b"\r\n\r\n")
-            status = _STATUS.match(answer)
+            headers = await reader.readuntil(b"\r\n\r\n")
+            status = _STATUS.match(headers)
             if status is None or int(status[1]) not in (101, 200):
-                said = await reader.read(_HEAD_BYTES_MAX)
-                raise Refusal(int(status[1]) if status else 0, message_of(said))
+                error_body = await reader.read(_HEAD_BYTES_MAX)
+                raise DockerApiError(int(status[1]) if status else 0, error_message(error_body))
         except (OSError, EOFError) as error:
             writer.close()
-            raise NoAnswer(
+            raise DockerNoResponseError(
                 f"the connection to dockerd was lost during the request {path}: {error}"
             ) from None
         except BaseException:
             writer.close()
             raise
-        return Conversation(reader, writer)
+        return DockerRawStream(reader, writer)
 
-    def _missing(self, error: OSError) -> BackendError:
+    def _connect_error(self, error: OSError) -> BackendError:
         why = error.strerror or str(error)
         return BackendError(
             f"cannot connect to the Docker Engine at {self._socket} ({why}): run `systemctl start"
@@ -200,8 +202,8 @@ class DockerEngine:
         )
 
 
-def agreed_version(newest: str, oldest: str) -> str:
-    """The newest version of the API that both sides know. Pure."""
+def negotiate_version(newest: str, oldest: str) -> str:
+    """Return the newest API version that both sides support. Pure."""
     theirs, least = _numbers(newest), _numbers(oldest or newest)
     if theirs < _OLDEST:
         raise BackendError(

@@ -16,34 +16,34 @@ from diegod.contracts.backend import BackendError, ExecResult
 from diegod.contracts.exec import ExecOverrides, StandardStreams
 
 from diegod_docker import processes
-from diegod_docker.engine import Conversation, DockerEngine, NoAnswer
+from diegod_docker.engine import DockerEngine, DockerNoResponseError, DockerRawStream
 from diegod_docker.frames import STDERR, Frames
-from diegod_docker.refusals import Refusal, explained
+from diegod_docker.refusals import DockerApiError, explain_error
 from diegod_docker.streams import Stream, terminal_size
 
 _OUTPUT_BYTES_MAX = 64 * 1024
-_PIECE_BYTES = 64 * 1024
+_CHUNK_BYTES = 64 * 1024
 _NO_OVERRIDES = ExecOverrides()
-_BEGINS_S = 60.0
+_START_TIMEOUT_S = 60.0
 _POLL_S = 0.01
-_LAST_WORDS_S = 2.0
+_OUTPUT_DRAIN_S = 2.0
 _KILLED = 128 + 9
 
 
 class DockerExec:
-    """One program, as the engine knows it."""
+    """An exec instance in the Docker Engine."""
 
-    def __init__(self, engine: DockerEngine, identity: str, said: Conversation) -> None:
+    def __init__(self, engine: DockerEngine, exec_id: str, connection: DockerRawStream) -> None:
         self._engine = engine
-        self.identity = identity
-        self.said = said
+        self.exec_id = exec_id
+        self.connection = connection
 
     async def state(self) -> Any:
-        """None: its container is gone."""
-        return await self._engine.find(f"/exec/{self.identity}/json")
+        """Return the engine's state of the exec, or None if its container is gone."""
+        return await self._engine.find(f"/exec/{self.exec_id}/json")
 
     async def status(self) -> int:
-        """How it has ended, which the engine learns a moment after its last word."""
+        """Wait for the exit status, which the engine learns shortly after the output ends."""
         while True:
             state = await self.state()
             if state is None:
@@ -53,25 +53,27 @@ class DockerExec:
             await asyncio.sleep(_POLL_S)
 
     async def resize(self, size: Mapping[str, str]) -> None:
-        with suppress(Refusal):  # it has ended
-            await self._engine.post(f"/exec/{self.identity}/resize", size)
+        with suppress(DockerApiError):  # the process has exited
+            await self._engine.post(f"/exec/{self.exec_id}/resize", size)
 
-    async def begun(self) -> int:
-        """Its pid on this host. Raises the engine's reason where nothing was run."""
+    async def wait_started(self) -> int:
+        """Wait for the start and return the host pid. Raise the engine's error if it fails."""
         try:
-            async with asyncio.timeout(_BEGINS_S):
+            async with asyncio.timeout(_START_TIMEOUT_S):
                 while (state := await self.state()) and not state["Pid"]:
                     if state["ExitCode"] is not None:
-                        raise explained(await self._last_words())
+                        raise explain_error(await self._read_error())
                     await asyncio.sleep(_POLL_S)
         except TimeoutError:
-            raise BackendError(f"Docker did not start the command within {_BEGINS_S:g} s") from None
+            raise BackendError(
+                f"Docker did not start the command within {_START_TIMEOUT_S:g} s"
+            ) from None
         if not state:
             raise BackendError("the container has just exited")
         return int(state["Pid"])
 
-    async def _last_words(self) -> str:
-        return (await self.said.read(_PIECE_BYTES)).decode(errors="replace").strip()
+    async def _read_error(self) -> str:
+        return (await self.connection.read(_CHUNK_BYTES)).decode(errors="replace").strip()
 
 
 async def execute(
@@ -85,7 +87,7 @@ async def execute(
     overrides: ExecOverrides = _NO_OVERRIDES,
 ) -> DockerExec:
     """Start a process like the container's main process, except for `overrides`."""
-    described = {
+    config = {
         "Cmd": list(argv),
         "Env": [f"{name}={value}" for name, value in env.items()],
         "AttachStdin": takes_input,
@@ -95,10 +97,10 @@ async def execute(
         "User": overrides.user,
         "WorkingDir": overrides.working_dir,
     }
-    made = await engine.post(f"/containers/{container}/exec", body=described)
-    begin = {"Detach": False, "Tty": is_terminal}
-    said = await engine.converse(f"/exec/{made['Id']}/start", begin)
-    return DockerExec(engine, made["Id"], said)
+    created = await engine.post(f"/containers/{container}/exec", body=config)
+    start_options = {"Detach": False, "Tty": is_terminal}
+    connection = await engine.open_stream(f"/exec/{created['Id']}/start", start_options)
+    return DockerExec(engine, created["Id"], connection)
 
 
 async def run(
@@ -108,48 +110,53 @@ async def run(
     env: Mapping[str, str],
     timeout_s: float,
 ) -> ExecResult:
-    """To its end, with the beginning of what it has said. TimeoutError once it was killed."""
+    """Run a command, and return its exit status and the start of its output.
+
+    After `timeout_s`, kill it and raise TimeoutError.
+    """
     program = None
     try:
         async with asyncio.timeout(timeout_s):
             program = await execute(engine, container, argv, env)
             output = bytearray()
-            hearing = asyncio.create_task(_hear(program.said, output))
+            reader = asyncio.create_task(_collect_output(program.connection, output))
             try:
-                # What it has left running may hold its output open.
-                while not (await asyncio.wait([hearing], timeout=1.0))[0]:
+                # Background processes may keep the output open after the command exits.
+                while not (await asyncio.wait([reader], timeout=1.0))[0]:
                     state = await program.state()
                     if state is None or state["ExitCode"] is not None:
                         break
                 return ExecResult(await program.status(), bytes(output[:_OUTPUT_BYTES_MAX]))
             finally:
-                hearing.cancel()
-                program.said.close()
+                reader.cancel()
+                program.connection.close()
     except TimeoutError:
         if program is not None:
-            with suppress(BackendError):  # it has just ended
-                await processes.end_session(await program.begun())
+            with suppress(BackendError):  # the process has just exited
+                await processes.kill_session(await program.wait_started())
         raise
 
 
-async def _hear(said: Conversation, output: bytearray) -> None:
+async def _collect_output(connection: DockerRawStream, output: bytearray) -> None:
     frames = Frames()
-    while data := await said.read(_PIECE_BYTES):
-        for _, piece in frames.feed(data):
+    while data := await connection.read(_CHUNK_BYTES):
+        for _, chunk in frames.feed(data):
             if len(output) < _OUTPUT_BYTES_MAX:
-                output += piece
+                output += chunk
 
 
-class ProgramInContainer:
-    """Implements `diegod.contracts.exec.ExecProcess`. Made by `begin_beside`."""
+class DockerExecProcess:
+    """Implements `diegod.contracts.exec.ExecProcess`. Created by `start_interactive`."""
 
-    def __init__(self, program: DockerExec, pid: int, streams: StandardStreams, mark: Path) -> None:
-        """`mark`: a file that names it, for the agent after us."""
+    def __init__(
+        self, program: DockerExec, pid: int, streams: StandardStreams, marker: Path
+    ) -> None:
+        """Start forwarding the streams. `marker` is the file by which the next agent finds it."""
         self._program = program
         self._process = processes.find(pid)
         self._pid = pid
         self._is_terminal = streams.is_terminal
-        self._mark = mark
+        self._marker = marker
         self._open = ExitStack()
         self._stdin = self._open.enter_context(Stream(streams.stdin, is_read=True))
         self._stdout = self._open.enter_context(Stream(streams.stdout, is_read=False))
@@ -158,10 +165,10 @@ class ProgramInContainer:
         if streams.is_terminal:
             self._terminal = os.dup(streams.stdin)
             self._open.callback(os.close, self._terminal)
-        self._over = asyncio.create_task(self._until_over())
+        self._exit_task = asyncio.create_task(self._wait_for_exit())
 
     async def wait(self) -> int:
-        return await asyncio.shield(self._over)
+        return await asyncio.shield(self._exit_task)
 
     async def signal(self, signal: str) -> None:
         number = processes.signal_number(signal)
@@ -170,87 +177,90 @@ class ProgramInContainer:
                 os.killpg(self._pid, number)
 
     async def resized(self) -> None:
-        is_wanted = self._is_terminal and not self._over.done()
+        is_wanted = self._is_terminal and not self._exit_task.done()
         if is_wanted and (size := terminal_size(self._terminal)):
             await self._program.resize(size)
 
     async def kill(self) -> None:
-        await processes.end_session(self._pid)
-        _, going_on = await asyncio.wait([self._over], timeout=_LAST_WORDS_S)
-        if going_on:  # there is output that nobody reads
-            self._over.cancel()
-            await asyncio.wait([self._over])
+        await processes.kill_session(self._pid)
+        _, pending = await asyncio.wait([self._exit_task], timeout=_OUTPUT_DRAIN_S)
+        if pending:  # blocked on output that the client does not read
+            self._exit_task.cancel()
+            await asyncio.wait([self._exit_task])
 
-    async def _until_over(self) -> int:
-        taking = asyncio.create_task(self._take())
-        giving = asyncio.create_task(self._give())
+    async def _wait_for_exit(self) -> int:
+        output_task = asyncio.create_task(self._forward_output())
+        input_task = asyncio.create_task(self._forward_input())
         try:
             if self._process is not None:
-                await self._process.gone()
-            await processes.end_session(self._pid)
-            await taking
+                await self._process.wait_exited()
+            await processes.kill_session(self._pid)
+            await output_task
             return await self._program.status()
         except asyncio.CancelledError:
             return _KILLED
         finally:
-            for task in (taking, giving):
+            for task in (output_task, input_task):
                 task.cancel()
-            await asyncio.wait([taking, giving])
-            self._program.said.close()
+            await asyncio.wait([output_task, input_task])
+            self._program.connection.close()
             self._open.close()
-            self._mark.unlink(missing_ok=True)
+            self._marker.unlink(missing_ok=True)
 
-    async def _give(self) -> None:
-        with suppress(OSError):  # it has ended, or closed its input
+    async def _forward_input(self) -> None:
+        with suppress(OSError):  # the process has exited, or closed its input
             while data := await self._stdin.read():
-                await self._program.said.write(data)
-            self._program.said.end_input()
+                await self._program.connection.write(data)
+            self._program.connection.end_input()
 
-    async def _take(self) -> None:
+    async def _forward_output(self) -> None:
         frames = Frames(is_terminal=self._is_terminal)
-        while data := await self._program.said.read(_PIECE_BYTES):
-            for stream, piece in frames.feed(data):
-                await (self._stderr if stream == STDERR else self._stdout).write(piece)
+        while data := await self._program.connection.read(_CHUNK_BYTES):
+            for stream, chunk in frames.feed(data):
+                await (self._stderr if stream == STDERR else self._stdout).write(chunk)
 
 
-async def begin_beside(
+async def start_interactive(
     engine: DockerEngine,
     container: str,
     argv: Sequence[str],
     env: Mapping[str, str],
     streams: StandardStreams,
-    marks: Path,
+    markers_dir: Path,
     *,
     overrides: ExecOverrides = _NO_OVERRIDES,
-) -> ProgramInContainer:
-    """`marks`: a folder in which the programs are named that an agent's death leaves behind."""
+) -> DockerExecProcess:
+    """Start an interactive exec process.
+
+    It is recorded in `markers_dir`, so that the next agent can kill it if this one dies.
+    """
     is_terminal = streams.is_terminal
     program = await execute(
         engine, container, argv, env, takes_input=True, is_terminal=is_terminal, overrides=overrides
     )
-    marks.mkdir(exist_ok=True)
-    mark = marks / program.identity
-    mark.touch()
+    markers_dir.mkdir(exist_ok=True)
+    marker = markers_dir / program.exec_id
+    marker.touch()
     try:
-        pid = await program.begun()
+        pid = await program.wait_started()
     except BaseException:
-        program.said.close()
-        mark.unlink()
+        program.connection.close()
+        marker.unlink()
         raise
-    if is_terminal:  # the program has one of the container; we stand in between
+    if is_terminal:  # the process has its own terminal in the container, so only relay bytes
         tty.setraw(streams.stdin)
-    begun = ProgramInContainer(program, pid, streams, mark)
-    await begun.resized()
-    return begun
+    process = DockerExecProcess(program, pid, streams, marker)
+    await process.resized()
+    return process
 
 
-async def end_strays(engine: DockerEngine, marks: Path) -> None:
-    """Of an agent that has died: end what it was running beside a container's program."""
-    if not marks.is_dir():
+async def kill_strays(engine: DockerEngine, markers_dir: Path) -> None:
+    """Kill the exec processes that a previous agent recorded in `markers_dir`."""
+    if not markers_dir.is_dir():
         return
-    for mark in marks.iterdir():
-        with suppress(NoAnswer):
-            state = await engine.find(f"/exec/{mark.name}/json")
+    for marker in markers_dir.iterdir():
+        with suppress(DockerNoResponseError):
+            state = await engine.find(f"/exec/{marker.name}/json")
             if state and state["Running"] and state["Pid"]:
-                await processes.end_session(state["Pid"])
-            mark.unlink(missing_ok=True)
+                await processes.kill_session(state["Pid"])
+            marker.unlink(missing_ok=True)

@@ -11,7 +11,10 @@ _PROC = Path("/proc")
 
 
 def open_access(pid: int, working_dir: str) -> FileAccess | None:
-    """`pid`: of its first process, which has the program's user and rights. None: it has ended."""
+    """Return access to a container's files, or None if it has exited.
+
+    `pid` is its first process, which has the workload's user and capabilities.
+    """
     process = find(pid)
     try:
         root = os.open(_PROC / f"{pid}/root", os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
@@ -21,15 +24,15 @@ def open_access(pid: int, working_dir: str) -> FileAccess | None:
         status = (_PROC / f"{pid}/status").read_text(errors="replace")
     except (FileNotFoundError, ProcessLookupError):
         status = ""
-    if process is None or find(pid) != process:  # only now all of it is known to be this process's
+    if process is None or find(pid) != process:  # the pid may have been reused in the meantime
         os.close(root)
         return None
-    told = dict(line.split(":", 1) for line in status.splitlines())
+    fields = dict(line.split(":", 1) for line in status.splitlines())
     return FileAccess(
         root=root,
         working_dir=working_dir,
-        uid=int(told["Uid"].split()[0]),
-        gid=int(told["Gid"].split()[0]),
-        groups=[int(group) for group in told["Groups"].split()],
-        capabilities=int(told["CapEff"], 16),
+        uid=int(fields["Uid"].split()[0]),
+        gid=int(fields["Gid"].split()[0]),
+        groups=[int(group) for group in fields["Groups"].split()],
+        capabilities=int(fields["CapEff"], 16),
     )

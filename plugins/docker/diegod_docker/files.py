@@ -12,73 +12,76 @@ from pathlib import PurePosixPath
 from diegod.contracts.backend import BackendError
 
 from diegod_docker.engine import DockerEngine
-from diegod_docker.refusals import Refusal
+from diegod_docker.refusals import DockerApiError
 
 _PATH_STAT = "X-Docker-Container-Path-Stat"
-#: Kinds of files, as the language of the engine counts them.
+#: File type bits of Go's `os.FileMode`, which the engine reports.
 _LINK = 1 << 27
-_KINDS = 0x8F280000  # folder, link, device, pipe, socket …: all that is no regular file
+_TYPE_BITS = 0x8F280000  # every type except a regular file: directory, link, device, pipe, socket …
 _LINKS_MAX = 8
-_LEADS_NOWHERE = ("not a directory", "too many l", "file name too long")
-#: Of an archive, before the content of its first file.
+_UNRESOLVABLE = ("not a directory", "too many l", "file name too long")
+#: An upper limit for the tar headers that precede the first file's content.
 _HEADERS_BYTES = 16 * 1024
 
 
 async def read_beginning(
     engine: DockerEngine, container: str, path: str, bytes_max: int
 ) -> bytes | None:
-    """The first bytes of a regular file. None: there is none of that name."""
-    path = await _without_climbing(engine, container, path)
+    """Return the first bytes of a regular file, or None if there is no such file."""
+    path = await _resolve_dot_dot(engine, container, path)
     for _ in range(_LINKS_MAX):
-        seen = await _look(engine, container, path)
+        seen = await _stat_path(engine, container, path)
         if seen is None or not seen[0] & _LINK:
             break
         path = seen[1]
-    if seen is None or seen[0] & _KINDS:
+    if seen is None or seen[0] & _TYPE_BITS:
         return None
     archive = bytearray()
-    answer = engine.answer("GET", f"/containers/{container}/archive", {"path": path})
-    async with answer as response:
+    request = engine.request("GET", f"/containers/{container}/archive", {"path": path})
+    async with request as response:
         while len(archive) < bytes_max + _HEADERS_BYTES:
-            if not (piece := await response.content.read(bytes_max + _HEADERS_BYTES)):
+            if not (chunk := await response.content.read(bytes_max + _HEADERS_BYTES)):
                 break
-            archive += piece
+            archive += chunk
     with tarfile.open(fileobj=io.BytesIO(archive)) as files:
         first = files.next()
         content = files.extractfile(first) if first is not None else None
         return content.read(bytes_max) if content is not None else None
 
 
-async def _without_climbing(engine: DockerEngine, container: str, path: str) -> str:
-    """The engine takes `/link/..` for `/`; to a program it is above the link's target."""
-    place = PurePosixPath("/")
+async def _resolve_dot_dot(engine: DockerEngine, container: str, path: str) -> str:
+    """Resolve `..` as a process would: the engine treats `/link/..` as `/`, ignoring the link."""
+    resolved = PurePosixPath("/")
     for part in PurePosixPath("/", path).parts[1:]:
         if part == "..":
-            seen = await _look(engine, container, str(place))
-            place = PurePosixPath(seen[1] if seen and seen[0] & _LINK else place).parent
+            seen = await _stat_path(engine, container, str(resolved))
+            resolved = PurePosixPath(seen[1] if seen and seen[0] & _LINK else resolved).parent
         else:
-            place /= part
-    return str(place)
+            resolved /= part
+    return str(resolved)
 
 
-async def _look(engine: DockerEngine, container: str, path: str) -> tuple[int, str] | None:
-    """Its kind and mode, and where it leads if it is a link. None: there is nothing."""
+async def _stat_path(engine: DockerEngine, container: str, path: str) -> tuple[int, str] | None:
+    """Return a path's mode and link target, or None if it does not exist."""
     try:
-        answer = engine.answer("HEAD", f"/containers/{container}/archive", {"path": path})
-        async with answer as response:
-            told = json.loads(base64.b64decode(response.headers[_PATH_STAT]))
-    except Refusal as refusal:
-        if refusal.status >= 500:
-            await _explain(engine, container, path)
+        request = engine.request("HEAD", f"/containers/{container}/archive", {"path": path})
+        async with request as response:
+            stat = json.loads(base64.b64decode(response.headers[_PATH_STAT]))
+    except DockerApiError as rejection:
+        if rejection.status >= 500:
+            await _raise_unless_unresolvable(engine, container, path)
         return None
-    return told["mode"], told["linkTarget"]
+    return stat["mode"], stat["linkTarget"]
 
 
-async def _explain(engine: DockerEngine, container: str, path: str) -> None:
-    """An answer to HEAD has no text. Raises BackendError unless the path leads nowhere."""
+async def _raise_unless_unresolvable(engine: DockerEngine, container: str, path: str) -> None:
+    """Raise BackendError unless the path is merely unresolvable.
+
+    A HEAD response has no error text, so this repeats the request with GET.
+    """
     try:
-        async with engine.answer("GET", f"/containers/{container}/archive", {"path": path}):
+        async with engine.request("GET", f"/containers/{container}/archive", {"path": path}):
             pass
-    except Refusal as refusal:
-        if not any(why in str(refusal) for why in _LEADS_NOWHERE):
-            raise BackendError(f"cannot read {path}: {refusal}") from None
+    except DockerApiError as rejection:
+        if not any(why in str(rejection) for why in _UNRESOLVABLE):
+            raise BackendError(f"cannot read {path}: {rejection}") from None

@@ -17,7 +17,7 @@ class Frames:
         self._rest = b""
 
     def feed(self, data: bytes) -> Iterator[tuple[str, bytes]]:
-        """Every whole piece so far: its stream, and what was said."""
+        """Add data, and yield the stream name and payload of each complete frame."""
         if self._is_terminal:
             yield STDOUT, data
             return

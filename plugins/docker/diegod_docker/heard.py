@@ -8,77 +8,79 @@ are seconds of the wall clock, which the engine shares.
 from collections.abc import Mapping
 from datetime import datetime
 
-from diegod_docker.own_log import KNOWN_BYTES, STREAMS, Message, heard_after
+from diegod_docker.own_log import MATCH_BYTES, STREAMS, Message, output_after
 
 _KEPT_BYTES = 64 * 1024
-#: Of a stream that has to be found: reading Docker's log takes a while.
-_SOUGHT_BYTES = 16 * _KEPT_BYTES
-#: After such a pause all that was said is in Docker's own log.
+#: The buffer size for a stream that is not matched yet: reading Docker's log takes a while.
+_UNMATCHED_BYTES = 16 * _KEPT_BYTES
+#: After this much silence, all output is in Docker's own log.
 SILENCE_S = 0.25
-#: Between pauses of this length a single word is told from its neighbours by its time.
+#: A chunk with pauses of this length on both sides can be identified by its timestamp.
 PAUSE_S = 0.05
 _SAME_TIME_S = 0.02
-_TAIL_BYTES = 64  # by which a last word is known
+_TAIL_BYTES = 64  # the suffix that identifies the last chunk
 
 
-class Heard:
+class LiveOutputBuffer:
     def __init__(self) -> None:
-        self._words: dict[str, bytearray] = {}
+        self._buffers: dict[str, bytearray] = {}
         self._bytes = dict.fromkeys(STREAMS, 0)
-        self._last = b""  # of whichever stream
+        self._last = b""  # of either stream
         self._last_at = 0.0
         self._pause_before_s = 0.0
 
     @property
     def streams(self) -> set[str]:
-        """Those that have said something."""
-        return {*self._words}
+        """The streams that have produced output."""
+        return {*self._buffers}
 
     @property
-    def bytes_said(self) -> Mapping[str, int]:
-        """For `after_logged`: how much it was at some moment."""
+    def bytes_received(self) -> Mapping[str, int]:
+        """A snapshot of the bytes received per stream, for `after_logged`."""
         return dict(self._bytes)
 
-    def add(self, stream: str, piece: bytes, *, is_sought: bool) -> None:
-        words = self._words.setdefault(stream, bytearray())
-        words += piece
-        self._bytes[stream] += len(piece)
-        self._last = piece[-_TAIL_BYTES:]
-        kept = _SOUGHT_BYTES if is_sought else _KEPT_BYTES
-        if len(words) > 2 * kept:  # seldom: it moves what is kept
-            del words[:-kept]
+    def add(self, stream: str, chunk: bytes, *, is_unmatched: bool) -> None:
+        buffer = self._buffers.setdefault(stream, bytearray())
+        buffer += chunk
+        self._bytes[stream] += len(chunk)
+        self._last = chunk[-_TAIL_BYTES:]
+        kept = _UNMATCHED_BYTES if is_unmatched else _KEPT_BYTES
+        if len(buffer) > 2 * kept:  # trim rarely, because it copies the buffer
+            del buffer[:-kept]
 
-    def now(self, at: float) -> None:
-        """When the pieces that were added last have come."""
+    def record_time(self, at: float) -> None:
+        """Record when the most recently added chunks arrived."""
         self._pause_before_s, self._last_at = at - self._last_at, at
 
-    def is_whole(self, stream: str) -> bool:
-        """Whether its last word has ended a line."""
-        return self._words.get(stream, b"").endswith(b"\n")
+    def is_at_line_end(self, stream: str) -> bool:
+        """Return whether the stream's output ends with a newline."""
+        return self._buffers.get(stream, b"").endswith(b"\n")
 
-    def after_logged(self, stream: str, logged: bytes, asked_bytes: int) -> bytes | None:
-        """What was said after the end of `logged`, which is about where we had heard `asked_bytes`.
+    def after_logged(self, stream: str, logged: bytes, bytes_at_request: int) -> bytes | None:
+        """Return the live output that follows the end of `logged`.
 
-        None: it can't be told, for we had heard too little then, or have forgotten that part.
+        `bytes_at_request` is how much had been received when Docker's log was requested. Return
+        None if too little had been received then, that part has been trimmed, or the match is not
+        unique.
         """
-        words = bytes(self._words.get(stream, b""))
-        since_then = self._bytes[stream] - asked_bytes
-        if asked_bytes < 2 * KNOWN_BYTES or since_then > len(words) - 2 * KNOWN_BYTES:
+        buffer = bytes(self._buffers.get(stream, b""))
+        since_then = self._bytes[stream] - bytes_at_request
+        if bytes_at_request < 2 * MATCH_BYTES or since_then > len(buffer) - 2 * MATCH_BYTES:
             return None
-        return heard_after(words, logged)
+        return output_after(buffer, logged)
 
-    def is_logged(self, last: Message | None, asked_at: float) -> bool:
-        """Whether Docker's own log had everything when we asked for it, and `last` was its end.
+    def is_logged(self, last: Message | None, requested_at: float) -> bool:
+        """Return whether Docker's own log, which ended with `last`, was complete at `requested_at`.
 
-        After a burst it may take a while, and what it logs then has the time of then.
+        After a burst the log can lag, and its timestamps are then the times of logging.
         """
-        if last is None or not self._last or self._last_at > asked_at:
+        if last is None or not self._last or self._last_at > requested_at:
             return False
         text = last.text[-_TAIL_BYTES:]
         if not (text.endswith(self._last) or self._last.endswith(text)):
             return False
-        silence_s, logged_at = asked_at - self._last_at, _seconds(last.at)
-        if silence_s >= SILENCE_S and asked_at - logged_at >= SILENCE_S / 2:
+        silence_s, logged_at = requested_at - self._last_at, _seconds(last.at)
+        if silence_s >= SILENCE_S and requested_at - logged_at >= SILENCE_S / 2:
             return True
         is_alone = min(silence_s, self._pause_before_s) >= PAUSE_S
         return is_alone and abs(logged_at - self._last_at) < _SAME_TIME_S

@@ -20,7 +20,7 @@ def path_of(program: str) -> str:
 
 
 async def run(program: str, *arguments: str, text: str = "", fds: Sequence[int] = ()) -> str:
-    """Run a program with `text` as its input, and return its output. Raises BackendError."""
+    """Run a command with `text` as input, and return its output. Raise BackendError on failure."""
     command = [path_of(program), *arguments]
     return await asyncio.to_thread(output_of, command, BackendError, given=text, pass_fds=fds)
 

@@ -14,86 +14,87 @@ from typing import Any
 from diegod.contracts.log_format import FULL, encode, fields_of
 from diegod.world.atomic_files import write_atomically
 
-from diegod_docker.own_log import STREAMS, OwnLogPlace
+from diegod_docker.own_log import STREAMS, DockerLogPosition
 
 _TAIL_BYTES = 64 * 1024
 
 
 class LogFile:
-    def __init__(self, log: Path, beside: Path) -> None:
-        """`beside`: the file with what the log itself does not tell."""
+    def __init__(self, log: Path, state_file: Path) -> None:
+        """Open the log. `state_file` stores the state that the log itself does not hold."""
         self._log = log
-        self._beside = beside
+        self._state_file = state_file
         self._file = os.open(log, os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        _cut_half_line(self._file)
-        here, self._last_at = _counted(log)
-        known = _load(beside)
+        _truncate_partial_record(self._file)
+        here, self._last_at = _count_bytes(log)
+        known = _load(state_file)
         inode = os.fstat(self._file).st_ino
         earlier = known.get("earlier", dict.fromkeys(STREAMS, 0))
-        if known.get("inode", inode) != inode:  # killed before the new file had its name
+        # the agent was killed before the new file was renamed
+        if known.get("inode", inode) != inode:
             earlier = {name: earlier[name] - here[name] for name in STREAMS}
         self._earlier: dict[str, int] = earlier
         self.written: dict[str, int] = {name: earlier[name] + here[name] for name in STREAMS}
-        places = known.get("places", {})
-        self.places = {name: OwnLogPlace(*places.get(name, ())) for name in STREAMS}
+        positions = known.get("places", {})
+        self.positions = {name: DockerLogPosition(*positions.get(name, ())) for name in STREAMS}
         self.is_complete = bool(known.get("is_complete"))
 
     def write(self, stream: str, data: bytes, at: str) -> None:
-        """All or nothing. `at` as the form wants it; times never go back, whatever a clock does."""
+        """Append all records or none. `at` is a CRI timestamp; logged times never decrease."""
         self._last_at = max(at, self._last_at)
         records = rest = encode(self._last_at, stream, data)
         try:
             while rest:
                 rest = rest[os.write(self._file, rest) :]
-        except OSError:  # the disk is full, say
-            begun = len(records) - len(rest)
-            os.ftruncate(self._file, os.fstat(self._file).st_size - begun)
+        except OSError:  # for example, the disk is full
+            partial = len(records) - len(rest)
+            os.ftruncate(self._file, os.fstat(self._file).st_size - partial)
             raise
         self.written[stream] += len(data)
 
     def reopen(self) -> None:
-        """Go on in a new file, if the present one has a second name."""
+        """Switch to a new file, if the current one has a second hard link."""
         if os.fstat(self._file).st_nlink < 2:
             return
-        aside = self._log.with_name(f"{self._log.name}.new")
-        aside.unlink(missing_ok=True)
-        new = os.open(aside, os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        temporary = self._log.with_name(f"{self._log.name}.new")
+        temporary.unlink(missing_ok=True)
+        new = os.open(temporary, os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
         self._earlier = dict(self.written)
         before, self._file = self._file, new
         self.save()
-        aside.replace(self._log)
+        temporary.replace(self._log)
         os.close(before)
 
     def save(self) -> None:
-        """The places, and what lies in earlier files."""
-        told = {
+        """Write the state file: the positions in Docker's log, and the counts of rotated files."""
+        state = {
             "inode": os.fstat(self._file).st_ino,
             "earlier": self._earlier,
-            "places": self.places,
+            "places": self.positions,
             "is_complete": self.is_complete,
         }
-        with suppress(FileNotFoundError):  # destroyed meanwhile
-            write_atomically(self._beside, json.dumps(told))
+        with suppress(FileNotFoundError):  # the container was destroyed in the meantime
+            write_atomically(self._state_file, json.dumps(state))
 
     def close(self) -> None:
         os.close(self._file)
 
 
-def is_complete(beside: Path) -> bool:
-    """Whether an agent has written all that there will ever be."""
-    return bool(_load(beside).get("is_complete"))
+def is_complete(state_file: Path) -> bool:
+    """Return whether an agent has written all of the container's output."""
+    return bool(_load(state_file).get("is_complete"))
 
 
-def _load(beside: Path) -> dict[str, Any]:
+def _load(state_file: Path) -> dict[str, Any]:
     try:
-        known: dict[str, Any] = json.loads(beside.read_text())
+        known: dict[str, Any] = json.loads(state_file.read_text())
     except FileNotFoundError:
         return {}
     return known
 
 
-def _cut_half_line(file: int) -> None:
-    """The agent was killed while it wrote."""
+def _truncate_partial_record(file: int) -> None:
+    """Remove a partial last record, left by an agent that was killed while writing."""
     size = os.fstat(file).st_size
     end = size
     while end:
@@ -107,8 +108,8 @@ def _cut_half_line(file: int) -> None:
         os.ftruncate(file, end)
 
 
-def _counted(log: Path) -> tuple[dict[str, int], str]:
-    """Bytes of each stream in the file, and the time of its last record."""
+def _count_bytes(log: Path) -> tuple[dict[str, int], str]:
+    """Return the bytes of each stream in the file, and the timestamp of its last record."""
     counted, at = dict.fromkeys(STREAMS, 0), b""
     with log.open("rb") as lines:
         for line in lines:

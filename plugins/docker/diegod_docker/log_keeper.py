@@ -18,42 +18,42 @@ from diegod.contracts.backend import BackendError
 from diegod.contracts.log_format import LOG_FILE, timestamp
 from diegod.world.clock import SystemClock
 
-from diegod_docker.engine import Conversation, DockerEngine, NoAnswer
+from diegod_docker.engine import DockerEngine, DockerNoResponseError, DockerRawStream
 from diegod_docker.frames import Frames
-from diegod_docker.heard import PAUSE_S, SILENCE_S, Heard
+from diegod_docker.heard import PAUSE_S, SILENCE_S, LiveOutputBuffer
 from diegod_docker.log_file import LogFile
 from diegod_docker.own_log import (
     ALL,
-    KNOWN_BYTES,
+    MATCH_BYTES,
     STREAMS,
+    DockerLogPass,
+    DockerLogPosition,
     Message,
-    OwnLogPlace,
-    Reading,
-    message_of,
-    messages_of_terminal,
+    parse_message,
+    parse_terminal_messages,
     since,
 )
 from diegod_docker.watch import Watch
 
-#: The file that tells how far a log is, beside it.
+#: The name of the state file that records the log's progress.
 LOG_STATE = "log.json"
 _CLOCK = SystemClock()
-_PIECE_BYTES = 256 * 1024
-#: After so much a place in Docker's own log is noted, before the engine drops what is old.
-_NOTE_EVERY_BYTES = 1024 * 1024
-_NOTE_EVERY_S = 1.0
+_CHUNK_BYTES = 256 * 1024
+#: Checkpoint the position in Docker's own log after this much output, before it is rotated away.
+_CHECKPOINT_EVERY_BYTES = 1024 * 1024
+_CHECKPOINT_EVERY_S = 1.0
 _LAST_LINES = "400"
-#: Reading a long log costs the engine much: for so many times as long it is left alone then.
-_REST_AFTER_WORK = 4.0
+#: Reading a long log is expensive for the engine, so pause for this multiple of the time it took.
+_PAUSE_FACTOR = 4.0
 _BUSY_PAUSE_S = 0.02
-#: For so long a start waits for another agent of this cell to let go of the log.
+#: How long a start waits for another agent of this cell to release the log's lock.
 _BUSY_S = 1.0
 _ENDED = ("exited", "dead")
 
 
 @dataclass(frozen=True)
 class LogSource:
-    """Whose log it is."""
+    """The container whose output is logged."""
 
     handle: str
     container: str  # Docker's id
@@ -62,37 +62,42 @@ class LogSource:
 
 class LogKeeper:
     def __init__(
-        self, engine: DockerEngine, watch: Watch, source: LogSource, directory: Path, beside: Path
+        self,
+        engine: DockerEngine,
+        watch: Watch,
+        source: LogSource,
+        directory: Path,
+        backend_dir: Path,
     ) -> None:
-        """`beside`: the folder for files of ours that go with the container."""
+        """Start copying. `backend_dir` is the container's directory for backend files."""
         self._engine = engine
         self._watch = watch
         self._source = source
         self.container = source.container
         self._log = directory / LOG_FILE
-        self._beside = beside
+        self._backend_dir = backend_dir
         self._file: LogFile | None = None
-        #: The streams that are written as they are heard.
+        #: The streams that are written directly from live output.
         self._live: set[str] = set()
-        #: Since we listen.
-        self._heard = Heard()
-        #: The last words that Docker's own log had, a stream each, and of all.
+        #: The live output since the last attach.
+        self._live_output = LiveOutputBuffer()
+        #: The end of Docker's own log for each stream, and its last message overall.
         self._logged = dict.fromkeys(STREAMS, b"")
         self._last_logged: Message | None = None
-        self._noted_bytes = 0
-        self._note_after = 0.0
-        self._news = asyncio.Event()
+        self._checkpoint_bytes = 0
+        self._next_checkpoint_at = 0.0
+        self._sync_needed = asyncio.Event()
         self._ready = asyncio.Event()
-        self._task = asyncio.create_task(self._keep())
+        self._task = asyncio.create_task(self._run())
 
     async def ready(self) -> None:
-        """Nothing that the program says from now on is missed."""
+        """Wait until no further output of the container can be missed."""
         waiting = asyncio.create_task(self._ready.wait())
         await asyncio.wait([waiting, self._task], return_when=asyncio.FIRST_COMPLETED)
         waiting.cancel()
 
     async def complete(self) -> None:
-        """Return when all is written that the container will ever say."""
+        """Wait until the container has exited and all of its output is written."""
         await asyncio.wait([self._task])
 
     async def close(self) -> None:
@@ -100,16 +105,16 @@ class LogKeeper:
         await asyncio.wait([self._task])
 
     def reopen(self) -> None:
-        """Go on in a new file. Nothing happens when all is written, or somebody else writes."""
+        """Switch to a new file. Do nothing if the log is complete or another agent writes it."""
         if self._file is not None:
             self._file.reopen()
 
-    async def _keep(self) -> None:
-        with suppress(FileNotFoundError):  # the container was destroyed, and its folder is gone
-            lock = await self._locked()
+    async def _run(self) -> None:
+        with suppress(FileNotFoundError):  # the container was destroyed, and its directory is gone
+            lock = await self._acquire_lock()
             try:
-                beside = self._beside / LOG_STATE
-                self._file = await asyncio.to_thread(LogFile, self._log, beside)
+                state_file = self._backend_dir / LOG_STATE
+                self._file = await asyncio.to_thread(LogFile, self._log, state_file)
                 if not self._file.is_complete:
                     await self._follow(self._file)
             finally:
@@ -119,9 +124,9 @@ class LogKeeper:
                     self._file = None
                 os.close(lock)
 
-    async def _locked(self) -> int:
-        """One agent writes: the kernel lets go of the lock when it dies."""
-        lock = os.open(self._beside / "log.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    async def _acquire_lock(self) -> int:
+        """Acquire the single-writer lock. The kernel releases it if the agent dies."""
+        lock = os.open(self._backend_dir / "log.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         give_up = _CLOCK.monotonic() + _BUSY_S
         try:
             while True:
@@ -137,193 +142,208 @@ class LogKeeper:
             raise
 
     async def _follow(self, file: LogFile) -> None:
-        """Through all that dockerd may do, to the container's end."""
+        """Copy output until the container exits, across any outages of dockerd."""
         while True:
-            breaks = self._watch.breaks
+            disconnects = self._watch.disconnects
             try:
                 state = await self._state()
                 self._live = {*STREAMS} if state and state["Status"] == "created" else set()
                 if state and state["Status"] not in _ENDED:
                     await self._listen(file)
-                    state = await self._state_after_last_word(breaks)
+                    state = await self._wait_for_exit(disconnects)
                 if state is None:
                     return
                 if state["Status"] in _ENDED:
-                    is_unbroken = breaks == self._watch.breaks
-                    await self._read_own_log(
+                    is_unbroken = disconnects == self._watch.disconnects
+                    await self._copy_from_docker_log(
                         file, {*STREAMS} - self._live if is_unbroken else {*STREAMS}
                     )
                     file.is_complete = True
                     return
-            except (BackendError, OSError, TimeoutError):  # dockerd is away, or the disk is full
+            except (BackendError, OSError, TimeoutError):  # dockerd is down, or the disk is full
                 await asyncio.sleep(SILENCE_S)
 
     async def _state(self) -> Any:
-        """None: the container was removed."""
+        """Return the container's state, or None if it was removed."""
         found = await self._engine.find(f"/containers/{self._source.container}/json")
         return found and found["State"]
 
-    async def _state_after_last_word(self, breaks: int) -> Any:
-        """It has closed its output, which mostly means that it is just ending."""
+    async def _wait_for_exit(self, disconnects: int) -> Any:
+        """Wait until the container exits or dockerd disconnects, and return the state.
+
+        The container's output has closed, which usually means that it is about to exit.
+        """
         while True:
-            news = self._watch.next_news(self._source.handle)
+            changed = self._watch.next_change(self._source.handle)
             state = await self._state()
             is_over = state is None or state["Status"] in _ENDED
-            if is_over or breaks != self._watch.breaks:
+            if is_over or disconnects != self._watch.disconnects:
                 return state
             with suppress(TimeoutError):
-                await asyncio.wait_for(news.wait(), 1.0)
+                await asyncio.wait_for(changed.wait(), 1.0)
 
     async def _listen(self, file: LogFile) -> None:
-        """Until the container says nothing more, or dockerd goes away."""
+        """Attach and copy output until it closes or dockerd disconnects."""
         path = f"/containers/{self._source.container}/attach?stream=1&stdout=1&stderr=1"
-        said = await self._engine.converse(path)
-        self._heard = Heard()
-        hearing = asyncio.create_task(self._hear(file, said))
-        removal = asyncio.create_task(self._end_with_container(hearing))
+        connection = await self._engine.open_stream(path)
+        self._live_output = LiveOutputBuffer()
+        reader = asyncio.create_task(self._read_live_output(file, connection))
+        removal = asyncio.create_task(self._cancel_on_removal(reader))
         try:
             if not self._live:
                 await self._catch_up(file)
             self._ready.set()
-            while not hearing.done():
-                took_s = await self._meet(file)
-                await self._until_news(hearing, took_s * _REST_AFTER_WORK)
+            while not reader.done():
+                took_s = await self._sync_with_docker_log(file)
+                await self._wait_until_sync_due(reader, took_s * _PAUSE_FACTOR)
         finally:
-            for task in (hearing, removal):
+            for task in (reader, removal):
                 task.cancel()
-            await asyncio.wait([hearing, removal])
-            said.close()
-        if not hearing.cancelled():
-            hearing.result()  # raises what has stopped it
+            await asyncio.wait([reader, removal])
+            connection.close()
+        if not reader.cancelled():
+            reader.result()  # re-raises the task's exception
 
-    async def _meet(self, file: LogFile) -> float:
-        """Do what is due about Docker's own log; the seconds that it took."""
-        began_at = _CLOCK.monotonic()
-        self._news.clear()
+    async def _sync_with_docker_log(self, file: LogFile) -> float:
+        """Catch up with Docker's log or write a checkpoint, if due. Return the seconds taken."""
+        started_at = _CLOCK.monotonic()
+        self._sync_needed.clear()
         if self._is_behind():
             await self._catch_up(file)
-        elif self._is_to_be_noted(file):
-            self._note_after = began_at + _NOTE_EVERY_S
-            await self._note(file)
-        return _CLOCK.monotonic() - began_at
+        elif self._is_checkpoint_due(file):
+            self._next_checkpoint_at = started_at + _CHECKPOINT_EVERY_S
+            await self._checkpoint(file)
+        return _CLOCK.monotonic() - started_at
 
-    async def _end_with_container(self, hearing: "asyncio.Task[None]") -> None:
-        """The engine does not tell those who listen to a container that was never started."""
+    async def _cancel_on_removal(self, reader: "asyncio.Task[None]") -> None:
+        """Cancel the reader when the container is removed.
+
+        The engine does not close the stream of a container that was never started.
+        """
         while True:
-            news = self._watch.next_news(self._source.handle)
-            with suppress(BackendError, NoAnswer, TimeoutError):
+            changed = self._watch.next_change(self._source.handle)
+            with suppress(BackendError, DockerNoResponseError, TimeoutError):
                 if await self._state() is None:
-                    hearing.cancel()
+                    reader.cancel()
                     return
-            await news.wait()
+            await changed.wait()
 
-    async def _until_news(self, hearing: "asyncio.Task[None]", rest_s: float) -> None:
-        """Or until a moment of silence, if that is what we wait for."""
-        sought = self._heard.streams - self._live
-        waits = any(self._heard.is_whole(stream) for stream in sought)
-        news = asyncio.create_task(self._news.wait())
+    async def _wait_until_sync_due(self, reader: "asyncio.Task[None]", pause_s: float) -> None:
+        """Wait until a sync is due or the output pauses at a line end. Then wait `pause_s` more."""
+        unmatched = self._live_output.streams - self._live
+        waits = any(self._live_output.is_at_line_end(stream) for stream in unmatched)
+        changed = asyncio.create_task(self._sync_needed.wait())
         await asyncio.wait(
-            [hearing, news],
+            [reader, changed],
             timeout=SILENCE_S if waits else None,
             return_when=asyncio.FIRST_COMPLETED,
         )
-        news.cancel()
-        await asyncio.wait([hearing], timeout=max(rest_s, PAUSE_S + 0.01))
+        changed.cancel()
+        await asyncio.wait([reader], timeout=max(pause_s, PAUSE_S + 0.01))
 
-    async def _hear(self, file: LogFile, said: Conversation) -> None:
+    async def _read_live_output(self, file: LogFile, connection: DockerRawStream) -> None:
         frames = Frames(is_terminal=self._source.is_terminal)
-        while data := await said.read(_PIECE_BYTES):
+        while data := await connection.read(_CHUNK_BYTES):
             now = _CLOCK.wall()
             at = timestamp(now)
-            for stream, piece in frames.feed(data):
-                self._heard.add(stream, piece, is_sought=stream not in self._live)
+            for stream, chunk in frames.feed(data):
+                self._live_output.add(stream, chunk, is_unmatched=stream not in self._live)
                 if stream in self._live:
-                    file.write(stream, piece, at)
-            self._heard.now(now)
-            if self._is_behind() or self._is_to_be_noted(file):
-                self._news.set()
+                    file.write(stream, chunk, at)
+            self._live_output.record_time(now)
+            if self._is_behind() or self._is_checkpoint_due(file):
+                self._sync_needed.set()
 
     def _is_behind(self) -> bool:
-        return not self._heard.streams <= self._live
+        return not self._live_output.streams <= self._live
 
-    def _is_to_be_noted(self, file: LogFile) -> bool:
+    def _is_checkpoint_due(self, file: LogFile) -> bool:
         written = sum(file.written.values())
-        is_due = _CLOCK.monotonic() >= self._note_after
-        return is_due and written - self._noted_bytes > _NOTE_EVERY_BYTES
+        is_due = _CLOCK.monotonic() >= self._next_checkpoint_at
+        return is_due and written - self._checkpoint_bytes > _CHECKPOINT_EVERY_BYTES
 
     async def _catch_up(self, file: LogFile) -> None:
-        """Read what the streams that are not live have said. Those that are found again in what we
-        hear are live from here on."""
-        asked_at, heard_bytes = _CLOCK.wall(), self._heard.bytes_said
-        await self._read_own_log(file, {*STREAMS} - self._live)
-        for stream in self._heard.streams - self._live:
-            more = self._heard.after_logged(stream, self._logged[stream], heard_bytes[stream])
+        """Copy the streams that are not live from Docker's own log.
+
+        A stream becomes live once its position is found in the live output.
+        """
+        requested_at, received_bytes = _CLOCK.wall(), self._live_output.bytes_received
+        await self._copy_from_docker_log(file, {*STREAMS} - self._live)
+        for stream in self._live_output.streams - self._live:
+            more = self._live_output.after_logged(
+                stream, self._logged[stream], received_bytes[stream]
+            )
             if more is not None:
                 file.write(stream, more, timestamp(_CLOCK.wall()))
                 self._live.add(stream)
-        if self._heard.is_logged(self._last_logged, asked_at):
-            self._rest(file)
+        if self._live_output.is_logged(self._last_logged, requested_at):
+            self._mark_caught_up(file)
 
-    async def _note(self, file: LogFile) -> None:
-        """Where in Docker's own log we are, before the engine drops what is old."""
-        asked_at, heard_bytes = _CLOCK.wall(), self._heard.bytes_said
+    async def _checkpoint(self, file: LogFile) -> None:
+        """Record the current position in Docker's own log, before the engine drops old entries."""
+        requested_at, received_bytes = _CLOCK.wall(), self._live_output.bytes_received
         last: dict[str, Message] = {}
         self._logged = dict.fromkeys(STREAMS, b"")
-        async for stream, message in self._own_log({"tail": _LAST_LINES}, {*STREAMS}):
+        async for stream, message in self._read_docker_log({"tail": _LAST_LINES}, {*STREAMS}):
             last[stream] = self._last_logged = message
-            self._logged[stream] = (self._logged[stream] + message.text)[-KNOWN_BYTES:]
+            self._logged[stream] = (self._logged[stream] + message.text)[-MATCH_BYTES:]
         for stream, message in last.items():
-            more = self._heard.after_logged(stream, self._logged[stream], heard_bytes[stream])
+            more = self._live_output.after_logged(
+                stream, self._logged[stream], received_bytes[stream]
+            )
             if more is not None and message.text.endswith(b"\n"):
                 written = file.written[stream] - len(more)
-                file.places[stream] = OwnLogPlace(message.at, ALL, written)
-                self._noted_bytes = sum(file.written.values())
-        if self._heard.is_logged(self._last_logged, asked_at):
-            self._rest(file)
+                file.positions[stream] = DockerLogPosition(message.at, ALL, written)
+                self._checkpoint_bytes = sum(file.written.values())
+        if self._live_output.is_logged(self._last_logged, requested_at):
+            self._mark_caught_up(file)
         file.save()
 
-    def _rest(self, file: LogFile) -> None:
-        """Streams that have come to the end of a line are live from here on; of one that was not
-        heard we know only what was logged."""
+    def _mark_caught_up(self, file: LogFile) -> None:
+        """Advance the positions to the end of Docker's own log, which has caught up.
+
+        Streams that ended with a complete line become live. For a stream without live output, only
+        the logged data is known.
+        """
         assert self._last_logged is not None
         last_at = self._last_logged.at
-        for name, place in file.places.items():
-            if self._heard.is_whole(name):
-                file.places[name] = OwnLogPlace(last_at, ALL, file.written[name])
+        for name, position in file.positions.items():
+            if self._live_output.is_at_line_end(name):
+                file.positions[name] = DockerLogPosition(last_at, ALL, file.written[name])
                 self._live.add(name)
-            elif name not in self._heard.streams and place.is_whole:
-                file.places[name] = place._replace(at=last_at, messages=ALL)
-        self._noted_bytes = sum(file.written.values())
+            elif name not in self._live_output.streams and position.is_at_line_end:
+                file.positions[name] = position._replace(at=last_at, messages=ALL)
+        self._checkpoint_bytes = sum(file.written.values())
         file.save()
 
-    async def _read_own_log(self, file: LogFile, streams: set[str]) -> None:
-        """Write what it has more than we; to go on from there the next time."""
+    async def _copy_from_docker_log(self, file: LogFile, streams: set[str]) -> None:
+        """Copy the missing output from Docker's own log, and advance the positions."""
         if not streams:
             return
-        reading = Reading(dict(file.places), dict(file.written))
-        params = {"since": since(file.places[name] for name in streams)}
-        async for stream, message in self._own_log(params, streams):
+        reading = DockerLogPass(dict(file.positions), dict(file.written))
+        params = {"since": since(file.positions[name] for name in streams)}
+        async for stream, message in self._read_docker_log(params, streams):
             self._last_logged = message
             new = reading.take(stream, message)
             if new is not None:
-                self._logged[stream] = (self._logged[stream] + message.text)[-KNOWN_BYTES:]
+                self._logged[stream] = (self._logged[stream] + message.text)[-MATCH_BYTES:]
             if new:
                 file.write(stream, new, f"{message.at.removesuffix('Z')}+00:00")
-        file.places |= {name: reading.places[name] for name in streams}
+        file.positions |= {name: reading.positions[name] for name in streams}
 
-    async def _own_log(
+    async def _read_docker_log(
         self, params: dict[str, str], streams: set[str]
     ) -> AsyncIterator[tuple[str, Message]]:
         path = f"/containers/{self._source.container}/logs"
         wanted = {name: "1" if name in streams else "0" for name in STREAMS}
         frames = Frames()
-        async with self._engine.answer(
-            "GET", path, {"timestamps": "1", **wanted, **params}, answer_s=None
+        async with self._engine.request(
+            "GET", path, {"timestamps": "1", **wanted, **params}, timeout_s=None
         ) as response:
             if self._source.is_terminal:
-                for message in messages_of_terminal(await response.read()):
+                for message in parse_terminal_messages(await response.read()):
                     yield STREAMS[0], message
                 return
             async for data in response.content.iter_any():
-                for stream, piece in frames.feed(data):
-                    yield stream, message_of(piece)
+                for stream, chunk in frames.feed(data):
+                    yield stream, parse_message(chunk)

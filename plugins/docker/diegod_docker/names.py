@@ -14,7 +14,7 @@ from diegod.contracts.backend import Owner
 from diegod.world.iptables import CHAIN_PREFIX
 
 _CLUSTER, _CELL, _STATE = "diegod.cluster", "diegod.cell", "diegod.state"
-#: Of containers; and of images, whose labels anybody's container inherits.
+#: Labels for containers (HANDLE) and images. Any container inherits its image's labels.
 HANDLE, IMAGE_OF, SOURCE = "diegod.handle", "diegod.image", "diegod.source"
 
 
@@ -26,8 +26,11 @@ class DockerNames:
 
     @classmethod
     def of(cls, owner: Owner, state_dir: Path) -> "DockerNames":
-        """The state folder is part of it: two agents that were given one name, each with a folder
-        of its own, are two owners."""
+        """Return the names for an owner.
+
+        They depend on the state directory, so two agents with the same cell ID but different
+        directories are different owners.
+        """
         text = f"{owner.cluster_id}\0{owner.cell_id}\0{state_dir}"
         short = hashlib.sha256(text.encode()).hexdigest()[:8]
         labels = {_CLUSTER: owner.cluster_id, _CELL: owner.cell_id, _STATE: short}
@@ -42,7 +45,7 @@ class DockerNames:
 
     @property
     def table(self) -> str:
-        """Of nftables."""
+        """The nftables table for service routing."""
         return f"diegod_docker_{self.short}"
 
     @property
@@ -57,13 +60,13 @@ class DockerNames:
 
     @property
     def images(self) -> str:
-        """The repository of all images that were made of root file systems."""
+        """The repository of the images that were imported from root file systems."""
         return f"diegod-{self.short}"
 
     def filters(self, **more: list[str]) -> dict[str, str]:
-        """The parameter of a list that has only what is this owner's."""
+        """Return the query parameter that limits a list to this owner's resources."""
         labels = [f"{name}={value}" for name, value in self.labels.items()]
         return {"filters": json.dumps({"label": labels, **more})}
 
-    def own(self, labels: Mapping[str, str] | None) -> bool:
+    def is_owned(self, labels: Mapping[str, str] | None) -> bool:
         return {*self.labels.items()} <= {*(labels or {}).items()}

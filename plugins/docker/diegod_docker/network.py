@@ -17,9 +17,9 @@ from diegod.contracts.network import BridgeNetwork
 from diegod_docker import links
 from diegod_docker.engine import DockerEngine
 from diegod_docker.names import DockerNames
-from diegod_docker.refusals import Refusal
+from diegod_docker.refusals import DockerApiError
 
-_KEPT = 2  # the network's own first address, and its gateway's
+_RESERVED_ADDRESSES = 2  # the network address and the gateway
 _MTU_OPTION = "com.docker.network.driver.mtu"
 _DEFAULT_MTU = 1500
 
@@ -68,15 +68,15 @@ class DockerNetwork:
         previous = self._subnet
         try:
             await self.sweep()
-        except Refusal:  # other software has attached a container
+        except DockerApiError:  # other software has attached a container
             return False
         try:
             await self._create(self._names.network, subnet)
-        except Refusal as refusal:
-            with suppress(Refusal):  # `_load` then chooses another subnet
+        except DockerApiError as rejection:
+            with suppress(DockerApiError):  # `_load` then chooses another subnet
                 await self._create(self._names.network, previous)
             raise BackendError(
-                f"Docker cannot create the container network {subnet}: {refusal}. Set a"
+                f"Docker cannot create the container network {subnet}: {rejection}. Set a"
                 " different subnet under [backends.docker]"
             ) from None
         finally:
@@ -89,9 +89,9 @@ class DockerNetwork:
         path = f"/networks/{self._names.network}"
         found: dict[str, Any] | None = await self._engine.find(path)
         if found is None:
-            await self._make()
+            await self._choose_subnet_and_create()
             found = await self._engine.get(path)
-        if not self._names.own(found["Labels"]):
+        if not self._names.is_owned(found["Labels"]):
             raise BackendError(
                 f"a Docker network named {self._names.network} exists but does not belong to"
                 " this cell: remove it with `docker network rm`"
@@ -101,15 +101,15 @@ class DockerNetwork:
 
     @property
     def gateway(self) -> str:
-        """This host, as containers reach it."""
+        """The host's address on the containers' network."""
         assert self._subnet is not None
         return str(self._subnet[1])
 
     def next_address(self, taken: Collection[str]) -> str:
         """Return the least recently used address that is neither taken nor held."""
         assert self._subnet is not None
-        count = self._subnet.num_addresses - _KEPT - 1
-        every = (str(self._subnet[_KEPT + number]) for number in range(count))
+        count = self._subnet.num_addresses - _RESERVED_ADDRESSES - 1
+        every = (str(self._subnet[_RESERVED_ADDRESSES + number]) for number in range(count))
         unused = (address for address in every if address not in self._released)
         for address in chain(unused, self._released):
             if address not in taken and not self.is_held(address):
@@ -126,48 +126,51 @@ class DockerNetwork:
             self._released[address] = None
 
     async def release(self, container_name: str) -> None:
-        """Of a container that was removed. Docker 28 keeps the address of one that ended while
-        dockerd was away: nobody else could have it, and the network could not be removed.
+        """Force the release of a removed container's address.
 
-        Avoid needless calls. If one overlaps the end of another container, Docker 28 can report
-        that container's endpoint as active until dockerd restarts."""
-        asked = {"Container": container_name, "Force": True}
-        with suppress(Refusal):  # it keeps none, which each version says by another status
-            await self._engine.post(f"/networks/{self._names.network}/disconnect", body=asked)
+        Docker 28 keeps the address of a container that exited while dockerd was down. The address
+        then cannot be reused, and the network cannot be removed.
+
+        Avoid needless calls. If one overlaps the exit of another container, Docker 28 can report
+        that container's endpoint as active until dockerd restarts.
+        """
+        request = {"Container": container_name, "Force": True}
+        with suppress(DockerApiError):  # already released; the status code varies by version
+            await self._engine.post(f"/networks/{self._names.network}/disconnect", body=request)
 
     async def sweep(self) -> None:
         found = await self._engine.find(f"/networks/{self._names.network}")
-        if found is not None and self._names.own(found["Labels"]):
+        if found is not None and self._names.is_owned(found["Labels"]):
             await self._engine.delete(f"/networks/{found['Id']}")
 
-    async def _make(self) -> None:
+    async def _choose_subnet_and_create(self) -> None:
         subnet = self._wanted
         if subnet is None:
-            tried = f"{self._names.network}-range"
-            await self._engine.delete(f"/networks/{tried}")  # of an agent that was killed here
-            await self._create(tried, None)
-            subnet = _subnet_of(await self._engine.get(f"/networks/{tried}"))
-            await self._engine.delete(f"/networks/{tried}")
+            probe = f"{self._names.network}-range"
+            await self._engine.delete(f"/networks/{probe}")  # left by an agent that was killed here
+            await self._create(probe, None)
+            subnet = _subnet_of(await self._engine.get(f"/networks/{probe}"))
+            await self._engine.delete(f"/networks/{probe}")
         try:
             await self._create(self._names.network, subnet)
-        except Refusal as refusal:
+        except DockerApiError as rejection:
             raise BackendError(
-                f"Docker cannot create the container network {subnet}: {refusal}. Set a"
+                f"Docker cannot create the container network {subnet}: {rejection}. Set a"
                 " different subnet under [backends.docker]"
             ) from None
 
     async def _create(self, name: str, subnet: IPv4Network | None) -> None:
-        described: dict[str, Any] = {
+        config: dict[str, Any] = {
             "Name": name,
             "CheckDuplicate": True,
             "Driver": "bridge",
             "Labels": self._names.labels,
         }
         if self._mtu is not None:
-            described["Options"] = {_MTU_OPTION: str(self._mtu)}
+            config["Options"] = {_MTU_OPTION: str(self._mtu)}
         if subnet is not None:
-            described["IPAM"] = {"Driver": "default", "Config": [{"Subnet": str(subnet)}]}
-        await self._engine.post("/networks/create", body=described)
+            config["IPAM"] = {"Driver": "default", "Config": [{"Subnet": str(subnet)}]}
+        await self._engine.post("/networks/create", body=config)
 
 
 def _mtu_of(network: dict[str, Any]) -> int:

@@ -14,85 +14,87 @@ from typing import NamedTuple
 from diegod_docker.frames import STDERR, STDOUT
 
 ALL = -1
-#: By so much a place in a stream is known, unless the program repeats itself.
-KNOWN_BYTES = 2048
+#: The number of bytes that identifies a position in a stream, unless the output repeats.
+MATCH_BYTES = 2048
 STREAMS = (STDOUT, STDERR)
 
 
-class OwnLogPlace(NamedTuple):
-    """In one stream: behind `messages` of its messages of the time `at`, and all earlier ones."""
+class DockerLogPosition(NamedTuple):
+    """A position in one stream: after all messages before `at`, and `messages` of those at `at`."""
 
-    at: str = ""  # "": its beginning
+    at: str = ""  # "": the start of the stream
     messages: int = ALL
-    written: int = 0  # bytes of the stream that lie behind
-    is_whole: bool = True  # no line is in the middle of being logged
+    written: int = 0  # bytes of the stream before this position
+    is_at_line_end: bool = True  # the position is not in the middle of a line
 
 
 class Message(NamedTuple):
-    at: str  # RFC 3339 with nine digits and Z: as text they are in the order of time
+    at: str  # RFC 3339 with nine fractional digits and Z, so text order is time order
     text: bytes
 
 
 @dataclass
-class Reading:
-    """One pass over the log, which begins where the pass before has come to."""
+class DockerLogPass:
+    """One pass over Docker's log, starting where the previous pass ended."""
 
-    places: dict[str, OwnLogPlace]
-    written: Mapping[str, int]  # bytes of each stream that our log has
+    positions: dict[str, DockerLogPosition]
+    written: Mapping[str, int]  # bytes of each stream that are already in our log
 
     def __post_init__(self) -> None:
         self._seen = dict.fromkeys(STREAMS, 0)
-        self._skip = {name: self.written[name] - self.places[name].written for name in STREAMS}
+        self._skip = {name: self.written[name] - self.positions[name].written for name in STREAMS}
 
     def take(self, stream: str, message: Message) -> bytes | None:
-        """What of a message our log has not yet. None: it lies before our place."""
-        place = self.places[stream]
-        if message.at < place.at:
+        """Return the part of a message that our log lacks, or None if it precedes the position."""
+        position = self.positions[stream]
+        if message.at < position.at:
             return None
-        if message.at > place.at:
-            place = place._replace(at=message.at, messages=0)
+        if message.at > position.at:
+            position = position._replace(at=message.at, messages=0)
             self._seen[stream] = 0
         self._seen[stream] += 1
-        if place.messages == ALL or self._seen[stream] <= place.messages:
+        if position.messages == ALL or self._seen[stream] <= position.messages:
             return None
         size = len(message.text)
-        is_whole = message.text.endswith(b"\n")
-        self.places[stream] = OwnLogPlace(
-            place.at, place.messages + 1, place.written + size, is_whole
+        is_at_line_end = message.text.endswith(b"\n")
+        self.positions[stream] = DockerLogPosition(
+            position.at, position.messages + 1, position.written + size, is_at_line_end
         )
         known = min(self._skip[stream], size)
         self._skip[stream] -= known
         return message.text[known:]
 
 
-def heard_after(heard: bytes, logged: bytes) -> bytes | None:
-    """What was heard after the last word that was logged. None: it can't be told, since the end of
-    `logged` is too short, or does not stand in `heard` just once."""
-    end = logged[-KNOWN_BYTES:]
-    at = heard.find(end)
-    if len(end) < KNOWN_BYTES or at < 0 or at != heard.rfind(end):
+def output_after(live: bytes, logged: bytes) -> bytes | None:
+    """Return the part of the live output that follows the end of `logged`.
+
+    Return None if `logged` is too short, or its end does not occur exactly once in `live`.
+    """
+    end = logged[-MATCH_BYTES:]
+    at = live.find(end)
+    if len(end) < MATCH_BYTES or at < 0 or at != live.rfind(end):
         return None
-    return heard[at + KNOWN_BYTES :]
+    return live[at + MATCH_BYTES :]
 
 
-def since(places: Iterable[OwnLogPlace]) -> str:
-    """The parameter that leaves out what lies before all of these places."""
-    earliest = min(place.at for place in places)
+def since(positions: Iterable[DockerLogPosition]) -> str:
+    """Return the `since` parameter for the earliest of these positions."""
+    earliest = min(position.at for position in positions)
     if not earliest:
         return "0"
     second, _, fraction = earliest.removesuffix("Z").partition(".")
     return f"{int(datetime.fromisoformat(f'{second}+00:00').timestamp())}.{fraction}"
 
 
-def message_of(piece: bytes) -> Message:
-    at, _, text = piece.partition(b" ")
+def parse_message(chunk: bytes) -> Message:
+    at, _, text = chunk.partition(b" ")
     return Message(at.decode(), text)
 
 
-def messages_of_terminal(data: bytes) -> Iterator[Message]:
-    """Of a terminal they come one after the other, without headers."""
+def parse_terminal_messages(data: bytes) -> Iterator[Message]:
+    """Yield the messages of a terminal's log, which has no frame headers."""
     *lines, rest = data.split(b"\n")
     for line in [*(line + b"\n" for line in lines), *filter(None, [rest])]:
-        message = message_of(line)
-        # The parts of a long line each begin with its time.
+        message = parse_message(line)
+        # Each part of a long line starts with the timestamp.
         yield message._replace(text=message.text.replace(f"{message.at} ".encode(), b""))

@@ -12,29 +12,31 @@ from diegod.contracts.backend import ContainerSpec, Mount
 from diegod.rootfs import within
 from diegod.rootfs.busybox import INDEX, TEMPLATE
 
-_PLACE = f"/{INDEX}"
+_PAGE_PATH = f"/{INDEX}"
 _BYTES_MAX = 64 * 1024
 
 
-def page(root: Path, beside: Path, spec: ContainerSpec) -> list[Mount]:
-    """Written to `beside`, and where it belongs. Blocking."""
+def page(root: Path, backend_dir: Path, spec: ContainerSpec) -> list[Mount]:
+    """Write the page to `backend_dir`, and return its mount if there is one. Blocking."""
     template = within.read_beginning(root, TEMPLATE, _BYTES_MAX)
-    given = [mount.path for mount in spec.options.mounts]
-    given += [file.path for file in spec.secret_files]
-    if template is None or any(f"{_PLACE}/".startswith(f"{path.rstrip('/')}/") for path in given):
+    mounted = [mount.path for mount in spec.options.mounts]
+    mounted += [file.path for file in spec.secret_files]
+    if template is None or any(
+        f"{_PAGE_PATH}/".startswith(f"{path.rstrip('/')}/") for path in mounted
+    ):
         return []
-    written = beside / "index.html"
-    written.write_text(filled_in(template.decode(), spec))
+    written = backend_dir / "index.html"
+    written.write_text(render(template.decode(), spec))
     written.chmod(0o644)
-    return [Mount(_PLACE, written)]
+    return [Mount(_PAGE_PATH, written)]
 
 
-def filled_in(template: str, spec: ContainerSpec) -> str:
+def render(template: str, spec: ContainerSpec) -> str:
     known: Mapping[str, str] = {
         **spec.labels,
         "cell": spec.owner.cell_id,
         "handle": spec.handle,
-        "pid": "unknown",  # Docker gives one only to a program that runs
+        "pid": "unknown",  # Docker assigns a pid only at start
     }
     for name, value in known.items():
         template = template.replace(f"{{{name}}}", html.escape(value))

@@ -23,7 +23,7 @@ class ParentCgroup:
         self.name = ""
 
     async def limit(self, memory_mb: int) -> None:
-        """Raises BackendError."""
+        """Set the total memory limit. Raise BackendError on failure."""
         if await self._uses_systemd():
             limit = f"MemoryMax={memory_mb}M"
             await host_commands.run("systemctl", "set-property", "--runtime", self._slice, limit)
@@ -33,7 +33,7 @@ class ParentCgroup:
             self.name = self._path
 
     async def remove(self) -> None:
-        """Call it after all containers have been removed."""
+        """Remove the cgroup. All containers must have been removed first."""
         if await self._uses_systemd():
             with suppress(BackendError):  # without systemctl, the limit was never set
                 await host_commands.run("systemctl", "stop", self._slice)

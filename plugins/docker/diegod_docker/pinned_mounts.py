@@ -68,7 +68,7 @@ def _pin(target: Path, mount: Mount) -> Mount:
 
 
 def _pin_descriptor(target: Path, mount: Mount, source: Path) -> Mount:
-    """The tree is assembled privately and then bound as a whole, so no engine sees a part of it."""
+    """Assemble the mount tree privately, then bind it at once, so no engine sees a partial tree."""
     draft = target.with_suffix(".draft")
     for each in (draft, target):
         if source.is_dir():

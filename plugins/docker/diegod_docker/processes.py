@@ -13,7 +13,7 @@ from diegod.world import linux
 
 _PROC = Path("/proc")
 _PAUSE_S = 0.01
-_SESSION, _STARTED = 3, 19  # in /proc/PID/stat, behind the name
+_SESSION, _STARTED = 3, 19  # indexes in /proc/PID/stat, counted after the name
 
 
 @dataclass(frozen=True)
@@ -22,17 +22,18 @@ class ProcessInContainer:
     started: int  # clock ticks after boot
 
     def signal(self, number: int) -> None:
-        """Nothing happens when it is gone."""
+        """Send a signal. Do nothing if the process has exited."""
         with suppress(ProcessLookupError):
             descriptor = linux.pidfd_open(self.pid)
             try:
-                if find(self.pid) == self:  # only now the descriptor is known to be this process
+                # the pid may have been reused before the pidfd was opened
+                if find(self.pid) == self:
                     linux.pidfd_send_signal(descriptor, number)
             finally:
                 os.close(descriptor)
 
-    async def gone(self) -> None:
-        """Return once it has ended."""
+    async def wait_exited(self) -> None:
+        """Wait until the process has exited."""
         with suppress(ProcessLookupError):
             descriptor = linux.pidfd_open(self.pid)
             try:
@@ -43,13 +44,13 @@ class ProcessInContainer:
 
 
 def find(pid: int) -> ProcessInContainer | None:
-    """None: there is no such process, or it has ended and only waits to be reaped."""
+    """Return the process with this pid, or None if it does not exist or is a zombie."""
     fields = _stat(pid)
     return ProcessInContainer(pid, int(fields[_STARTED])) if fields else None
 
 
-async def end_session(leader: int) -> None:
-    """End what a program has started, all but what has left its session."""
+async def kill_session(leader: int) -> None:
+    """Kill every process in a session. Processes that have left the session are not found."""
     while members := [*_members(leader)]:
         for member in members:
             member.signal(signal.SIGKILL)
@@ -64,7 +65,7 @@ def _members(leader: int) -> Iterator[ProcessInContainer]:
 
 
 def _stat(pid: int) -> list[str] | None:
-    """The fields behind the name, which may hold anything, hence the last bracket."""
+    """Return the stat fields after the name, which may itself contain parentheses."""
     try:
         text = (_PROC / str(pid) / "stat").read_text(errors="replace")
     except (FileNotFoundError, ProcessLookupError):
@@ -74,7 +75,7 @@ def _stat(pid: int) -> list[str] | None:
 
 
 def signal_number(name: str) -> signal.Signals:
-    """Of TERM as of SIGTERM. Raises BackendError."""
+    """Return the signal for a name such as TERM or SIGTERM. Raise BackendError if it is unknown."""
     number = getattr(signal, f"SIG{name.removeprefix('SIG')}", None)
     if not isinstance(number, signal.Signals):
         raise BackendError(f"unknown signal {name!r}")
@@ -82,7 +83,7 @@ def signal_number(name: str) -> signal.Signals:
 
 
 async def readable(descriptor: int) -> None:
-    """Wait until a descriptor is readable; for a pidfd that is the end of its process."""
+    """Wait until a descriptor is readable. For a pidfd, that means that its process has exited."""
     loop = asyncio.get_running_loop()
     ready = asyncio.Event()
     loop.add_reader(descriptor, ready.set)

@@ -15,7 +15,7 @@ from typing import Any
 from diegod.contracts.backend import BackendError, Exit
 from diegod.world.atomic_files import write_atomically
 
-#: An earlier release cannot read a record that has these.
+#: Fields that are omitted when empty, because earlier releases cannot read a record with them.
 _OMITTED_IF_EMPTY = ("is_off_bridge", "long_ranges", "udp_ranges")
 _HANDLE = re.compile(r"(?!\.+$)[A-Za-z0-9_.-]{1,128}")  # never `.` or `..`: it becomes a file name
 
@@ -30,10 +30,10 @@ class DockerRecord:
     is_terminal: bool = False
     secret_files: Sequence[str] = ()  # their paths in the container
     has_secret_variables: bool = False
-    start_called: bool = False  # set before the program is run: from then on it may have run
-    boot_id: str = ""  # when it was started
-    daemon: str = ""  # which life of dockerd started it
-    #: How it ended, once an agent has seen that: a status, and whether memory ran out. [-1]: lost.
+    start_called: bool = False  # set before the start, so the process may have run if it is true
+    boot_id: str = ""  # the host's boot ID at the start
+    daemon: str = ""  # the ID of the dockerd run that started it
+    #: The exit status and the OOM flag, once an agent has seen the exit. [-1] means lost.
     ended: Sequence[int] = ()
     is_off_bridge: bool = False  # it has the host's network, another container's, or none
     #: The fields of each `PublishedRange` that the backend's own rules forward, instead of Docker.
@@ -42,7 +42,7 @@ class DockerRecord:
 
     @property
     def exit(self) -> Exit | None:
-        """All and only when its status is known."""
+        """The container's exit, or None if its status is not known."""
         if len(self.ended) < 2:
             return None
         return Exit(self.ended[0], bool(self.ended[1]))
@@ -50,27 +50,27 @@ class DockerRecord:
 
 class DockerRecords:
     def __init__(self, state_dir: Path) -> None:
-        self._folder = state_dir / "containers"
+        self._directory = state_dir / "containers"
 
     def open(self) -> None:
-        self._folder.mkdir(parents=True, exist_ok=True)
+        self._directory.mkdir(parents=True, exist_ok=True)
 
     def handles(self) -> list[str]:
-        """In the order of their names; what is half written counts for nothing."""
+        """Return the sorted handles of all records, ignoring temporary files."""
         try:
-            return sorted(name[1:] for name in os.listdir(self._folder) if name.startswith("="))
+            return sorted(name[1:] for name in os.listdir(self._directory) if name.startswith("="))
         except FileNotFoundError:
             return []
 
     def load(self, handle: str) -> DockerRecord | None:
-        """None also when the machine died while it was written."""
+        """Return a record, or None if it is missing or was corrupted by a host crash."""
         try:
             return DockerRecord(**json.loads(self._path(handle).read_text()))
         except (FileNotFoundError, ValueError, TypeError):
             return None
 
     def save(self, record: DockerRecord) -> None:
-        """Whole or not at all."""
+        """Write a record atomically."""
         fields = {k: v for k, v in asdict(record).items() if v or k not in _OMITTED_IF_EMPTY}
         write_atomically(self._path(record.handle), json.dumps(fields))
 
@@ -80,4 +80,4 @@ class DockerRecords:
     def _path(self, handle: str) -> Path:
         if not _HANDLE.fullmatch(handle):
             raise BackendError(f"invalid container handle {handle!r}")
-        return self._folder / f"={handle}"
+        return self._directory / f"={handle}"

@@ -13,7 +13,7 @@ _MISSING = re.compile(
     f"{_NAME}.*?(?P<why>no such file or directory|not a directory"
     r"|executable file not found in \$PATH)"
 )
-#: Any other reason, such as an I/O error, is not known to be the program's fault.
+#: Other reasons, such as an I/O error, may not be caused by the executable.
 _PROGRAM = re.compile(f"{_NAME}.*?(?P<why>permission denied|is a directory|exec format error)")
 _IN_USE = re.compile(r"port is already allocated|address already in use")
 #: The host port. Docker 27 and 28 print `for HOST:PORT:CONTAINER:PORT/tcp`, 29 `HOST:PORT/tcp`.
@@ -24,16 +24,16 @@ _PORT = re.compile(
 _USER = re.compile(r"unable to find (?P<what>user|group) (?P<name>[^:]+): .*")
 
 
-class Refusal(BackendError):  # noqa: N818 - as the contract's own errors, it says what is
-    """The engine understood and refused: nothing was done."""
+class DockerApiError(BackendError):
+    """The engine rejected the request, so it had no effect."""
 
     def __init__(self, status: int, message: str) -> None:
         super().__init__(message)
         self.status = status
 
 
-def message_of(body: bytes) -> str:
-    """The text of an answer that is no success, in one line."""
+def error_message(body: bytes) -> str:
+    """Return the message of an error response, as one line."""
     try:
         text = json.loads(body)["message"]
     except (ValueError, KeyError, TypeError):
@@ -41,22 +41,22 @@ def message_of(body: bytes) -> str:
     return " ".join(str(text).split()) or "no reason given"
 
 
-def explained(said: str) -> BackendError:
-    """Why a program, or its container, was not run."""
-    if match := _MISSING.search(said):
+def explain_error(docker_message: str) -> BackendError:
+    """Convert the engine's reason for not starting a process or container to an error for users."""
+    if match := _MISSING.search(docker_message):
         return ProgramNotFound(f"cannot run {match['name']}: {match['why']}")
-    if match := _PROGRAM.search(said):
+    if match := _PROGRAM.search(docker_message):
         return ProgramNotExecutable(f"cannot run {match['name']}: {match['why']}")
-    if match := _USER.search(said):
+    if match := _USER.search(docker_message):
         return BackendError(
             f"{match['what']} {match['name']} does not exist in the root file system"
         )
-    if _IN_USE.search(said):
-        port = f"port {match['port']}" if (match := _PORT.search(said)) else "a port"
+    if _IN_USE.search(docker_message):
+        port = f"port {match['port']}" if (match := _PORT.search(docker_message)) else "a port"
         return BackendError(f"{port} is already in use on this host")
-    if "unable to apply caps" in said:
+    if "unable to apply caps" in docker_message:
         return BackendError(
             "cannot give the container its capabilities, because dockerd lacks one of them. A "
             "privileged container needs all: add only those that it uses, or use the runc backend"
         )
-    return BackendError(f"Docker rejected the request: {said}")
+    return BackendError(f"Docker rejected the request: {docker_message}")

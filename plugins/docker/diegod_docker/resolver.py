@@ -38,12 +38,12 @@ def resolv_conf(spec: ContainerSpec, directory: Path, gateway: str) -> list[Moun
     return [Mount(_PATH, file, read_only=spec.options.read_only_root)]
 
 
-def with_shared_file(spec: ContainerSpec, of_owner: Path, directory: Path) -> ContainerSpec:
+def with_shared_file(spec: ContainerSpec, owner_dir: Path, directory: Path) -> ContainerSpec:
     """Mount the resolv.conf of the container whose network this one shares, if the cell wrote it.
 
-    The hard link in `directory` serves the containers that share this one's network in turn.
+    The hard link in `directory` is used by containers that in turn share this one's network.
     """
-    source, link = of_owner / "resolv.conf", directory / "resolv.conf"
+    source, link = owner_dir / "resolv.conf", directory / "resolv.conf"
     if _has_own_file(spec) or not source.exists():
         return spec
     directory.mkdir(mode=0o700, exist_ok=True)

@@ -11,10 +11,11 @@ from collections.abc import Mapping, Sequence
 
 from diegod.contracts.backend import BackendError
 
-#: Below /dev, in a file system in which no image has a say.
+#: Paths below /dev, a file system that no image can affect.
 SHELL, VARIABLES = "/dev/diegod/sh", "/dev/diegod/environment"
-#: By its path, since this shell would prefer what it has built in. VARIABLES may replace `start`.
-_BECOME = f"""\
+#: Executes the command by path, because this shell would prefer its built-in applets. The file
+#: VARIABLES may redefine `start`.
+_LAUNCHER = f"""\
 start() {{ exec "$@"; }}
 . {VARIABLES}
 case $1 in
@@ -33,13 +34,16 @@ _SPECIAL = frozenset(
 )
 
 
-def given(argv: Sequence[str]) -> list[str]:
-    """The same program, which finds the secret variables."""
-    return [SHELL, "-c", _BECOME, "sh", *argv]
+def wrap_command(argv: Sequence[str]) -> list[str]:
+    """Return `argv` wrapped in the shell that exports the secret variables."""
+    return [SHELL, "-c", _LAUNCHER, "sh", *argv]
 
 
 def script(secrets: Mapping[str, str], env: Mapping[str, str] | None = None) -> str:
-    """What the shell reads. Variables that it would drop or overwrite are set by `env`."""
+    """Return the script that the shell sources.
+
+    Variables that the shell would drop or overwrite are set with `env`.
+    """
     for name in secrets:
         if not _NAME.fullmatch(name):
             raise BackendError(

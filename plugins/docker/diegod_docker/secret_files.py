@@ -13,48 +13,51 @@ from diegod.rootfs import within
 from diegod.rootfs.identity import identify
 
 _IN_MEMORY = ("tmpfs", "ramfs")
-_BYTES_MAX = 1024 * 1024  # of /etc/passwd
+_BYTES_MAX = 1024 * 1024  # the read limit for /etc/passwd and /etc/group
 _MOUNTS = Path("/proc/self/mountinfo")
 
 
-def is_in_memory(folder: Path) -> bool:
-    """Whether what is written there reaches no disk, but for swap."""
+def is_in_memory(target: Path) -> bool:
+    """Return whether a directory is on an in-memory file system, which only swap writes to disk."""
     kinds = {}
     for line in _MOUNTS.read_text(errors="surrogateescape").splitlines():
         mounted, _, source = line.partition(" - ")
-        kinds[mounted.split()[4]] = source.split()[0]  # the last one lies on top
-    places = [str(place) for place in (folder, *folder.parents)]
-    return next((kinds[place] for place in places if place in kinds), "") in _IN_MEMORY
+        kinds[mounted.split()[4]] = source.split()[0]  # a later mount hides an earlier one
+    places = [str(directory) for directory in (target, *target.parents)]
+    return next((kinds[directory] for directory in places if directory in kinds), "") in _IN_MEMORY
 
 
-def furnish(place: Path, root: Path, spec: ContainerSpec) -> Iterator[Mount]:
-    """Written below `place`, and where they belong. `root`: its root file system, which knows the
-    owners' names."""
+def create(directory: Path, root: Path, spec: ContainerSpec) -> Iterator[Mount]:
+    """Write the secret files below `directory`, and yield their mounts.
+
+    Owner names are looked up in the root file system `root`.
+    """
     for number, file in enumerate(spec.secret_files):
-        written = write(place / str(number), file.content, root, spec, file.owner, file.mode)
+        written = write(directory / str(number), file.content, root, spec, file.owner, file.mode)
         yield Mount(file.path, written, read_only=True)
 
 
 def write(
     path: Path, content: bytes, root: Path, spec: ContainerSpec, owner: str = "", mode: int = 0o400
 ) -> Path:
-    """`owner`: "" is the program's user."""
+    """Create one secret file. An empty `owner` means the container's user."""
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     passwd, group = (_text(root, f"/etc/{name}") for name in ("passwd", "group"))
     with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as written:
-        whose = identify(owner or spec.user, passwd, group)
+        ids = identify(owner or spec.user, passwd, group)
         written.write(content)
-        os.fchown(written.fileno(), whose.uid, whose.gid)
+        os.fchown(written.fileno(), ids.uid, ids.gid)
         os.fchmod(written.fileno(), mode)
     return path
 
 
-def renew(place: Path, paths: Sequence[str], files: Sequence[SecretFile]) -> bool:
-    """Whether one has changed. Each is bound into the container, so it stays the same file.
+def renew(directory: Path, paths: Sequence[str], files: Sequence[SecretFile]) -> bool:
+    """Update the secret files, and return whether any has changed.
 
-    `paths`: in the container, of those that it was made with.
+    Each is bind-mounted, so it is rewritten in place. `paths` are the container paths of the files
+    that the container was created with.
     """
-    bound = {path: place / str(number) for number, path in enumerate(paths)}
+    bound = {path: directory / str(number) for number, path in enumerate(paths)}
     changed = [
         file
         for file in files
@@ -67,9 +70,9 @@ def renew(place: Path, paths: Sequence[str], files: Sequence[SecretFile]) -> boo
     return bool(changed)
 
 
-def remove(place: Path) -> None:
-    """Also when there is nothing."""
-    shutil.rmtree(place, ignore_errors=True)
+def remove(directory: Path) -> None:
+    """Remove the directory, if it exists."""
+    shutil.rmtree(directory, ignore_errors=True)
 
 
 def _text(root: Path, path: str) -> str:

@@ -17,7 +17,7 @@ from diegod_docker.host_commands import nft
 from diegod_docker.names import DockerNames
 from diegod_docker.network import DockerNetwork
 
-_LOOK_EVERY_S = 5.0
+_CHECK_EVERY_S = 5.0
 _RESOLV_CONF = Path("/etc/resolv.conf")
 
 
@@ -26,21 +26,21 @@ class ServiceRules:
         self._table = f"inet {names.table}"
         self._network = network
         self._ports: ServicePorts | None = None
-        self._listed = ""  # as the kernel told the table after it was made
+        self._listed = ""  # the table as nft printed it after it was written
 
-    async def lead_to(self, ports: ServicePorts | None) -> None:
-        """None: nowhere any more."""
+    async def route_to(self, ports: ServicePorts | None) -> None:
+        """Route service traffic to these ports, or remove the rules if `ports` is None."""
         removal = f"add table {self._table}\ndelete table {self._table}\n"
         if ports is None:
             with suppress(BackendError):  # without nftables there is no table
                 await nft(removal)
         else:
-            await nft(removal + self._text(ports))
+            await nft(removal + self._table_text(ports))
             self._listed = await self._list()
         self._ports = ports
 
     def resolver(self) -> dict[str, Sequence[str]]:
-        """What a container's `HostConfig` says of names; empty: Docker's own choice."""
+        """Return the DNS fields of `HostConfig`, or {} to use Docker's defaults."""
         if self._ports is None:
             return {}
         return {
@@ -49,18 +49,18 @@ class ServiceRules:
             "DnsOptions": ["ndots:1"],  # with Docker's 0, musl never tries `web.internal` for `web`
         }
 
-    async def guard(self, tell: Callable[[str], None]) -> None:
+    async def repair(self, report: Callable[[str], None]) -> None:
         while True:
-            await asyncio.sleep(_LOOK_EVERY_S)
+            await asyncio.sleep(_CHECK_EVERY_S)
             if self._ports is None or await self._list() == self._listed:
                 continue
             try:
-                await self.lead_to(self._ports)
-                tell(
+                await self.route_to(self._ports)
+                report(
                     "the service routing rules were removed (was nftables reloaded?); restored them"
                 )
             except BackendError as error:
-                tell(f"cannot restore the service routing rules: {error}")
+                report(f"cannot restore the service routing rules: {error}")
 
     async def _list(self) -> str:
         try:
@@ -68,9 +68,13 @@ class ServiceRules:
         except BackendError:
             return ""
 
-    def _text(self, ports: ServicePorts) -> str:
-        """`passing`: what is no TCP would leave by the default route. `to_host`: the two ports are
-        for this host and these containers alone, and one container can't fill the DNS server."""
+    def _table_text(self, ports: ServicePorts) -> str:
+        """Return the nftables table.
+
+        `passing` rejects non-TCP service traffic, which would otherwise leave by the default route.
+        `to_host` limits the proxy and DNS ports to this host and its containers, and stops one
+        container from flooding the DNS server.
+        """
         bridge = f'"{self._network.bridge}"'
         to_service = f"iifname {bridge} ip daddr {ports.network}"
         to_gateway = f"ip daddr {self._network.gateway} meta l4proto {{ tcp, udp }} th dport"
@@ -107,7 +111,7 @@ def host_search_domains() -> list[str]:
 
 
 def search_domains(resolv_conf: str) -> list[str]:
-    """That of services, then the host's: of which the last line counts."""
+    """Return the service zone, followed by the domains in the last `search` or `domain` line."""
     found: list[str] = []
     for words in map(str.split, resolv_conf.splitlines()):
         if words[:1] in (["search"], ["domain"]):

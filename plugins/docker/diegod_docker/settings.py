@@ -15,20 +15,20 @@ _UNIX = "unix://"
 class DockerSettings:
     #: The socket of the Docker Engine, which has to run on this host.
     host: Path = Path("/var/run/docker.sock")
-    #: In memory: what must lie on no disk.
+    #: A directory in memory, for files that must not be written to disk.
     run_dir: Path = Path("/run/diegod")
     #: Name -> directory, for `preloaded:NAME`.
     preloaded: Mapping[str, Path] = field(default_factory=dict)
-    #: The containers' network; None: one that Docker chooses.
+    #: The containers' subnet. None lets Docker choose.
     subnet: IPv4Network | None = None
-    #: The highest ulimits that a definition may ask for; those not named have no limit.
+    #: The highest ulimits that a definition may request. Unlisted ones have no maximum.
     max_ulimits: Mapping[str, int] = field(default_factory=dict)
-    #: Capabilities that a definition may ask for, besides the default ones.
+    #: Capabilities that a definition may request in addition to the default ones.
     allow_capabilities: tuple[str, ...] = ()
 
     @classmethod
     def parse(cls, given: Mapping[str, object]) -> "DockerSettings":
-        """Settings from the values of a configuration file; BackendError names the wrong one."""
+        """Parse the settings from a configuration file. Raise BackendError for an invalid one."""
         known = [one.name for one in fields(cls)]
         values: dict[str, object] = {}
         for key, value in given.items():
@@ -42,12 +42,12 @@ class DockerSettings:
                 raise BackendError(f"docker: unknown setting {key!r}{hint}")
             try:
                 values[key] = _READERS[key](value)
-            except (TypeError, ValueError) as wrong:
-                raise BackendError(f"docker: invalid setting {key} = {value!r}: {wrong}") from None
+            except (TypeError, ValueError) as error:
+                raise BackendError(f"docker: invalid setting {key} = {value!r}: {error}") from None
         return cls(**values)  # type: ignore[arg-type]  # each reader returns its field's type
 
 
-#: The same for `diegod plugin show docker` and editors, as JSON Schema.
+#: The settings as JSON Schema, for `diegod plugin show docker` and editors.
 SCHEMA: Mapping[str, object] = {
     "type": "object",
     "additionalProperties": False,

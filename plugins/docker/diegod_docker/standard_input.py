@@ -15,127 +15,132 @@ from pathlib import Path
 from diegod.contracts.backend import BackendError
 from diegod.contracts.exec import StandardStreams
 
-from diegod_docker.engine import Conversation, DockerEngine
-from diegod_docker.refusals import Refusal
+from diegod_docker.engine import DockerEngine, DockerRawStream
+from diegod_docker.refusals import DockerApiError
 from diegod_docker.streams import Stream, terminal_size
 
 _FILE = "input"
-#: What it says: nobody has come yet; it is being given; it had all that it wanted; only a part.
-_WAITS, _OPEN, _HAD, _CUT = "waits", "open", "had", "cut"
+#: The marker's states: no client yet; in progress; complete or no longer read; truncated.
+_WAITING, _OPEN, _COMPLETE, _TRUNCATED = "waits", "open", "had", "cut"
 
 
-def begin_to_wait(beside: Path) -> None:
-    (beside / _FILE).write_text(_WAITS)
+def mark_waiting(backend_dir: Path) -> None:
+    (backend_dir / _FILE).write_text(_WAITING)
 
 
-def is_waiting(beside: Path) -> bool:
-    return _state(beside) == _WAITS
+def is_waiting(backend_dir: Path) -> bool:
+    return _state(backend_dir) == _WAITING
 
 
-def is_cut(beside: Path) -> bool:
-    """Whether its program was given a part, and ended by the next agent."""
-    return _state(beside) == _CUT
+def is_truncated(backend_dir: Path) -> bool:
+    """Return whether the process received only part of its input, and was killed for that."""
+    return _state(backend_dir) == _TRUNCATED
 
 
-def cut(beside: Path) -> bool:
-    """Whether an agent was giving it input when it died: then the program is to be ended. However
-    it has ended since, nobody knows what it would have done with all of it."""
-    if _state(beside) != _OPEN:
+def mark_truncated(backend_dir: Path) -> bool:
+    """Mark input that was in progress when the previous agent died as truncated.
+
+    Return True if there was any. The caller must then kill the process. Its exit status is
+    meaningless, even if it has already exited.
+    """
+    if _state(backend_dir) != _OPEN:
         return False
-    (beside / _FILE).write_text(_CUT)
+    (backend_dir / _FILE).write_text(_TRUNCATED)
     return True
 
 
-def _state(beside: Path) -> str:
+def _state(backend_dir: Path) -> str:
     try:
-        return (beside / _FILE).read_text()
+        return (backend_dir / _FILE).read_text()
     except OSError:
         return ""
 
 
-class InputByDocker:
-    """Implements `diegod.contracts.exec.ExecProcess`, for the container's own program."""
+class DockerAttachedInput:
+    """Implements `diegod.contracts.exec.ExecProcess` for a container's main process."""
 
     def __init__(
         self,
         engine: DockerEngine,
         container: str,
-        beside: Path,
-        given: Conversation,
+        backend_dir: Path,
+        connection: DockerRawStream,
         streams: StandardStreams,
-        until_ended: Callable[[], Awaitable[object]],
+        wait_for_container: Callable[[], Awaitable[object]],
     ) -> None:
         self._engine = engine
         self._container = container
-        self._beside = beside
-        self._given = given
-        self._until_ended = until_ended
-        (beside / _FILE).write_text(_OPEN)
+        self._backend_dir = backend_dir
+        self._connection = connection
+        self._wait_for_container = wait_for_container
+        (backend_dir / _FILE).write_text(_OPEN)
         self._stdin = Stream(streams.stdin, is_read=True)
         self._terminal = os.dup(streams.stdin) if streams.is_terminal else -1
         if streams.is_terminal:
             tty.setraw(streams.stdin)
-        self._over = asyncio.create_task(self._until_over())
+        self._exit_task = asyncio.create_task(self._wait_for_exit())
 
     async def wait(self) -> int:
-        return await asyncio.shield(self._over)
+        return await asyncio.shield(self._exit_task)
 
     async def signal(self, signal: str) -> None:
-        with suppress(Refusal):  # it has ended
+        with suppress(DockerApiError):  # the container has exited
             await self._engine.post(f"/containers/{self._container}/kill", {"signal": signal})
 
     async def resized(self) -> None:
-        is_wanted = self._terminal >= 0 and not self._over.done()
+        is_wanted = self._terminal >= 0 and not self._exit_task.done()
         if is_wanted and (size := terminal_size(self._terminal)):
-            with suppress(Refusal):
+            with suppress(DockerApiError):
                 await self._engine.post(f"/containers/{self._container}/resize", size)
 
     async def kill(self) -> None:
-        if _state(self._beside) == _OPEN:
+        if _state(self._backend_dir) == _OPEN:
             await self.signal("KILL")
         else:
-            self._over.cancel()
-        await asyncio.wait([self._over])
+            self._exit_task.cancel()
+        await asyncio.wait([self._exit_task])
 
-    async def _until_over(self) -> int:
-        giving = asyncio.create_task(self._give())
+    async def _wait_for_exit(self) -> int:
+        input_task = asyncio.create_task(self._forward_input())
         try:
-            await self._until_ended()
-            self._has_enough()
+            await self._wait_for_container()
+            self._mark_complete()
             return 0
         finally:
-            giving.cancel()
-            await asyncio.wait([giving])
-            self._given.close()
+            input_task.cancel()
+            await asyncio.wait([input_task])
+            self._connection.close()
             with self._stdin:
                 pass
             if self._terminal >= 0:
                 os.close(self._terminal)
 
-    async def _give(self) -> None:
-        """All of it, however slowly the program takes it."""
-        with suppress(OSError):  # the program has ended, or closed its input
+    async def _forward_input(self) -> None:
+        """Forward all input, however slowly the process reads it."""
+        with suppress(OSError):  # the process has exited, or closed its input
             while data := await self._stdin.read():
-                await self._given.write(data)
-            self._given.end_input()
-        self._has_enough()
+                await self._connection.write(data)
+            self._connection.end_input()
+        self._mark_complete()
 
-    def _has_enough(self) -> None:
-        """It has had all, or wanted no more."""
-        if _state(self._beside) == _OPEN:
-            (self._beside / _FILE).write_text(_HAD)
+    def _mark_complete(self) -> None:
+        """Record that the process has received all input, or has stopped reading."""
+        if _state(self._backend_dir) == _OPEN:
+            (self._backend_dir / _FILE).write_text(_COMPLETE)
 
 
 async def attach(
     engine: DockerEngine,
     container: str,
-    beside: Path,
+    backend_dir: Path,
     streams: StandardStreams,
-    until_ended: Callable[[], Awaitable[object]],
-) -> InputByDocker:
-    if not is_waiting(beside):
+    wait_for_container: Callable[[], Awaitable[object]],
+) -> DockerAttachedInput:
+    if not is_waiting(backend_dir):
         raise BackendError("the container does not accept input, or a client has already attached")
-    given = await engine.converse(f"/containers/{container}/attach?stream=1&stdin=1")
-    attached = InputByDocker(engine, container, beside, given, streams, until_ended)
+    connection = await engine.open_stream(f"/containers/{container}/attach?stream=1&stdin=1")
+    attached = DockerAttachedInput(
+        engine, container, backend_dir, connection, streams, wait_for_container
+    )
     await attached.resized()
     return attached

@@ -13,18 +13,18 @@ from types import TracebackType
 
 from diegod_docker.processes import readable, writable
 
-_PIECE_BYTES = 32 * 1024
+_CHUNK_BYTES = 32 * 1024
 
 
 class Stream:
-    """One descriptor of our own. Use it with `with`."""
+    """A non-blocking copy of a caller's file descriptor. Use it as a context manager."""
 
     def __init__(self, theirs: int, *, is_read: bool) -> None:
         mode = os.O_RDONLY if is_read else os.O_WRONLY
         flags = mode | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC
         try:
             self._own = os.open(f"/proc/self/fd/{theirs}", flags)
-        except OSError:  # a socket has no second opening
+        except OSError:  # a socket cannot be reopened
             self._own = os.dup(theirs)
             os.set_blocking(self._own, False)
 
@@ -40,17 +40,17 @@ class Stream:
         os.close(self._own)
 
     async def read(self) -> bytes:
-        """Empty: its end."""
+        """Read some bytes. Return b"" at EOF."""
         while True:
             try:
-                return os.read(self._own, _PIECE_BYTES)
+                return os.read(self._own, _CHUNK_BYTES)
             except BlockingIOError:
                 await readable(self._own)
-            except OSError:  # a terminal that nobody has any more
+            except OSError:  # the terminal's other side is closed
                 return b""
 
     async def write(self, data: bytes) -> None:
-        """Also when nobody reads it any more."""
+        """Write all data. Discard it if the reader has closed the pipe."""
         with suppress(BrokenPipeError):
             while data:
                 try:
@@ -60,7 +60,7 @@ class Stream:
 
 
 def terminal_size(descriptor: int) -> dict[str, str]:
-    """As the engine is told; empty where the terminal has none."""
+    """Return the size as the engine's query parameters, or {} if the terminal has no size."""
     size = fcntl.ioctl(descriptor, termios.TIOCGWINSZ, b"\0" * 8)
     rows, columns, _, _ = struct.unpack("HHHH", size)
     return {"h": str(rows), "w": str(columns)} if rows and columns else {}

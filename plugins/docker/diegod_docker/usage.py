@@ -6,13 +6,13 @@ from typing import Any
 from diegod.contracts.exec import Usage
 
 
-def usage_of(stats: Mapping[str, Any]) -> Usage | None:
-    """Of an answer to `/containers/ID/stats`. None: it does not run any more."""
+def parse_usage(stats: Mapping[str, Any]) -> Usage | None:
+    """Convert a `/containers/ID/stats` response. Return None if the container is not running."""
     memory = stats["memory_stats"]
     if "usage" not in memory:
         return None
-    kept = memory["stats"]  # of version 1 and 2 of control groups
-    files = kept.get("total_inactive_file", kept.get("inactive_file", 0))
+    counters = memory["stats"]  # the keys differ between cgroup v1 and v2
+    files = counters.get("total_inactive_file", counters.get("inactive_file", 0))
     disks = stats["blkio_stats"].get("io_service_bytes_recursive") or []
     read, written = (
         sum(disk["value"] for disk in disks if disk["op"].lower() == kind)

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 from diegod.contracts.backend import BackendError
 
-from diegod_docker.engine import DockerEngine, NoAnswer
+from diegod_docker.engine import DockerEngine, DockerNoResponseError
 from diegod_docker.names import HANDLE, DockerNames
 
 _PAUSE_S = 0.2
@@ -23,10 +23,10 @@ class Watch:
         self._names = names
         self._waited_for: dict[str, asyncio.Event] = {}
         self._task: asyncio.Task[None] | None = None
-        #: How often dockerd was out of sight.
-        self.breaks = 0
+        #: How often the connection to dockerd has been lost.
+        self.disconnects = 0
 
-    def begin(self) -> None:
+    def start(self) -> None:
         self._task = asyncio.create_task(self._watch())
 
     async def close(self) -> None:
@@ -34,24 +34,29 @@ class Watch:
             self._task.cancel()
             await asyncio.wait([self._task])
 
-    def next_news(self, handle: str) -> asyncio.Event:
-        """Set once there may be something new of a container: ask for it first, then look."""
+    def next_change(self, handle: str) -> asyncio.Event:
+        """Return an event that is set when a container may have changed.
+
+        Get the event before inspecting the container, so that no change is missed.
+        """
         return self._waited_for.setdefault(handle, asyncio.Event())
 
     async def _watch(self) -> None:
         params = self._names.filters(type=["container"], event=_WANTED)
         while True:
-            with suppress(BackendError, NoAnswer, TimeoutError):
-                async with self._engine.answer("GET", "/events", params, answer_s=None) as response:
-                    self._tell(*self._waited_for)
+            with suppress(BackendError, DockerNoResponseError, TimeoutError):
+                async with self._engine.request(
+                    "GET", "/events", params, timeout_s=None
+                ) as response:
+                    self._notify(*self._waited_for)
                     async for line in response.content:
                         attributes = json.loads(line)["Actor"]["Attributes"]
-                        self._tell(attributes.get(HANDLE, ""))
-            self.breaks += 1
-            self._tell(*self._waited_for)
+                        self._notify(attributes.get(HANDLE, ""))
+            self.disconnects += 1
+            self._notify(*self._waited_for)
             await asyncio.sleep(_PAUSE_S)
 
-    def _tell(self, *handles: str) -> None:
+    def _notify(self, *handles: str) -> None:
         for handle in handles:
             if event := self._waited_for.pop(handle, None):
                 event.set()

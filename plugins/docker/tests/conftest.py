@@ -18,9 +18,9 @@ MakeBackend = Callable[..., DockerBackend]
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """What needs root and tools says so once, and is skipped where they are missing."""
+    """Skip the tests marked `root` if root or a required tool is missing."""
     why = "needs root" if os.geteuid() != 0 else f"needs {', '.join(MISSING)}" if MISSING else ""
-    here = Path(__file__).parent  # pytest hands this hook the tests of other folders, too
+    here = Path(__file__).parent  # pytest also passes this hook the tests of other directories
     for item in items:
         if why and item.get_closest_marker("root") and item.path.is_relative_to(here):
             item.add_marker(pytest.mark.skip(reason=why))
@@ -28,7 +28,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.fixture(scope="session")
 def dockerd() -> Iterator[Dockerd]:
-    """Its folder has a short name: the path of a socket has at most 107 bytes."""
+    """A Docker Engine in a directory with a short name: a socket path has at most 107 bytes."""
     engine = Dockerd(Path(tempfile.mkdtemp(prefix="diegod-docker-")))
     try:
         engine.start()
@@ -46,7 +46,7 @@ def busybox(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @contextmanager
 def make_backend(engine: Dockerd, tmp_path: Path, busybox: Path) -> Iterator[MakeBackend]:
-    """Makes backends over one state an owner; takes more settings."""
+    """Yield a backend factory that uses one state directory per owner and accepts more settings."""
     run_dir = Path(tempfile.mkdtemp(prefix="diegod-docker-", dir=engine.memory))
     known = {
         "host": f"unix://{engine.socket}",
@@ -55,7 +55,7 @@ def make_backend(engine: Dockerd, tmp_path: Path, busybox: Path) -> Iterator[Mak
     }
 
     def make(owner: Owner, **more: object) -> DockerBackend:
-        # To be named a network is quicker than to have Docker choose one.
+        # Setting a subnet is faster than letting Docker choose one.
         subnet = f"10.213.{owner.cell_id[-1]}.0/24"
         settings = {**known, "subnet": subnet, **more}
         return DockerBackend(owner, tmp_path / "state" / owner.cell_id, settings)

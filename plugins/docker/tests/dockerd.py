@@ -1,7 +1,7 @@
-"""A Docker Engine of the test's own: its namespaces, folders and socket are nobody else's.
+"""A private Docker Engine for tests, with its own namespaces, directories and socket.
 
-Nothing of it is installed: `tools/binaries.sh` unpacks Debian's packages. It sees its own network
-alone, so whoever wants to reach a port of a container has to enter that (`inside`).
+It is not installed on the host: `tools/binaries.sh` unpacks Debian's packages. It has its own
+network namespace, so a test must enter that (`inside`) to reach a container's port.
 """
 
 import os
@@ -33,22 +33,22 @@ MISSING = [program for program in (*PROGRAMS, "iptables", "ip") if shutil.which(
 
 
 class Dockerd:
-    def __init__(self, folder: Path, machine_pid: int = 0) -> None:
-        """`machine_pid`: run in the namespaces of this process, instead of new ones."""
-        self._folder = folder
+    def __init__(self, directory: Path, machine_pid: int = 0) -> None:
+        """Set up the engine. With `machine_pid`, it runs in that process's namespaces."""
+        self._directory = directory
         #: A process in the engine's namespaces.
         self.pid = machine_pid
         self._cgroup = f"diegod-docker-{os.getpid()}-{machine_pid}-engine"
         self._namespaces: subprocess.Popen[bytes] | None = None
-        #: As on a host it is a service of its own, and stays while dockerd is away.
+        #: As on a real host, containerd is a separate service that keeps running without dockerd.
         self._containerd: subprocess.Popen[bytes] | None = None
         self._daemon: subprocess.Popen[bytes] | None = None
-        self.socket = folder / "docker.sock"
+        self.socket = directory / "docker.sock"
         #: A tmpfs in which the engine sees the test's mounts, as it sees a cell's on one host.
         self.memory = Path("/dev/shm")
 
     def _share_memory(self) -> None:
-        self.memory = self._folder / "memory"
+        self.memory = self._directory / "memory"
         self.memory.mkdir()
         subprocess.run(["mount", "--make-shared", "-t", "tmpfs", "none", self.memory], check=True)
 
@@ -70,51 +70,51 @@ class Dockerd:
             self.pid = self._namespaces.pid
         if self._containerd is None:
             self._containerd = self._run("containerd", f"--config={self._containerd_config()}")
-            while not (self._folder / "containerd.sock").exists():
+            while not (self._directory / "containerd.sock").exists():
                 time.sleep(_POLL_S)
-        words = [
-            f"--data-root={self._folder}/data",
-            f"--exec-root={self._folder}/exec",
-            f"--containerd={self._folder}/containerd.sock",
-            f"--pidfile={self._folder}/pid",
+        args = [
+            f"--data-root={self._directory}/data",
+            f"--exec-root={self._directory}/exec",
+            f"--containerd={self._directory}/containerd.sock",
+            f"--pidfile={self._directory}/pid",
             f"--host=unix://{self.socket}",
-            "--host=unix:///run/docker.sock",  # the usual one, in its own namespace
+            "--host=unix:///run/docker.sock",  # the default socket, in its own mount namespace
             f"--cgroup-parent=/{self._cgroup}",
             "--exec-opt=native.cgroupdriver=cgroupfs",
             "--storage-driver=overlay2",
             *options,
         ]
-        self._daemon = self._run("dockerd", *words)
+        self._daemon = self._run("dockerd", *args)
         give_up = time.monotonic() + _READY_S
-        while not self._answers():
-            assert time.monotonic() < give_up, (self._folder / "log").read_text()[-2000:]
+        while not self._is_ready():
+            assert time.monotonic() < give_up, (self._directory / "log").read_text()[-2000:]
             time.sleep(_POLL_S)
 
-    def _run(self, *words: str) -> "subprocess.Popen[bytes]":
-        command = [*self.entered(self._folder), *words]
-        with (self._folder / "log").open("ab") as log:
+    def _run(self, *args: str) -> "subprocess.Popen[bytes]":
+        command = [*self.entered(self._directory), *args]
+        with (self._directory / "log").open("ab") as log:
             return subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
 
     def _containerd_config(self) -> Path:
-        """Without what only Kubernetes and other disks need."""
-        config = self._folder / "containerd.toml"
+        """Write a containerd config that disables the CRI plugin and unused snapshotters."""
+        config = self._directory / "containerd.toml"
         disks = [f"io.containerd.snapshotter.v1.{name}" for name in ("aufs", "btrfs", "zfs")]
         config.write_text(
-            f"version = 2\nroot = '{self._folder}/containerd'\nstate = '{self._folder}/run'\n"
+            f"version = 2\nroot = '{self._directory}/containerd'\nstate = '{self._directory}/run'\n"
             f"disabled_plugins = {['io.containerd.grpc.v1.cri', *disks]}\n"
-            f"[grpc]\naddress = '{self._folder}/containerd.sock'\n"
+            f"[grpc]\naddress = '{self._directory}/containerd.sock'\n"
         )
         return config
 
     def stop(self, number: signal.Signals = signal.SIGTERM) -> None:
-        """As `systemctl restart` does, or as the kernel does when memory runs out."""
+        """Stop dockerd: SIGTERM simulates `systemctl restart`, and SIGKILL the OOM killer."""
         if self._daemon is not None:
             self._daemon.send_signal(number)
             self._daemon.wait(_READY_S)
             self._daemon = None
 
     def remove(self) -> None:
-        """Also what a killed one has left running."""
+        """Stop and delete the engine, including processes that a killed dockerd left running."""
         self.stop()
         if self._containerd is not None:
             self._containerd.terminate()
@@ -122,7 +122,7 @@ class Dockerd:
         if self._namespaces is not None:
             self._namespaces.kill()
             self._namespaces.communicate()
-        while left := [*self._left()]:
+        while left := [*self._leftover_pids()]:
             for pid in left:
                 with suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
@@ -130,29 +130,29 @@ class Dockerd:
         for groups in (_CGROUPS, *_CGROUPS.glob("*/")):
             for at, _, _ in os.walk(groups / self._cgroup, topdown=False):
                 os.rmdir(at)
-        if self.memory.is_relative_to(self._folder):
+        if self.memory.is_relative_to(self._directory):
             subprocess.run(["umount", "--lazy", self.memory], check=True)
-        shutil.rmtree(self._folder)
+        shutil.rmtree(self._directory)
 
-    def entered(self, folder: Path) -> list[str]:
-        """What to put before a command that is to see the files and the network of the engine."""
-        return ["nsenter", f"--target={self.pid}", "--net", "--mount", f"--wd={folder}"]
+    def entered(self, directory: Path) -> list[str]:
+        """Return the command prefix that enters the engine's mount and network namespaces."""
+        return ["nsenter", f"--target={self.pid}", "--net", "--mount", f"--wd={directory}"]
 
     def inside(self) -> AbstractContextManager[None]:
-        """This thread, and those that it starts, are in the network of the engine."""
+        """Move this thread, and the threads that it starts, into the engine's network namespace."""
         return Namespace(self.pid).entered()
 
-    def _answers(self) -> bool:
-        with socket.socket(socket.AF_UNIX) as asked, suppress(OSError):
-            asked.connect(str(self.socket))
-            asked.sendall(b"GET /_ping HTTP/1.0\r\n\r\n")
-            return b" 200 " in asked.recv(64)
+    def _is_ready(self) -> bool:
+        with socket.socket(socket.AF_UNIX) as connection, suppress(OSError):
+            connection.connect(str(self.socket))
+            connection.sendall(b"GET /_ping HTTP/1.0\r\n\r\n")
+            return b" 200 " in connection.recv(64)
         return False
 
-    def _left(self) -> Iterator[int]:
-        """Processes with our folder among their words, and what runs in our control groups."""
+    def _leftover_pids(self) -> Iterator[int]:
+        """Yield the pids that have the engine's directory as an argument, or are in its cgroups."""
         for entry in Path("/proc").glob("[0-9]*"):
             with suppress(OSError):
-                words = (entry / "cmdline").read_bytes() + (entry / "cgroup").read_bytes()
-                if os.fsencode(self._folder) in words or self._cgroup.encode() in words:
+                args = (entry / "cmdline").read_bytes() + (entry / "cgroup").read_bytes()
+                if os.fsencode(self._directory) in args or self._cgroup.encode() in args:
                     yield int(entry.name)

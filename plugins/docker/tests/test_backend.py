@@ -1,4 +1,4 @@
-"""What the conformance suite does not ask: a long log, strangers, folders, usage."""
+"""Behaviour beyond the conformance suite: long logs, other owners' containers, mounts, usage."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -33,8 +33,8 @@ async def _agent(bench: Bench) -> DockerBackend:
     return backend
 
 
-async def test_a_long_log_is_whole_however_many_agents_have_written_it(bench: Bench) -> None:
-    """More than after which a place in Docker's log is noted; in a burst, and line by line."""
+async def test_long_log_is_complete_across_agent_restarts(bench: Bench) -> None:
+    """The output exceeds the checkpoint interval, first in a burst and then line by line."""
     script = (
         "awk 'BEGIN { for (n = 1; n <= 12000; n++) printf \"%0100d\\n\", n }'; sleep 0.5; n=12000;"
         "while [ $n -lt 12060 ]; do n=$((n+1)); echo $n; [ $n -lt 12030 ] || sleep 0.1; done"
@@ -50,8 +50,9 @@ async def test_a_long_log_is_whole_however_many_agents_have_written_it(bench: Be
     assert [int(line) for line in output(spec).split()] == [*range(1, 12_061)]
 
 
-async def test_what_is_not_ours_is_left_alone(bench: Bench, dockerd: Dockerd) -> None:
-    """Also a container that somebody has given a name of ours."""
+async def test_foreign_container_with_a_conflicting_name_is_not_removed(
+    bench: Bench, dockerd: Dockerd
+) -> None:
     backend, engine = await _agent(bench), DockerEngine(dockerd.socket)
     spec = bench.spec(*WITNESS)
     await engine.open()
@@ -59,20 +60,22 @@ async def test_what_is_not_ours_is_left_alone(bench: Bench, dockerd: Dockerd) ->
         await backend.prepare(spec)
         (image,) = await engine.get("/images/json")
         name = {"name": backend.names.container(spec.handle)}
-        stranger = await engine.post(
+        foreign = await engine.post(
             "/containers/create", name, {"Image": image["Id"], "Cmd": ["x"]}
         )
         with pytest.raises(BackendError, match="does not belong to this cell"):
             await bench.in_time(backend.create(spec))
         await backend.destroy(spec.handle)
         assert await backend.handles() == []
-        assert await engine.find(f"/containers/{stranger['Id']}/json") is not None
-        await engine.delete(f"/containers/{stranger['Id']}")
+        assert await engine.find(f"/containers/{foreign['Id']}/json") is not None
+        await engine.delete(f"/containers/{foreign['Id']}")
     finally:
         await engine.close()
 
 
-async def test_nothing_of_ours_is_left_by_a_sweep(bench: Bench, dockerd: Dockerd) -> None:
+async def test_sweep_removes_containers_images_volumes_and_networks(
+    bench: Bench, dockerd: Dockerd
+) -> None:
     backend, engine = await _agent(bench), DockerEngine(dockerd.socket)
     await bench.start(backend, bench.spec(*WITNESS, options=ContainerOptions(volumes=["/data"])))
     await backend.sweep()
@@ -90,8 +93,10 @@ async def test_nothing_of_ours_is_left_by_a_sweep(bench: Bench, dockerd: Dockerd
         await engine.close()
 
 
-async def test_folders(bench: Bench, tmp_path: Path) -> None:
-    """A new volume begins with what the image has; what is in memory is bounded."""
+async def test_volume_read_only_and_tmpfs_mounts_apply_their_options(
+    bench: Bench, tmp_path: Path
+) -> None:
+    """A new volume starts with the image's files, and a tmpfs enforces its size."""
     new, old = tmp_path / "new", tmp_path / "old"
     old.mkdir()
     mounts = (
@@ -111,7 +116,7 @@ async def test_folders(bench: Bench, tmp_path: Path) -> None:
     assert [*old.iterdir()] == []
 
 
-async def test_usage_and_files_of_a_container_that_runs(bench: Bench) -> None:
+async def test_running_container_reports_usage_and_file_access(bench: Bench) -> None:
     backend = await _agent(bench)
     script = "head -c 3000000 /dev/zero >/big; echo up; while :; do sleep 0.1; done"
     spec = bench.spec("/bin/sh", "-c", script, user="1234:7", working_dir="/tmp")
@@ -126,19 +131,19 @@ async def test_usage_and_files_of_a_container_that_runs(bench: Bench) -> None:
     assert (access.working_dir, access.uid, access.gid) == ("/tmp", 0, 0)
 
 
-async def test_a_container_that_never_pauses_is_heard_by_the_next_agent(bench: Bench) -> None:
-    """And Docker's own log, which drops what is old, is not asked for it for ever."""
+async def test_next_agent_resumes_the_log_of_a_container_that_never_pauses(bench: Bench) -> None:
+    """The agent must switch back to live output, because Docker's own log drops old entries."""
     script = "n=0; while [ $n -lt 30000 ]; do n=$((n+1)); echo line $n; done; sleep 0.1"
     spec = bench.spec("/bin/sh", "-c", f"{script}; {script}")
     backend = await _agent(bench)
     await bench.start(backend, spec)
     await bench.wait_for_output(spec, b"line 100\n")
     await backend.close()
-    heir = await _agent(bench)
-    assert (await bench.in_time(heir.wait(spec.handle))).exit == Exit(0)
+    next_agent = await _agent(bench)
+    assert (await bench.in_time(next_agent.wait(spec.handle))).exit == Exit(0)
     numbers = [int(line.split()[1]) for line in output(spec).splitlines()]
     assert numbers == [*range(1, 30_001)] * 2
 
 
-async def test_one_container_can_not_flood_the_dns_server(bench: Bench) -> None:
+async def test_one_container_cannot_flood_the_dns_server(bench: Bench) -> None:
     await check_one_container_is_limited(bench, await bench.agent())

@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.docker, pytest.mark.root]
 
 _VIRTUAL = "240.0.0.0/5"
 _SIBLING = replace(OWNER, cell_id="cell-9")
-#: What the cell's own table does: it retains source addresses, and balances a virtual IP.
+#: Simulates the cell's own table, which retains source addresses and balances a virtual IP.
 _CELL = """nft -f - <<END
 table ip cell {{
   chain arriving {{
@@ -65,7 +65,7 @@ async def _agent(bench: Bench, owner: Owner = OWNER) -> DockerBackend:
     return backend
 
 
-async def test_an_empty_backend_moves_and_follows_the_hosts_mtu(
+async def test_empty_backend_changes_subnet_and_adopts_the_host_mtu(
     bench: Bench, host: Namespace
 ) -> None:
     backend, sibling = await _agent(bench), await _agent(bench, _SIBLING)
@@ -105,7 +105,9 @@ async def test_an_empty_backend_moves_and_follows_the_hosts_mtu(
     assert endings == ["4", "5", "6", "3", "4"]
 
 
-async def test_running_containers_of_an_earlier_release_join(bench: Bench, host: Namespace) -> None:
+async def test_running_containers_of_an_earlier_release_join_the_network(
+    bench: Bench, host: Namespace
+) -> None:
     backend, sibling = await _agent(bench), await _agent(bench, _SIBLING)
     assert await backend.move_to_subnet("10.213.7.0/24")
     await backend.configure_service_routing(ServicePorts(_VIRTUAL, 9999, 9998))
@@ -161,7 +163,7 @@ async def test_running_containers_of_an_earlier_release_join(bench: Bench, host:
     assert "diegod" not in host.run("iptables-save; nft list tables").lower()
 
 
-async def test_every_query_reaches_the_cell_from_the_containers_address(
+async def test_dns_queries_reach_the_cell_from_the_container_address(
     bench: Bench, host: Namespace
 ) -> None:
     """Docker's own server would answer this query with the other container's address."""

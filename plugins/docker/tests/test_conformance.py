@@ -22,9 +22,9 @@ class TestDocker(
     TerminalSuite,
     ConcurrencySuite,
 ):
-    """`backend_factory` is in conftest.py."""
+    """The conformance tests, with `backend_factory` from conftest.py."""
 
-    #: Never asked of this backend: Docker has them for all of its containers, or for none.
+    #: Not supported: Docker enables user namespaces for all of its containers or for none.
     test_root_of_a_user_namespace_is_nobody_on_the_host = None
 
     async def test_a_privileged_container_has_no_restrictions(

@@ -1,4 +1,4 @@
-"""Containers as the engine is told of them."""
+"""Conversion of container specs to the Docker Engine's configuration."""
 
 from pathlib import Path
 from typing import Any
@@ -21,7 +21,7 @@ from diegod_docker.settings import DockerSettings
 _OWNER = Owner("prod", "cell-1")
 
 
-def _described(
+def _config(
     settings: DockerSettings | None = None, options: ContainerOptions | None = None, **changes: Any
 ) -> dict[str, Any]:
     fields: dict[str, Any] = {
@@ -40,20 +40,20 @@ def _described(
         "options": options or ContainerOptions(),
     }
     spec = ContainerSpec(**{**fields, **changes})
-    place = description.ContainerParts("diegod/x:1", "10.0.0.2", True)
+    parts = description.ContainerParts("diegod/x:1", "10.0.0.2", True)
     names = DockerNames.of(_OWNER, Path("/var/lib/diegod"))
-    return description.container(spec, place, names, settings or DockerSettings())
+    return description.container(spec, parts, names, settings or DockerSettings())
 
 
-def test_a_container(tmp_path: Path) -> None:
-    described = _described()
-    host = described["HostConfig"]
-    assert described["Cmd"] == ["httpd", "-f"]
+def test_spec_is_converted_to_a_container_config(tmp_path: Path) -> None:
+    config = _config()
+    host = config["HostConfig"]
+    assert config["Cmd"] == ["httpd", "-f"]
     assert {"PORT=8080", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"} == {
-        *described["Env"]
+        *config["Env"]
     }
-    assert described["Labels"]["diegod.cluster"] == "prod"
-    assert described["Labels"]["diegod.guid"] == "web"
+    assert config["Labels"]["diegod.cluster"] == "prod"
+    assert config["Labels"]["diegod.guid"] == "web"
     assert host["PortBindings"] == {
         "8080/tcp": [{"HostIp": "", "HostPort": "61001"}, {"HostIp": "", "HostPort": "61002"}]
     }
@@ -61,36 +61,36 @@ def test_a_container(tmp_path: Path) -> None:
     assert host["RestartPolicy"] == {"Name": "no"}
 
 
-def test_folders_of_a_container() -> None:
+def test_mounts_become_binds_tmpfs_and_volumes() -> None:
     mounts = (
         Mount("/data", Path("/srv/data"), read_only=True),
         Mount("/tmp", size_mb=16, executable=True),
     )
     options = ContainerOptions(mounts=mounts, volumes=["/cache"])
-    described = _described(options=options)
-    assert described["Volumes"] == {"/cache": {}}
-    assert described["HostConfig"]["Mounts"][0]["Source"] == "/srv/data"
-    assert described["HostConfig"]["Tmpfs"] == {"/tmp": "rw,nosuid,nodev,exec,mode=1777,size=16m"}
+    config = _config(options=options)
+    assert config["Volumes"] == {"/cache": {}}
+    assert config["HostConfig"]["Mounts"][0]["Source"] == "/srv/data"
+    assert config["HostConfig"]["Tmpfs"] == {"/tmp": "rw,nosuid,nodev,exec,mode=1777,size=16m"}
 
 
-def test_rights_are_asked_for_and_allowed() -> None:
+def test_capabilities_and_ulimits_must_be_allowed_by_settings() -> None:
     options = ContainerOptions(add_capabilities=["NET_ADMIN"], ulimits={"nofile": 5000})
     with pytest.raises(BackendError, match=r'allow_capabilities = \["NET_AD.* \[backends.docker\]'):
-        _described(options=options)
+        _config(options=options)
     allowed = DockerSettings(allow_capabilities=("NET_ADMIN",))
-    host = _described(allowed, options)["HostConfig"]
+    host = _config(allowed, options)["HostConfig"]
     assert host["CapDrop"] == ["ALL"]
     assert {"NET_ADMIN", "CHOWN"} <= {*host["CapAdd"]}
     assert not {"NET_RAW", "MKNOD"} & {*host["CapAdd"]}
     assert host["Ulimits"] == [{"Name": "nofile", "Soft": 5000, "Hard": 5000}]
     limited = DockerSettings(allow_capabilities=("ALL",), max_ulimits={"nofile": 1000})
     with pytest.raises(BackendError, match=r"max_ulimits = \{ nofile = 5000 \}"):
-        _described(limited, options)
+        _config(limited, options)
 
 
-def test_names_of_two_agents_differ() -> None:
+def test_agents_with_different_state_directories_are_different_owners() -> None:
     ours, theirs = DockerNames.of(_OWNER, Path("/a")), DockerNames.of(_OWNER, Path("/b"))
     assert ours.container("x") != theirs.container("x")
-    assert ours.own({**ours.labels, "more": "1"})
-    assert not ours.own(theirs.labels)
-    assert not ours.own(None)
+    assert ours.is_owned({**ours.labels, "more": "1"})
+    assert not ours.is_owned(theirs.labels)
+    assert not ours.is_owned(None)

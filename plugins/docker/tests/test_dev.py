@@ -1,4 +1,4 @@
-"""`diegod dev --backend docker`, as somebody uses it on a host with Docker."""
+"""End-to-end tests of `diegod dev --backend docker` on a host with Docker."""
 
 import asyncio
 import json
@@ -24,11 +24,11 @@ Diegod = Callable[..., "subprocess.CompletedProcess[str]"]
 
 @pytest.fixture(scope="module")
 def diegod(dockerd: Dockerd, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Diegod]:
-    """Runs a command where the engine has its usual socket, and a dev cluster uses it."""
+    """Start a dev cluster on the test's engine, and yield a function that runs `diegod` there."""
     terminal = Terminal(tmp_path_factory.mktemp("home"))
 
-    def run(*words: str) -> "subprocess.CompletedProcess[str]":
-        command = [*dockerd.entered(terminal.home), str(PROGRAM), *words]
+    def run(*args: str) -> "subprocess.CompletedProcess[str]":
+        command = [*dockerd.entered(terminal.home), str(PROGRAM), *args]
         return subprocess.run(
             command, env=terminal.environ, capture_output=True, text=True, timeout=100, check=False
         )
@@ -43,7 +43,7 @@ def diegod(dockerd: Dockerd, tmp_path_factory: pytest.TempPathFactory) -> Iterat
         run("dev", "rm")
 
 
-def test_a_task_and_its_secret(diegod: Diegod) -> None:
+def test_task_reports_its_output_and_exit_status(diegod: Diegod) -> None:
     done = diegod("task", "run", "--", "sh", "-c", "echo $DIEGOD_CELL_ID; exit 3")
     assert (done.returncode, done.stdout) == (3, "cell-1\n"), done.stderr
     missing = diegod("task", "run", "--", "none")
@@ -52,10 +52,10 @@ def test_a_task_and_its_secret(diegod: Diegod) -> None:
 
 
 @pytest.mark.parametrize("is_serial", [False, True])
-def test_variables_and_secrets_of_any_name_arrive(
+def test_variables_and_secrets_of_any_name_reach_the_task(
     diegod: Diegod, tmp_path: Path, is_serial: bool
 ) -> None:
-    """They pass the shell that reads the secrets, and then the one that runs the actions."""
+    """They pass through the shell that reads the secrets, then the one that runs the actions."""
     name = f"names-{int(is_serial)}"
     (tmp_path / "password").write_text("it's $x")
     assert diegod("secret", "set", name, f"pw=@{tmp_path}/password").returncode == 0
@@ -79,20 +79,22 @@ def test_variables_and_secrets_of_any_name_arrive(
     assert {f"{key}={value}" for key, value in (env | secret).items()} <= set(shown)
 
 
-def test_an_image_runs_what_it_says(diegod: Diegod, busybox: Path, tmp_path: Path) -> None:
+def test_image_entrypoint_and_command_are_used(
+    diegod: Diegod, busybox: Path, tmp_path: Path
+) -> None:
     config = ("--config.entrypoint=echo", "--config.cmd=said", "--config.env=A=b")
     pack(tmp_path / "layout", "one", busybox, *config)
     done = diegod("task", "run", "--rootfs", f"oci:{tmp_path}/layout:one")
     assert (done.returncode, done.stdout) == (0, "said\n"), done.stderr
 
 
-def test_an_instance_answers_at_its_port_and_is_looked_into(
+def test_instance_serves_on_its_host_port_and_supports_exec(
     diegod: Diegod, dockerd: Dockerd
 ) -> None:
     web = ("httpd", "-f", "-p", "8080", "-h", "/www")
     assert diegod("lrp", "run", "web", "--port", "8080", "--", *web).returncode == 0
-    told = diegod("lrp", "ps", "web", "-o", "json")
-    (port,) = json.loads(told.stdout)["net_info"]["ports"]
+    listing = diegod("lrp", "ps", "web", "-o", "json")
+    (port,) = json.loads(listing.stdout)["net_info"]["ports"]
     with dockerd.inside():
         page = urllib.request.urlopen(f"http://127.0.0.1:{port['host_port']}/", timeout=5).read()
     assert b"web/0 on cell-1" in page
@@ -101,7 +103,7 @@ def test_an_instance_answers_at_its_port_and_is_looked_into(
     assert diegod("lrp", "rm", "web", "-y").returncode == 0
 
 
-def test_a_service_is_found_by_its_names_also_after_the_rules_were_removed(
+def test_service_names_resolve_and_deleted_rules_are_restored(
     diegod: Diegod, dockerd: Dockerd
 ) -> None:
     web = (
@@ -124,9 +126,9 @@ def test_a_service_is_found_by_its_names_also_after_the_rules_were_removed(
     def answers() -> int:
         return diegod("task", "run", "--", "sh", "-c", script).stdout.count("shop/0 on cell-1")
 
-    def nft(*words: str) -> str:
+    def nft(*args: str) -> str:
         with dockerd.inside():
-            return subprocess.check_output(["nft", *words], text=True)
+            return subprocess.check_output(["nft", *args], text=True)
 
     until("each name answers", lambda: answers() == 4, 60)
     (table,) = re.findall(r"diegod_docker_\w+", nft("list", "tables"))
@@ -136,22 +138,22 @@ def test_a_service_is_found_by_its_names_also_after_the_rules_were_removed(
     assert diegod("lrp", "rm", "shop", "-y").returncode == 0
 
 
-def test_doctor_finds_nothing_that_hinders(diegod: Diegod) -> None:
-    told = diegod("doctor").stdout
-    assert "cannot connect to the Docker Engine" not in told
+def test_doctor_can_connect_to_the_engine(diegod: Diegod) -> None:
+    report = diegod("doctor").stdout
+    assert "cannot connect to the Docker Engine" not in report
 
 
-def test_the_definitions_of_other_backends_have_the_same_answers(
+def test_shared_definitions_give_the_same_results_as_on_other_backends(
     diegod: Diegod, tmp_path: Path
 ) -> None:
-    def command(*words: str) -> tuple[int, str]:
-        done = diegod(*words)
+    def command(*args: str) -> tuple[int, str]:
+        done = diegod(*args)
         return done.returncode, done.stdout
 
     assert same_definitions.answers(command, tmp_path) == same_definitions.EXPECTED
 
 
-def test_a_built_image_is_one_layer_on_its_base(
+def test_built_image_is_one_layer_on_its_base(
     diegod: Diegod, dockerd: Dockerd, busybox: Path, tmp_path: Path
 ) -> None:
     """The second build replaces a directory of the base, so its image is imported completely."""

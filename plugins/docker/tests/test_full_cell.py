@@ -1,4 +1,4 @@
-"""As many containers as a cell takes, on a real Docker Engine."""
+"""A cell with the maximum number of containers, on a real Docker Engine."""
 
 import pytest
 from diegod.testing.suite_concurrency import FullCellSuite
@@ -8,4 +8,4 @@ pytestmark = pytest.mark.docker
 
 @pytest.mark.root
 class TestFullCell(FullCellSuite):
-    """`backend_factory` is in conftest.py."""
+    """The full-cell tests, with `backend_factory` from conftest.py."""

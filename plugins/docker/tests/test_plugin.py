@@ -1,4 +1,4 @@
-"""The hook: found through the entry point, and what it makes."""
+"""The plugin's hook, entry point and settings."""
 
 import tomllib
 from pathlib import Path
@@ -12,19 +12,19 @@ from diegod_docker.backend import DockerBackend
 from diegod_docker.settings import SCHEMA, DockerSettings
 
 
-def test_hook(tmp_path: Path) -> None:
+def test_hook_registers_the_docker_backend(tmp_path: Path) -> None:
     (record,) = diegod_backends()
     assert (record.name, record.platforms) == ("docker", ("linux",))
     assert isinstance(record.factory(Owner("c", "cell-1"), tmp_path, {}), DockerBackend)
 
 
-def test_the_entry_point_is_in_the_metadata() -> None:
+def test_entry_point_is_declared_in_pyproject() -> None:
     about = tomllib.loads((Path(__file__).parents[1] / "pyproject.toml").read_text())
     entry_points = about["project"]["entry-points"]
     assert entry_points == {"diegod": {"docker": diegod_docker.__name__}}
 
 
-def test_settings_are_those_of_the_schema() -> None:
+def test_schema_lists_every_setting() -> None:
     assert vars(DockerSettings()).keys() == SCHEMA["properties"].keys()  # type: ignore[attr-defined]
 
 
@@ -39,13 +39,13 @@ def test_settings_are_those_of_the_schema() -> None:
         ({"max_ulimits": {"nofile": -1}}, "0 or more"),
     ],
 )
-def test_a_wrong_setting_is_named(settings: dict[str, object], why: str) -> None:
-    with pytest.raises(BackendError, match="docker: ") as refusal:
+def test_invalid_setting_is_rejected_with_the_reason(settings: dict[str, object], why: str) -> None:
+    with pytest.raises(BackendError, match="docker: ") as raised:
         DockerSettings.parse(settings)
-    assert why in str(refusal.value)
+    assert why in str(raised.value)
 
 
-async def test_without_an_engine_one_line_says_what_to_do(tmp_path: Path) -> None:
+async def test_missing_engine_error_suggests_starting_docker(tmp_path: Path) -> None:
     backend = DockerBackend(Owner("c", "cell-1"), tmp_path, {"host": str(tmp_path / "none.sock")})
     try:
         with pytest.raises(

@@ -17,7 +17,7 @@ SERVER = "httpd -p 127.0.0.1:8123 && echo listening && sleep 600"
 
 
 @pytest.mark.parametrize("mode", [NetworkMode.BRIDGE, NetworkMode.HOST])
-async def test_only_the_containers_own_listeners_are_reached(
+async def test_port_forward_reaches_only_the_containers_own_listeners(
     backend_factory: BackendFactory, tmp_path: Path, mode: NetworkMode
 ) -> None:
     """The test runs in the engine's network namespace, which is the containers' host network."""
@@ -35,7 +35,7 @@ async def test_only_the_containers_own_listeners_are_reached(
         writer.write(b"GET / HTTP/1.0\r\n\r\n")
         assert (await reader.read()).startswith(b"HTTP/1.")
         writer.close()
-        with socket.create_server(("127.0.0.1", 0)) as of_host, pytest.raises(PortError):
-            await connect(container, of_host.getsockname()[1])
+        with socket.create_server(("127.0.0.1", 0)) as host_server, pytest.raises(PortError):
+            await connect(container, host_server.getsockname()[1])
     finally:
         await bench.end()

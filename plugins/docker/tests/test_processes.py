@@ -1,4 +1,4 @@
-"""Processes of this machine, seen through /proc."""
+"""Finding host processes through /proc."""
 
 import shutil
 import subprocess
@@ -8,8 +8,8 @@ from subprocess import PIPE
 from diegod_docker.processes import find
 
 
-def test_a_name_that_the_kernel_cuts_within_a_letter_hides_no_process(tmp_path):
-    program = tmp_path / "abcdefghijklmné"  # 14 bytes, then one letter of two
+def test_process_is_found_if_its_name_is_truncated_mid_character(tmp_path):
+    program = tmp_path / "abcdefghijklmné"  # 14 bytes, then a two-byte character
     program.symlink_to(shutil.which("sh"))
     with subprocess.Popen([program, "-c", "echo; read a"], stdin=PIPE, stdout=PIPE) as child:
         child.stdout.readline()

@@ -1,4 +1,4 @@
-"""Which container reaches which, on two docker cells and one that prefers runc to docker."""
+"""Connectivity between containers, on two docker cells and one that prefers runc to docker."""
 
 import tempfile
 from contextlib import ExitStack
@@ -25,11 +25,11 @@ pytestmark = [pytest.mark.docker, pytest.mark.root, pytest.mark.cluster]
 
 
 @pytest.mark.timeout(600)
-def test_who_reaches_whom(tmp_path: Path, busybox: Path) -> None:
+def test_network_policies_hold_across_docker_and_runc_cells(tmp_path: Path, busybox: Path) -> None:
     with ExitStack() as stack:
         stack.callback(ready_program.close)
-        made = stack.enter_context(machines(3))
-        for machine in made:
+        hosts = stack.enter_context(machines(3))
+        for machine in hosts:
             engine = Dockerd(Path(tempfile.mkdtemp(prefix="diegod-docker-")), machine.pid)
             stack.callback(engine.remove)
             machine.run("sh", "-c", "echo 0 > /proc/sys/net/ipv4/ip_forward")
@@ -41,7 +41,7 @@ def test_who_reaches_whom(tmp_path: Path, busybox: Path) -> None:
             "backends.docker.preloaded": {"other": str(busybox)},
         }
         settings = {"cell-1": docker, "cell-2": docker, "cell-3": both, **LONG_LEASES}
-        site = stack.enter_context(site_on(new_terminal(tmp_path / "home"), made, settings))
+        site = stack.enter_context(site_on(new_terminal(tmp_path / "home"), hosts, settings))
         table = stack.enter_context(reachability_table(site))
         check_policies(table)
         _check_both_backends_of_one_cell(table)

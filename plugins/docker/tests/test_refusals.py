@@ -1,9 +1,9 @@
-"""What engines of several years say, and what a person is told."""
+"""Conversion of error messages from several Docker versions to messages for users."""
 
 import pytest
 from diegod.contracts.backend import BackendError, ProgramNotExecutable, ProgramNotFound
 
-from diegod_docker.refusals import explained, message_of
+from diegod_docker.refusals import error_message, explain_error
 
 _RUNC = "OCI runtime create failed: runc create failed: unable to start container process: "
 _CONNECTIVITY = "driver failed programming external connectivity on endpoint a (b): "
@@ -11,7 +11,7 @@ _IN_USE = "is already in use on this host"
 
 
 @pytest.mark.parametrize(
-    ("said", "kind", "told"),
+    ("docker_message", "kind", "expected"),
     [
         (
             f'{_RUNC}exec: "/bin/x": stat /bin/x: no such file or directory: unknown',
@@ -71,9 +71,11 @@ _IN_USE = "is already in use on this host"
         ),
     ],
 )
-def test_explained(said: str, kind: type[BackendError], told: str) -> None:
-    error = explained(said)
-    assert (type(error), str(error)) == (kind, told)
+def test_engine_error_is_converted_to_a_user_error(
+    docker_message: str, kind: type[BackendError], expected: str
+) -> None:
+    error = explain_error(docker_message)
+    assert (type(error), str(error)) == (kind, expected)
 
 
 @pytest.mark.parametrize(
@@ -84,5 +86,5 @@ def test_explained(said: str, kind: type[BackendError], told: str) -> None:
         (b"", "no reason given"),
     ],
 )
-def test_message_of(body: bytes, text: str) -> None:
-    assert message_of(body) == text
+def test_error_body_is_reduced_to_one_line(body: bytes, text: str) -> None:
+    assert error_message(body) == text

@@ -1,4 +1,4 @@
-"""dockerd goes away and comes back, under containers and agents that stay."""
+"""Restarts of dockerd while containers and agents keep running."""
 
 import os
 import signal
@@ -15,8 +15,9 @@ from plugins.docker.tests.dockerd import Dockerd
 
 pytestmark = [pytest.mark.docker, pytest.mark.root]
 
-_OBEDIENT = "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 0.05; done"
-#: It ends after SIGUSR1: Docker drops the output of a container that exits while dockerd is down.
+_EXITS_ON_TERM = "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 0.05; done"
+#: Exits only after SIGUSR1: Docker drops the output of a container that exits while dockerd is
+#: down.
 _COUNTS = """trap 'last=$((n+20))' USR1; n=0; last=9999
 while [ $n -lt $last ]; do n=$((n+1)); echo $n; sleep 0.1; done; echo $last; exit 7"""
 
@@ -41,29 +42,29 @@ async def bench(own_dockerd: Dockerd, tmp_path: Path, busybox: Path) -> AsyncIte
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
-async def test_a_container_that_dockerd_has_ended_did_not_end_by_itself(
+async def test_container_stopped_by_a_dockerd_restart_is_lost(
     own_dockerd: Dockerd, bench: Bench, number: signal.Signals
 ) -> None:
-    """Its program says 0 when it is told to end: that is no success."""
+    """The process exits with 0 on SIGTERM, which must not be reported as success."""
     own_dockerd.start()
     backend = await bench.agent()
     before = bench.spec("/bin/sh", "-c", "exit 5")
     assert (await bench.run(backend, before)).exit == Exit(5)
-    spec = bench.spec("/bin/sh", "-c", _OBEDIENT)
+    spec = bench.spec("/bin/sh", "-c", _EXITS_ON_TERM)
     await bench.start(backend, spec)
     await bench.wait_for_output(spec, b"up\n")
     own_dockerd.stop(number)
     own_dockerd.start()
     assert (await bench.in_time(backend.wait(spec.handle))).state is ContainerState.LOST
     assert output(spec) == b"up\nbye\n"
-    heir = await bench.agent()
-    assert (await bench.in_time(heir.wait(spec.handle))).state is ContainerState.LOST
-    assert (await bench.in_time(heir.wait(before.handle))).exit == Exit(5)
+    next_agent = await bench.agent()
+    assert (await bench.in_time(next_agent.wait(spec.handle))).state is ContainerState.LOST
+    assert (await bench.in_time(next_agent.wait(before.handle))).exit == Exit(5)
     after = bench.spec("/bin/sh", "-c", "exit 6")
     assert (await bench.run(backend, after)).exit == Exit(6)
 
 
-async def test_with_live_restore_containers_go_on_and_no_word_is_lost(
+async def test_live_restore_preserves_containers_and_their_output(
     own_dockerd: Dockerd, bench: Bench
 ) -> None:
     own_dockerd.start("--live-restore")

@@ -1,4 +1,4 @@
-"""Which domains a container tries for a short name."""
+"""The search domains that a container uses for short names."""
 
 import pytest
 
@@ -13,5 +13,5 @@ from diegod_docker.services import search_domains
         ("domain old\n\n# search no\nsearch\tlan internal corp\r\n", ["lan", "corp"]),
     ],
 )
-def test_services_come_before_the_hosts_domains(of_host, more):
+def test_service_zone_precedes_the_host_search_domains(of_host, more):
     assert search_domains(of_host) == ["internal", *more]
