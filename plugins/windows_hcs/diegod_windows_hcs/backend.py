@@ -29,14 +29,14 @@ from diegod.contracts.backend import (
 from diegod.contracts.exec import Usage
 from diegod_windows_hcs import documents, files, layers, mounts, networks
 from diegod_windows_hcs.dll import computecore, computenetwork, kernel, vmcompute
-from diegod_windows_hcs.exits import NUMBERS, SIGNALS, exit_of
+from diegod_windows_hcs.exits import NUMBERS, SIGNALS, exit_from_code
 from diegod_windows_hcs.index import Index, remove
-from diegod_windows_hcs.keeper import start as start_beside
+from diegod_windows_hcs.keeper import start as start_process
 from diegod_windows_hcs.launching import start_program
-from diegod_windows_hcs.records import NOBODY, HcsFiles, HcsRecord, ProgramCall
+from diegod_windows_hcs.records import CANCELLED, HcsFiles, HcsRecord, ProgramCall
 from diegod_windows_hcs.settings import HcsSettings
 from diegod_windows_hcs.threads import in_thread
-from diegod_windows_hcs.waiting import Patience, pause
+from diegod_windows_hcs.waiting import ThreadDeadline, pause
 
 CAPABILITIES = Capabilities(
     isolation="Windows Server containers: process isolation, one IP address each",
@@ -48,11 +48,11 @@ CAPABILITIES = Capabilities(
 )
 
 _HANDLE = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.-]{0,127}")
-_LOOK_EVERY_S = 0.02
+_POLL_EVERY_S = 0.02
 _OUTPUT_BYTES = 64 * 1024
-#: What a check has left running in the background may still say something.
-_LAST_WORDS_S = 0.5
-_KEEPER_LEAVES_S = 10.0
+#: How long to wait for further output from a command's background processes.
+_OUTPUT_DRAIN_S = 0.5
+_KEEPER_EXIT_S = 10.0
 
 T = TypeVar("T")
 
@@ -72,7 +72,7 @@ class HcsBackend:
     def capabilities(self) -> Capabilities:
         return CAPABILITIES
 
-    # --- the backend's own life ---
+    # --- backend lifecycle ---
 
     async def open(self) -> None:
         self._state_dir.mkdir(parents=True, exist_ok=True)
@@ -80,7 +80,7 @@ class HcsBackend:
         await in_thread(self._systems)
 
     async def close(self) -> None:
-        """Nothing is held: each call opens what it needs."""
+        """Do nothing: each call opens and closes its own handles."""
 
     async def rootfs_providers(self) -> Sequence[str]:
         return [f"preloaded:{name}" for name in sorted(self._settings.preloaded)]
@@ -98,20 +98,20 @@ class HcsBackend:
             await self.destroy(handle)
         shutil.rmtree(self._state_dir, ignore_errors=True)
 
-    async def _alone(self, handle: str, work: Callable[[], T]) -> T:
-        """Do it in a thread, while nobody else does anything with this container."""
+    async def _run_locked(self, handle: str, work: Callable[[], T]) -> T:
+        """Run `work` in a thread, while holding the container's host-wide lock."""
         if not _HANDLE.fullmatch(handle):
             raise BackendError(
                 f"invalid container handle {handle!r}: use [A-Za-z0-9_.-], at most 128 bytes"
             )
 
-        def alone() -> T:
-            with kernel.only_one(self._index.system_id(handle), 2 * self._timeout_s):
+        def locked() -> T:
+            with kernel.host_mutex(self._index.system_id(handle), 2 * self._timeout_s):
                 return work()
 
-        return await in_thread(alone)
+        return await in_thread(locked)
 
-    # --- a container's life ---
+    # --- container lifecycle ---
 
     async def prepare(self, spec: ContainerSpec) -> None:
         if spec.owner != self._owner:
@@ -122,102 +122,107 @@ class HcsBackend:
             )
         mounts.check(spec.options.mounts)
         chain = layers.chain(spec.rootfs, self._settings.preloaded)
-        await self._alone(spec.handle, partial(self._prepare, spec, chain))
+        await self._run_locked(spec.handle, partial(self._prepare, spec, chain))
 
     def _prepare(self, spec: ContainerSpec, chain: Sequence[Path]) -> None:
-        system_id, own = self._index.system_id(spec.handle), HcsFiles(spec.directory)
-        known = own.record
-        if known is not None and known.handle != spec.handle:  # of another case, say
+        system_id, hcs_files = self._index.system_id(spec.handle), HcsFiles(spec.directory)
+        known = hcs_files.record
+        # for example, it differs only in case
+        if known is not None and known.handle != spec.handle:
             raise BackendError(f"{spec.directory} belongs to container {known.handle}")
         if known is not None and (known.start_called or known.boot_id == self._boot_id):
             return
         self._index.add(spec.handle, spec.directory)
-        self._undo(system_id, own)  # of an agent that has died, or a host that was restarted
-        own.folder.mkdir(parents=True, exist_ok=True)
-        storage = vmcompute.mount(own.layer.absolute(), [each.absolute() for each in chain])
-        mounts.make_new(storage.volume, spec.options.mounts)
+        self._remove_resources(system_id, hcs_files)  # clean up after an agent crash or a reboot
+        hcs_files.hcs_dir.mkdir(parents=True, exist_ok=True)
+        storage = vmcompute.mount(hcs_files.layer.absolute(), [each.absolute() for each in chain])
+        mounts.create_volumes(storage.volume, spec.options.mounts)
         network = computenetwork.network(self._settings.network)
-        address = computenetwork.attach(system_id, network, spec.ports, own.write_network_ids)
+        address = computenetwork.attach(system_id, network, spec.ports, hcs_files.write_network_ids)
         layered = [list(layer) for layer in storage.layers]
-        own.save(HcsRecord(spec.handle, self._boot_id, storage.volume, layered, address))
+        hcs_files.save(HcsRecord(spec.handle, self._boot_id, storage.volume, layered, address))
 
-    def _undo(self, system_id: str, own: HcsFiles) -> None:
+    def _remove_resources(self, system_id: str, hcs_files: HcsFiles) -> None:
         computecore.terminate(system_id, self._timeout_s)
-        computenetwork.detach(_network_ids(system_id, own))
-        own.forget_network_ids()
-        vmcompute.remove(own.layer.absolute())
+        computenetwork.detach(_network_ids(system_id, hcs_files))
+        hcs_files.forget_network_ids()
+        vmcompute.remove(hcs_files.layer.absolute())
 
     async def create(self, spec: ContainerSpec) -> None:
-        await self._alone(spec.handle, partial(self._create, spec))
+        await self._run_locked(spec.handle, partial(self._create, spec))
 
     def _create(self, spec: ContainerSpec) -> None:
-        system_id, own = self._index.system_id(spec.handle), self._index.files(spec.handle)
-        record = own.record if own else None
-        if own is None or record is None:
+        system_id, hcs_files = self._index.system_id(spec.handle), self._index.files(spec.handle)
+        record = hcs_files.record if hcs_files else None
+        if hcs_files is None or record is None:
             raise BackendError(f"container {spec.handle} does not exist: prepare it first")
         if record.program is not None:
             return
         storage = documents.Storage(
             record.volume, [documents.Layer(*layer) for layer in record.layers]
         )
-        namespace = _network_ids(system_id, own).namespace
-        processors = os.cpu_count() or 1
-        document = documents.system(spec, self._index.owner, storage, namespace, processors)
+        namespace = _network_ids(system_id, hcs_files).namespace
+        cpu_count = os.cpu_count() or 1
+        document = documents.system(spec, self._index.owner, storage, namespace, cpu_count)
         computecore.create(system_id, document, self._timeout_s)
         program = ProgramCall(list(spec.argv), dict(spec.env), spec.working_dir, spec.user)
-        own.save(replace(record, program=program))
+        hcs_files.save(replace(record, program=program))
 
     async def start(self, handle: str) -> ContainerStatus:
-        pid = await self._alone(handle, partial(self._start, handle))
+        pid = await self._run_locked(handle, partial(self._start, handle))
         status = await self.inspect(handle)
         if status is None:
             raise BackendError(f"container {handle} was destroyed while it was starting")
         return replace(status, pid=pid) if status.state is ContainerState.RUNNING else status
 
     def _start(self, handle: str) -> int:
-        own = self._index.files(handle)
-        record = own.record if own else None
-        if own is None or record is None or record.program is None:
+        hcs_files = self._index.files(handle)
+        record = hcs_files.record if hcs_files else None
+        if hcs_files is None or record is None or record.program is None:
             raise BackendError(f"container {handle} has not been created")
         if record.start_called:
             raise BackendError(
                 f"container {handle} has already been started and cannot start twice"
             )
-        own.save(replace(record, start_called=True))
+        hcs_files.save(replace(record, start_called=True))
         system_id = self._index.system_id(handle)
-        return start_program(own.folder.parent, system_id, self._timeout_s)
+        return start_program(hcs_files.hcs_dir.parent, system_id, self._timeout_s)
 
     async def inspect(self, handle: str) -> ContainerStatus | None:
         if not _HANDLE.fullmatch(handle):
             return None
-        own = self._index.files(handle)
-        if own is None:
+        hcs_files = self._index.files(handle)
+        if hcs_files is None:
             return None
-        record = own.record
+        record = hcs_files.record
         known = ContainerStatus(handle, ContainerState.PREPARED)
         if record is None:
             return known
         known = replace(known, address=record.address)
         if not record.start_called:
             return known
-        status = _seen(own, known)
+        status = _known_status(hcs_files, known)
         if status is None:
-            status = await self._alone(handle, partial(self._settled, handle, own, known))
+            status = await self._run_locked(
+                handle, partial(self._resolve_start, handle, hcs_files, known)
+            )
         return status
 
-    def _settled(self, handle: str, own: HcsFiles, known: ContainerStatus) -> ContainerStatus:
-        """Of a start that nobody has seen the end of. What has not begun by now never will."""
-        if own.claim_start(NOBODY) != NOBODY:
-            deadline = Patience(self._timeout_s)
+    def _resolve_start(
+        self, handle: str, hcs_files: HcsFiles, known: ContainerStatus
+    ) -> ContainerStatus:
+        """Determine the outcome of an unconfirmed start, and cancel it if it is unclaimed."""
+        if hcs_files.claim_start(CANCELLED) != CANCELLED:
+            deadline = ThreadDeadline(self._timeout_s)
             while not deadline.is_over:
-                if status := _seen(own, known):
+                if status := _known_status(hcs_files, known):
                     return status
-                if not _keeper_runs(own):
+                if not _keeper_runs(hcs_files):
                     break
-                pause(_LOOK_EVERY_S)
-        if status := _seen(own, known):
+                pause(_POLL_EVERY_S)
+        if status := _known_status(hcs_files, known):
             return status
-        # A program without its keeper speaks to nobody, and nobody would know how it ends.
+        # Without its keeper, the process's output and exit status would be lost.
         computecore.terminate(self._index.system_id(handle), self._timeout_s)
         return replace(known, state=ContainerState.LOST)
 
@@ -228,22 +233,22 @@ class HcsBackend:
                 return ContainerStatus(handle, ContainerState.LOST)
             if status.state in (ContainerState.EXITED, ContainerState.LOST):
                 return status
-            own = self._index.files(handle)
-            keeper = _keeper(own) if own else None
+            hcs_files = self._index.files(handle)
+            keeper = _keeper(hcs_files) if hcs_files else None
             if status.state is ContainerState.RUNNING and keeper is not None:
-                await _gone(keeper)
+                await _wait_for_exit(keeper)
             else:
-                await asyncio.sleep(_LOOK_EVERY_S)
+                await asyncio.sleep(_POLL_EVERY_S)
 
     async def signal(self, handle: str, signal: str) -> None:
         name = signal.upper().removeprefix("SIG")
         if name not in NUMBERS:
             raise BackendError(f"signal {signal} is not supported on Windows")
         status = await self.inspect(handle)
-        own = self._index.files(handle)
-        if status is None or own is None or status.state is not ContainerState.RUNNING:
+        hcs_files = self._index.files(handle)
+        if status is None or hcs_files is None or status.state is not ContainerState.RUNNING:
             return
-        own.write_signal(name)
+        hcs_files.write_signal(name)
         system_id, pid = self._index.system_id(handle), status.pid
         if name == "KILL":
             await in_thread(partial(computecore.kill, system_id, pid, self._timeout_s))
@@ -254,64 +259,64 @@ class HcsBackend:
 
     async def destroy(self, handle: str) -> None:
         if _HANDLE.fullmatch(handle):
-            await self._alone(handle, partial(self._destroy, handle))
+            await self._run_locked(handle, partial(self._destroy, handle))
 
     def _destroy(self, handle: str) -> None:
-        system_id, own = self._index.system_id(handle), self._index.files(handle)
-        if own is None:
+        system_id, hcs_files = self._index.system_id(handle), self._index.files(handle)
+        if hcs_files is None:
             computecore.terminate(system_id, self._timeout_s)
             return
-        own.claim_start(NOBODY)
+        hcs_files.claim_start(CANCELLED)
         computecore.terminate(system_id, self._timeout_s)
-        keeper = _keeper(own)
-        if keeper is not None and not keeper.ended(_KEEPER_LEAVES_S):
+        keeper = _keeper(hcs_files)
+        if keeper is not None and not keeper.wait_exited(_KEEPER_EXIT_S):
             keeper.kill()
-            keeper.ended(_KEEPER_LEAVES_S)
-        self._undo(system_id, own)
-        remove(own)
+            keeper.wait_exited(_KEEPER_EXIT_S)
+        self._remove_resources(system_id, hcs_files)
+        remove(hcs_files)
         self._index.remove(handle)
 
-    # --- looking into it ---
+    # --- access to a container ---
 
     async def exec(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], timeout_s: float
     ) -> ExecResult:
         status = await self.inspect(handle)
-        own = self._index.files(handle)
-        record = own.record if own else None
+        hcs_files = self._index.files(handle)
+        record = hcs_files.record if hcs_files else None
         if record is None or record.program is None or status is None:
             raise BackendError(f"container {handle} does not exist")
         if status.state is not ContainerState.RUNNING:
             raise BackendError(f"container {handle} is not running")
-        beside = replace(record.program, argv=list(argv), env={**record.program.env, **env})
-        return await in_thread(partial(self._exec, handle, beside, timeout_s))
+        call = replace(record.program, argv=list(argv), env={**record.program.env, **env})
+        return await in_thread(partial(self._exec, handle, call, timeout_s))
 
-    def _exec(self, handle: str, beside: ProgramCall, timeout_s: float) -> ExecResult:
-        program = start_beside(self._index.system_id(handle), beside, self._timeout_s)
-        said = bytearray()
+    def _exec(self, handle: str, call: ProgramCall, timeout_s: float) -> ExecResult:
+        program = start_process(self._index.system_id(handle), call, self._timeout_s)
+        output = bytearray()
         pipes = (program.stdout, program.stderr)
 
-        def keep(data: bytes) -> None:
-            said.extend(data[: max(0, _OUTPUT_BYTES - len(said))])
+        def append(data: bytes) -> None:
+            output.extend(data[: max(0, _OUTPUT_BYTES - len(output))])
 
-        readers = [computecore.collect(pipe, keep) for pipe in pipes]
+        readers = [computecore.collect(pipe, append) for pipe in pipes]
         try:
             code = program.exit_code(timeout_s)
             if code is None:
                 program.kill()
-                raise TimeoutError(f"{beside.argv[0]} timed out after {timeout_s:g} s")
+                raise TimeoutError(f"{call.argv[0]} timed out after {timeout_s:g} s")
             for reader in readers:
-                reader.join(_LAST_WORDS_S)
+                reader.join(_OUTPUT_DRAIN_S)
         finally:
             for pipe, reader in zip(pipes, readers, strict=True):
                 pipe.finish()
                 reader.join()
             program.close()
-        return ExecResult(exit_of(code).status, bytes(said))
+        return ExecResult(exit_from_code(code).status, bytes(output))
 
     async def read_file(self, handle: str, path: str, bytes_max: int) -> bytes | None:
-        own = self._index.files(handle) if _HANDLE.fullmatch(handle) else None
-        record = own.record if own else None
+        hcs_files = self._index.files(handle) if _HANDLE.fullmatch(handle) else None
+        record = hcs_files.record if hcs_files else None
         if record is None:
             raise BackendError(f"cannot read {path}: container {handle} does not exist")
         try:
@@ -329,54 +334,56 @@ class HcsBackend:
         for handle in running:
             system_id = self._index.system_id(handle)
             try:
-                told = computecore.properties(system_id, documents.USAGE_QUERY, self._timeout_s)
-            except BackendError:  # it has just ended
+                properties_document = computecore.properties(
+                    system_id, documents.USAGE_QUERY, self._timeout_s
+                )
+            except BackendError:  # the container has just exited
                 continue
-            found[handle] = documents.usage(told)
+            found[handle] = documents.usage(properties_document)
         return found
 
 
-def _network_ids(system_id: str, own: HcsFiles) -> networks.NetworkIds:
-    """The recorded GUIDs, or else those that were requested."""
-    recorded = own.network_ids
-    return networks.NetworkIds(*recorded) if recorded else networks.ids_of(system_id)
+def _network_ids(system_id: str, hcs_files: HcsFiles) -> networks.NetworkIds:
+    """Return the recorded GUIDs, or else those that were requested."""
+    recorded = hcs_files.network_ids
+    return networks.NetworkIds(*recorded) if recorded else networks.requested_ids(system_id)
 
 
-def _seen(own: HcsFiles, known: ContainerStatus) -> ContainerStatus | None:
-    """What is sure about a program whose start was asked for. None: nothing is."""
-    runs = _keeper_runs(own)
-    ended = own.exit  # read last: it may have been written since
+def _known_status(hcs_files: HcsFiles, known: ContainerStatus) -> ContainerStatus | None:
+    """Return a container's status after `start` was called, or None if it is unknown."""
+    runs = _keeper_runs(hcs_files)
+    ended = hcs_files.exit  # read last: it may have been written since
     if ended is not None:
         return replace(known, state=ContainerState.EXITED, exit=Exit(**ended))
-    if own.is_refused:
+    if hcs_files.has_start_error:
         return known
-    pid = own.pid
+    pid = hcs_files.pid
     if runs and pid:
         return replace(known, state=ContainerState.RUNNING, pid=pid)
     return None
 
 
-def _keeper(own: HcsFiles) -> kernel.WindowsProcess | None:
-    starter = own.starter
-    if starter in ("", NOBODY):
+def _keeper(hcs_files: HcsFiles) -> kernel.WindowsProcess | None:
+    starter = hcs_files.starter
+    if starter in ("", CANCELLED):
         return None
     return kernel.WindowsProcess(*map(int, starter.split()))
 
 
-def _keeper_runs(own: HcsFiles) -> bool:
-    keeper = _keeper(own)
+def _keeper_runs(hcs_files: HcsFiles) -> bool:
+    keeper = _keeper(hcs_files)
     return keeper is not None and keeper.runs()
 
 
-async def _gone(process: kernel.WindowsProcess) -> None:
+async def _wait_for_exit(process: kernel.WindowsProcess) -> None:
     loop, gone = asyncio.get_running_loop(), asyncio.Event()
 
-    def tell() -> None:
+    def notify() -> None:
         if not loop.is_closed():
             loop.call_soon_threadsafe(gone.set)
 
-    undo = process.when_gone(tell)
+    unregister = process.on_exit(notify)
     try:
         await gone.wait()
     finally:
-        undo()
+        unregister()

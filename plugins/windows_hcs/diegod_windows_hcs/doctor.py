@@ -18,9 +18,9 @@ _STEPS = (
 
 
 def problems() -> Sequence[Finding]:
-    """The first that is found: with each of them the next can't be seen."""
+    """Return only the first problem, because each one hides the later ones."""
     try:
-        _ask_services()
+        _probe_services()
     except BackendError as error:
         return [Finding(str(error), "this host cannot run Windows containers", _STEPS)]
     windows: Any = ctypes
@@ -35,8 +35,8 @@ def problems() -> Sequence[Finding]:
     return []
 
 
-def _ask_services() -> None:
-    """Loads every DLL, and has each service answer once."""
+def _probe_services() -> None:
+    """Load every DLL, and send one request to each service."""
     from diegod_windows_hcs.dll import computecore, computenetwork, vmcompute  # noqa: F401
     from diegod_windows_hcs.settings import HcsSettings
 

@@ -14,30 +14,30 @@ from diegod_windows_hcs.paths import in_container
 
 Document = dict[str, Any]
 
-#: Of Windows Server 2019, and taken by all that came after.
+#: The version of Windows Server 2019, which all later releases accept.
 SCHEMA_VERSION = {"Major": 2, "Minor": 1}
-#: A processor's cycles, and a container's weight, are counted in ten thousandths.
-_WHOLE = 10_000
+#: CPU limits and weights are expressed in ten-thousandths.
+_SCALE = 10_000
 
 
 class Layer(NamedTuple):
-    """A read-only folder of an image."""
+    """A read-only directory of an image."""
 
     id: str
     path: str
 
 
 class Storage(NamedTuple):
-    """What a container's drive is made of."""
+    """The layers of a container's drive."""
 
-    volume: str  # where its own, writable layer is mounted
+    volume: str  # the mount path of its writable layer
     layers: Sequence[Layer]  # the topmost first
 
 
 def system(
-    spec: ContainerSpec, owner: str, storage: Storage, namespace: str, processors: int
+    spec: ContainerSpec, owner: str, storage: Storage, namespace: str, cpu_count: int
 ) -> Document:
-    """A container, with no program yet. It lives on when whoever made it is gone."""
+    """Return the document for a container without processes. It outlives its creator."""
     container: Document = {
         "GuestOs": {"HostName": spec.hostname},
         "Storage": {
@@ -45,7 +45,7 @@ def system(
             "Path": storage.volume,
         },
         "Memory": {"SizeInMB": spec.limits.memory_mb},
-        "Processor": _processor(spec, processors),
+        "Processor": _processor(spec, cpu_count),
         "Networking": {"Namespace": namespace},
     }
     if spec.options.mounts:
@@ -65,15 +65,15 @@ def system(
     }
 
 
-def _processor(spec: ContainerSpec, processors: int) -> Document:
-    """A share or a limit: the service takes only one of them."""
-    if spec.options.cpu_percent:  # ours is of one processor, that of Windows of all
-        return {"Maximum": min(_WHOLE, max(1, spec.options.cpu_percent * 100 // processors))}
-    return {"Weight": spec.limits.cpu_weight * _WHOLE // 100}
+def _processor(spec: ContainerSpec, cpu_count: int) -> Document:
+    """Return a CPU limit or a CPU weight: the service accepts only one of them."""
+    if spec.options.cpu_percent:  # relative to one CPU; Windows' limit is relative to all
+        return {"Maximum": min(_SCALE, max(1, spec.options.cpu_percent * 100 // cpu_count))}
+    return {"Weight": spec.limits.cpu_weight * _SCALE // 100}
 
 
 def process(argv: Sequence[str], env: Mapping[str, str], working_dir: str, user: str) -> Document:
-    """A program in a container, whose output we read."""
+    """Return the document for a process in a container, with pipes for its output."""
     document: Document = {
         "CommandLine": subprocess.list2cmdline(argv),
         "WorkingDirectory": in_container(working_dir),
@@ -86,12 +86,12 @@ def process(argv: Sequence[str], env: Mapping[str, str], working_dir: str, user:
 
 
 def _environment(env: Mapping[str, str]) -> dict[str, str]:
-    """The PATH that stands for none is Linux's: without it the container's own counts."""
+    """Omit the default PATH, which is for Linux, so that the container's own PATH applies."""
     return {name: value for name, value in env.items() if (name, value) != ("PATH", DEFAULT_PATH)}
 
 
 def owned_by(owner: str) -> Document:
-    """Asks for the containers of one owner."""
+    """Return the query for the containers of one owner."""
     return {"Owners": [owner]}
 
 
@@ -103,7 +103,7 @@ def signal(name: str) -> Document:
     return {"Signal": name}
 
 
-#: Asks for what a container uses.
+#: The query for a container's resource usage.
 USAGE_QUERY: Document = {"PropertyTypes": ["Statistics", "ProcessList"]}
 
 

@@ -10,11 +10,11 @@ from pathlib import Path
 
 from diegod_windows_hcs.paths import below_root
 
-_MOUNT_POINT = 0xA0000003  # IO_REPARSE_TAG_MOUNT_POINT: a junction, which is no symbolic link
+_MOUNT_POINT = 0xA0000003  # IO_REPARSE_TAG_MOUNT_POINT: a junction, which is not a symbolic link
 
 
 def read_beginning(volume: str, path: str, bytes_max: int) -> bytes | None:
-    """None: there is no regular file. OSError: it could not be read."""
+    """Return the start of a regular file, or None if there is none. Raise OSError on failure."""
     steps = below_root(path)
     if steps is None:
         return None
@@ -31,5 +31,6 @@ def read_beginning(volume: str, path: str, bytes_max: int) -> bytes | None:
     if not stat.S_ISREG(found.st_mode):
         return None
     with at.open("rb") as file:
-        opened = os.fstat(file.fileno())  # a link may have come since: what is open can't change
+        # Check the open file, because a link may have been created since the checks above.
+        opened = os.fstat(file.fileno())
         return file.read(bytes_max) if opened.st_dev == drive else None

@@ -12,21 +12,21 @@ from diegod_windows_hcs.records import HcsFiles, read, write
 from diegod_windows_hcs.waiting import pause
 
 _DIGEST_CHARS = 12
-#: What somebody still has open can't be removed on Windows.
+#: Removal is retried, because Windows cannot remove a file that is still open.
 _TRIES, _PAUSE_S = 100, 0.01
 
 
 class Index:
-    """Which containers there are, by handle. Windows takes `a` and `A` for one file name."""
+    """The cell's containers, by handle. Names include a digest, because Windows ignores case."""
 
     def __init__(self, state_dir: Path, owner: Owner) -> None:
-        self._folder = state_dir / "containers"
+        self._directory = state_dir / "containers"
         self._owner = owner
 
     def system_id(self, handle: str) -> str:
-        """What the container is called on this host, where others have containers, too."""
-        whole = f"{self._owner.cluster_id}\0{self._owner.cell_id}\0{handle}".encode()
-        return f"{handle}.{hashlib.sha256(whole).hexdigest()[:_DIGEST_CHARS]}"
+        """Return the container's ID on this host, which is unique across owners."""
+        key = f"{self._owner.cluster_id}\0{self._owner.cell_id}\0{handle}".encode()
+        return f"{handle}.{hashlib.sha256(key).hexdigest()[:_DIGEST_CHARS]}"
 
     @staticmethod
     def handle(system_id: str) -> str:
@@ -34,39 +34,39 @@ class Index:
 
     @property
     def owner(self) -> str:
-        """What Windows is told of whose containers these are."""
-        whole = f"{self._owner.cluster_id}\0{self._owner.cell_id}".encode()
-        return f"diegod-{hashlib.sha256(whole).hexdigest()[:_DIGEST_CHARS]}"
+        """The owner name that is given to Windows for this cell's containers."""
+        key = f"{self._owner.cluster_id}\0{self._owner.cell_id}".encode()
+        return f"diegod-{hashlib.sha256(key).hexdigest()[:_DIGEST_CHARS]}"
 
     def add(self, handle: str, directory: Path) -> None:
-        self._folder.mkdir(parents=True, exist_ok=True)
+        self._directory.mkdir(parents=True, exist_ok=True)
         where = str(directory.absolute())
         write(self._path(handle), {"handle": handle, "directory": where})
 
     def files(self, handle: str) -> HcsFiles | None:
-        """None: there is no such container."""
-        told = read(self._path(handle))
-        return HcsFiles(Path(told["directory"])) if told else None
+        """Return a container's files, or None if it does not exist."""
+        entry = read(self._path(handle))
+        return HcsFiles(Path(entry["directory"])) if entry else None
 
     def handles(self) -> list[str]:
-        entries = (read(path) for path in self._folder.glob("*.json"))
+        entries = (read(path) for path in self._directory.glob("*.json"))
         return sorted(entry["handle"] for entry in entries if entry)
 
     def remove(self, handle: str) -> None:
         _unlink(self._path(handle))
 
     def _path(self, handle: str) -> Path:
-        return self._folder / f"{self.system_id(handle)}.json"
+        return self._directory / f"{self.system_id(handle)}.json"
 
 
-def remove(own: HcsFiles) -> None:
-    """Everything of a container but its log, which is the cell's."""
+def remove(hcs_files: HcsFiles) -> None:
+    """Remove all of a container's files except the log, which the cell manages."""
     for _ in range(_TRIES):
-        shutil.rmtree(own.folder, ignore_errors=True)
-        if not own.folder.exists():
+        shutil.rmtree(hcs_files.hcs_dir, ignore_errors=True)
+        if not hcs_files.hcs_dir.exists():
             return
         pause(_PAUSE_S)
-    raise BackendError(f"cannot remove {own.folder}: it is still in use")
+    raise BackendError(f"cannot remove {hcs_files.hcs_dir}: it is still in use")
 
 
 def _unlink(path: Path) -> None:

@@ -22,22 +22,22 @@ from diegod_windows_hcs.dll import computecore, kernel
 from diegod_windows_hcs.output import Log
 from diegod_windows_hcs.paths import in_container
 from diegod_windows_hcs.records import HcsFiles, ProgramCall
-from diegod_windows_hcs.results import UNKNOWN, HostServiceError, refusal
+from diegod_windows_hcs.results import UNKNOWN, HostServiceError, start_error
 
 
 class StartUnknownError(Exception):
-    """The program may have run, and nobody knows. A BackendError would say that it has not."""
+    """It is unknown whether the process has run. A BackendError would mean that it has not."""
 
 
-#: By the names that are told to the agent.
+#: The exception for each fault name that is sent to the agent.
 FAULTS: Mapping[str, type[Exception]] = {
     "not found": ProgramNotFound,
     "not executable": ProgramNotExecutable,
     "not run": BackendError,
     "unknown": StartUnknownError,
 }
-#: For what a program has left in its pipes, and for what others that it started still say.
-_LAST_WORDS_S = 1.0
+#: How long to wait for the remaining output of the process and its children.
+_OUTPUT_DRAIN_S = 1.0
 
 
 def main() -> None:
@@ -47,42 +47,43 @@ def main() -> None:
     assert this is not None
     who = f"{this.pid} {this.started}"
     if files.claim_start(who) != who:
-        _tell(
+        _report(
             {"why": "another agent has cancelled the start of this container", "fault": "not run"}
         )
         return
-    sys.stderr = (files.folder / "keeper.log").open("w", encoding="utf-8")  # now it is ours
+    # safe once the start is claimed
+    sys.stderr = (files.hcs_dir / "keeper.log").open("w", encoding="utf-8")
     record = files.record
     if record is None or record.program is None:
-        return  # destroyed meanwhile
+        return  # destroyed in the meantime
     log = Log(directory / LOG_FILE)
     try:
         program = start(system_id, record.program, timeout_s)
     except BackendError as error:
         if isinstance(error, HostServiceError) and error.code in UNKNOWN:
-            with suppress(BackendError):  # whoever looks at the container does it again
+            with suppress(BackendError):  # the next `inspect` retries
                 computecore.terminate(system_id, timeout_s)
-            _tell({"why": str(error), "fault": "unknown"})
+            _report({"why": str(error), "fault": "unknown"})
         else:
-            files.write_refusal(str(error))
-            _tell({"why": str(error), "fault": _fault(error)})
+            files.write_start_error(str(error))
+            _report({"why": str(error), "fault": _fault(error)})
         return
     files.write_pid(program.pid)
-    _tell({"pid": program.pid})
-    _keep(program, log, system_id, files, timeout_s)
+    _report({"pid": program.pid})
+    _monitor(program, log, system_id, files, timeout_s)
 
 
 def start(system_id: str, program: ProgramCall, timeout_s: float) -> computecore.RunningProgram:
-    """Raises BackendError with what is wrong with the program, if it is the program's fault."""
+    """Start a process. On failure, raise a BackendError that names the cause."""
     document = documents.process(program.argv, program.env, program.working_dir, program.user)
     try:
         return computecore.run(system_id, document, timeout_s)
     except HostServiceError as error:
-        folder = in_container(program.working_dir)
-        raise refusal(error, program.argv[0], program.user, folder) from None
+        working_dir = in_container(program.working_dir)
+        raise start_error(error, program.argv[0], program.user, working_dir) from None
 
 
-def _keep(
+def _monitor(
     program: computecore.RunningProgram,
     log: Log,
     system_id: str,
@@ -96,23 +97,23 @@ def _keep(
     code = program.exit_code()
     assert code is not None
     for reader in readers:
-        reader.join(_LAST_WORDS_S)
-    computecore.terminate(system_id, timeout_s)  # with its program a container ends
+        reader.join(_OUTPUT_DRAIN_S)
+    computecore.terminate(system_id, timeout_s)  # a container stops when its main process exits
     for pipe, reader in zip((program.stdout, program.stderr), readers, strict=True):
-        reader.join(_LAST_WORDS_S)
+        reader.join(_OUTPUT_DRAIN_S)
         pipe.finish()
         reader.join()
     log.close()
-    with suppress(FileNotFoundError):  # destroyed meanwhile
-        files.write_exit(exits.exit_of(code, files.signal).status)
+    with suppress(FileNotFoundError):  # destroyed in the meantime
+        files.write_exit(exits.exit_from_code(code, files.signal).status)
 
 
 def _fault(error: BackendError) -> str:
     return next(name for name, kind in FAULTS.items() if isinstance(error, kind))
 
 
-def _tell(answer: Mapping[str, object]) -> None:
-    """To an agent that may have died, and that has nothing more to hear from us."""
+def _report(answer: Mapping[str, object]) -> None:
+    """Send the keeper's only message and close stdout. The agent may have died."""
     with suppress(OSError):
         print(json.dumps(answer), flush=True)
     with suppress(OSError):

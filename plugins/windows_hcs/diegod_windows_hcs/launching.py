@@ -10,29 +10,31 @@ import diegod
 import diegod_windows_hcs
 from diegod.contracts.backend import BackendError
 from diegod_windows_hcs.keeper import FAULTS, StartUnknownError
-from diegod_windows_hcs.records import NOBODY, HcsFiles
+from diegod_windows_hcs.records import CANCELLED, HcsFiles
 
-#: Without a console of ours, and out of whatever job a service manager has put the agent in: that
-#: ends with the agent. Not every job lets go.
+#: Start without a console, and outside the agent's job object, which a service manager may
+#: terminate with the agent. Some jobs do not allow a breakaway.
 _NO_WINDOW, _BREAKAWAY = 0x08000000, 0x01000000
-#: What Windows itself needs in an environment; a keeper gets no more of the agent's.
+#: The variables that Windows itself needs. A keeper inherits no others.
 _KEPT = ("SYSTEMROOT", "SYSTEMDRIVE", "TEMP", "TMP", "PATH")
 
 
 def start_program(directory: Path, system_id: str, timeout_s: float) -> int:
-    """Have a keeper start a container's program; returns its pid. Raises what is wrong with it,
-    or StartUnknownError."""
+    """Start a keeper, and return the pid of the container process that it starts.
+
+    Raise BackendError if the process did not start, or StartUnknownError if that is unknown.
+    """
     argv = [sys.executable, "-P", "-S", "-X", "utf8", "-m", "diegod_windows_hcs.keeper"]
     argv += [str(directory.absolute()), system_id, str(timeout_s)]
-    keeper = _launched(argv)
+    keeper = _launch(argv)
     assert keeper.stdout is not None
-    with keeper.stdout as said:
-        line = said.readline()
-        if not line.startswith(b"{"):  # no answer but its last words
-            words = (line + said.read()).decode(errors="replace").strip().splitlines()
-            last = (words or ["no message"])[-1]
-            has_begun = HcsFiles(directory).claim_start(NOBODY) != NOBODY
-            kind = StartUnknownError if has_begun else BackendError
+    with keeper.stdout as output:
+        line = output.readline()
+        if not line.startswith(b"{"):  # not a reply, but the keeper's error output
+            lines = (line + output.read()).decode(errors="replace").strip().splitlines()
+            last = (lines or ["no message"])[-1]
+            was_claimed = HcsFiles(directory).claim_start(CANCELLED) != CANCELLED
+            kind = StartUnknownError if was_claimed else BackendError
             raise kind(f"the monitor process of container {system_id} exited: {last}")
     answer = json.loads(line)
     if "pid" in answer:
@@ -40,7 +42,7 @@ def start_program(directory: Path, system_id: str, timeout_s: float) -> int:
     raise FAULTS[answer["fault"]](answer["why"])
 
 
-def _launched(argv: list[str]) -> "subprocess.Popen[bytes]":
+def _launch(argv: list[str]) -> "subprocess.Popen[bytes]":
     for flags in (_NO_WINDOW | _BREAKAWAY, _NO_WINDOW):
         try:
             return subprocess.Popen(
@@ -57,7 +59,7 @@ def _launched(argv: list[str]) -> "subprocess.Popen[bytes]":
 
 
 def _environment() -> dict[str, str]:
-    """With the way to our own code: a keeper needs no other package, and -S looks for none."""
+    """Return a keeper's environment. It runs with -S, so PYTHONPATH names diegod's packages."""
     homes = [Path(package.__file__ or "").parent.parent for package in (diegod, diegod_windows_hcs)]
     kept = {name: os.environ[name] for name in _KEPT if name in os.environ}
     return {**kept, "PYTHONPATH": os.pathsep.join(map(str, homes))}

@@ -15,7 +15,7 @@ _CHAIN = "layerchain.json"
 
 
 def chain(rootfs: str, preloaded: Mapping[str, str]) -> list[Path]:
-    """The folders of a root file system, the topmost first."""
+    """Return the layer directories of a root file system, topmost first."""
     kind, _, name = rootfs.partition(":")
     if kind != "preloaded" or name not in preloaded:
         known = ", ".join(f"preloaded:{name}" for name in sorted(preloaded)) or "none"
@@ -23,22 +23,22 @@ def chain(rootfs: str, preloaded: Mapping[str, str]) -> list[Path]:
     top = Path(preloaded[name])
     if not top.is_dir():
         raise RootfsNotFound(f"rootfs {rootfs}: directory {top} does not exist")
-    folders = [top, *_below(top)]
-    for folder in folders:
-        if not folder.is_dir():
-            raise RootfsNotFound(f"rootfs {rootfs}: its layer {folder} is missing")
-    return folders
+    directories = [top, *_lower_layers(top)]
+    for directory in directories:
+        if not directory.is_dir():
+            raise RootfsNotFound(f"rootfs {rootfs}: its layer {directory} is missing")
+    return directories
 
 
-def _below(top: Path) -> list[Path]:
+def _lower_layers(top: Path) -> list[Path]:
     try:
-        told = json.loads((top / _CHAIN).read_text(encoding="utf-8"))
+        paths = json.loads((top / _CHAIN).read_text(encoding="utf-8"))
     except FileNotFoundError:
         return []
     except ValueError as error:
         raise BackendError(f"{top / _CHAIN} is damaged: {error}") from None
-    if told is None:  # as Docker writes of a base layer
+    if paths is None:  # Docker writes null for a base layer
         return []
-    if not isinstance(told, list) or not all(isinstance(path, str) for path in told):
+    if not isinstance(paths, list) or not all(isinstance(path, str) for path in paths):
         raise BackendError(f"{top / _CHAIN} must be a list of directories")
-    return [Path(path) for path in told]
+    return [Path(path) for path in paths]

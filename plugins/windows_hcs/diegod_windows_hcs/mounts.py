@@ -9,7 +9,7 @@ from diegod_windows_hcs.paths import below_root
 
 
 def check(mounts: Sequence[Mount]) -> None:
-    """Raises BackendError for what Windows can't map."""
+    """Raise BackendError for a mount that Windows does not support."""
     for mount in mounts:
         if mount.source is None:
             raise BackendError(f"{mount.path}: Windows containers do not support tmpfs mounts")
@@ -17,17 +17,17 @@ def check(mounts: Sequence[Mount]) -> None:
             raise BackendError(f"{mount.path} is not a directory below C:\\ in the container")
 
 
-def make_new(volume: str, mounts: Sequence[Mount]) -> None:
-    """Make the sources that are not there yet, whole or not at all, with what the image has."""
+def create_volumes(volume: str, mounts: Sequence[Mount]) -> None:
+    """Atomically create each new volume that is missing, filled with the image's files."""
     for mount in mounts:
         source = mount.source
         if source is None or not mount.is_new or source.exists():
             continue
-        aside = source.with_name(source.name + ".new")
-        shutil.rmtree(aside, ignore_errors=True)
+        temporary = source.with_name(source.name + ".new")
+        shutil.rmtree(temporary, ignore_errors=True)
         in_image = Path(volume, *(below_root(mount.path) or ()))
         if in_image.is_dir():
-            shutil.copytree(in_image, aside, symlinks=True)
+            shutil.copytree(in_image, temporary, symlinks=True)
         else:
-            aside.mkdir(parents=True)
-        aside.rename(source)
+            temporary.mkdir(parents=True)
+        temporary.rename(source)

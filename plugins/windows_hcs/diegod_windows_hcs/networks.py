@@ -24,18 +24,18 @@ class NetworkIds(NamedTuple):
     endpoint: str
 
 
-def ids_of(system_id: str) -> NetworkIds:
+def requested_ids(system_id: str) -> NetworkIds:
     return NetworkIds(_guid(f"namespace {system_id}"), _guid(f"endpoint {system_id}"))
 
 
 def _guid(name: str) -> str:
-    """The same for the same name."""
+    """Return a GUID that is derived deterministically from a name."""
     digits = hashlib.sha256(f"diegod {name}".encode()).hexdigest()
     return "-".join((digits[:8], digits[8:12], digits[12:16], digits[16:20], digits[20:32]))
 
 
 def query(**wanted: str) -> Document:
-    """Asks for all, or for those with these values."""
+    """Return a query for all objects, or for those with these values."""
     return {"SchemaVersion": _VERSION, "Flags": 0, "Filter": json.dumps(wanted) if wanted else ""}
 
 
@@ -63,7 +63,7 @@ def endpoint(system_id: str, network: str, ports: Sequence[PortSpec]) -> Documen
 
 
 def joining(endpoint_id: str) -> Document:
-    """Puts an endpoint into a namespace."""
+    """Return the request that adds an endpoint to a namespace."""
     return {
         "ResourceType": "Endpoint",
         "RequestType": "Add",
@@ -72,11 +72,11 @@ def joining(endpoint_id: str) -> Document:
 
 
 def reported_id(properties: Mapping[str, Any], requested: str) -> str:
-    """The GUID of a namespace or an endpoint."""
+    """Return the GUID that Windows reports for a namespace or endpoint, or the requested one."""
     return str(properties.get("ID") or requested).strip("{}").lower()
 
 
 def address(properties: Mapping[str, Any]) -> str:
-    """Of an endpoint; "" when it has none."""
+    """Return an endpoint's IP address, or "" if it has none."""
     found = properties.get("IpConfigurations") or [{}]
     return str(found[0].get("IpAddress", ""))

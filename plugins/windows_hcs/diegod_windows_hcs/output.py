@@ -7,20 +7,20 @@ from pathlib import Path
 from diegod.contracts.log_format import encode, timestamp
 from diegod_windows_hcs.waiting import clock
 
-_AS_IT_IS = getattr(os, "O_BINARY", 0)  # Windows would write other line ends
+_BINARY = getattr(os, "O_BINARY", 0)  # otherwise Windows would translate line endings
 
 
 class Log:
-    """One container's; the only writer of it. Its two streams come from two threads."""
+    """The only writer of one container's log. Two threads call it, one per stream."""
 
     def __init__(self, path: Path) -> None:
-        flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | _AS_IT_IS
+        flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | _BINARY
         self._descriptor = os.open(path, flags, 0o640)
         self._lock = threading.Lock()
         self._latest = 0.0
 
     def write(self, stream: str, data: bytes) -> None:
-        """Times never go back, whatever somebody does to the host's clock."""
+        """Append output. Timestamps never decrease, even if the host's clock is changed."""
         with self._lock:
             self._latest = max(self._latest, clock.wall())
             records = encode(timestamp(self._latest), stream, data)

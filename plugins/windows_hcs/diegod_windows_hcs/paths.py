@@ -9,13 +9,13 @@ _DRIVE = "C:"
 
 
 def in_container(path: str) -> str:
-    r"""An absolute path as Windows writes it; "" and "/" are `C:\`."""
+    """Return the absolute Windows path. "" and "/" become the root of drive C."""
     windows = PureWindowsPath(path or "/")
     return str(windows if windows.drive else PureWindowsPath(_DRIVE + "\\", windows))
 
 
 def below_root(path: str) -> tuple[str, ...] | None:
-    """The steps from the root of the container's drive to a file; None: it can't lie there."""
+    """Return a path's components below the root of drive C, or None if it is not below it."""
     windows = PureWindowsPath(in_container(path))
     steps: list[str] = []
     for step in windows.parts[1:]:

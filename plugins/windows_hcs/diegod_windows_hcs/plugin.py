@@ -8,10 +8,12 @@ from diegod.contracts.backend import BackendError, ContainerBackend, Finding, Ow
 from diegod.plugins import BackendPlugin, hookimpl
 
 
-def _make(owner: Owner, state_dir: Path, settings: Mapping[str, object]) -> ContainerBackend:
+def _create_backend(
+    owner: Owner, state_dir: Path, settings: Mapping[str, object]
+) -> ContainerBackend:
     if os.name != "nt":
         raise BackendError("backend windows_hcs requires Windows: use runc or exec on this host")
-    from diegod_windows_hcs.backend import HcsBackend  # its DLLs are nowhere else
+    from diegod_windows_hcs.backend import HcsBackend  # its DLLs exist only on Windows
 
     return HcsBackend(owner, state_dir, settings)
 
@@ -29,7 +31,7 @@ def diegod_backends() -> Iterator[BackendPlugin]:
     yield BackendPlugin(
         name="windows_hcs",
         interface_version=1,
-        factory=_make,
+        factory=_create_backend,
         description="runs Windows Server containers with the Host Compute Service",
         settings_schema=SCHEMA,
         platforms=("win32",),

@@ -24,18 +24,18 @@ from typing import Any
 
 from diegod_windows_hcs.waiting import pause
 
-#: Whoever reads a file on Windows keeps others from replacing it.
+#: Writes are retried, because on Windows a file cannot be replaced while it is being read.
 _TRIES, _PAUSE_S = 50, 0.01
-_numbers = itertools.count()  # of files that are on their way to their names
+_numbers = itertools.count()  # for unique temporary file names
 
 
-#: As starter of a program: it has been given up.
-NOBODY = "nobody"
+#: The value of `starter` that marks a cancelled start.
+CANCELLED = "nobody"
 
 
 @dataclass(frozen=True)
 class ProgramCall:
-    """Of a container: its own, and the surroundings of those beside it."""
+    """A container's main command. Exec processes use the same settings."""
 
     argv: Sequence[str]
     env: Mapping[str, str]
@@ -48,89 +48,89 @@ class HcsRecord:
     handle: str
     boot_id: str
     volume: str  # where its drive is mounted on this host
-    layers: Sequence[Sequence[str]]  # id and folder of each
+    layers: Sequence[Sequence[str]]  # the ID and directory of each
     address: str
-    program: ProgramCall | None = None  # all and only when it was created
-    start_called: bool = False  # from then on its program may have run
+    program: ProgramCall | None = None  # set if and only if the container was created
+    start_called: bool = False  # if true, the process may have run
 
 
 class HcsFiles:
-    """Those of one container. Each getter gives None, or "", where there is no such file."""
+    """The files of one container. Each property is empty if its file does not exist."""
 
     def __init__(self, directory: Path) -> None:
-        self.folder = directory / "hcs"
-        self.layer = self.folder / "layer"
+        self.hcs_dir = directory / "hcs"
+        self.layer = self.hcs_dir / "layer"
 
     @property
     def record(self) -> HcsRecord | None:
-        told = read(self.folder / "container.json")
-        if told is None:
+        fields = read(self.hcs_dir / "container.json")
+        if fields is None:
             return None
-        program = told.pop("program")
-        return HcsRecord(**told, program=ProgramCall(**program) if program else None)
+        program = fields.pop("program")
+        return HcsRecord(**fields, program=ProgramCall(**program) if program else None)
 
     def save(self, record: HcsRecord) -> None:
-        write(self.folder / "container.json", asdict(record))
+        write(self.hcs_dir / "container.json", asdict(record))
 
     @property
     def network_ids(self) -> Sequence[str]:
-        """Those of namespace and endpoint, as Windows reported them; empty before it did."""
-        return list((read(self.folder / "network.json") or {}).get("ids", ()))
+        """The namespace and endpoint GUIDs that Windows reported, or [] before it has."""
+        return list((read(self.hcs_dir / "network.json") or {}).get("ids", ()))
 
     def write_network_ids(self, ids: Sequence[str]) -> None:
-        write(self.folder / "network.json", {"ids": list(ids)})
+        write(self.hcs_dir / "network.json", {"ids": list(ids)})
 
     def forget_network_ids(self) -> None:
-        (self.folder / "network.json").unlink(missing_ok=True)
+        (self.hcs_dir / "network.json").unlink(missing_ok=True)
 
     def claim_start(self, who: str) -> str:
-        """Who may start the program: `who`, unless somebody was here before. Atomic."""
-        path = self.folder / "starter"
-        aside = path.with_name(f"starter-{os.getpid()}-{next(_numbers)}")
+        """Atomically claim the start for `who`. Return the winner, which is the first claimant."""
+        path = self.hcs_dir / "starter"
+        temporary = path.with_name(f"starter-{os.getpid()}-{next(_numbers)}")
         try:
-            aside.write_text(who, encoding="utf-8")
+            temporary.write_text(who, encoding="utf-8")
             try:
-                aside.rename(path)  # on Windows this never replaces
+                temporary.rename(path)  # on Windows, this fails if the target exists
                 return who
             except FileExistsError:
                 return self.starter
             finally:
-                aside.unlink(missing_ok=True)
+                temporary.unlink(missing_ok=True)
         except FileNotFoundError:
-            return ""  # it was destroyed meanwhile
+            return ""  # destroyed in the meantime
 
     @property
     def starter(self) -> str:
-        return _text(self.folder / "starter")
+        return _text(self.hcs_dir / "starter")
 
     @property
     def pid(self) -> int:
-        return int((read(self.folder / "program.json") or {}).get("pid", 0))
+        return int((read(self.hcs_dir / "program.json") or {}).get("pid", 0))
 
     def write_pid(self, pid: int) -> None:
-        write(self.folder / "program.json", {"pid": pid})
+        write(self.hcs_dir / "program.json", {"pid": pid})
 
     @property
-    def is_refused(self) -> bool:
-        return (self.folder / "refusal.json").exists()
+    def has_start_error(self) -> bool:
+        return (self.hcs_dir / "refusal.json").exists()
 
-    def write_refusal(self, why: str) -> None:
-        write(self.folder / "refusal.json", {"why": why})
+    def write_start_error(self, why: str) -> None:
+        write(self.hcs_dir / "refusal.json", {"why": why})
 
     @property
     def signal(self) -> str:
-        return _text(self.folder / "signal")
+        return _text(self.hcs_dir / "signal")
 
     def write_signal(self, name: str) -> None:
         with suppress(FileNotFoundError):
-            (self.folder / "signal").write_text(name, encoding="utf-8")
+            (self.hcs_dir / "signal").write_text(name, encoding="utf-8")
 
     @property
     def exit(self) -> Mapping[str, Any] | None:
-        return read(self.folder / "exit.json")
+        return read(self.hcs_dir / "exit.json")
 
     def write_exit(self, status: int) -> None:
-        write(self.folder / "exit.json", {"status": status})
+        write(self.hcs_dir / "exit.json", {"status": status})
 
 
 def read(path: Path) -> dict[str, Any] | None:
@@ -147,23 +147,23 @@ def _text(path: Path) -> str:
             return path.read_text(encoding="utf-8")
         except FileNotFoundError:
             return ""
-        except PermissionError:  # it is just being replaced or removed
+        except PermissionError:  # the file is being replaced or removed
             pause(_PAUSE_S)
     return ""
 
 
 def write(path: Path, record: Mapping[str, Any]) -> None:
-    """Aside, to the disk, and then in one step to its place."""
-    aside = path.with_name(f"{path.name}.{os.getpid()}-{next(_numbers)}")
+    """Write a record atomically: write a temporary file, sync it, and rename it."""
+    temporary = path.with_name(f"{path.name}.{os.getpid()}-{next(_numbers)}")
     path.parent.mkdir(exist_ok=True)
-    with aside.open("w", encoding="utf-8") as file:
+    with temporary.open("w", encoding="utf-8") as file:
         json.dump(record, file)
         file.flush()
         os.fsync(file.fileno())
     for _ in range(_TRIES):
         try:
-            aside.replace(path)
+            temporary.replace(path)
             return
-        except PermissionError:  # somebody reads it
+        except PermissionError:  # another process is reading the file
             pause(_PAUSE_S)
-    aside.replace(path)
+    temporary.replace(path)

@@ -18,8 +18,8 @@ INVALID_STATE = 0x80370105
 ELEMENT_NOT_FOUND = 0x80070490
 _ACCESS_DENIED = 0x80070005
 
-#: Of the Host Compute Service, as WinError.h numbers them.
-_MEANINGS: Mapping[int, str] = {
+#: Messages for the Host Compute Service's error codes, which WinError.h defines.
+_MESSAGES: Mapping[int, str] = {
     0x80370100: "the container exited while it was starting",
     0x80370101: "the image requires a different Windows version from this host's",
     0x80370102: "a required Windows feature is missing. Run: Enable-WindowsOptionalFeature -Online"
@@ -46,70 +46,72 @@ _MEANINGS: Mapping[int, str] = {
     0x803B0013: "the port is already in use",
 }
 
-#: vmcompute.dll answers with these forms of the codes above.
+#: vmcompute.dll returns the codes above with the old prefix.
 _OLD_FORM, _NEW_FORM = 0xC0370000, 0x80370000
 
-#: Of CreateProcess in the container, for the program itself.
+#: Errors of CreateProcess in the container that are caused by the command.
 _NOT_FOUND = frozenset({0x80070002, 0x80070003, 0x8007007B})
 _NOT_EXECUTABLE = frozenset({_ACCESS_DENIED, 0x800700C1, 0x800700D8, 0x800700BF})
-_NO_FOLDER = 0x8007010B
+_NO_DIRECTORY = 0x8007010B
 _NO_USER = frozenset({0x80070525, 0x80070534, 0x8007052E, 0x8007051F})
 
-#: Whoever asked for something has heard nothing of it: it may happen, or have happened.
+#: Errors that leave the outcome unknown: the operation may have happened, or may still happen.
 UNKNOWN = frozenset({0x80370109, 0x8037010A, 0x80370117, OPERATION_TIMEOUT, 0x8037011E})
 #: ERROR_NOT_READY and ERROR_DEVICE_NOT_CONNECTED: a layer's disk is not attached yet.
 DISK_NOT_READY = frozenset({0x80070015, 0x8007048F})
-#: What was to be removed, and is not there.
+#: Errors that mean that the resource to remove does not exist.
 ABSENT = frozenset({SYSTEM_NOT_FOUND, ELEMENT_NOT_FOUND, 0x80070002, 0x803B0001, 0x803B0002})
-#: What was to be ended, and has ended.
+#: Errors that mean that the container or process to stop has already stopped.
 ENDED = frozenset({SYSTEM_NOT_FOUND, SYSTEM_ALREADY_STOPPED, PROCESS_ALREADY_STOPPED})
 
 
 class HostServiceError(BackendError):
-    """A call of a host service has failed."""
+    """A call to a host service failed."""
 
     def __init__(self, what: str, code: int, detail: str = "") -> None:
-        self.code = normal(code)
+        self.code = normalize(code)
         self.detail = detail
-        super().__init__(f"{what}: {meaning(self.code, detail)}")
+        super().__init__(f"{what}: {format_error(self.code, detail)}")
 
 
-def normal(code: int) -> int:
-    """An HRESULT as the unsigned number that tables have."""
+def normalize(code: int) -> int:
+    """Return an HRESULT as an unsigned number with the current prefix."""
     code &= 0xFFFFFFFF
     return code - _OLD_FORM + _NEW_FORM if code & 0xFFFF0000 == _OLD_FORM else code
 
 
-def meaning(code: int, detail: str = "") -> str:
-    """One line; the number always stands in it, for whoever looks it up."""
-    known = _MEANINGS.get(code, "")
-    told = " ".join(detail.split())
-    says = "; ".join(part for part in (known, told) if part) or "the service reported no reason"
-    return f"{says} (0x{code:08X})"
+def format_error(code: int, detail: str = "") -> str:
+    """Return a one-line message. It always includes the code, so that users can look it up."""
+    known = _MESSAGES.get(code, "")
+    one_line = " ".join(detail.split())
+    message = (
+        "; ".join(part for part in (known, one_line) if part) or "the service reported no reason"
+    )
+    return f"{message} (0x{code:08X})"
 
 
-def detail_of(document: str) -> str:
-    """What a `ResultError` of HCS, or an error record of HCN, says beyond its code."""
+def parse_detail(document: str) -> str:
+    """Return the message in an HCS `ResultError` or an HCN error record."""
     try:
-        told: Any = json.loads(document) if document else None
+        parsed: Any = json.loads(document) if document else None
     except ValueError:
         return document
-    if not isinstance(told, dict):
+    if not isinstance(parsed, dict):
         return ""
-    if "Error" in told and isinstance(told["Error"], str):  # of HCN
-        return str(told["Error"])
-    events = [str(event.get("Message", "")) for event in told.get("ErrorEvents") or ()]
-    return "; ".join(dict.fromkeys(filter(None, [str(told.get("ErrorMessage") or ""), *events])))
+    if "Error" in parsed and isinstance(parsed["Error"], str):  # an HCN error record
+        return str(parsed["Error"])
+    events = [str(event.get("Message", "")) for event in parsed.get("ErrorEvents") or ()]
+    return "; ".join(dict.fromkeys(filter(None, [str(parsed.get("ErrorMessage") or ""), *events])))
 
 
-def refusal(error: HostServiceError, program: str, user: str, folder: str) -> BackendError:
-    """Why a program was not run: its own fault, its definition's, or the service's."""
+def start_error(error: HostServiceError, program: str, user: str, directory: str) -> BackendError:
+    """Convert a failed start to an error that names the executable, user or directory at fault."""
     if error.code in _NOT_FOUND:
         return ProgramNotFound(f"cannot run {program}: not found in the container")
     if error.code in _NOT_EXECUTABLE:
-        return ProgramNotExecutable(f"cannot run {program}: {meaning(error.code)}")
+        return ProgramNotExecutable(f"cannot run {program}: {format_error(error.code)}")
     if error.code in _NO_USER:
         return BackendError(f"user {user} does not exist in the container")
-    if error.code == _NO_FOLDER:
-        return BackendError(f"working directory {folder} does not exist in the container")
+    if error.code == _NO_DIRECTORY:
+        return BackendError(f"working directory {directory} does not exist in the container")
     return error

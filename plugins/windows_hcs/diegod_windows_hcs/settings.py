@@ -36,7 +36,7 @@ class HcsSettings:
 
     @classmethod
     def parse(cls, given: Mapping[str, object]) -> "HcsSettings":
-        """Raises BackendError with the name of the setting that is wrong."""
+        """Parse the settings. Raise BackendError, naming the setting, if one is invalid."""
         if unknown := sorted({*given} - {"preloaded", "network", "timeout_s"}):
             raise BackendError(f"unknown setting backends.windows_hcs.{unknown[0]}")
         preloaded, network = given.get("preloaded", {}), given.get("network", "nat")
@@ -47,5 +47,5 @@ class HcsSettings:
             raise BackendError("backends.windows_hcs.network must be the name of a network")
         if not isinstance(timeout_s, int | float) or isinstance(timeout_s, bool) or timeout_s <= 0:
             raise BackendError("backends.windows_hcs.timeout_s must be a number above 0")
-        folders = {str(name): str(folder) for name, folder in preloaded.items()}
-        return cls(folders, network, float(timeout_s))
+        directories = {str(name): str(directory) for name, directory in preloaded.items()}
+        return cls(directories, network, float(timeout_s))

@@ -11,15 +11,15 @@ def pause(for_s: float) -> None:
     threading.Event().wait(for_s)
 
 
-class Patience:
-    """How long something may still take."""
+class ThreadDeadline:
+    """The time by which an operation must finish."""
 
     def __init__(self, timeout_s: float | None) -> None:
-        """None: as long as it wants."""
+        """Set the deadline `timeout_s` from now. None means no deadline."""
         self._until = None if timeout_s is None else clock.monotonic() + timeout_s
 
     def left_s(self, at_most_s: float) -> float:
-        """0 or less: its time is over."""
+        """Return the seconds left, up to `at_most_s`. Zero or less means that time is up."""
         if self._until is None:
             return at_most_s
         return min(at_most_s, self._until - clock.monotonic())

@@ -1,7 +1,7 @@
-"""What Microsoft publishes of the documents we send and read: fields, their types, their values.
+"""Microsoft's published schema for the documents that this plugin sends and reads.
 
-From the HCS schema of the Windows SDK 21H2 (version 2.4) and the reference of HCN's version 2, as
-far as this plugin goes. `problems` finds what a service would stumble over.
+It is the relevant part of the HCS schema of the Windows SDK 21H2 (version 2.4) and of the HCN
+version 2 reference. `problems` finds the fields that a service would reject.
 """
 
 import re
@@ -10,7 +10,8 @@ from typing import Any
 
 _GUID = re.compile(r"[0-9A-Fa-f]{8}-([0-9A-Fa-f]{4}-){3}[0-9A-Fa-f]{12}")
 
-#: `[X]`: a list of X; `{X}`: X by any name; `a|b`: one of these words; else a type or a document.
+#: Field types: `[X]` is a list of X, `{X}` a map to X, and `a|b` an enum. Any other name is a
+#: scalar type or a document.
 DOCUMENTS: Mapping[str, Mapping[str, str]] = {
     "ComputeSystem": {
         "Owner": "string",
@@ -106,7 +107,7 @@ DOCUMENTS: Mapping[str, Mapping[str, str]] = {
     "NamespaceEndpoint": {"EndpointId": "guid"},
 }
 
-_WHOLE = {
+_INTEGER_RANGES = {
     "uint16": range(1 << 16),
     "uint32": range(1 << 32),
     "uint64": range(1 << 64),
@@ -115,7 +116,7 @@ _WHOLE = {
 
 
 def problems(kind: str, value: Any, where: str = "") -> Iterator[str]:
-    """What is wrong with a value of that kind, each with the place where it stands."""
+    """Yield each schema violation in a value, with its path."""
     if kind.startswith("["):
         if not isinstance(value, list):
             yield f"{where}: no list"
@@ -134,15 +135,19 @@ def problems(kind: str, value: Any, where: str = "") -> Iterator[str]:
                 yield f"{where}.{name}: {kind} has no such field"
             else:
                 yield from problems(DOCUMENTS[kind][name], each, f"{where}.{name}")
-    elif not _is(kind, value):
+    elif not _matches(kind, value):
         yield f"{where}: {value!r} is no {kind}"
 
 
-def _is(kind: str, value: Any) -> bool:
+def _matches(kind: str, value: Any) -> bool:
     if kind == "boolean":
         return isinstance(value, bool)
-    if kind in _WHOLE:
-        return isinstance(value, int) and not isinstance(value, bool) and value in _WHOLE[kind]
+    if kind in _INTEGER_RANGES:
+        return (
+            isinstance(value, int)
+            and not isinstance(value, bool)
+            and value in _INTEGER_RANGES[kind]
+        )
     if not isinstance(value, str):
         return False
     if kind == "guid":

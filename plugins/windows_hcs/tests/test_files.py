@@ -1,4 +1,4 @@
-"""Paths of containers, layers of images, records, and files that are read from outside."""
+"""Container paths, image layers, records, and reading a container's files from the host."""
 
 import json
 from pathlib import Path
@@ -25,7 +25,7 @@ RECORD = HcsRecord("t-a-1", "boot", "C:\\v\\", [["id", "C:\\l"]], "172.20.0.2")
         ("app", "C:\\app"),
     ],
 )
-def test_a_path_of_linux_lies_on_drive_c(path: str, windows: str) -> None:
+def test_linux_path_maps_to_drive_c(path: str, windows: str) -> None:
     assert in_container(path) == windows
 
 
@@ -41,11 +41,11 @@ def test_a_path_of_linux_lies_on_drive_c(path: str, windows: str) -> None:
         ("/a:stream", None),
     ],
 )
-def test_only_files_of_drive_c_can_be_reached(path: str, steps: object) -> None:
+def test_only_paths_below_drive_c_are_accepted(path: str, steps: object) -> None:
     assert below_root(path) == steps
 
 
-def test_reading_what_a_program_has_left(tmp_path: Path) -> None:
+def test_only_regular_files_are_read(tmp_path: Path) -> None:
     (tmp_path / "drive" / "out").mkdir(parents=True)
     (tmp_path / "drive" / "out" / "result").write_bytes(b"abcdef")
     drive = str(tmp_path / "drive")
@@ -54,8 +54,8 @@ def test_reading_what_a_program_has_left(tmp_path: Path) -> None:
         assert files.read_beginning(drive, path, 4) is None, path
 
 
-def test_no_link_is_followed(tmp_path: Path) -> None:
-    """Made by a container's program, it would mean something else on the host."""
+def test_symbolic_links_are_not_followed(tmp_path: Path) -> None:
+    """A link that a container created would resolve differently on the host."""
     drive = tmp_path / "drive"
     drive.mkdir()
     (tmp_path / "secret").write_bytes(b"of the host")
@@ -65,7 +65,7 @@ def test_no_link_is_followed(tmp_path: Path) -> None:
         assert files.read_beginning(str(drive), path, 100) is None
 
 
-def test_layers_of_an_image(tmp_path: Path) -> None:
+def test_layer_chain_is_resolved_topmost_first(tmp_path: Path) -> None:
     for name in ("top", "middle", "base"):
         (tmp_path / name).mkdir()
     below = [str(tmp_path / "middle"), str(tmp_path / "base")]
@@ -86,13 +86,13 @@ def test_layers_of_an_image(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("damage", ["{", '{"a": 1}', "[1]"])
-def test_a_damaged_chain_is_named(tmp_path: Path, damage: str) -> None:
+def test_corrupt_layer_chain_error_names_the_file(tmp_path: Path, damage: str) -> None:
     (tmp_path / "layerchain.json").write_text(damage)
     with pytest.raises(BackendError, match=r"layerchain\.json"):
         layers.chain("preloaded:x", {"x": str(tmp_path)})
 
 
-def test_mounts_that_windows_can_not_map() -> None:
+def test_tmpfs_and_other_drives_are_rejected_as_mounts() -> None:
     mounts.check([Mount("/data", Path("/x"))])
     with pytest.raises(BackendError, match="do not support tmpfs"):
         mounts.check([Mount("/data")])
@@ -100,7 +100,7 @@ def test_mounts_that_windows_can_not_map() -> None:
         mounts.check([Mount("D:\\data", Path("/x"))])
 
 
-def test_a_new_volume_begins_with_what_the_image_has(tmp_path: Path) -> None:
+def test_new_volume_is_filled_from_the_image_once(tmp_path: Path) -> None:
     drive, volumes = tmp_path / "drive", tmp_path / "volumes"
     (drive / "data").mkdir(parents=True)
     (drive / "data" / "seed").write_text("1")
@@ -109,30 +109,35 @@ def test_a_new_volume_begins_with_what_the_image_has(tmp_path: Path) -> None:
         Mount("/data", volumes / "a", is_new=True),
         Mount("/none", volumes / "b", is_new=True),
     ]
-    mounts.make_new(str(drive), new)
+    mounts.create_volumes(str(drive), new)
     (volumes / "a" / "seed").write_text("2")
-    mounts.make_new(str(drive), new)
+    mounts.create_volumes(str(drive), new)
     assert (volumes / "a" / "seed").read_text() == "2"
     assert list((volumes / "b").iterdir()) == []
 
 
-def test_records(tmp_path: Path) -> None:
-    own = HcsFiles(tmp_path)
-    assert (own.record, own.exit, own.pid, own.starter) == (None, None, 0, "")
-    own.save(RECORD)
-    assert own.record == RECORD
+def test_records_round_trip_and_can_be_removed(tmp_path: Path) -> None:
+    hcs_files = HcsFiles(tmp_path)
+    assert (hcs_files.record, hcs_files.exit, hcs_files.pid, hcs_files.starter) == (
+        None,
+        None,
+        0,
+        "",
+    )
+    hcs_files.save(RECORD)
+    assert hcs_files.record == RECORD
     created = HcsRecord(**{**vars(RECORD), "program": ProgramCall(["x"], {"A": "b"}, "", "")})
-    own.save(created)
-    assert own.record == created
-    own.write_exit(3)
-    assert own.exit == {"status": 3}
-    remove(own)
-    remove(own)
+    hcs_files.save(created)
+    assert hcs_files.record == created
+    hcs_files.write_exit(3)
+    assert hcs_files.exit == {"status": 3}
+    remove(hcs_files)
+    remove(hcs_files)
     assert list(tmp_path.iterdir()) == []
 
 
-def test_the_index_tells_owners_and_cases_apart(tmp_path: Path) -> None:
-    """Windows takes t-a-1 and t-A-1 for one file name."""
+def test_index_distinguishes_owners_and_letter_case(tmp_path: Path) -> None:
+    """Windows treats t-a-1 and t-A-1 as the same file name."""
     index = Index(tmp_path, Owner("cluster", "cell"))
     other = Index(tmp_path, Owner("cluster", "other"))
     names = {each.system_id(handle) for each in (index, other) for handle in ("t-a-1", "t-A-1")}

@@ -1,4 +1,4 @@
-"""The plugin is found by its name on any system, and can be used on Windows alone."""
+"""The plugin loads on every platform, but can be used only on Windows."""
 
 import sys
 import tomllib
@@ -12,7 +12,7 @@ from diegod.contracts.backend import BackendError, Owner
 from diegod.plugins import PluginState, load_plugins
 
 
-def test_it_is_known_everywhere_and_can_be_used_on_windows() -> None:
+def test_plugin_is_listed_everywhere_but_ready_only_on_windows() -> None:
     (entry,) = load_plugins([diegod_windows_hcs.plugin], load_entry_points=False).entries
     assert (entry.kind, entry.name) == ("backend", "windows_hcs")
     if sys.platform == "win32":
@@ -22,21 +22,21 @@ def test_it_is_known_everywhere_and_can_be_used_on_windows() -> None:
         assert entry.reason == f"requires win32, not {sys.platform}"
 
 
-def test_whoever_chooses_it_elsewhere_is_told_so(tmp_path: Path) -> None:
+def test_creating_the_backend_on_another_platform_fails(tmp_path: Path) -> None:
     record = load_plugins([diegod_windows_hcs.plugin], load_entry_points=False)
     if sys.platform != "win32":
         with pytest.raises(BackendError, match="requires Windows: use runc"):
             record.backends["windows_hcs"].factory(Owner("cluster", "cell"), tmp_path, {})
 
 
-def test_the_entry_point_is_in_the_metadata() -> None:
+def test_entry_point_is_declared_in_pyproject() -> None:
     about = tomllib.loads((Path(__file__).parents[1] / "pyproject.toml").read_text())
     assert about["project"]["entry-points"] == {
         "diegod": {"windows_hcs": diegod_windows_hcs.plugin.__name__}
     }
 
 
-def test_settings() -> None:
+def test_settings_are_parsed_and_match_the_schema() -> None:
     assert HcsSettings.parse({}) == HcsSettings()
     given = {"preloaded": {"nano": "C:\\nano"}, "network": "diegod", "timeout_s": 5}
     assert HcsSettings.parse(given) == HcsSettings({"nano": "C:\\nano"}, "diegod", 5.0)
@@ -45,7 +45,7 @@ def test_settings() -> None:
 
 
 @pytest.mark.parametrize(
-    ("wrong", "told"),
+    ("settings", "message"),
     [
         ({"networks": "nat"}, "unknown setting backends.windows_hcs.networks"),
         ({"preloaded": ["x"]}, "preloaded must map names to directories"),
@@ -54,6 +54,6 @@ def test_settings() -> None:
         ({"timeout_s": True}, "timeout_s must be a number above 0"),
     ],
 )
-def test_a_wrong_setting_is_named(wrong: dict[str, object], told: str) -> None:
-    with pytest.raises(BackendError, match=told):
-        HcsSettings.parse(wrong)
+def test_invalid_setting_is_rejected_by_name(settings: dict[str, object], message: str) -> None:
+    with pytest.raises(BackendError, match=message):
+        HcsSettings.parse(settings)

@@ -1,21 +1,21 @@
-"""What people read when a service of Windows refuses, and how a program ended."""
+"""Error messages for Windows service failures, and conversion of exit codes."""
 
 import json
 
 import pytest
-from diegod_windows_hcs.exits import exit_of
-from diegod_windows_hcs.results import SYSTEM_NOT_FOUND, HostServiceError, detail_of, refusal
+from diegod_windows_hcs.exits import exit_from_code
+from diegod_windows_hcs.results import SYSTEM_NOT_FOUND, HostServiceError, parse_detail, start_error
 
 from diegod.contracts.backend import BackendError, Exit, ProgramNotExecutable, ProgramNotFound
 
 
-def test_a_failure_is_one_line_with_its_number() -> None:
-    told = {
+def test_error_message_is_one_line_with_the_code() -> None:
+    result = {
         "Error": -2143878899,
         "ErrorMessage": "Bad document.\r\n",
         "ErrorEvents": [{"Message": "Field X"}, {"Message": "Field X"}, {"Provider": "none"}],
     }
-    error = HostServiceError("creating container a", 0x8037010D, detail_of(json.dumps(told)))
+    error = HostServiceError("creating container a", 0x8037010D, parse_detail(json.dumps(result)))
     assert str(error) == (
         "creating container a: the service rejected the request document as invalid;"
         " Bad document. ; Field X (0x8037010D)"
@@ -23,7 +23,7 @@ def test_a_failure_is_one_line_with_its_number() -> None:
 
 
 @pytest.mark.parametrize("code", [0x8037010E, 0xC037010E, -2143878898])
-def test_all_forms_of_a_number_are_one(code: int) -> None:
+def test_all_forms_of_an_hresult_are_normalized(code: int) -> None:
     assert HostServiceError("x", code).code == SYSTEM_NOT_FOUND
 
 
@@ -37,18 +37,18 @@ def test_all_forms_of_a_number_are_one(code: int) -> None:
         ('{"ErrorMessage":null,"ErrorEvents":null}', ""),
     ],
 )
-def test_details(document: str, detail: str) -> None:
-    assert detail_of(document) == detail
+def test_detail_is_extracted_from_an_error_document(document: str, detail: str) -> None:
+    assert parse_detail(document) == detail
 
 
-def test_an_unknown_number_is_told_as_it_is() -> None:
+def test_unknown_code_is_reported_in_hex() -> None:
     assert str(HostServiceError("x", 0x80131234)) == (
         "x: the service reported no reason (0x80131234)"
     )
 
 
 @pytest.mark.parametrize(
-    ("code", "kind", "said"),
+    ("code", "kind", "message"),
     [
         (0x80070002, ProgramNotFound, "cannot run prog: not found in the container"),
         (0x80070003, ProgramNotFound, "cannot run prog: not found in the container"),
@@ -59,12 +59,12 @@ def test_an_unknown_number_is_told_as_it_is() -> None:
         (0x80370110, HostServiceError, "the container is not running"),
     ],
 )
-def test_whose_fault_it_is_that_a_program_was_not_run(
-    code: int, kind: type[BackendError], said: str
+def test_failed_start_is_converted_to_a_specific_error(
+    code: int, kind: type[BackendError], message: str
 ) -> None:
-    found = refusal(HostServiceError("the program", code), "prog", "me", "C:\\x")
+    found = start_error(HostServiceError("the program", code), "prog", "me", "C:\\x")
     assert type(found) is kind
-    with pytest.raises(kind, match=said):
+    with pytest.raises(kind, match=message):
         raise found
 
 
@@ -73,14 +73,16 @@ def test_whose_fault_it_is_that_a_program_was_not_run(
     [
         (0, "", 0),
         (255, "", 255),
-        (256, "", 255),  # which must not look like 0
+        (256, "", 255),  # must not wrap to 0
         (0xFFFFFFFF, "", 255),
         (0xC0000005, "", 139),
         (0xC000013A, "", 130),
         (0xC000013A, "TERM", 143),
         (1067, "KILL", 137),
-        (9, "TERM", 9),  # it has answered
+        (9, "TERM", 9),  # the process handled the signal
     ],
 )
-def test_exit_status(code: int, signal: str, status: int) -> None:
-    assert exit_of(code, signal) == Exit(status)
+def test_exit_code_is_converted_to_a_status_from_0_to_255(
+    code: int, signal: str, status: int
+) -> None:
+    assert exit_from_code(code, signal) == Exit(status)

@@ -17,16 +17,16 @@ from typing import Any, NamedTuple
 from diegod.contracts.backend import BackendError
 from diegod_windows_hcs.dll import kernel
 from diegod_windows_hcs.dll.library import (
+    ALLOCATED_TEXT,
     DWORD,
-    GIVEN_TEXT,
     HANDLE,
     HRESULT,
     TEXT,
     check,
+    consume_text,
     failed,
     load,
-    taken,
-    text_of,
+    to_json,
     windows,
 )
 from diegod_windows_hcs.results import (
@@ -35,17 +35,17 @@ from diegod_windows_hcs.results import (
     OPERATION_TIMEOUT,
     SYSTEM_ALREADY_EXISTS,
     HostServiceError,
-    normal,
+    normalize,
 )
-from diegod_windows_hcs.waiting import Patience
+from diegod_windows_hcs.waiting import ThreadDeadline
 
 Document = Mapping[str, Any]
 
 _POINTER = ctypes.c_void_p
 _GENERIC_ALL = 0x10000000
 _SYSTEM_EXITED, _PROCESS_EXITED, _SERVICE_DISCONNECT = 0x00000001, 0x00010000, 0x02000000
-#: How often we ask ourselves whether a program has ended, should its event be lost.
-_LOOK_EVERY_S = 5.0
+#: The polling interval that detects a process's exit if its event is lost.
+_POLL_EVERY_S = 5.0
 
 
 class _Event(ctypes.Structure):
@@ -94,37 +94,39 @@ _dll = load(
     },
 )
 
-# --- events, on threads of Windows ---
+# --- events, delivered on Windows threads ---
 
 
-class _Told(NamedTuple):
+class _Notification(NamedTuple):
     type: int
     data: str
 
 
-#: By the number that Windows gives back as context. A late event finds nobody here any more.
-_listeners: dict[int, "queue.SimpleQueue[_Told]"] = {}
+#: Event queues, by the context number that Windows passes back. A late event is dropped.
+_listeners: dict[int, "queue.SimpleQueue[_Notification]"] = {}
 _numbers = itertools.count(1)
 
 
 def _on_event(event: Any, context: int | None) -> None:
     listener = _listeners.get(context or 0)
-    if listener is not None:  # the text is only there as long as we are in here
-        listener.put(_Told(event.contents.type, event.contents.data or ""))
+    if listener is not None:  # the text is valid only during this callback
+        listener.put(_Notification(event.contents.type, event.contents.data or ""))
 
 
-#: One for ever: Windows may call it as long as this process lives.
+#: Never freed: Windows may call it for as long as this process runs.
 _callback = _CALLBACK(_on_event)
 
 
 @contextmanager
-def _events(register: Callable[..., int], handle: HANDLE) -> "Iterator[queue.SimpleQueue[_Told]]":
-    """What happens to the system or the process behind a handle, until it is closed."""
-    number, told = next(_numbers), queue.SimpleQueue[_Told]()
-    _listeners[number] = told
+def _events(
+    register: Callable[..., int], handle: HANDLE
+) -> "Iterator[queue.SimpleQueue[_Notification]]":
+    """Yield a queue that receives the events of a system or process handle."""
+    number, events = next(_numbers), queue.SimpleQueue[_Notification]()
+    _listeners[number] = events
     try:
         check("subscribing to container events", register(handle, 0, number, _callback))
-        yield told
+        yield events
     finally:
         del _listeners[number]
 
@@ -145,17 +147,17 @@ def _operation() -> Iterator[HANDLE]:
 
 def _run(
     what: str,
-    begin: Callable[[HANDLE], int],
+    start: Callable[[HANDLE], int],
     timeout_s: float,
     information: _ProcessInformation | None = None,
 ) -> str:
-    """Begin an operation and wait for its result, a document or "". Raises HostServiceError."""
+    """Run an operation and return its result document, or "". Raise HostServiceError on failure."""
     with _operation() as operation:
-        result = GIVEN_TEXT()
-        code = begin(operation)
-        if failed(code):  # the reason may stand in the result all the same
+        result = ALLOCATED_TEXT()
+        code = start(operation)
+        if failed(code):  # the result may still contain the reason
             _dll.HcsGetOperationResult(operation, ctypes.byref(result))
-            check(what, code, taken(result, kernel.free))
+            check(what, code, consume_text(result, kernel.free))
         timeout_ms, to_result = int(timeout_s * 1000), ctypes.byref(result)
         if information is None:
             code = _dll.HcsWaitForOperationResult(operation, timeout_ms, to_result)
@@ -163,11 +165,11 @@ def _run(
             code = _dll.HcsWaitForOperationResultAndProcessInfo(
                 operation, timeout_ms, ctypes.byref(information), to_result
             )
-        if normal(code) == OPERATION_TIMEOUT:
+        if normalize(code) == OPERATION_TIMEOUT:
             _dll.HcsCancelOperation(operation)
-        told = taken(result, kernel.free)
-        check(what, code, told)
-        return told
+        text = consume_text(result, kernel.free)
+        check(what, code, text)
+        return text
 
 
 # --- containers ---
@@ -185,23 +187,23 @@ def _opened(system_id: str) -> Iterator[HANDLE]:
 
 
 def systems(query: Document, timeout_s: float) -> list[dict[str, Any]]:
-    told = _run(
+    text = _run(
         "listing containers",
-        lambda operation: _dll.HcsEnumerateComputeSystems(text_of(query), operation),
+        lambda operation: _dll.HcsEnumerateComputeSystems(to_json(query), operation),
         timeout_s,
     )
-    found: list[dict[str, Any]] = json.loads(told or "[]")
+    found: list[dict[str, Any]] = json.loads(text or "[]")
     return found
 
 
 def create(system_id: str, document: Document, timeout_s: float) -> None:
-    """Make a container and start it: its programs come later. One that is there already counts."""
+    """Create and start a container, without any process yet. An existing one is accepted."""
     system = HANDLE()
     try:
         _run(
             f"creating container {system_id}",
             lambda operation: _dll.HcsCreateComputeSystem(
-                system_id, text_of(document), operation, None, ctypes.byref(system)
+                system_id, to_json(document), operation, None, ctypes.byref(system)
             ),
             timeout_s,
         )
@@ -224,7 +226,7 @@ def create(system_id: str, document: Document, timeout_s: float) -> None:
 
 
 def terminate(system_id: str, timeout_s: float) -> None:
-    """End a container with all that runs in it; returns once it is gone. None is fine, too."""
+    """Terminate a container and its processes, and wait until it is gone. It need not exist."""
     try:
         with (
             _opened(system_id) as system,
@@ -241,9 +243,11 @@ def terminate(system_id: str, timeout_s: float) -> None:
             raise
 
 
-def _await_exit(events: "queue.SimpleQueue[_Told]", system_id: str, timeout_s: float) -> None:
-    """Its event, or its absence: the service may have told it before we listened."""
-    deadline = Patience(timeout_s)
+def _await_exit(
+    events: "queue.SimpleQueue[_Notification]", system_id: str, timeout_s: float
+) -> None:
+    """Wait for the exit event, or until the container is gone: the event may have been missed."""
+    deadline = ThreadDeadline(timeout_s)
     while (left_s := deadline.left_s(1.0)) > 0:
         try:
             if events.get(timeout=left_s).type == _SYSTEM_EXITED:
@@ -256,20 +260,20 @@ def _await_exit(events: "queue.SimpleQueue[_Told]", system_id: str, timeout_s: f
 
 def properties(system_id: str, query: Document, timeout_s: float) -> dict[str, Any]:
     with _opened(system_id) as system:
-        told = _run(
+        text = _run(
             f"reading the properties of container {system_id}",
-            lambda operation: _dll.HcsGetComputeSystemProperties(system, operation, text_of(query)),
+            lambda operation: _dll.HcsGetComputeSystemProperties(system, operation, to_json(query)),
             timeout_s,
         )
-    found: dict[str, Any] = json.loads(told or "{}")
+    found: dict[str, Any] = json.loads(text or "{}")
     return found
 
 
-# --- programs in containers ---
+# --- processes in containers ---
 
 
 class RunningProgram:
-    """One that we have started, with its output. It goes on when this object is closed."""
+    """A started process and its output pipes. Closing this object does not stop the process."""
 
     def __init__(self, handle: HANDLE, information: _ProcessInformation, timeout_s: float) -> None:
         self._handle = handle
@@ -280,13 +284,13 @@ class RunningProgram:
         kernel.close(information.stdin)
 
     def exit_code(self, timeout_s: float | None = None) -> int | None:
-        """Wait for its end. None: it still runs after that time."""
-        deadline = Patience(timeout_s)
+        """Wait for the exit code. Return None if the process is still running after `timeout_s`."""
+        deadline = ThreadDeadline(timeout_s)
         with _events(_dll.HcsSetProcessCallback, self._handle) as events:
             while True:
-                told = self._status()  # also first of all: it may have ended before we listened
-                while not told.get("Exited"):
-                    left_s = deadline.left_s(_LOOK_EVERY_S)
+                status = self._status()  # check first: it may have exited before the subscription
+                while not status.get("Exited"):
+                    left_s = deadline.left_s(_POLL_EVERY_S)
                     if left_s <= 0:
                         return None
                     try:
@@ -296,17 +300,17 @@ class RunningProgram:
                     if event.type == _SERVICE_DISCONNECT:
                         raise BackendError("the Host Compute Service disconnected")
                     if event.type == _PROCESS_EXITED:
-                        told = {"Exited": True, **json.loads(event.data or "{}")}
-                if told.get("Exited"):
-                    return int(told.get("ExitCode", 0))
+                        status = {"Exited": True, **json.loads(event.data or "{}")}
+                if status.get("Exited"):
+                    return int(status.get("ExitCode", 0))
 
     def _status(self) -> dict[str, Any]:
-        told = _run(
+        text = _run(
             f"reading the properties of process {self.pid}",
             lambda operation: _dll.HcsGetProcessProperties(self._handle, operation, None),
             self._timeout_s,
         )
-        status: dict[str, Any] = json.loads(told or "{}")
+        status: dict[str, Any] = json.loads(text or "{}")
         return status
 
     def kill(self) -> None:
@@ -319,14 +323,14 @@ class RunningProgram:
 
 
 def run(system_id: str, document: Document, timeout_s: float) -> RunningProgram:
-    """Start a program in a container that runs."""
+    """Start a process in a running container."""
     process, information = HANDLE(), _ProcessInformation()
     with _opened(system_id) as system:
         try:
             _run(
                 "starting the process",
                 lambda operation: _dll.HcsCreateProcess(
-                    system, text_of(document), operation, None, ctypes.byref(process)
+                    system, to_json(document), operation, None, ctypes.byref(process)
                 ),
                 timeout_s,
                 information,
@@ -351,12 +355,12 @@ def _opened_process(system_id: str, pid: int) -> Iterator[HANDLE]:
 
 
 def signal(system_id: str, pid: int, options: Document, timeout_s: float) -> None:
-    """To a program, which may have ended."""
+    """Send a signal to a process. Do nothing if it has exited."""
     try:
         with _opened_process(system_id, pid) as process:
             _run(
                 f"sending a signal to process {pid}",
-                lambda operation: _dll.HcsSignalProcess(process, operation, text_of(options)),
+                lambda operation: _dll.HcsSignalProcess(process, operation, to_json(options)),
                 timeout_s,
             )
     except HostServiceError as error:
@@ -385,16 +389,16 @@ def _kill(process: HANDLE, pid: int, timeout_s: float) -> None:
             raise
 
 
-#: TerminateProcess denies access to a process that is just ending.
+#: Errors that mean that the process has exited. TerminateProcess denies access to an exiting one.
 _GONE = ENDED | {INVALID_STATE, 0x80070490, 0x80070005, 0x80070057}
 
 
-def collect(pipe: kernel.Pipe, take: Callable[[bytes], None]) -> threading.Thread:
-    """Have a thread read a pipe to its end."""
+def collect(pipe: kernel.Pipe, on_data: Callable[[bytes], None]) -> threading.Thread:
+    """Start a thread that reads a pipe until EOF and passes each chunk to `on_data`."""
 
     def read_all() -> None:
         while chunk := pipe.read():
-            take(chunk)
+            on_data(chunk)
 
     thread = threading.Thread(target=read_all, daemon=True)
     thread.start()

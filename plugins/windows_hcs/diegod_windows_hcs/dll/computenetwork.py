@@ -8,15 +8,15 @@ from typing import Any
 from diegod.contracts.backend import BackendError, PortSpec
 from diegod_windows_hcs import networks
 from diegod_windows_hcs.dll.library import (
-    GIVEN_TEXT,
+    ALLOCATED_TEXT,
     HANDLE,
     HRESULT,
     TEXT,
     Guid,
     check,
+    consume_text,
     load,
-    taken,
-    text_of,
+    to_json,
 )
 from diegod_windows_hcs.results import ABSENT, HostServiceError
 
@@ -43,18 +43,18 @@ _ole32 = load("ole32.dll", {"CoTaskMemFree": (None, [_POINTER])})
 
 
 def _call(what: str, function: Callable[..., int], *arguments: Any) -> None:
-    """Its last argument is where the service writes why it has failed."""
-    why = GIVEN_TEXT()
+    """Call a service function, whose last argument receives the error record."""
+    why = ALLOCATED_TEXT()
     code = function(*arguments, ctypes.byref(why))
-    check(what, code, taken(why, _ole32.CoTaskMemFree))
+    check(what, code, consume_text(why, _ole32.CoTaskMemFree))
 
 
 def network(name: str) -> str:
-    """The id of a network of this host."""
-    found = GIVEN_TEXT()
-    query = text_of(networks.query(Name=name))
+    """Return the ID of the host network with this name."""
+    found = ALLOCATED_TEXT()
+    query = to_json(networks.query(Name=name))
     _call("listing the host's networks", _dll.HcnEnumerateNetworks, query, ctypes.byref(found))
-    ids = json.loads(taken(found, _ole32.CoTaskMemFree) or "[]")
+    ids = json.loads(consume_text(found, _ole32.CoTaskMemFree) or "[]")
     if not ids:
         raise BackendError(
             f"container network {name} does not exist on this host. Create it with"
@@ -70,18 +70,18 @@ def attach(
     ports: Sequence[PortSpec],
     record: Callable[[networks.NetworkIds], None],
 ) -> str:
-    """Give a container that is to be made an address and its ports; returns the address.
+    """Create a new container's namespace, endpoint and port mappings, and return its address.
 
     `record` gets the GUIDs as soon as Windows reports each, so that `detach` can find them.
     """
-    ids = networks.ids_of(system_id)
+    ids = networks.requested_ids(system_id)
     within, opened, endpoint = HANDLE(), HANDLE(), HANDLE()
     try:
         _call(
             "creating a network namespace",
             _dll.HcnCreateNamespace,
             ctypes.byref(Guid.of(ids.namespace)),
-            text_of(networks.namespace()),
+            to_json(networks.namespace()),
             ctypes.byref(within),
         )
         properties = _properties(
@@ -100,13 +100,13 @@ def attach(
             _dll.HcnCreateEndpoint,
             opened,
             ctypes.byref(Guid.of(ids.endpoint)),
-            text_of(networks.endpoint(system_id, network_id, ports)),
+            to_json(networks.endpoint(system_id, network_id, ports)),
             ctypes.byref(endpoint),
         )
         properties = _properties("querying the endpoint", _dll.HcnQueryEndpointProperties, endpoint)
         ids = ids._replace(endpoint=networks.reported_id(properties, ids.endpoint))
         record(ids)
-        joining = text_of(networks.joining(ids.endpoint))
+        joining = to_json(networks.joining(ids.endpoint))
         _call("joining the network", _dll.HcnModifyNamespace, within, joining)
         return networks.address(properties)
     finally:
@@ -120,15 +120,15 @@ def attach(
 
 
 def _properties(what: str, function: Callable[..., int], handle: HANDLE) -> Mapping[str, Any]:
-    told = GIVEN_TEXT()
-    query = text_of(networks.query())
-    _call(what, function, handle, query, ctypes.byref(told))
-    properties: Mapping[str, Any] = json.loads(taken(told, _ole32.CoTaskMemFree) or "{}")
+    result = ALLOCATED_TEXT()
+    query = to_json(networks.query())
+    _call(what, function, handle, query, ctypes.byref(result))
+    properties: Mapping[str, Any] = json.loads(consume_text(result, _ole32.CoTaskMemFree) or "{}")
     return properties
 
 
 def detach(ids: networks.NetworkIds) -> None:
-    """Take back what `attach` gave, or has given in part."""
+    """Remove the resources that `attach` created, even if it did not finish."""
     for what, delete, number in (
         ("the endpoint", _dll.HcnDeleteEndpoint, ids.endpoint),
         ("the network namespace", _dll.HcnDeleteNamespace, ids.namespace),

@@ -46,7 +46,7 @@ _FOR_EVER = 0xFFFFFFFF
 _SIGNALLED, _ABANDONED = 0, 0x80
 _IO_PENDING = 997
 _ABORTED = 995
-#: ReadFile: there is no other side any more.
+#: ReadFile errors that mean that the other end is closed.
 _AT_END = frozenset({38, 109, 232, 233})
 _CHUNK_BYTES = 65536
 
@@ -80,7 +80,7 @@ class _Overlapped(ctypes.Structure):
 
 
 class Pipe:
-    """The reading end of a pipe that was opened for overlapped input; this object closes it."""
+    """The read end of a pipe that was opened for overlapped I/O. This object owns the handle."""
 
     def __init__(self, handle: int | None) -> None:
         self._handle = None if handle == INVALID_HANDLE else handle
@@ -89,11 +89,11 @@ class Pipe:
         self._is_finishing = False
 
     def read(self) -> bytes:
-        """Blocks until there is something; b"" is the end."""
+        """Block until data is available and return it. Return b"" at EOF."""
         buffer = ctypes.create_string_buffer(_CHUNK_BYTES)
         while self._handle is not None:
             pending, count = _Overlapped(event=self._event), DWORD(0)
-            with self._lock:  # or `finish` would come between the question and the read
+            with self._lock:  # otherwise `finish` could run between the check and the read
                 if self._is_finishing and not self._available():
                     break
                 done = _kernel32.ReadFile(
@@ -109,7 +109,7 @@ class Pipe:
                 return buffer.raw[: count.value]
             if error in _AT_END:
                 break
-            if error != _ABORTED:  # by `finish`: there may be something all the same
+            if error != _ABORTED:  # aborted by `finish`, but data may remain
                 raise BackendError(f"cannot read the container's output: error {error}")
         return b""
 
@@ -119,22 +119,22 @@ class Pipe:
         return count.value
 
     def finish(self) -> None:
-        """Whoever reads comes to the end once he has what is there now."""
+        """Make `read` return EOF once it has returned the data that is available now."""
         with self._lock:
             self._is_finishing = True
             if self._handle is not None:
                 _kernel32.CancelIoEx(self._handle, None)
 
     def close(self) -> None:
-        """Only when nobody reads."""
+        """Close the pipe. No thread may be reading from it."""
         close(self._handle)
         close(self._event)
         self._handle = self._event = None
 
 
 @contextmanager
-def only_one(name: str, timeout_s: float) -> Iterator[None]:
-    """One thread of this host at a time; whoever dies lets go."""
+def host_mutex(name: str, timeout_s: float) -> Iterator[None]:
+    """Hold a host-wide mutex. Windows releases it if its owner dies."""
     mutex = _kernel32.CreateMutexW(None, False, f"Global\\{name}")
     if not mutex:
         raise BackendError(f"cannot create mutex {name}: error {_error()}")
@@ -154,14 +154,14 @@ def only_one(name: str, timeout_s: float) -> Iterator[None]:
 
 @dataclass(frozen=True)
 class WindowsProcess:
-    """A process of this host that can be known again: numbers are used anew."""
+    """A host process, identified by pid and start time because pids are reused."""
 
     pid: int
     started: int
 
     @classmethod
     def find(cls, pid: int) -> "WindowsProcess | None":
-        """None: there is none, or it has ended."""
+        """Return the process with this pid, or None if it does not exist or has exited."""
         handle = _kernel32.OpenProcess(_SYNCHRONIZE | _QUERY_LIMITED, False, pid)
         if not handle:
             return None
@@ -175,8 +175,8 @@ class WindowsProcess:
     def runs(self) -> bool:
         return WindowsProcess.find(self.pid) == self
 
-    def ended(self, timeout_s: float) -> bool:
-        """Whether it ends within that time."""
+    def wait_exited(self, timeout_s: float) -> bool:
+        """Wait for at most `timeout_s`, and return whether the process has exited."""
         handle = self._open(_SYNCHRONIZE)
         try:
             waited = handle and _kernel32.WaitForSingleObject(handle, int(timeout_s * 1000))
@@ -191,21 +191,23 @@ class WindowsProcess:
         close(handle)
 
     def _open(self, access: int) -> int | None:
-        """None: it is gone."""
+        """Return a handle to the process, or None if it is gone."""
         handle: int | None = _kernel32.OpenProcess(access | _QUERY_LIMITED, False, self.pid)
         if handle and _started(handle) != self.started:
             close(handle)
             return None
         return handle
 
-    def when_gone(self, tell: Callable[[], None]) -> Callable[[], None]:
-        """Have `tell` called, by a thread of Windows, when it has ended. Returns what undoes it,
-        after which `tell` is not called any more."""
+    def on_exit(self, notify: Callable[[], None]) -> Callable[[], None]:
+        """Call `notify` on a Windows thread when the process exits.
+
+        Return a function that unregisters it. After that, `notify` is never called.
+        """
         handle = self._open(_SYNCHRONIZE)
         if not handle:
-            tell()
+            notify()
             return lambda: None
-        callback = _WAITED(lambda _context, _timed_out: tell())
+        callback = _WAIT_CALLBACK(lambda _context, _timed_out: notify())
         wait = HANDLE()
         if not _kernel32.RegisterWaitForSingleObject(
             ctypes.byref(wait), handle, callback, None, _FOR_EVER, _ONLY_ONCE
@@ -213,17 +215,17 @@ class WindowsProcess:
             close(handle)
             raise BackendError(f"cannot wait for process {self.pid}: error {_error()}")
 
-        def undo() -> None:
-            # With this "event" it returns once no callback runs, and only then may ours be freed.
+        def unregister() -> None:
+            # With INVALID_HANDLE, this waits for running callbacks. Only then may ours be freed.
             _kernel32.UnregisterWaitEx(wait, INVALID_HANDLE)
             close(handle)
             del kept[:]
 
         kept: list[Any] = [callback]
-        return undo
+        return unregister
 
 
-_WAITED = windows.WINFUNCTYPE(None, _POINTER, ctypes.c_ubyte)
+_WAIT_CALLBACK = windows.WINFUNCTYPE(None, _POINTER, ctypes.c_ubyte)
 
 
 def _started(handle: int) -> int:
@@ -234,7 +236,7 @@ def _started(handle: int) -> int:
 
 
 def boot_id() -> str:
-    """When this host was started, which later changes of its clock do not touch."""
-    told = (ctypes.c_int64 * 6)()  # BootTime, CurrentTime, time zone, …, BootTimeBias, …
-    _ntdll.NtQuerySystemInformation(_TIME_OF_DAY, told, ctypes.sizeof(told), None)
-    return str(told[0] - told[4])
+    """Return the host's boot time, corrected so that later clock changes do not affect it."""
+    info = (ctypes.c_int64 * 6)()  # BootTime, CurrentTime, time zone, …, BootTimeBias, …
+    _ntdll.NtQuerySystemInformation(_TIME_OF_DAY, info, ctypes.sizeof(info), None)
+    return str(info[0] - info[4])

@@ -10,18 +10,18 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from diegod.contracts.backend import BackendError
-from diegod_windows_hcs.results import HostServiceError, detail_of
+from diegod_windows_hcs.results import HostServiceError, parse_detail
 
-#: What only Windows has of ctypes; type checkers run elsewhere, too.
+#: ctypes as Any, because type checkers on other platforms lack its Windows-only names.
 windows: Any = ctypes
 
 _SYSTEM32_ONLY = 0x00000800  # LOAD_LIBRARY_SEARCH_SYSTEM32
 
-HRESULT = ctypes.c_uint32  # not ctypes.HRESULT, which raises errors without our texts
+HRESULT = ctypes.c_uint32  # not ctypes.HRESULT, which raises errors without our messages
 HANDLE = ctypes.c_void_p
 DWORD = ctypes.c_uint32
 TEXT = ctypes.c_wchar_p
-GIVEN_TEXT = ctypes.c_void_p  # a TEXT would lose the address that has to be freed
+ALLOCATED_TEXT = ctypes.c_void_p  # TEXT would lose the address that must be freed
 
 Prototypes = Mapping[str, tuple[Any, Sequence[Any]]]
 
@@ -47,7 +47,7 @@ class Guid(ctypes.Structure):
 
 
 def load(name: str, prototypes: Prototypes) -> Any:
-    """`prototypes`: the result and the arguments of each function that is used."""
+    """Load a DLL. `prototypes` has the result and argument types of each function used."""
     try:
         library = windows.WinDLL(name, winmode=_SYSTEM32_ONLY, use_last_error=True)
         for function, (result, arguments) in prototypes.items():
@@ -61,8 +61,8 @@ def load(name: str, prototypes: Prototypes) -> Any:
     return library
 
 
-def taken(text: ctypes.c_void_p, free: Callable[[ctypes.c_void_p], object]) -> str:
-    """What a service has written for us, which is freed."""
+def consume_text(text: ctypes.c_void_p, free: Callable[[ctypes.c_void_p], object]) -> str:
+    """Return a string that a service allocated, and free it."""
     if not text.value:
         return ""
     try:
@@ -75,11 +75,11 @@ def failed(code: int) -> bool:
     return bool(code & 0x80000000)
 
 
-def check(what: str, code: int, told: str = "") -> None:
-    """Raises HostServiceError for an HRESULT that is a failure."""
+def check(what: str, code: int, result: str = "") -> None:
+    """Raise HostServiceError if the HRESULT is a failure."""
     if failed(code):
-        raise HostServiceError(what, code, detail_of(told))
+        raise HostServiceError(what, code, parse_detail(result))
 
 
-def text_of(document: Mapping[str, Any]) -> str:
+def to_json(document: Mapping[str, Any]) -> str:
     return json.dumps(document)

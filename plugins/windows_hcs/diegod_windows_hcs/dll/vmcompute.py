@@ -52,49 +52,55 @@ def _call(what: str, function: Any, path: Path, *arguments: Any) -> None:
     check(f"{what} {path}", function(ctypes.byref(driver), str(path), *arguments))
 
 
-def _described(folders: Sequence[Path]) -> Any:
-    described = (_Descriptor * len(folders))()
-    for each, folder in zip(described, folders, strict=True):
-        check(f"identifying layer {folder}", _dll.NameToGuid(folder.name, ctypes.byref(each.id)))
-        each.path = str(folder)
-    return described
+def _descriptors(directories: Sequence[Path]) -> Any:
+    descriptors = (_Descriptor * len(directories))()
+    for each, directory in zip(descriptors, directories, strict=True):
+        check(
+            f"identifying layer {directory}", _dll.NameToGuid(directory.name, ctypes.byref(each.id))
+        )
+        each.path = str(directory)
+    return descriptors
 
 
-def mount(own: Path, folders: Sequence[Path]) -> Storage:
-    """Make the container's own layer above those of its image, and mount all of them as one."""
-    below = _described(folders)
-    _call("creating layer", _dll.CreateSandboxLayer, own, None, below, len(below))
+def mount(layer: Path, directories: Sequence[Path]) -> Storage:
+    """Create the container's writable layer on top of the image's layers, and mount them all."""
+    below = _descriptors(directories)
+    _call("creating layer", _dll.CreateSandboxLayer, layer, None, below, len(below))
     for tries_left in reversed(range(_MOUNT_TRIES)):
         try:
-            _activate_and_prepare(own, below)
+            _activate_and_prepare(layer, below)
             break
         except HostServiceError as error:
             if error.code not in DISK_NOT_READY or not tries_left:
                 raise
         pause(_MOUNT_PAUSE_S)
     length, text = ctypes.c_size_t(_PATH_CHARS), ctypes.create_unicode_buffer(_PATH_CHARS)
-    _call("finding layer", _dll.GetLayerMountPath, own, ctypes.byref(length), text)
+    _call("finding layer", _dll.GetLayerMountPath, layer, ctypes.byref(length), text)
     volume = text.value if text.value.endswith("\\") else text.value + "\\"
-    layers = [Layer(each.id.text, str(folder)) for each, folder in zip(below, folders, strict=True)]
+    layers = [
+        Layer(each.id.text, str(directory))
+        for each, directory in zip(below, directories, strict=True)
+    ]
     return Storage(volume, layers)
 
 
-def _activate_and_prepare(own: Path, below: Any) -> None:
-    _call("activating layer", _dll.ActivateLayer, own)
+def _activate_and_prepare(layer: Path, below: Any) -> None:
+    _call("activating layer", _dll.ActivateLayer, layer)
     try:
         with _preparing:
-            _call("mounting layer", _dll.PrepareLayer, own, below, len(below))
+            _call("mounting layer", _dll.PrepareLayer, layer, below, len(below))
     except HostServiceError:
         with suppress(HostServiceError):  # the first error is the one to report
-            _call("deactivating layer", _dll.DeactivateLayer, own)
+            _call("deactivating layer", _dll.DeactivateLayer, layer)
         raise
 
 
-def remove(own: Path) -> None:
-    """Unmount and delete what `mount` has made, or has made in part."""
-    if not own.exists():
+def remove(layer: Path) -> None:
+    """Unmount and delete the layer that `mount` created, even if it did not finish."""
+    if not layer.exists():
         return
     for function in (_dll.UnprepareLayer, _dll.DeactivateLayer):
-        with suppress(HostServiceError):  # not mounted: if it was for another reason, the next says
-            _call("unmounting layer", function, own)
-    _call("deleting layer", _dll.DestroyLayer, own)
+        # Probably not mounted. Otherwise DestroyLayer reports the error.
+        with suppress(HostServiceError):
+            _call("unmounting layer", function, layer)
+    _call("deleting layer", _dll.DestroyLayer, layer)

@@ -1,7 +1,7 @@
 """Tests that need Windows. `make test SUITE=windows` runs them under Wine, with mock services.
 
-On a Windows host with its real services, `DIEGOD_TEST_IMAGE` names the folder of an image that has
-busybox's usual programs; what only the stand-in can do is left out there.
+On a Windows host with real services, set `DIEGOD_TEST_IMAGE` to the directory of an image that has
+the usual busybox commands. Tests that need the mock services are skipped there.
 """
 
 import ctypes

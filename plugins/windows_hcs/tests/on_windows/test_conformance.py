@@ -1,7 +1,6 @@
-"""The conformance suite of container backends, on the Host Compute Service or its stand-in.
+"""The conformance suite of container backends, on the Host Compute Service or its mock.
 
-Where a test of the suite asks for what this backend says it can't do, or what the stand-in can't
-show, it is left out here by name.
+Tests that need a feature that the backend or the mock lacks are disabled by name.
 """
 
 import os
@@ -17,41 +16,41 @@ from diegod.testing.backend_bench import Bench
 from diegod.testing.backend_suite import BackendFactory, PlainBackendSuite
 from diegod.testing.suite_isolation import IsolationSuite
 
-#: The folder of an image with busybox's usual programs.
+#: The directory of an image with the usual busybox commands.
 IMAGE = os.environ["DIEGOD_TEST_IMAGE"]
 
 
-def made_for_test(owner: Owner, folder: Path, **settings: object) -> HcsBackend:
-    """All tests have cells of the same name, and those of two workers meet on one host."""
-    state = folder / "state" / owner.cell_id
+def create_test_backend(owner: Owner, directory: Path, **settings: object) -> HcsBackend:
+    """Create a backend with its own owner, because parallel tests use the same cell names."""
+    state = directory / "state" / owner.cell_id
     backend = HcsBackend(owner, state, {"preloaded": {"busybox": IMAGE}, **settings})
-    backend._index = Index(state, Owner(str(folder), owner.cell_id))
+    backend._index = Index(state, Owner(str(directory), owner.cell_id))
     return backend
 
 
 class TestHcs(PlainBackendSuite, IsolationSuite):
     @pytest_asyncio.fixture
     async def backend_factory(self, tmp_path: Path) -> BackendFactory:
-        return lambda owner: made_for_test(owner, tmp_path)
+        return lambda owner: create_test_backend(owner, tmp_path)
 
     @pytest.mark.parametrize("script", ["mkdir $F", "mkdir $F.d"])
     async def test_what_is_no_regular_file_is_nothing_and_waits_for_nothing(
         self, bench: Bench, backend: ContainerBackend, script: str
     ) -> None:
-        """Windows has no fifos."""
+        """Override the suite's cases, because Windows has no FIFOs."""
         assert await self._left(bench, backend, script) is None
 
-    # What the backend says it can't do: users by number, secrets, logs in several files, a limit of
-    # processes. And who asks for too much memory is refused it on Windows, not killed.
+    # Unsupported: numeric users, secrets, log rotation and process limits. Also, Windows fails an
+    # allocation above the memory limit instead of killing the process.
     test_user_by_number = test_user_by_name = None
     test_secret_variables_reach_the_program_and_no_disk = None
     test_no_line_is_lost_when_a_new_file_is_begun = None
     test_number_of_processes_is_limited = None
     test_too_much_memory_is_a_kill_that_says_so = None
-    # It is not part of the cluster network.
+    # The backend is not part of the cluster network.
     test_host_name_and_extra_hosts_are_in_etc_hosts = None
 
-    # Wine 8 makes no symbolic links. `test_files.py` shows that none is followed.
+    # Wine 8 cannot create symbolic links. `test_files.py` checks that none is followed.
     test_no_link_leads_to_a_file_of_the_host = None
     test_the_hosts_passwords_are_not_a_result = None
     test_a_link_means_what_it_means_to_the_program = None

@@ -1,6 +1,6 @@
-"""Services of Windows that fail, hang, and answer late; keepers and agents that are killed.
+"""Windows services that fail, hang or respond late, and keepers and agents that are killed.
 
-The stand-in is told to, for one container at a time: other tests use it as well.
+Each fault is injected into the mock for one container only, because other tests share it.
 """
 
 import asyncio
@@ -26,37 +26,37 @@ from diegod_windows_hcs.records import HcsFiles
 from diegod.contracts.backend import BackendError, ContainerSpec, ContainerState, Exit
 from diegod.testing.backend_bench import WITNESS, Bench, output, starts
 
-from .test_conformance import IMAGE, made_for_test
+from .test_conformance import IMAGE, create_test_backend
 
 _PIPE = r"\\.\pipe\diegod-standin"
 _FOR_EVER = 0xFFFFFFFF
 _TIMEOUT_S = 2.0
 
 
-def ask(*fields: str) -> str:
-    """One question to the stand-in."""
+def call_mock(*fields: str) -> str:
+    """Send one request to the mock service, and return its response."""
     windows: Any = ctypes
-    question, answer, length = "\x1f".join(fields).encode(), bytes(65536), ctypes.c_uint32()
+    request, answer, length = "\x1f".join(fields).encode(), bytes(65536), ctypes.c_uint32()
     buffer = ctypes.create_string_buffer(answer)
     while not windows.windll.kernel32.CallNamedPipeW(
-        *(_PIPE, question, len(question), buffer, len(buffer), ctypes.byref(length), _FOR_EVER)
+        *(_PIPE, request, len(request), buffer, len(buffer), ctypes.byref(length), _FOR_EVER)
     ):
-        time.sleep(0.01)  # somebody else was quicker
+        time.sleep(0.01)  # another client took the pipe instance
     return buffer.raw[: length.value].decode()
 
 
 def misbehave(
     backend: HcsBackend, spec: ContainerSpec, verb: str, *, code: int = 0, delay_s: float = 0
 ) -> None:
-    """Once, when this is asked for this container."""
+    """Inject an error or a delay into the next `verb` request for this container."""
     about = backend._index.system_id(spec.handle)
-    assert ask("Rule", verb, about, "1", f"{code:x}", str(delay_s)).startswith("0")
+    assert call_mock("Rule", verb, about, "1", f"{code:x}", str(delay_s)).startswith("0")
 
 
 @pytest_asyncio.fixture
 async def bench(tmp_path: Path) -> AsyncIterator[Bench]:
     made = Bench(
-        lambda owner: made_for_test(owner, tmp_path, timeout_s=_TIMEOUT_S),
+        lambda owner: create_test_backend(owner, tmp_path, timeout_s=_TIMEOUT_S),
         tmp_path / "containers",
         "preloaded:busybox",
         20,
@@ -72,22 +72,22 @@ async def backend(bench: Bench) -> HcsBackend:
     return agent
 
 
-async def test_a_failure_is_told_in_one_line(bench: Bench, backend: HcsBackend) -> None:
+async def test_service_error_is_reported_in_one_line(bench: Bench, backend: HcsBackend) -> None:
     spec = bench.spec("sh", "-c", "echo up")
     await backend.prepare(spec)
     misbehave(backend, spec, "Create", code=0x80370101)
-    with pytest.raises(BackendError) as refusal:
+    with pytest.raises(BackendError) as raised:
         await backend.create(spec)
-    assert str(refusal.value) == (
+    assert str(raised.value) == (
         f"creating container {backend._index.system_id(spec.handle)}: the image requires a "
         "different Windows version from this host's; as it was told to (0x80370101)"
     )
-    await backend.create(spec)  # the next try may do better
+    await backend.create(spec)  # a retry can succeed
     await backend.start(spec.handle)
     assert (await bench.in_time(backend.wait(spec.handle))).exit == Exit(0)
 
 
-async def test_a_program_that_begins_after_its_time_is_not_started_again(
+async def test_start_that_timed_out_is_lost_and_not_repeated(
     bench: Bench, backend: HcsBackend
 ) -> None:
     spec = bench.spec(*WITNESS)
@@ -103,12 +103,14 @@ async def test_a_program_that_begins_after_its_time_is_not_started_again(
         await backend.start(spec.handle)
     await asyncio.sleep(1.5)
     await bench.in_time(backend.destroy(spec.handle))
-    assert starts(spec) == 0  # it had nobody to speak to
+    assert starts(spec) == 0  # its output pipes were already closed
     assert await backend.handles() == []
 
 
-async def test_a_late_event_does_no_harm(bench: Bench, backend: HcsBackend) -> None:
-    """Whoever waits looks for himself now and then."""
+async def test_exit_is_detected_even_if_its_event_is_late(
+    bench: Bench, backend: HcsBackend
+) -> None:
+    """The keeper also polls the process's status."""
     spec = bench.spec("sh", "-c", "sleep 0.5; exit 3")
     await backend.prepare(spec)
     await backend.create(spec)
@@ -131,24 +133,26 @@ async def test_no_handle_is_left_open(bench: Bench, backend: HcsBackend) -> None
     assert windows.WinDLL("computecore.dll").StandinOpenHandles() == 0
 
 
-async def test_without_its_keeper_a_program_is_ended(bench: Bench, backend: HcsBackend) -> None:
+async def test_container_is_terminated_if_its_keeper_dies(
+    bench: Bench, backend: HcsBackend
+) -> None:
     spec = bench.spec(*WITNESS)
     await bench.start(backend, spec)
     await bench.wait_for_output(spec, b"alive")
     waiting = asyncio.ensure_future(backend.wait(spec.handle))
     kernel.WindowsProcess(*map(int, HcsFiles(spec.directory).starter.split())).kill()
     assert (await bench.in_time(waiting)).state is ContainerState.LOST
-    assert backend._index.system_id(spec.handle) not in ask("Left")
+    assert backend._index.system_id(spec.handle) not in call_mock("Left")
 
 
-async def test_a_start_that_was_given_up_never_happens(bench: Bench, backend: HcsBackend) -> None:
-    """An agent has died between its intention and its keeper, which then comes all the same."""
+async def test_cancelled_start_never_runs_the_process(bench: Bench, backend: HcsBackend) -> None:
+    """The agent died after recording the start, and its keeper starts late."""
     spec = bench.spec(*WITNESS)
     await backend.prepare(spec)
     await backend.create(spec)
-    own = HcsFiles(spec.directory)
-    assert own.record is not None
-    own.save(replace(own.record, start_called=True))
+    hcs_files = HcsFiles(spec.directory)
+    assert hcs_files.record is not None
+    hcs_files.save(replace(hcs_files.record, start_called=True))
     status = await backend.inspect(spec.handle)
     assert status is not None
     assert status.state is ContainerState.LOST
@@ -172,11 +176,10 @@ print(asyncio.run(backend.start(handle)), flush=True)
 
 
 @pytest.mark.parametrize("after_s", [0.0, 0.2, 0.5, 1.0])
-async def test_an_agent_that_is_killed_while_it_starts_a_program(
+async def test_process_runs_at_most_once_if_the_agent_is_killed_during_start(
     bench: Bench, backend: HcsBackend, tmp_path: Path, after_s: float
 ) -> None:
-    """A process of its own, killed at any moment: the program runs once or never, and the next
-    agent knows which."""
+    """The agent is a separate process. The next agent must know whether the start happened."""
     spec = bench.spec(*WITNESS)
     await backend.prepare(spec)
     await backend.create(spec)
@@ -203,7 +206,7 @@ async def test_an_agent_that_is_killed_while_it_starts_a_program(
     assert (await backend.inspect(spec.handle)) == status
 
 
-def test_the_doctor_finds_nothing_here() -> None:
+def test_doctor_finds_no_problems() -> None:
     assert problems() == []
 
 
@@ -216,7 +219,7 @@ async def test_mounting_is_tried_five_times_while_the_disk_is_not_ready(
 ) -> None:
     spec = bench.spec("sh", "-c", "echo up")
     layer = str(HcsFiles(spec.directory).layer.absolute())
-    assert ask("Rule", "PrepareLayer", layer, str(failures), f"{code:x}", "0").startswith("0")
+    assert call_mock("Rule", "PrepareLayer", layer, str(failures), f"{code:x}", "0").startswith("0")
     if not succeeds:
         with pytest.raises(BackendError, match=f"mounting layer.*{code:08X}"):
             await backend.prepare(spec)
@@ -227,19 +230,19 @@ async def test_layers_are_mounted_one_at_a_time(bench: Bench, backend: HcsBacken
     specs = [bench.spec("sh", "-c", "echo up") for _ in range(3)]
     layers = [str(HcsFiles(spec.directory).layer.absolute()) for spec in specs]
     for layer in layers:
-        assert ask("Rule", "PrepareLayer", layer, "1", "0", "0.5").startswith("0")
+        assert call_mock("Rule", "PrepareLayer", layer, "1", "0", "0.5").startswith("0")
     await asyncio.gather(*map(backend.prepare, specs))
-    assert ask("MostAtOnce", "PrepareLayer", *layers) == "0\x1f1"
+    assert call_mock("MostAtOnce", "PrepareLayer", *layers) == "0\x1f1"
 
 
-async def test_the_guids_that_windows_reports_are_used(bench: Bench, backend: HcsBackend) -> None:
+async def test_guids_reported_by_windows_are_used(bench: Bench, backend: HcsBackend) -> None:
     spec = bench.spec("sh", "-c", "echo up")
-    for requested in networks.ids_of(backend._index.system_id(spec.handle)):
-        assert ask("ReplaceId", requested).startswith("0")
+    for requested in networks.requested_ids(backend._index.system_id(spec.handle)):
+        assert call_mock("ReplaceId", requested).startswith("0")
     await backend.prepare(spec)
     actual = HcsFiles(spec.directory).network_ids
     assert len(actual) == 2
-    assert all(each in ask("Left") for each in actual)
+    assert all(each in call_mock("Left") for each in actual)
     await backend.create(spec)
     await (await bench.agent()).destroy(spec.handle)
-    assert not any(each in ask("Left") for each in actual)
+    assert not any(each in call_mock("Left") for each in actual)

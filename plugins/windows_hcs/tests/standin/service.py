@@ -1,11 +1,9 @@
-"""A stand-in for the host services of Windows: containers that are real Win32 processes in a job.
+"""A mock of the Windows host services, whose containers are real Win32 processes in a job.
 
-    python service.py
-
-It runs beside the agents and outlives them, as the real services do. The DLLs beside this file ask
-it over a named pipe. It takes documents by Microsoft's schema and nothing else, and can be told to
-misbehave (`Rule`). What it can't be is Windows: a program sees the host's files, and finds those of
-its container by STANDIN_ROOT.
+Run it with `python service.py`. Like the real services, it outlives the agents. The mock DLLs in
+this directory call it over a named pipe. It accepts only documents that match Microsoft's schema,
+and supports fault injection (`Rule`). It provides no isolation: a process sees the host's files,
+and finds its container's files through STANDIN_ROOT.
 """
 
 import _winapi
@@ -59,7 +57,7 @@ kernel32.QueryInformationJobObject.argtypes = (
 )
 
 
-class Refusal(Exception):  # noqa: N818 - an answer like any other
+class MockServiceError(Exception):
     def __init__(self, code: int, why: str = "") -> None:
         super().__init__(f"0x{code:08X} {why}")
         self.code, self.why = code, why
@@ -90,8 +88,10 @@ class Endpoint:
 
 @dataclass
 class Rule:
-    """What happens to questions with this verb that are about this thing, for so many times: a
-    delay before the answer, or an HRESULT instead of it."""
+    """An injected fault: a delay or an HRESULT for the next `times` requests that match.
+
+    A request matches if it has this verb and one of its fields contains `about`.
+    """
 
     verb: str
     about: str
@@ -108,30 +108,30 @@ rules: list[Rule] = []
 delays: list[tuple[str, str, float, float]] = []  # verb, about, start, end
 replaced_ids: dict[str, str] = {}
 lock = threading.RLock()
-starting = threading.Lock()  # or a program would inherit the pipes of another
+starting = threading.Lock()  # otherwise a process could inherit another's pipes
 
 
 def document(kind: str, text: str) -> Any:
     try:
-        told = json.loads(text)
+        parsed = json.loads(text)
     except ValueError as error:
-        raise Refusal(BAD_JSON, str(error)) from None
-    if wrong := list(problems(kind, told)):
-        raise Refusal(BAD_JSON, "; ".join(wrong))
-    return told
+        raise MockServiceError(BAD_JSON, str(error)) from None
+    if wrong := list(problems(kind, parsed)):
+        raise MockServiceError(BAD_JSON, "; ".join(wrong))
+    return parsed
 
 
 def system(name: str) -> System:
     found = systems.get(name)
     if found is None:
-        raise Refusal(NO_SYSTEM)
+        raise MockServiceError(NO_SYSTEM)
     return found
 
 
 def program(name: str, pid: str) -> Program:
     found = system(name).programs.get(int(pid))
     if found is None:
-        raise Refusal(NOT_FOUND)
+        raise MockServiceError(NOT_FOUND)
     return found
 
 
@@ -150,16 +150,16 @@ def enumerate_(query: str) -> str:
 
 
 def create(name: str, configuration: str) -> None:
-    told = document("ComputeSystem", configuration)
-    container = told["Container"]
+    parsed = document("ComputeSystem", configuration)
+    container = parsed["Container"]
     if container["Storage"]["Path"].rstrip("\\") not in mounted:
-        raise Refusal(NOT_READY, "its drive is not mounted")
+        raise MockServiceError(NOT_READY, "its drive is not mounted")
     if container["Networking"]["Namespace"] not in namespaces:
-        raise Refusal(NOT_FOUND, "it has no such namespace")
+        raise MockServiceError(NOT_FOUND, "it has no such namespace")
     with lock:
         if name in systems:
-            raise Refusal(SYSTEM_EXISTS)
-        systems[name] = System(told, job=kernel32.CreateJobObjectW(None, None))
+            raise MockServiceError(SYSTEM_EXISTS)
+        systems[name] = System(parsed, job=kernel32.CreateJobObjectW(None, None))
 
 
 def open_(name: str) -> None:
@@ -169,7 +169,7 @@ def open_(name: str) -> None:
 def start(name: str) -> None:
     with lock:
         if system(name).state != "Created":
-            raise Refusal(NOT_STARTED)
+            raise MockServiceError(NOT_STARTED)
         system(name).state = "Running"
 
 
@@ -210,33 +210,33 @@ def await_exit(name: str, pid: str) -> str:
 
 def status(pid: int, handle: int) -> str:
     exited = _winapi.WaitForSingleObject(handle, 0) == _winapi.WAIT_OBJECT_0
-    code = _winapi.GetExitCodeProcess(handle)  # only now: it may just have ended
-    told = {"ProcessId": pid, "Exited": exited, "LastWaitResult": 0}
-    return json.dumps({**told, "ExitCode": code} if exited else told)
+    code = _winapi.GetExitCodeProcess(handle)  # read afterwards: it may have just exited
+    result = {"ProcessId": pid, "Exited": exited, "LastWaitResult": 0}
+    return json.dumps({**result, "ExitCode": code} if exited else result)
 
 
-# --- programs ---
+# --- processes ---
 
 
 def create_process(name: str, parameters: str, out: str, err: str) -> tuple[str, str]:
-    told, found = document("ProcessParameters", parameters), system(name)
+    parsed, found = document("ProcessParameters", parameters), system(name)
     if found.state != "Running":
-        raise Refusal(NOT_STARTED)
-    if told.get("User", "") not in USERS:
-        raise Refusal(NO_USER)
+        raise MockServiceError(NOT_STARTED)
+    if parsed.get("User", "") not in USERS:
+        raise MockServiceError(NO_USER)
     container = found.document["Container"]
     root = Path(container["Storage"]["Path"])
     below = [root, *(Path(layer["Path"]) for layer in container["Storage"]["Layers"])]
-    path = _program(told["CommandLine"], below)
-    folder = root / told["WorkingDirectory"][3:]
-    if not any((each / told["WorkingDirectory"][3:]).is_dir() for each in below):
-        raise Refusal(0x8007010B, "there is no such folder")
-    folder.mkdir(parents=True, exist_ok=True)
+    path = _program(parsed["CommandLine"], below)
+    directory = root / parsed["WorkingDirectory"][3:]
+    if not any((each / parsed["WorkingDirectory"][3:]).is_dir() for each in below):
+        raise MockServiceError(0x8007010B, "there is no such folder")
+    directory.mkdir(parents=True, exist_ok=True)
     address = next((each.address for each in endpoints.values() if each.name == name), "127.0.0.1")
     environment = {
         "SYSTEMROOT": os.environ["SYSTEMROOT"],
         "COMPUTERNAME": container["GuestOs"]["HostName"],
-        **told.get("Environment", {}),
+        **parsed.get("Environment", {}),
         "STANDIN_ROOT": str(root).rstrip("\\"),
         "STANDIN_ADDRESS": address,
     }
@@ -247,11 +247,11 @@ def create_process(name: str, parameters: str, out: str, err: str) -> tuple[str,
         flags = SUSPENDED | UNICODE_ENVIRONMENT | NO_WINDOW
         try:
             process, thread, pid, _ = _winapi.CreateProcess(
-                *(str(path), told["CommandLine"], None, None, True),
-                *(flags, environment, str(folder), info),
+                *(str(path), parsed["CommandLine"], None, None, True),
+                *(flags, environment, str(directory), info),
             )
         except OSError as error:
-            raise Refusal(0x80070000 | (error.winerror or 0)) from None
+            raise MockServiceError(0x80070000 | (error.winerror or 0)) from None
     kernel32.AssignProcessToJobObject(found.job, process)
     found.programs[pid] = Program(process, pid)
     kernel32.ResumeThread(thread)
@@ -260,7 +260,7 @@ def create_process(name: str, parameters: str, out: str, err: str) -> tuple[str,
 
 
 class Streams:
-    """Handles that one program inherits, and that are closed here once it has them."""
+    """The handles that one process inherits. They are closed here once it has started."""
 
     def __init__(self, out: str, err: str) -> None:
         self._names = [("NUL", 0x80000000), (out, 0x40000000), (err, 0x40000000)]
@@ -271,7 +271,7 @@ class Streams:
             try:
                 opened = _winapi.CreateFile(name, access, 0, 0, 3, 0, 0)
             except FileNotFoundError:
-                raise Refusal(NOT_FOUND, "whoever asked has died") from None
+                raise MockServiceError(NOT_FOUND, "whoever asked has died") from None
             process = _winapi.GetCurrentProcess()
             self._handles.append(
                 int(_winapi.DuplicateHandle(process, opened, process, 0, True, 2 | 1))
@@ -284,21 +284,21 @@ class Streams:
 
 
 def _program(command_line: str, below: list[Path]) -> Path:
-    """The file of a command line's first word, in the container's drive or a layer below."""
+    """Find a command line's executable in the container's drive or one of its layers."""
     first = command_line[1:].split('"')[0] if command_line[0] == '"' else command_line.split()[0]
     inside = first.replace("/", "\\")
     if "\\" not in inside:
         inside = f"\\bin\\{inside}"
-    for folder in below:
-        path = Path(f"{folder}{os.sep}{inside.removeprefix('C:').lstrip(os.sep)}")
+    for directory in below:
+        path = Path(f"{directory}{os.sep}{inside.removeprefix('C:').lstrip(os.sep)}")
         if path.is_dir():
-            raise Refusal(DENIED)
+            raise MockServiceError(DENIED)
         for each in (path, path.with_name(path.name + ".exe")):
             if each.is_file():
                 if each.read_bytes()[:2] != b"MZ":
-                    raise Refusal(BAD_PROGRAM)
+                    raise MockServiceError(BAD_PROGRAM)
                 return each
-    raise Refusal(NO_PROGRAM)
+    raise MockServiceError(NO_PROGRAM)
 
 
 def open_process(name: str, pid: str) -> None:
@@ -309,15 +309,15 @@ def terminate_process(name: str, pid: str, _options: str) -> None:
     try:
         _winapi.TerminateProcess(program(name, pid).handle, 1067)
     except PermissionError:
-        raise Refusal(DENIED) from None
+        raise MockServiceError(DENIED) from None
 
 
 def signal_process(name: str, pid: str, options: str) -> None:
-    """As Windows does it: a thread in the program, which calls its console control handlers."""
+    """Run the process's console control handlers on a remote thread, as Windows does."""
     event = EVENTS[document("SignalProcessOptions", options)["Signal"]]
     found = program(name, pid)
     if _winapi.WaitForSingleObject(found.handle, 0) == _winapi.WAIT_OBJECT_0:
-        raise Refusal(0x8037011F)
+        raise MockServiceError(0x8037011F)
     routine = kernel32.GetProcAddress(
         kernel32.GetModuleHandleW(ctypes.c_wchar_p("kernelbase")), b"CtrlRoutine"
     )
@@ -339,13 +339,13 @@ def networks(_id: str, _more: str, query: str) -> str:
 
 def open_network(name: str, _more: str, _settings: str) -> None:
     if name.lower() != NETWORK:
-        raise Refusal(0x803B0001)
+        raise MockServiceError(0x803B0001)
 
 
 def create_namespace(name: str, _more: str, settings: str) -> None:
     document("HostComputeNamespace", settings)
     if actual_id(name) in namespaces:
-        raise Refusal(EXISTS)
+        raise MockServiceError(EXISTS)
     namespaces.add(actual_id(name))
 
 
@@ -355,42 +355,42 @@ def namespace(name: str, _more: str, query: str) -> str:
 
 
 def replace_id(requested: str) -> None:
-    """Whatever is created with this GUID gets another one, which only its properties show."""
+    """Give the resource created with this GUID another one, which only its properties show."""
     replaced_ids[requested.lower()] = str(uuid.uuid4())
 
 
 def actual_id(requested: str) -> str:
-    """The DLL's handles are the requested GUIDs."""
+    """Return the GUID that is actually used. The DLL's handles are the requested GUIDs."""
     return replaced_ids.get(requested.lower(), requested.lower())
 
 
 def modify_namespace(name: str, _more: str, settings: str) -> None:
-    told = document("ModifyNamespaceSettingRequest", settings)
-    endpoints[told["Settings"]["EndpointId"]].namespace = actual_id(name)
+    parsed = document("ModifyNamespaceSettingRequest", settings)
+    endpoints[parsed["Settings"]["EndpointId"]].namespace = actual_id(name)
 
 
 def delete_namespace(name: str, _more: str, _settings: str) -> None:
     if name.lower() not in namespaces:
-        raise Refusal(NOT_FOUND)
+        raise MockServiceError(NOT_FOUND)
     namespaces.discard(name.lower())
 
 
 def create_endpoint(name: str, _network: str, settings: str) -> None:
-    told = document("HostComputeEndpoint", settings)
+    parsed = document("HostComputeEndpoint", settings)
     with lock:
         if actual_id(name) in endpoints:
-            raise Refusal(EXISTS)
+            raise MockServiceError(EXISTS)
         taken = {each.address for each in endpoints.values()}
         address = next(a for a in (f"127.78.0.{n}" for n in range(2, 255)) if a not in taken)
-        made = Endpoint(told["Name"], address, [])
+        made = Endpoint(parsed["Name"], address, [])
         endpoints[actual_id(name)] = made
-    for policy in told["Policies"]:
+    for policy in parsed["Policies"]:
         mapped = policy["Settings"]
         try:
             listener = socket.create_server(("127.0.0.1", mapped["ExternalPort"]))
         except OSError:
             delete_endpoint(name, "", "")
-            raise Refusal(PORT_TAKEN) from None
+            raise MockServiceError(PORT_TAKEN) from None
         made.listeners.append(listener)
         target = (address, mapped["InternalPort"])
         threading.Thread(target=_forward, args=(listener, target), daemon=True).start()
@@ -425,26 +425,26 @@ def endpoint(name: str, _more: str, query: str) -> str:
 def delete_endpoint(name: str, _more: str, _settings: str) -> None:
     found = endpoints.pop(name.lower(), None)
     if found is None:
-        raise Refusal(NO_ENDPOINT)
+        raise MockServiceError(NO_ENDPOINT)
     for listener in found.listeners:
         with suppress(OSError):
             listener.shutdown(socket.SHUT_RDWR)
         listener.close()
 
 
-# --- layers: a folder is the drive ---
+# --- layers: a directory serves as the drive ---
 
 
 def create_layer(path: str, below: str) -> None:
     if not all(Path(layer).is_dir() for layer in below.split("|") if layer):
-        raise Refusal(0x80070003)
-    for folder in ("tmp", "Windows"):
-        (Path(path) / folder).mkdir(parents=True)
+        raise MockServiceError(0x80070003)
+    for directory in ("tmp", "Windows"):
+        (Path(path) / directory).mkdir(parents=True)
 
 
 def activate_layer(path: str, _below: str) -> None:
     if not Path(path).is_dir():
-        raise Refusal(0x80070003)
+        raise MockServiceError(0x80070003)
 
 
 def prepare_layer(path: str, below: str) -> None:
@@ -453,27 +453,27 @@ def prepare_layer(path: str, below: str) -> None:
 
 def layer_mount_path(path: str, _below: str) -> str:
     if path not in mounted:
-        raise Refusal(NOT_READY)
+        raise MockServiceError(NOT_READY)
     return path
 
 
 def unprepare_layer(path: str, _below: str) -> None:
     if mounted.pop(path, None) is None:
-        raise Refusal(NOT_READY)
+        raise MockServiceError(NOT_READY)
 
 
 def destroy_layer(path: str, _below: str) -> None:
     if any(path == each.document["Container"]["Storage"]["Path"] for each in systems.values()):
-        raise Refusal(0x80070020)
+        raise MockServiceError(0x80070020)
     for _ in range(100):
         shutil.rmtree(path, ignore_errors=True)
         if not Path(path).exists():
             return
         time.sleep(0.02)
-    raise Refusal(0x80070020, f"{path} is in use")
+    raise MockServiceError(0x80070020, f"{path} is in use")
 
 
-# --- asked over the pipe ---
+# --- control requests from tests ---
 
 
 def rule(verb: str, about: str, times: str, code: str, delay_s: str) -> None:
@@ -481,13 +481,13 @@ def rule(verb: str, about: str, times: str, code: str, delay_s: str) -> None:
 
 
 def most_at_once(verb: str, *about: str) -> str:
-    """How many of these delayed calls were in progress at the same time."""
+    """Return the most delayed calls that were in progress at the same time."""
     spans = [(start, end) for each, what, start, end in delays if each == verb and what in about]
     return str(max(sum(start <= at < end for start, end in spans) for at, _ in spans))
 
 
 def left() -> str:
-    """What nobody has removed."""
+    """Return all resources that have not been removed."""
     return json.dumps([*systems, *namespaces, *endpoints, *mounted])
 
 
@@ -542,33 +542,33 @@ def answer(verb: str, *fields: str) -> str:
             time.sleep(each.delay_s)
             delays.append((verb, each.about, began, time.monotonic()))
             if each.code:
-                raise Refusal(each.code, "as it was told to")
-    told = VERBS[verb](*fields)
-    return FIELD.join(told) if isinstance(told, tuple) else told or ""
+                raise MockServiceError(each.code, "as it was told to")
+    result = VERBS[verb](*fields)
+    return FIELD.join(result) if isinstance(result, tuple) else result or ""
 
 
 def serve(pipe: int) -> None:
     try:
-        question, _ = _winapi.ReadFile(pipe, 1 << 18)
-        verb, *fields = question.decode().split(FIELD)
+        request, _ = _winapi.ReadFile(pipe, 1 << 18)
+        verb, *fields = request.decode().split(FIELD)
         try:
-            told = f"0{FIELD}{answer(verb, *fields)}"
-        except Refusal as refusal:
-            why = json.dumps({"ErrorMessage": refusal.why, "Error": refusal.code - (1 << 32)})
-            told = f"{refusal.code:x}{FIELD}{why if refusal.why else ''}"
+            response = f"0{FIELD}{answer(verb, *fields)}"
+        except MockServiceError as failure:
+            why = json.dumps({"ErrorMessage": failure.why, "Error": failure.code - (1 << 32)})
+            response = f"{failure.code:x}{FIELD}{why if failure.why else ''}"
         except Exception:
             traceback.print_exc()
-            told = "80004005"
-        _winapi.WriteFile(pipe, told.encode())
+            response = "80004005"
+        _winapi.WriteFile(pipe, response.encode())
         kernel32.FlushFileBuffers(pipe)
-    except OSError:  # whoever asked has died
+    except OSError:  # the client has died
         pass
     finally:
         _winapi.CloseHandle(pipe)
 
 
 def new_pipe() -> int:
-    """One for each question."""
+    """Create a pipe instance, which serves one request."""
     duplex, messages = 3, 4 | 2
     return _winapi.CreateNamedPipe(PIPE, duplex, messages, 255, 65536, 65536, 0, 0)
 
@@ -577,10 +577,10 @@ def main() -> None:
     waiting = new_pipe()
     print("ready", flush=True)
     while True:
-        with suppress(OSError):  # whoever asks was quicker
+        with suppress(OSError):  # the client connected first
             _winapi.ConnectNamedPipe(waiting)
-        asked, waiting = waiting, new_pipe()  # there must always be one
-        threading.Thread(target=serve, args=(asked,), daemon=True).start()
+        connected, waiting = waiting, new_pipe()  # one instance must always be listening
+        threading.Thread(target=serve, args=(connected,), daemon=True).start()
 
 
 if __name__ == "__main__":
