@@ -24,7 +24,7 @@ def limit_memory(path: str, memory_mb: int, root: Path = _ROOT) -> None:
 
 
 def _limit_v2(root: Path, path: str, limit_bytes: int) -> None:
-    """A cgroup has `memory.max` only if each of its ancestors enables the controller."""
+    """Enable the memory controller in every ancestor, which `memory.max` requires, and set it."""
     group = root
     for name in path.split("/"):
         (group / "cgroup.subtree_control").write_text("+memory")
@@ -34,7 +34,7 @@ def _limit_v2(root: Path, path: str, limit_bytes: int) -> None:
 
 
 def _limit_v1(controller: Path, path: str, limit_bytes: int) -> None:
-    """Before Linux 5.11, a limit includes child cgroups only with `memory.use_hierarchy`."""
+    """Set the limit. Before Linux 5.11, it covers child cgroups only with `use_hierarchy`."""
     controller.joinpath("memory.limit_in_bytes").stat()  # fails without the controller
     group = controller / path
     group.mkdir(parents=True, exist_ok=True)

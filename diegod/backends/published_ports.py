@@ -1,4 +1,4 @@
-"""For backends that publish ports with nftables: the checks, the rules and the conntrack cleanup.
+"""Port checks, rules and conntrack cleanup for backends that publish ports with nftables.
 
 A range is one rule, whatever its size. Ports on IPv6 addresses need a relay instead.
 """
@@ -14,7 +14,7 @@ from diegod.world import host_sockets
 from diegod.world.background import find_program
 from diegod.world.programs import run_program
 
-#: By a container's address.
+#: The published ranges of each container, keyed by its address.
 Published = Mapping[str, Sequence[PublishedRange]]
 Target = tuple[str, int]
 
@@ -78,7 +78,7 @@ async def forget_udp_flows(ranges: Sequence[PublishedRange], gateway: str) -> No
     """
     udp = [each for each in ranges if each.udp]
     if udp and (conntrack := find_program("conntrack")) is not None:
-        with suppress(OSError):  # the flows then expire as without it
+        with suppress(OSError):  # the flows then expire, as they do without conntrack
             for family in ("ipv4", "ipv6"):
                 await asyncio.to_thread(_forget_flows, conntrack, family, udp, gateway)
 
@@ -86,7 +86,7 @@ async def forget_udp_flows(ranges: Sequence[PublishedRange], gateway: str) -> No
 def _forget_flows(
     conntrack: str, family: str, ranges: Sequence[PublishedRange], gateway: str
 ) -> None:
-    """Queries to the cell's DNS server at `gateway` are not those of a published port 53."""
+    """Delete the flows to published ports, except queries to the cell's DNS server at `gateway`."""
 
     def run(verb: str, *filters: str) -> str:
         command = [conntrack, verb, "-f", family, "-p", "udp", *filters]  # ports must follow -p

@@ -56,8 +56,8 @@ class SandboxBackend(ExecBackend):
 
     def __init__(self, owner: Owner, state_dir: Path, settings: Mapping[str, object]) -> None:
         """Create the backend. The signature matches the factory of a `BackendPlugin`."""
-        self._made = state_dir.absolute() / "preloaded" / _BUSYBOX
-        given = settings.get("preloaded", {_BUSYBOX: str(self._made)})
+        self._default_busybox = state_dir.absolute() / "preloaded" / _BUSYBOX
+        given = settings.get("preloaded", {_BUSYBOX: str(self._default_busybox)})
         super().__init__(owner, state_dir, {**settings, "preloaded": given})
         self.settings = settings  # the table [backends.NAME] of the cell's configuration
 
@@ -92,9 +92,14 @@ class SandboxBackend(ExecBackend):
 
     async def open(self) -> None:
         """Build the default busybox root file system if needed, and open the process backend."""
-        if self._preloaded.get(_BUSYBOX) == str(self._made) and not self._made.exists():
-            self._made.parent.mkdir(parents=True, exist_ok=True)
-            await asyncio.to_thread(build_busybox, self._made, Path(_found(_BUSYBOX)))
+        if (
+            self._preloaded.get(_BUSYBOX) == str(self._default_busybox)
+            and not self._default_busybox.exists()
+        ):
+            self._default_busybox.parent.mkdir(parents=True, exist_ok=True)
+            await asyncio.to_thread(
+                build_busybox, self._default_busybox, Path(_find_program(_BUSYBOX))
+            )
         await super().open()
 
     async def prepare(self, spec: ContainerSpec) -> None:
@@ -118,9 +123,9 @@ class SandboxBackend(ExecBackend):
 
     async def destroy(self, handle: str) -> None:
         """Stop the container and delete its copy of the root file system."""
-        folder = self._link(handle)
+        directory_link = self._link(handle)
         await super().destroy(handle)
-        await asyncio.to_thread(shutil.rmtree, folder, ignore_errors=True)
+        await asyncio.to_thread(shutil.rmtree, directory_link, ignore_errors=True)
 
     async def exec(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], timeout_s: float
@@ -150,12 +155,12 @@ class SandboxBackend(ExecBackend):
 
     def _launch(self, spec: ContainerSpec) -> Launch:
         command = self._with_variables(self._command(spec), {*_environment(spec), *spec.env})
-        whole = replace(spec, argv=[*command, *spec.argv], working_dir="/", user="")
-        return replace(super()._launch(whole), env=_environment(spec), sandboxed=True)
+        wrapped = replace(spec, argv=[*command, *spec.argv], working_dir="/", user="")
+        return replace(super()._launch(wrapped), env=_environment(spec), sandboxed=True)
 
     def _command(self, spec: ContainerSpec) -> list[str]:
         program, *rest = self.sandbox(spec, str(spec.directory.absolute() / _ROOT))
-        return [_found(program), *map(str, rest)]
+        return [_find_program(program), *map(str, rest)]
 
     def _inside(self, handle: str, argv: Sequence[str], env: Mapping[str, str]) -> list[str]:
         launch = self._files(handle).launch
@@ -175,7 +180,7 @@ class SandboxBackend(ExecBackend):
         return root
 
 
-def _found(program: str) -> str:
+def _find_program(program: str) -> str:
     path = shutil.which(program) or shutil.which(program, path="/usr/sbin:/usr/bin:/sbin:/bin")
     if path is None:
         raise BackendError(f"{program} is not in PATH: install it")
@@ -191,13 +196,13 @@ def _copy(source: str, root: Path) -> None:
     """Copy the root file system atomically, even if another agent is copying it too."""
     if root.exists():
         return
-    aside = Path(tempfile.mkdtemp(prefix=f"{root.name}.", dir=root.parent))
+    staging = Path(tempfile.mkdtemp(prefix=f"{root.name}.", dir=root.parent))
     try:
-        copying = ["cp", "-a", "--reflink=auto", f"{source}/.", str(aside)]
-        done = run_program(copying, Silence())
-        if done.status:
-            raise BackendError(f"cannot copy the root file system: {done.why}")
+        copy_command = ["cp", "-a", "--reflink=auto", f"{source}/.", str(staging)]
+        result = run_program(copy_command, Silence())
+        if result.status:
+            raise BackendError(f"cannot copy the root file system: {result.why}")
         with suppress(OSError):  # another agent was faster
-            aside.rename(root)
+            staging.rename(root)
     finally:
-        shutil.rmtree(aside, ignore_errors=True)
+        shutil.rmtree(staging, ignore_errors=True)

@@ -1,4 +1,4 @@
-"""The backend suite on the exec backend: as whoever runs the tests, no root needed."""
+"""Runs the backend suite on the exec backend, as the current user. Root is not needed."""
 
 import shutil
 from pathlib import Path
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.long
 
 @pytest.fixture(scope="session")
 def busybox_root(tmp_path_factory: pytest.TempPathFactory) -> str:
-    """A folder with the one program that a host may lack; "" without a busybox."""
+    """A directory with `httpd`, the only program that a host may lack, or "" without busybox."""
     busybox = shutil.which("busybox")
     if busybox is None:
         return ""
@@ -32,8 +32,8 @@ def busybox_root(tmp_path_factory: pytest.TempPathFactory) -> str:
     return str(root)
 
 
-class WatchedBackend(ExecBackend):
-    """A supervisor that crashed is soon replaced, and the suite might not notice."""
+class LogCheckingBackend(ExecBackend):
+    """Fails if a supervisor logged an error. The suite could miss a crash, as it is restarted."""
 
     async def sweep(self) -> None:
         for log in self._cell.glob(SUPERVISOR_LOG):
@@ -62,7 +62,7 @@ class TestExecBackend(
     @pytest_asyncio.fixture
     async def backend_factory(self, tmp_path: Path, busybox_root: str) -> BackendFactory:
         settings = {"preloaded": {"busybox": busybox_root}}
-        return lambda owner: WatchedBackend(owner, tmp_path / owner.cell_id, settings)
+        return lambda owner: LogCheckingBackend(owner, tmp_path / owner.cell_id, settings)
 
 
 class WithFormerNames:
@@ -80,11 +80,13 @@ class WithFormerNames:
 class TestBackendWithFormerNames(suite_beside.BesideSuite):
     @pytest_asyncio.fixture
     async def backend_factory(self, tmp_path: Path) -> BackendFactory:
-        return lambda owner: WithFormerNames(WatchedBackend(owner, tmp_path / owner.cell_id, {}))
+        return lambda owner: WithFormerNames(
+            LogCheckingBackend(owner, tmp_path / owner.cell_id, {})
+        )
 
 
 class TestExecBackendWithoutProc(LifecycleSuite, AgentLossSuite, InputSuite):
-    """What differs on macOS, as far as Linux can show it."""
+    """Simulates the differences of macOS, as far as Linux allows."""
 
     @pytest_asyncio.fixture
     async def backend_factory(
@@ -92,4 +94,4 @@ class TestExecBackendWithoutProc(LifecycleSuite, AgentLossSuite, InputSuite):
     ) -> BackendFactory:
         monkeypatch.setattr(rendezvous, "SUPERVISOR", ("-c", AS_ON_MACOS))
         monkeypatch.setattr(processes, "_has_proc", lambda: False)
-        return lambda owner: WatchedBackend(owner, tmp_path / owner.cell_id, {})
+        return lambda owner: LogCheckingBackend(owner, tmp_path / owner.cell_id, {})

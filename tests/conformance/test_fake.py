@@ -1,4 +1,4 @@
-"""The backend suite on the fake, as far as it needs no shell: what simulations rest on is true."""
+"""Runs the backend suites that need no shell on the fake backend, which simulations rely on."""
 
 import re
 from collections.abc import AsyncIterator, Sequence
@@ -19,7 +19,7 @@ from diegod.testing.suite_ownership import OwnershipSuite
 
 
 def script_for(spec: ContainerSpec) -> Script:
-    """What the programs of the suite do, as scripts of the fake."""
+    """Return the fake's script that imitates a command of the suite."""
     program = " ".join(spec.argv)
     if tuple(spec.argv) == WITNESS:
         return Script(says=b"started\n", says_again=b"alive\n", answers=answer)

@@ -1,4 +1,4 @@
-"""The suite of route emitters on those that come with diegod."""
+"""Runs the route emitter suite on the built-in emitters."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -24,7 +24,7 @@ class TestFile(RouteEmitterSuite):
 class TestPrometheus(RouteEmitterSuite):
     @pytest.fixture
     def emitter_factory(self, tmp_path: Path) -> EmitterFactory:
-        """A router that was killed listens no more: here each has a port of its own."""
+        """Give each emitter its own port: unlike a killed router, an old one still listens."""
         return lambda: PrometheusEmitter(tmp_path, {"listen": f"127.0.0.1:{free_port()}"})
 
 

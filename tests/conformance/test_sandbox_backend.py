@@ -1,4 +1,4 @@
-"""What the author of a `SandboxBackend` sees if the sandbox command clears the environment."""
+"""The suite's results for a `SandboxBackend` whose sandbox command clears the environment."""
 
 import os
 import subprocess

@@ -1,4 +1,4 @@
-"""The suite of volume drivers on those that come with diegod."""
+"""Runs the volume driver suite on the built-in drivers."""
 
 from pathlib import Path
 from types import MappingProxyType

@@ -9,8 +9,10 @@ from diegod.contracts.backend import ContainerBackend, Finding, Owner
 from diegod.plugins import BackendPlugin, hookimpl
 
 
-def _make(owner: Owner, state_dir: Path, settings: Mapping[str, object]) -> ContainerBackend:
-    from diegod_runc.backend import RuncBackend  # only now: a cell may use another backend
+def _create_backend(
+    owner: Owner, state_dir: Path, settings: Mapping[str, object]
+) -> ContainerBackend:
+    from diegod_runc.backend import RuncBackend  # imported lazily: a cell may use another backend
 
     return RuncBackend(owner, state_dir, settings)
 
@@ -41,7 +43,7 @@ def diegod_backends() -> Iterator[BackendPlugin]:
     yield BackendPlugin(
         name="runc",
         interface_version=1,
-        factory=_make,
+        factory=_create_backend,
         description="runs containers with runc: namespaces, cgroups, one IP address each",
         settings_schema=SCHEMA,
         platforms=("linux",),

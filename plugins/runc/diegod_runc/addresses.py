@@ -13,7 +13,7 @@ from diegod.models.network.container_ipv6 import CONTAINER_RANGE_6
 
 _POOLS = (IPv4Network("10.0.0.0/8"), IPv4Network("172.16.0.0/12"))
 _PREFIX_LENGTH = 23
-_FIRST_SLOT = 2  # 0 is the network, 1 the bridge
+_FIRST_SLOT = 2  # 0 is the network address, 1 is the bridge
 
 
 @dataclass(frozen=True)
@@ -36,19 +36,23 @@ class Subnet:
 
     @property
     def slots(self) -> range:
-        return range(_FIRST_SLOT, self.network.num_addresses - 1)  # the last one is for broadcasts
+        # the last address is for broadcasts
+        return range(_FIRST_SLOT, self.network.num_addresses - 1)
 
     def address(self, slot: int) -> str:
         return str(self.network[slot])
 
     def mac(self, slot: int) -> str:
-        """Made from the address: whoever remembers an address' last owner is not misled."""
+        """Derive the MAC from the IP address, so that ARP caches stay valid when it is reused."""
         return "02:64:" + ":".join(f"{part:02x}" for part in self.network[slot].packed)
 
 
 def choose(short: str, taken: Sequence[IPv4Network]) -> Subnet:
-    """A free /23. Where the search begins depends on the owner, so that two owners who look at the
-    same moment hardly choose the same."""
+    """Return a free /23.
+
+    The start of the search depends on the owner's short ID, so that two owners that search at the
+    same time are unlikely to choose the same subnet.
+    """
     networks = sum(_count(pool) for pool in _POOLS)
     first = int(short, 16) % networks
     for step in range(networks):
@@ -61,8 +65,8 @@ def choose(short: str, taken: Sequence[IPv4Network]) -> Subnet:
     )
 
 
-def single(address: str) -> IPv4Network | None:
-    """An address as a network of one; None for anything that is not IPv4."""
+def host_network(address: str) -> IPv4Network | None:
+    """Return the address as a /32 network, or None if it is not an IPv4 address."""
     try:
         return IPv4Network(IPv4Address(address))
     except ValueError:

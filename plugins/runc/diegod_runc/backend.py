@@ -45,15 +45,15 @@ class RuncBackend(RuncPreparation, RuncLifecycle, RuncAccess, RuncNetworking):
     @property
     def capabilities(self) -> Capabilities:
         has_init = self._opened is None or self._opened.host.init
-        can = opening.CAPABILITIES if has_init else opening.WITHOUT_INIT
+        supported = opening.CAPABILITIES if has_init else opening.WITHOUT_INIT
         allowed = frozenset({*DEFAULT_CAPABILITIES, *self._settings.allow_capabilities})
-        return replace(can, allowed_capabilities=allowed)
+        return replace(supported, allowed_capabilities=allowed)
 
     async def open(self) -> None:
         found = host.tools(self._settings.runtime)
         resolv_conf = self._host_resolv_conf = host.resolver(self._settings.name_servers)
         ready = opening.ready(found, self._names, self._settings, resolv_conf)
-        self._make_folders()
+        self._create_directories()
         given = self._settings.preloaded
         directories = await asyncio.to_thread(opening.preloaded, given, self._state_dir)
         self._settings = replace(self._settings, preloaded=directories)
@@ -61,32 +61,33 @@ class RuncBackend(RuncPreparation, RuncLifecycle, RuncAccess, RuncNetworking):
         try:
             await self._network.firewall.reopen(self._mapped_ports(), self._limits())
         except BackendError:
-            if not self._records.handles():  # nobody needs the bridge, and nobody may come back
+            # no container needs the bridge, and the agent may never restart
+            if not self._records.handles():
                 await self._network.sweep()
                 if not ready.runtimes.handles():
                     ready.runtimes.unmount()
             raise
         ready.cgroups.hold(self._names.cgroup)
-        await exec_process.end_strays(ready.cgroups, self._names.cgroup)
-        self._end_what_has_half_its_input(ready.boot_id)
+        await exec_process.kill_orphans(ready.cgroups, self._names.cgroup)
+        self._kill_containers_with_truncated_input(ready.boot_id)
         self._opened = ready
         self._update_resolver()
 
     async def limit_total_memory(self, memory_mb: int) -> None:
         await asyncio.to_thread(limit_memory, self._names.cgroup, memory_mb)
 
-    def _make_folders(self) -> None:
+    def _create_directories(self) -> None:
         self._records.open()
-        for folder in (self._names.run_dir, self._names.runc_root, self._names.sockets):
-            folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        whose = {"cluster_id": self._owner.cluster_id, "cell_id": self._owner.cell_id}
-        (self._names.run_dir / "owner.json").write_text(json.dumps(whose))
+        for path in (self._names.run_dir, self._names.runc_root, self._names.sockets):
+            path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        identity = {"cluster_id": self._owner.cluster_id, "cell_id": self._owner.cell_id}
+        (self._names.run_dir / "owner.json").write_text(json.dumps(identity))
 
-    def _end_what_has_half_its_input(self, boot_id: str) -> None:
+    def _kill_containers_with_truncated_input(self, boot_id: str) -> None:
         for handle in self._records.handles():
             directory, record = self._records.directory(handle), self._records.load(handle)
             if directory is not None and record is not None:
-                standard_input.end_cut(bundle_of(directory), record.process(boot_id))
+                standard_input.kill_if_truncated(bundle_of(directory), record.process(boot_id))
 
     def _mapped_ports(self) -> dict[int, tuple[str, int]]:
         records = (self._records.load(handle) for handle in self._records.handles())
@@ -121,9 +122,9 @@ class RuncBackend(RuncPreparation, RuncLifecycle, RuncAccess, RuncNetworking):
         return [*(f"preloaded:{name}" for name in sorted(self._settings.preloaded)), "dir"]
 
     async def sweep(self) -> None:
-        ends = (self.destroy(handle) for handle in await self.handles())
-        for outcome in await asyncio.gather(*ends, return_exceptions=True):
-            if outcome is not None:  # what the others share stays, so that this can be done again
+        removals = (self.destroy(handle) for handle in await self.handles())
+        for outcome in await asyncio.gather(*removals, return_exceptions=True):
+            if outcome is not None:  # keep the shared resources, so that a retry works
                 raise outcome
         await self._network.sweep()
         await self._ready.cgroups.remove(self._names.cgroup)

@@ -17,39 +17,42 @@ from diegod_runc.names import BRIDGE_PREFIX, Names
 _CONF4, _CONF6 = Path("/proc/sys/net/ipv4/conf"), Path("/proc/sys/net/ipv6/conf")
 
 
-def kept_subnet(file: Path) -> IPv4Network | None:
-    """The subnet of the agent before, from its file."""
+def load_subnet(file: Path) -> IPv4Network | None:
+    """Return the subnet that an earlier agent stored in `file`, or None."""
     try:
         return IPv4Network(json.loads(file.read_text())["subnet"])
     except (FileNotFoundError, json.JSONDecodeError, KeyError, ValueError):
         return None
 
 
-def keep_subnet(file: Path, subnet: IPv4Network) -> None:
+def save_subnet(file: Path, subnet: IPv4Network) -> None:
     write_atomically(file, json.dumps({"subnet": str(subnet)}))
 
 
 def free_subnet(names: Names, servers: Sequence[str]) -> IPv4Network:
-    """A subnet that nothing of this host uses.
+    """Return a subnet that overlaps none of the host's routes and DNS servers.
 
-    Name servers are asked for apart: they often are behind the default route, which says nothing
-    of their network.
+    The servers are passed separately because they are often behind the default route, which does
+    not reveal their network.
     """
     with netlink.Netlink() as kernel:
         routes = kernel.routes()
-    hidden = [network for server in servers if (network := addresses.single(server))]
-    return addresses.choose(names.short, [*routes, *hidden]).network
+    server_networks = [network for server in servers if (network := addresses.host_network(server))]
+    return addresses.choose(names.short, [*routes, *server_networks]).network
 
 
-def make(names: Names, subnet: Subnet) -> None:
-    """Make the bridge, or find it; containers' ports can be reached at 127.0.0.1 through it."""
+def ensure(names: Names, subnet: Subnet) -> None:
+    """Create the bridge if it is missing, and configure it.
+
+    `route_localnet` makes the containers' mapped ports reachable at 127.0.0.1.
+    """
     with netlink.Netlink() as kernel:
         with suppress(FileExistsError):
             kernel.do(netlink.bridge(names.bridge, names.bridge_mac))
         index = socket.if_nametoindex(names.bridge)
         wanted = netlink.LinkAddress(index, subnet.gateway, subnet.prefix_length)
         for each in kernel.addresses():
-            if each.link_index == index and each != wanted:  # of the previous subnet
+            if each.link_index == index and each != wanted:  # an address in the previous subnet
                 with suppress(OSError):  # the kernel removes secondary addresses with the primary
                     kernel.do(netlink.delete_address(*each))
         with suppress(FileExistsError):
@@ -74,8 +77,8 @@ def _set_ipv6_address(names: Names, subnet: Subnet, index: int) -> None:
             kernel.do(netlink.address(*wanted))
 
 
-def is_whole(names: Names, subnet: Subnet) -> bool:
-    """Whether the bridge is there, with its address."""
+def is_intact(names: Names, subnet: Subnet) -> bool:
+    """Return whether the bridge exists and has its addresses."""
     if not exists(names.short):
         return False
     with netlink.Netlink() as kernel:
@@ -84,8 +87,8 @@ def is_whole(names: Names, subnet: Subnet) -> bool:
         return subnet.network in kernel.routes()
 
 
-def plug_cables(names: Names) -> None:
-    """Into a bridge that was made anew: the containers' cables have stayed."""
+def attach_veths(names: Names) -> None:
+    """Attach the containers' existing veths to a bridge that was recreated."""
     with netlink.Netlink() as kernel:
         index = socket.if_nametoindex(names.bridge)
         for name in links(names):
@@ -94,12 +97,12 @@ def plug_cables(names: Names) -> None:
 
 
 def exists(short: str) -> bool:
-    """Whether an owner, by its short id, has a bridge on this host."""
+    """Return whether the owner with this short ID has a bridge on this host."""
     return netlink.has_link(f"{BRIDGE_PREFIX}{short}")
 
 
 def links(names: Names) -> list[str]:
-    """The bridge and all cables of this owner, the bridge first."""
+    """Return the names of this owner's bridge and veths, with the bridge first."""
     ours = (names.bridge, names.veth_prefix)
     return sorted(name for _, name in socket.if_nameindex() if name.startswith(ours))
 
@@ -119,5 +122,5 @@ def remove_veth(names: Names, slot: int) -> None:
 def _remove(link_names: Sequence[str]) -> None:
     with netlink.Netlink() as kernel:
         for name in link_names:
-            with suppress(OSError):  # it has gone by itself, with its namespace
+            with suppress(OSError):  # the kernel already removed it with its namespace
                 kernel.do(netlink.delete_link(socket.if_nametoindex(name)))

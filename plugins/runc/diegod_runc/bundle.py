@@ -40,8 +40,8 @@ MASKED_PATHS = (
 READONLY_PATHS = ("/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger")
 
 
-MAX_PIDS_OF_RUNC = 1024  # far more than it needs on any machine
-_CPU_SHARES_FULL = 1024  # what the kernel gives to a group that nobody has set
+MAX_PIDS_OF_RUNC = 1024  # far more than runc needs on any machine
+_CPU_SHARES_FULL = 1024  # the kernel's default for a cgroup
 _CPU_SHARES_MIN = 2
 _CPU_PERIOD_US = 100_000
 _NO_OPTIONS = ContainerOptions()
@@ -49,41 +49,43 @@ _NO_OPTIONS = ContainerOptions()
 
 @dataclass(frozen=True)
 class Host:
-    """What the configuration depends on besides the spec."""
+    """The host properties and cell settings that the configuration depends on."""
 
     cgroup_version: int
     swap_limit: bool
     kernel: seccomp.Kernel
     allowed: capabilities.Allowed
-    init: str = ""  # a program that can be process 1; "": there is none
-    seccomp: Mapping[str, Any] | None = None  # a profile; None: every system call is allowed
-    spares_agent: bool = False  # where memory runs out; containers must not inherit that
+    init: str = ""  # the path of the init program, or "" if the host has none
+    seccomp: Mapping[str, Any] | None = None  # the profile; None allows every system call
+    agent_is_oom_protected: bool = (
+        False  # its oom_score_adj is negative; containers must not inherit that
+    )
 
     @cached_property
     def filter_for(self) -> Callable[[frozenset[str]], Mapping[str, Any]]:
-        """The profile for a container with these capabilities; nearly all have the same."""
+        """A function from capabilities to a seccomp filter. It caches, as most sets are equal."""
         resolve = partial(seccomp.resolve, self.seccomp or {}, kernel=self.kernel)
         return lru_cache(maxsize=8)(resolve)
 
 
 @dataclass(frozen=True)
 class Place:
-    """Where this container's parts are on the host."""
+    """The locations of a container's resources on the host."""
 
     rootfs: Path
     netns: Path | None  # None: the host's network, or a new one without interfaces
     cgroup: str
-    secret_files: Sequence[Path] = ()  # of the spec, in its order
+    secret_files: Sequence[Path] = ()  # in the order of `spec.secret_files`
     userns: Path | None = None
-    ids: Mapping[str, int] | None = None  # the mapping that it has
+    ids: Mapping[str, int] | None = None  # the ID mapping of `userns`
     devices: Sequence[DeviceNode] = ()
     name_files: Mapping[str, Path] = field(
         default_factory=dict
-    )  # to bind, by path in the container
+    )  # host files to bind, keyed by path in the container
 
 
 def config(spec: ContainerSpec, identity: ProcessUser, place: Place, host: Host) -> dict[str, Any]:
-    """The whole config.json."""
+    """Return the complete config.json."""
     program, privileged = process(spec, identity, host), spec.options.privileged
     linux: dict[str, Any] = {
         "cgroupsPath": place.cgroup,
@@ -114,18 +116,18 @@ def config(spec: ContainerSpec, identity: ProcessUser, place: Place, host: Host)
 
 
 def process(spec: ContainerSpec, identity: ProcessUser, host: Host) -> dict[str, Any]:
-    """Who runs what, with which rights."""
+    """Return `process` of config.json: the command, its user and its privileges."""
     oom_score_adj = spec.options.oom_score_adj
     return {
         "terminal": spec.options.terminal,
         "user": _user(identity),
-        "args": container_init.below_init(spec.argv) if _has_init(spec, host) else list(spec.argv),
+        "args": container_init.with_init(spec.argv) if _has_init(spec, host) else list(spec.argv),
         "env": _environment(spec.env, identity.home, spec.hostname),
         "cwd": spec.working_dir or "/",
         "capabilities": capabilities.capabilities(spec.options, identity.uid, host.allowed),
         "rlimits": capabilities.rlimits(spec.options, host.allowed),
         "noNewPrivileges": not (spec.options.privileged or spec.options.allow_new_privileges),
-        **({"oomScoreAdj": oom_score_adj} if oom_score_adj or host.spares_agent else {}),
+        **({"oomScoreAdj": oom_score_adj} if oom_score_adj or host.agent_is_oom_protected else {}),
     }
 
 
@@ -134,21 +136,21 @@ def _has_init(spec: ContainerSpec, host: Host) -> bool:
 
 
 def max_pids(spec: ContainerSpec, host: Host) -> int:
-    """The number of processes is the program's, which knows nothing of an init. 0: no limit."""
+    """Return the spec's process limit, plus one for an init process. 0 means no limit."""
     return spec.limits.max_pids and spec.limits.max_pids + _has_init(spec, host)
 
 
 def with_environment(config: Mapping[str, Any], env: Mapping[str, str]) -> dict[str, Any]:
-    """The same configuration for a program that is told something else."""
+    """Return a copy of `config` with another environment for the process."""
     before = dict(entry.split("=", 1) for entry in config["process"]["env"])
-    told = _environment(env, before["HOME"], config["hostname"])
-    return {**config, "process": {**config["process"], "env": told}}
+    entries = _environment(env, before["HOME"], config["hostname"])
+    return {**config, "process": {**config["process"], "env": entries}}
 
 
 def exec_process(
     main: Mapping[str, Any], argv: Sequence[str], env: Mapping[str, str]
 ) -> dict[str, Any]:
-    """Another process in the container: like the main one, with its own arguments and streams."""
+    """Return a copy of the main process with new arguments, extra variables and no terminal."""
     overridden = tuple(f"{name}=" for name in env)
     kept = [entry for entry in main["env"] if not entry.startswith(overridden)]
     added = [f"{name}={value}" for name, value in env.items()]
@@ -156,22 +158,22 @@ def exec_process(
 
 
 def _environment(env: Mapping[str, str], home: str, hostname: str) -> list[str]:
-    """The program's environment: what the spec says, and what every program counts on."""
-    whole = {"PATH": DEFAULT_PATH, "HOME": home, "HOSTNAME": hostname, **env}
-    return [f"{name}={value}" for name, value in whole.items()]
+    """Return `env` as NAME=VALUE entries, with defaults for PATH, HOME and HOSTNAME."""
+    merged = {"PATH": DEFAULT_PATH, "HOME": home, "HOSTNAME": hostname, **env}
+    return [f"{name}={value}" for name, value in merged.items()]
 
 
 def _for_runc(limits: Limits) -> Limits:
-    """runc's own threads count while it makes a container: the program's limit comes after them."""
+    """Raise the process limit to fit runc's threads. The real limit is set after creation."""
     return replace(limits, max_pids=limits.max_pids and max(limits.max_pids, MAX_PIDS_OF_RUNC))
 
 
 def resources(
     limits: Limits, host: Host, options: ContainerOptions = _NO_OPTIONS
 ) -> dict[str, Any]:
-    """Limits for the cgroup. 0 is no limit."""
+    """Return `linux.resources` of config.json. A limit of 0 means no limit."""
     found: dict[str, Any] = {"devices": [{"allow": False, "access": "rwm"}]}
-    if host.cgroup_version == 2:  # as it is: runc would turn shares into other weights
+    if host.cgroup_version == 2:  # set the weight directly: runc would rescale shares
         found["unified"] = {"cpu.weight": str(limits.cpu_weight)}
     else:
         found["cpu"] = {"shares": cpu_shares(limits.cpu_weight)}
@@ -182,14 +184,14 @@ def resources(
         memory = limits.memory_mb * 1024 * 1024
         found["memory"] = {"limit": memory}
         if host.swap_limit:
-            found["memory"]["swap"] = memory + options.swap_mb * 1024 * 1024  # both together
+            found["memory"]["swap"] = memory + options.swap_mb * 1024 * 1024  # memory plus swap
     if limits.max_pids:
         found["pids"] = {"limit": limits.max_pids}
     return found
 
 
 def cpu_shares(cpu_weight: int) -> int:
-    """1–100 to the kernel's scale, where 100 is one ordinary group."""
+    """Convert a weight from 1 to 100 to CPU shares. 100 equals a default cgroup."""
     return max(_CPU_SHARES_MIN, _CPU_SHARES_FULL * cpu_weight // 100)
 
 
@@ -210,7 +212,7 @@ def _namespaces(place: Place, mode: NetworkMode) -> list[dict[str, str]]:
 
 
 def _name_files(spec: ContainerSpec, place: Place) -> Iterator[dict[str, Any]]:
-    """A file that the workload mounts itself takes precedence."""
+    """Yield the bind mounts of `place.name_files`, except where the workload has its own mount."""
     own = {mount.path for mount in spec.options.mounts}
     options = ["bind", "nosuid", "nodev", "noexec", "ro" if spec.options.read_only_root else "rw"]
     for path, source in place.name_files.items():
@@ -248,7 +250,7 @@ def _mounts(spec: ContainerSpec, host: Host) -> list[dict[str, Any]]:
 
 
 def _secrets(spec: ContainerSpec, place: Place) -> Iterator[dict[str, Any]]:
-    """After all others, none of which may hide them."""
+    """Yield the mounts of the secret files. They must come last, so that no mount hides them."""
     for source, file in zip(place.secret_files, spec.secret_files, strict=True):
         options = ["bind", "ro", "nosuid", "nodev", "noexec"]
         mount = {"destination": file.path, "type": "bind", "source": str(source)}

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from diegod.contracts.backend import DEFAULT_CAPABILITIES, BackendError, ContainerOptions
 
 ALL = "ALL"
-#: All of linux/capability.h, each at its number.
+#: The capabilities in linux/capability.h. The index of each is its number.
 CAPABILITIES = (
     *("CHOWN", "DAC_OVERRIDE", "DAC_READ_SEARCH", "FOWNER", "FSETID", "KILL", "SETGID", "SETUID"),
     *("SETPCAP", "LINUX_IMMUTABLE", "NET_BIND_SERVICE", "NET_BROADCAST", "NET_ADMIN", "NET_RAW"),
@@ -19,7 +19,7 @@ CAPABILITIES = (
     *("LEASE", "AUDIT_WRITE", "AUDIT_CONTROL", "SETFCAP", "MAC_OVERRIDE", "MAC_ADMIN", "SYSLOG"),
     *("WAKE_ALARM", "BLOCK_SUSPEND", "AUDIT_READ", "PERFMON", "BPF", "CHECKPOINT_RESTORE"),
 )
-#: Names of setrlimit without RLIMIT_, in small letters.
+#: The resource names of setrlimit, in lowercase and without RLIMIT_.
 ULIMITS = (
     *("as", "core", "cpu", "data", "fsize", "locks", "memlock", "msgqueue", "nice", "nofile"),
     *("nproc", "rss", "rtprio", "rttime", "sigpending", "stack"),
@@ -29,31 +29,30 @@ _UNLIMITED = 2**64 - 1  # RLIM_INFINITY
 
 @dataclass(frozen=True)
 class Allowed:
-    """What the cell's settings and its kernel allow."""
+    """The capabilities and ulimits that the cell's settings and the kernel allow."""
 
-    capabilities: Collection[str] = ()  # besides the default ones; ALL: every one
-    ulimits: Mapping[str, int] = field(default_factory=dict)  # the highest value; others: no limit
-    nofile: int = 16384  # where a definition says nothing
-    #: The most that the agent may give, whatever the settings say.
+    capabilities: Collection[str] = ()  # in addition to the defaults; ALL allows every one
+    ulimits: Mapping[str, int] = field(default_factory=dict)  # maximums; others are unlimited
+    nofile: int = 16384  # the default if a definition does not set it
+    #: The highest ulimits that the agent can grant, regardless of the settings.
     own_ulimits: Mapping[str, int] = field(default_factory=lambda: {"nofile": 1 << 20})
-    own: Collection[str] = CAPABILITIES  # the agent's: nobody gives what he does not have
+    own: Collection[str] = CAPABILITIES  # the agent's capabilities; it cannot grant others
 
 
 def capabilities(options: ContainerOptions, uid: int, allowed: Allowed) -> dict[str, list[str]]:
-    """The capability sets of config.json.
+    """Return the capability sets of config.json.
 
-    Another user than root has none after all that it is given here, except those that were asked
-    for by name.
+    A non-root user loses all capabilities on exec, except those that `add_capabilities` requests.
     """
     if options.privileged:
         every = [f"CAP_{name}" for name in sorted(allowed.own)]
         return dict.fromkeys(("bounding", "effective", "permitted"), every)
     addable = {*DEFAULT_CAPABILITIES, *allowed.capabilities, *options.granted_capabilities}
-    refused = [name for name in options.add_capabilities if addable.isdisjoint((name, ALL))]
-    if refused:
+    denied = [name for name in options.add_capabilities if addable.isdisjoint((name, ALL))]
+    if denied:
         raise BackendError(
-            f"this cell does not allow adding the capabilities {', '.join(refused)}. To allow"
-            f" them, set allow_capabilities = {json.dumps(refused)} under [backends.runc]"
+            f"this cell does not allow adding the capabilities {', '.join(denied)}. To allow"
+            f" them, set allow_capabilities = {json.dumps(denied)} under [backends.runc]"
         )
     added = {*allowed.own} if ALL in options.add_capabilities else {*options.add_capabilities}
     if lacking := added - {*allowed.own}:
@@ -63,23 +62,23 @@ def capabilities(options: ContainerOptions, uid: int, allowed: Allowed) -> dict[
         )
     dropped = {*options.drop_capabilities}
     kept = set() if ALL in dropped else {*DEFAULT_CAPABILITIES} & {*allowed.own} - dropped
-    whole = [f"CAP_{name}" for name in sorted(kept | added)]
-    sets = dict.fromkeys(("bounding", "effective", "permitted"), whole)
+    granted = [f"CAP_{name}" for name in sorted(kept | added)]
+    sets = dict.fromkeys(("bounding", "effective", "permitted"), granted)
     if uid != 0 and added:
-        passed_on = [f"CAP_{name}" for name in sorted(added)]
-        sets |= {"inheritable": passed_on, "ambient": passed_on}
+        inherited = [f"CAP_{name}" for name in sorted(added)]
+        sets |= {"inheritable": inherited, "ambient": inherited}
     return sets
 
 
-def names_of(mask: int) -> list[str]:
-    """Of the capabilities in a mask, as /proc shows one."""
+def names_in_mask(mask: int) -> list[str]:
+    """Return the names of the capabilities in a bit mask from /proc/PID/status."""
     return [name for number, name in enumerate(CAPABILITIES) if mask >> number & 1]
 
 
 def rlimits(options: ContainerOptions, allowed: Allowed) -> list[dict[str, object]]:
-    """`process.rlimits` of config.json. -1 is as much as the cell allows."""
-    unasked = min(allowed.nofile, _highest("nofile", allowed))
-    wanted = {"nofile": unasked, **options.ulimits}
+    """Return `process.rlimits` of config.json. A limit of -1 becomes the cell's maximum."""
+    default_nofile = min(allowed.nofile, _highest("nofile", allowed))
+    wanted = {"nofile": default_nofile, **options.ulimits}
     return [
         {
             "type": f"RLIMIT_{name.upper()}",
@@ -97,12 +96,12 @@ def _highest(name: str, allowed: Allowed) -> int:
 def _allowed_value(name: str, value: int, allowed: Allowed) -> int:
     highest = _highest(name, allowed)
     if value > highest:
-        beyond_us = value > allowed.own_ulimits.get(name, _UNLIMITED)
+        exceeds_agent_limit = value > allowed.own_ulimits.get(name, _UNLIMITED)
         setting = f"set max_ulimits = {{ {name} = {value} }} under [backends.runc]"
-        of_host = ", or the sysctl fs.nr_open" if name == "nofile" else ""
-        unit = f"raise Limit{name.upper()} in the cell's systemd unit{of_host}"
+        sysctl_hint = ", or the sysctl fs.nr_open" if name == "nofile" else ""
+        unit = f"raise Limit{name.upper()} in the cell's systemd unit{sysctl_hint}"
         raise BackendError(
             f"ulimit {name}={value} exceeds this cell's maximum of {highest}."
-            f" To allow it, {unit if beyond_us else setting}"
+            f" To allow it, {unit if exceeds_agent_limit else setting}"
         )
     return highest if value < 0 else value

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from diegod.contracts.backend import BackendError
 
-from diegod_runc.small_files import tell_kernel
+from diegod_runc.small_files import write_kernel_file
 
 _ROOT = Path("/sys/fs/cgroup")
 _HOLD_TRIES_MAX = 5
@@ -26,30 +26,33 @@ _REMOVE_PAUSE_S = 0.01
 @dataclass(frozen=True)
 class Cgroups:
     version: int
-    roots: tuple[Path, ...]  # one for version 2, one a controller for version 1
-    swap_limit: bool  # whether this kernel counts swap
+    roots: tuple[Path, ...]  # one in v2, one per controller in v1
+    swap_limit: bool  # whether the kernel accounts for swap
 
     @classmethod
     def detect(cls, root: Path = _ROOT) -> "Cgroups":
-        """What this host has. The hybrid layout counts as version 1, as it does for runc."""
+        """Detect the host's cgroup layout. Like runc, treat the hybrid layout as v1."""
         if (root / "cgroup.controllers").exists():
             return cls(2, (root,), True)
-        roots = tuple(sorted(one for one in _folders(root) if (one / "cgroup.procs").exists()))
+        roots = tuple(
+            sorted(one for one in _subdirectories(root) if (one / "cgroup.procs").exists())
+        )
         return cls(1, roots, (root / "memory/memory.memsw.limit_in_bytes").exists())
 
-    def lacking(self) -> list[str]:
-        """Controllers without which runc makes no container, or can't limit it."""
+    def missing_controllers(self) -> list[str]:
+        """Return the missing controllers that runc needs to create and limit a container."""
         if self.version == 2:
             offered = (self.roots[0] / "cgroup.controllers").read_text().split()
-        else:  # version 1 has a folder a controller, some for several: "cpu,cpuacct"
+        else:  # v1 has one directory per controller, but some share one: "cpu,cpuacct"
             offered = [name for root in self.roots for name in root.name.split(",")]
         return [name for name in ("cpu", "memory", "pids") if name not in offered]
 
-    def make_room(self) -> None:
-        """In a container of its own on version 2: let groups below the root have controllers.
+    def delegate_controllers(self) -> None:
+        """Enable the controllers for child cgroups if the cell runs in a container on cgroup v2.
 
-        The kernel gives them only to groups without processes, and there all processes begin in the
-        root. On the host itself, whose root has no `cgroup.type`, nothing is to be done.
+        The kernel allows this only in a cgroup without processes, so move those in the container's
+        root cgroup to `init` first. The host's real root, which has no `cgroup.type`, needs no
+        change.
         """
         root = self.roots[0]
         if self.version == 1 or not (root / "cgroup.type").exists():
@@ -59,33 +62,36 @@ class Cgroups:
             return
         (root / "init").mkdir(exist_ok=True)
         for pid in (root / "cgroup.procs").read_text().split():
-            with suppress(OSError):  # it has ended
+            with suppress(OSError):  # the process has exited
                 (root / "init/cgroup.procs").write_text(pid)
         wanted = " ".join(f"+{name}" for name in controllers)
-        with suppress(OSError):  # a container without the right to: its first container says so
+        with suppress(OSError):  # if this is denied, creating the first container reports it
             (root / "cgroup.subtree_control").write_text(wanted)
 
     def hold(self, path: str) -> None:
-        """Make a group that stays: the one above it is shared, and removed by who finds it empty.
-        Where that happens while runc makes a container, runc goes on without this hierarchy."""
+        """Create a cgroup, so that another cell does not find its shared parent empty.
+
+        Cells remove the parent when it is empty. If that happens while runc creates a container,
+        runc continues without this hierarchy.
+        """
         for root in self.roots:
             for _ in range(_HOLD_TRIES_MAX):
-                with suppress(OSError):  # removed meanwhile, or not ours to write
+                with suppress(OSError):  # the parent was just removed, or is not writable
                     (root / path.lstrip("/")).mkdir(parents=True, exist_ok=True)
                     break
 
     def pids(self, path: str) -> list[int]:
-        """Every process in the group and the groups below it."""
+        """Return the PIDs of all processes in the cgroup and its descendants."""
         found: dict[int, None] = {}
         for group in self._groups(path):
-            with suppress(OSError):  # the group was removed meanwhile: nobody is in it
+            with suppress(OSError):  # the cgroup was just removed, so it has no processes
                 found.update((int(pid), None) for pid in (group / "cgroup.procs").open())
         return list(found)
 
     def kill(self, path: str) -> list[int]:
-        """Kill every process in the group; returns whom."""
+        """Kill every process in the cgroup, and return their PIDs."""
         for group in self._groups(path):
-            with suppress(OSError):  # kernels before 5.14, and version 1, have no such file
+            with suppress(OSError):  # v1 and kernels before 5.14 do not have this file
                 (group / "cgroup.kill").write_text("1")
         pids = self.pids(path)
         for pid in pids:
@@ -94,56 +100,56 @@ class Cgroups:
         return pids
 
     def limit_processes(self, path: str, max_pids: int) -> None:
-        """Of a group that runc has made."""
+        """Set `pids.max` of a cgroup that runc has created."""
         for root in self.roots:
             if self.version == 2 or "pids" in root.name.split(","):
                 with suppress(FileNotFoundError):  # a kernel without this controller
-                    tell_kernel(f"{root}/{path}/pids.max", max_pids)
+                    write_kernel_file(f"{root}/{path}/pids.max", max_pids)
 
-    def make_below(self, path: str, name: str) -> None:
-        """A group for some of the processes of a container, which share its limits."""
+    def create_child(self, path: str, name: str) -> None:
+        """Create a child of a container's cgroup. Its processes share the container's limits."""
         for root in self.roots:
-            above = root / path.lstrip("/")
-            if not above.is_dir():  # a hierarchy that runc leaves alone
+            parent = root / path.lstrip("/")
+            if not parent.is_dir():  # runc does not use this hierarchy
                 continue
-            below = above / name
-            below.mkdir(exist_ok=True)
-            for file in ("cpuset.cpus", "cpuset.mems"):  # version 1: without them it takes nobody
-                if self.version == 1 and (below / file).exists():
-                    (below / file).write_text((above / file).read_text())
+            child = parent / name
+            child.mkdir(exist_ok=True)
+            for file in ("cpuset.cpus", "cpuset.mems"):  # v1 rejects processes until these are set
+                if self.version == 1 and (child / file).exists():
+                    (child / file).write_text((parent / file).read_text())
 
-    def take_in(self, path: str, pid: int) -> None:
-        """Move a process into a group of the hierarchy by which systemd knows its units."""
+    def move_process(self, path: str, pid: int) -> None:
+        """Move a process to a cgroup in the hierarchy that systemd uses to track its units."""
         for root in self.roots:
             if self.version == 2 or root.name == "systemd":
                 group = f"{root}/{path}"
-                with suppress(OSError):  # it has ended, or this hierarchy is not ours to write
+                with suppress(OSError):  # the process has exited, or the hierarchy is not writable
                     if not os.access(group, os.F_OK):
                         os.makedirs(group, exist_ok=True)
-                    tell_kernel(f"{group}/cgroup.procs", pid)
+                    write_kernel_file(f"{group}/cgroup.procs", pid)
 
     async def remove(self, path: str) -> None:
-        """Remove the group and the groups below it, which must be empty of processes."""
+        """Remove the cgroup and its descendants. They must not contain processes."""
         for group in reversed(self._groups(path)):
             await _remove(group)
 
     def remove_if_empty(self, path: str) -> None:
-        """Remove a group that others may use, if nobody does."""
+        """Remove a shared cgroup if it is no longer in use."""
         for root in self.roots:
             with suppress(OSError):
                 (root / path.lstrip("/")).rmdir()
 
     def children(self, path: str) -> list[str]:
-        """Names of the groups directly below a path."""
-        folders = (_folders(root / path.lstrip("/")) for root in self.roots)
-        return sorted({one.name for group in folders for one in group})
+        """Return the names of the cgroup's direct children."""
+        listings = (_subdirectories(root / path.lstrip("/")) for root in self.roots)
+        return sorted({one.name for group in listings for one in group})
 
     def oom_kills(self, path: str) -> int:
-        """How many processes of the group the kernel has killed for want of memory."""
+        """Return the number of processes in the cgroup that the OOM killer has killed."""
         file = "memory.events" if self.version == 2 else "memory.oom_control"
         kills = 0
         for root in self.roots:
-            with suppress(FileNotFoundError):  # version 1: only the memory controller has it
+            with suppress(FileNotFoundError):  # in v1, only the memory controller has this file
                 lines = read_file(root / path.lstrip("/") / file).splitlines()
                 kills += int(dict(line.split() for line in lines).get("oom_kill", 0))
         return kills
@@ -160,13 +166,13 @@ class Cgroups:
         return bool(self.roots) and all(os.access(root, os.W_OK) for root in self.roots)
 
     def _groups(self, path: str) -> list[Path]:
-        """The group in every hierarchy, and those below; parents first."""
+        """Return the cgroup and its descendants in every hierarchy, parents first."""
         tops = [root / path.lstrip("/") for root in self.roots]
-        return [Path(folder) for top in tops for folder, _, _ in os.walk(top)]
+        return [Path(directory) for top in tops for directory, _, _ in os.walk(top)]
 
 
 def read_file(file: Path) -> str:
-    """Raises FileNotFoundError also if the cgroup is removed during the read (ENODEV)."""
+    """Read a cgroup file. Raise FileNotFoundError also if it is removed mid-read (ENODEV)."""
     try:
         return file.read_text()
     except OSError as error:
@@ -175,7 +181,7 @@ def read_file(file: Path) -> str:
         raise
 
 
-def _folders(path: Path) -> list[Path]:
+def _subdirectories(path: Path) -> list[Path]:
     try:
         return [
             Path(entry.path) for entry in os.scandir(path) if entry.is_dir(follow_symlinks=False)
@@ -185,15 +191,15 @@ def _folders(path: Path) -> list[Path]:
 
 
 async def _remove(group: Path) -> None:
-    """The kernel says EBUSY for some milliseconds after the last process has gone."""
+    """Remove a cgroup with retries: it stays busy for milliseconds after its last process exits."""
     for _ in range(_REMOVE_TRIES_MAX):
-        if _removed(group):
+        if _try_remove(group):
             return
         await asyncio.sleep(_REMOVE_PAUSE_S)
     raise BackendError(f"cannot remove cgroup {group}: it is still in use")
 
 
-def _removed(group: Path) -> bool:
+def _try_remove(group: Path) -> bool:
     try:
         group.rmdir()
     except FileNotFoundError:

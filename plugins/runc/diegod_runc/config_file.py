@@ -8,37 +8,37 @@ from typing import Any
 from diegod_runc import bundle, small_files
 
 
-def write(folder: Path, config: Mapping[str, Any]) -> None:
-    small_files.overwrite_json(_of(folder), json.dumps(config).encode())
+def write(bundle_dir: Path, config: Mapping[str, Any]) -> None:
+    small_files.overwrite_json(_path(bundle_dir), json.dumps(config).encode())
 
 
-def keep_in(place: Path, folder: Path) -> None:
-    """Have it lie elsewhere: the bundle gets a link to it."""
-    _of(folder).unlink(missing_ok=True)
-    _of(folder).symlink_to(_of(place))
+def redirect_to(directory: Path, bundle_dir: Path) -> None:
+    """Replace the bundle's config.json with a symbolic link to one in `directory`."""
+    _path(bundle_dir).unlink(missing_ok=True)
+    _path(bundle_dir).symlink_to(_path(directory))
 
 
-def lies_in(folder: Path) -> Path:
-    """Where it truly lies. What repeats its environment belongs there, too."""
-    return _of(folder).resolve().parent
+def real_directory(bundle_dir: Path) -> Path:
+    """Return the real directory of config.json. Copies of its environment must go there too."""
+    return _path(bundle_dir).resolve().parent
 
 
-def process(folder: Path) -> dict[str, Any]:
-    """What it says of the program: who runs what, with which rights."""
-    found: dict[str, Any] = json.loads(small_files.read(_of(folder)))["process"]
+def process(bundle_dir: Path) -> dict[str, Any]:
+    """Return `process` of config.json: the command, its user and its privileges."""
+    found: dict[str, Any] = json.loads(small_files.read(_path(bundle_dir)))["process"]
     return found
 
 
-def bound_files(folder: Path) -> dict[str, Path]:
-    """What it binds into the container: the path in there, and the file on the host."""
-    mounts = json.loads(small_files.read(_of(folder)))["mounts"]
+def bound_files(bundle_dir: Path) -> dict[str, Path]:
+    """Return the host path of each bind mount, keyed by its path in the container."""
+    mounts = json.loads(small_files.read(_path(bundle_dir)))["mounts"]
     return {each["destination"]: Path(each["source"]) for each in mounts if each["type"] == "bind"}
 
 
-def tell_environment(folder: Path, env: Mapping[str, str]) -> None:
-    """`prepare` wrote the file before the address and the fencing token were known."""
-    write(folder, bundle.with_environment(json.loads(small_files.read(_of(folder))), env))
+def update_environment(bundle_dir: Path, env: Mapping[str, str]) -> None:
+    """Update the environment: `prepare` did not yet know the address and the fencing token."""
+    write(bundle_dir, bundle.with_environment(json.loads(small_files.read(_path(bundle_dir))), env))
 
 
-def _of(folder: Path) -> Path:
-    return folder / "config.json"
+def _path(bundle_dir: Path) -> Path:
+    return bundle_dir / "config.json"

@@ -26,16 +26,16 @@ _CREATE_TIMEOUT_S = 60.0
 _EXIT_PAUSE_S = 0.005
 _REOPEN_TIMEOUT_S = 10.0
 _REOPEN_PAUSE_S = 0.01
-#: A message of conmon's control fifo: its kind, and two numbers that only a terminal needs.
+#: A message for conmon's control FIFO: its type, and two numbers that only a resize uses.
 _REOPEN_LOG = b"2 0 0\n"
-#: For `runc create`, which does one thing after the other and ends: no threads that look for work,
-#: and no collection of garbage. Containers inherit none of it.
-_SHORT_LIVED = {"GOMAXPROCS": "1", "GOGC": "off"}
+#: `runc create` is sequential and short-lived, so it needs neither idle Go threads nor garbage
+#: collection. Containers do not inherit these variables.
+_GO_RUNTIME_OPTIONS = {"GOMAXPROCS": "1", "GOGC": "off"}
 
 
 @dataclass(frozen=True)
 class Files:
-    """What conmon reads and leaves in a bundle."""
+    """The files that conmon reads and writes in a bundle."""
 
     bundle: Path
 
@@ -53,11 +53,11 @@ class Files:
 
     @property
     def control(self) -> Path:
-        """A fifo that conmon reads."""
+        """The FIFO from which conmon reads control messages."""
         return self.bundle / "ctl"
 
     @cached_property
-    def said(self) -> Path:
+    def conmon_log(self) -> Path:
         return self.bundle / "conmon.log"
 
     @property
@@ -65,9 +65,9 @@ class Files:
         return self.bundle / "runc.log"
 
     @property
-    def begun(self) -> bool:
-        """Whether conmon was ever started here."""
-        return self.said.exists()
+    def was_started(self) -> bool:
+        """Whether conmon was ever started for this bundle."""
+        return self.conmon_log.exists()
 
     def remove_results(self, handle: str) -> None:
         """Remove what an interrupted attempt to create the container wrote.
@@ -80,7 +80,7 @@ class Files:
             path.unlink(missing_ok=True)
 
     def exit_status(self, handle: str) -> int | None:
-        """conmon renames a complete file into place, so what is there can be read."""
+        """Return the exit status, or None. conmon writes the file atomically."""
         try:
             return int((self.exits / handle).read_text())
         except (FileNotFoundError, ValueError):
@@ -97,49 +97,51 @@ class Files:
 class Conmon:
     path: str
     runc: Runc
-    sockets: Path  # must exist: conmon dies without a word if it doesn't
+    sockets: Path  # must exist, or conmon exits without a message
 
     async def create(
         self, spec: ContainerSpec, files: Files, log: Path, socket: str, streams: Sequence[str] = ()
     ) -> Process:
-        """Make the container; returns its first process, which waits for `runc start`.
+        """Create the container, and return its first process, which waits for `runc start`.
 
-        `log` takes what it writes, `socket` is a short name for its attach socket, `streams` are
-        conmon's options for its input.
+        `log` receives the container's output, `socket` is a short name for its attach socket, and
+        `streams` are conmon's options for its input.
         """
         try:
             files.exits.mkdir()
         except FileExistsError:
             files.remove_results(spec.handle)
-        said = os.open(files.said, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
-        answer, ours = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+        conmon_log = os.open(
+            files.conmon_log, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600
+        )
+        sync_reader, sync_writer = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
         try:
             argv = [*self._argv(spec, files, log, socket), *streams]
-            child = self._spawn(argv, files, said, ours)
+            child = self._spawn(argv, files, conmon_log, sync_writer)
         except BackendError:
-            os.close(answer)
+            os.close(sync_reader)
             raise
         finally:
-            os.close(ours)
-            os.close(said)
+            os.close(sync_writer)
+            os.close(conmon_log)
         try:
-            return await self._created(files, answer, spec.argv[0])
+            return await self._wait_until_created(files, sync_reader, spec.argv[0])
         finally:
-            os.close(answer)
-            await processes.ended(child)  # conmon has forked away from it by now
+            os.close(sync_reader)
+            await processes.wait_for_exit(child)  # conmon has daemonized by now
 
     def _spawn(
-        self, argv: Sequence[str], files: Files, said: int, sync_pipe: int
+        self, argv: Sequence[str], files: Files, conmon_log: int, sync_pipe: int
     ) -> "subprocess.Popen[bytes]":
-        """In the bundle, as conmon leaves a file called `oom` where it stands."""
+        """Start conmon in the bundle, because it creates an `oom` file in its working directory."""
         environment = {
             **processes.TOOL_ENVIRONMENT,
-            **_SHORT_LIVED,
+            **_GO_RUNTIME_OPTIONS,
             "_OCI_SYNCPIPE": str(sync_pipe),
         }
         return processes.spawn(
             argv,
-            output=said,
+            output=conmon_log,
             environment=environment,
             directory=files.bundle,
             pass_fds=(sync_pipe,),
@@ -159,27 +161,29 @@ class Conmon:
             *("--log-level", "error"),
         ]
 
-    async def _created(self, files: Files, answer: int, program: str) -> Process:
-        """conmon tells the pid, or what runc had to say, on the pipe."""
+    async def _wait_until_created(self, files: Files, sync_reader: int, program: str) -> Process:
+        """Read conmon's sync pipe. Return the container's process, or raise runc's error."""
         try:
             async with asyncio.timeout(_CREATE_TIMEOUT_S):
-                line = await _line(answer)
+                line = await _read_line(sync_reader)
         except TimeoutError:
             raise BackendError(
                 f"{self.runc.name} create timed out after {_CREATE_TIMEOUT_S:g} s"
             ) from None
-        told = json.loads(line) if line else {}
-        pid = told.get("data", -1)
+        reply = json.loads(line) if line else {}
+        pid = reply.get("data", -1)
         process = find(pid) if pid > 0 else None
         if process is None:
-            raise self.runc.error(_why(told, files), program)
-        _let_all_write(pid)
+            raise self.runc.error(_failure_message(reply, files), program)
+        _make_output_world_writable(pid)
         return process
 
-    async def late_exit(self, handle: str, files: Files, conmon: Process | None) -> int | None:
-        """The status of a program that has ended just now: conmon first writes out its output.
+    async def wait_for_exit_status(
+        self, handle: str, files: Files, conmon: Process | None
+    ) -> int | None:
+        """Wait for the status of a process that has just exited. conmon flushes its output first.
 
-        None: there is no status, and conmon, which would write it, isn't there any more.
+        Return None if conmon has exited without writing a status.
         """
         while conmon is not None and conmon.alive():
             status = files.exit_status(handle)
@@ -189,7 +193,7 @@ class Conmon:
         return files.exit_status(handle)
 
     def resize(self, files: Files, columns: int, rows: int) -> None:
-        """Of a container's terminal. Nothing happens where conmon has gone."""
+        """Resize the container's terminal. Do nothing if conmon has exited."""
         with suppress(OSError):
             control = os.open(files.control, os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC)
             try:
@@ -198,22 +202,23 @@ class Conmon:
                 os.close(control)
 
     async def reopen_log(self, files: Files, log: Path) -> None:
-        """Have conmon go on in a new file of the same name; see `contracts.backend.ReopensLog`.
+        """Make conmon continue in a new file of the same name; see `contracts.backend.ReopensLog`.
 
-        It replaces whatever has that name, so it is never asked twice for one file.
+        conmon replaces any file with that name, so it must get only one request per file.
         """
         try:
             control = os.open(files.control, os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-        except OSError:  # no conmon reads it any more, and none writes
+        except OSError:  # conmon has exited, so nothing writes to the log
             return
         try:
             before = log.stat()
             if before.st_nlink < 2:
                 return
-            if not processes.unread_bytes(control):  # else an agent that died has asked just now
+            # else a crashed agent's request is still pending
+            if not processes.unread_bytes(control):
                 os.write(control, _REOPEN_LOG)
             async with asyncio.timeout(_REOPEN_TIMEOUT_S):
-                while log.stat().st_ino == before.st_ino:  # noqa: ASYNC110 (conmon tells nobody)
+                while log.stat().st_ino == before.st_ino:  # noqa: ASYNC110 (a reopen has no event)
                     await asyncio.sleep(_REOPEN_PAUSE_S)
         except TimeoutError:
             raise BackendError(f"cannot rotate {log}: conmon did not reopen it in time") from None
@@ -225,18 +230,21 @@ class Conmon:
             (self.sockets / socket).unlink()
 
 
-def _let_all_write(pid: int) -> None:
-    """/dev/stdout is opened anew by programs that have become another user, and is root's. It is a
-    pipe that only they can get to."""
+def _make_output_world_writable(pid: int) -> None:
+    """Let every user write to the process's stdout and stderr pipes, which root owns.
+
+    Some programs reopen /dev/stdout after they switch users. Only the container can reach the
+    pipes.
+    """
     for descriptor in (1, 2):
         output = f"/proc/{pid}/fd/{descriptor}"
-        with suppress(FileNotFoundError):  # it has ended
+        with suppress(FileNotFoundError):  # the process has exited
             if stat.S_ISFIFO(os.stat(output).st_mode):
                 os.chmod(output, 0o622)  # noqa: S103
 
 
-async def _line(descriptor: int) -> bytes:
-    """All up to the end of the line or of the pipe."""
+async def _read_line(descriptor: int) -> bytes:
+    """Read up to a newline or the end of the pipe."""
     data = b""
     while not data.endswith(b"\n"):
         await readable(descriptor)
@@ -247,10 +255,10 @@ async def _line(descriptor: int) -> bytes:
     return data
 
 
-def _why(told: dict[str, object], files: Files) -> str:
-    """runc's own words, or conmon's when it didn't come to runc."""
-    said = str(told.get("message", "")) or last_error(files.runc_log)
-    if not said:
+def _failure_message(reply: dict[str, object], files: Files) -> str:
+    """Return runc's error message, or conmon's if runc did not run."""
+    message = str(reply.get("message", "")) or last_error(files.runc_log)
+    if not message:
         with suppress(FileNotFoundError):
-            said = files.said.read_text(errors="replace").strip()
-    return said or "conmon exited without a message before it created the container"
+            message = files.conmon_log.read_text(errors="replace").strip()
+    return message or "conmon exited without a message before it created the container"

@@ -33,19 +33,22 @@ class RuncAccess(RuncState):
     async def exec(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], timeout_s: float
     ) -> ExecResult:
-        folder = await self._running_bundle(handle)
+        bundle_dir = await self._running_bundle(handle)
         runtime, loop = self._ready.runtimes.of(handle), asyncio.get_running_loop()
         deadline = loop.time() + timeout_s
         while True:
             with suppress(ContainerPausedError):
                 return await execution.execute(
-                    runtime, handle, folder, argv, env, deadline - loop.time()
+                    runtime, handle, bundle_dir, argv, env, deadline - loop.time()
                 )
             async with asyncio.timeout_at(deadline):
                 await self._wait_while_paused(handle)
 
     async def _wait_while_paused(self, handle: str) -> None:
-        """A backup pauses containers for a limited time, and crun rejects commands meanwhile."""
+        """Wait until a backup, which is time-limited, resumes the container.
+
+        crun rejects commands while a container is paused.
+        """
         cgroup = self._names.container_cgroup(handle)
         while self._ready.cgroups.is_frozen(cgroup):  # noqa: ASYNC110 (cgroup v1 has no event)
             await asyncio.sleep(POLL_S)
@@ -63,38 +66,40 @@ class RuncAccess(RuncState):
         streams: StandardStreams,
         overrides: ExecOverrides,
     ) -> exec_process.RuncExecProcess:
-        ready, folder = self._ready, await self._running_bundle(handle)
+        ready, bundle_dir = self._ready, await self._running_bundle(handle)
         cgroup = self._names.container_cgroup(handle)
         runtime = ready.runtimes.of(handle)
-        where = exec_process.Surroundings(runtime, ready.cgroups, handle, folder, cgroup)
+        target = exec_process.ExecTarget(runtime, ready.cgroups, handle, bundle_dir, cgroup)
         while True:
             await self._wait_while_paused(handle)
             with suppress(ContainerPausedError):
                 async with self._tools_at_once:
-                    return await exec_process.begin(where, argv, env, streams, overrides)
+                    return await exec_process.start_process(target, argv, env, streams, overrides)
 
     async def attach(self, handle: str, streams: StandardStreams) -> standard_input.Attached:
-        folder, process = await self._running_bundle(handle), self._process(handle)
+        bundle_dir, process = await self._running_bundle(handle), self._process(handle)
         if process is None:
             raise BackendError(f"container {handle} has just exited")
         address = self._names.sockets / self._names.socket(handle) / "attach"
-        return await standard_input.attach(self._ready.conmon, folder, process, address, streams)
+        return await standard_input.attach(
+            self._ready.conmon, bundle_dir, process, address, streams
+        )
 
     async def awaits_input(self, handle: str) -> bool:
         directory = self._records.directory(handle)
         return directory is not None and standard_input.is_waiting(bundle_of(directory))
 
     async def open_files(self, handle: str) -> FileAccess:
-        folder = await self._running_bundle(handle)
+        bundle_dir = await self._running_bundle(handle)
         process = self._process(handle)
-        program = config_file.process(folder)
+        program = config_file.process(bundle_dir)
         access = open_access(process, program) if process is not None else None
         if access is None:
             raise BackendError(f"container {handle} has just exited")
         return access
 
     async def read_file(self, handle: str, path: str, bytes_max: int) -> bytes | None:
-        """What the container has mounted inside (/dev, /proc) is not part of its root."""
+        """Read a file from the root file system, which excludes mounts such as /dev and /proc."""
         directory = self._records.directory(handle)
         root = rootfs.rootfs_of(bundle_of(directory)) if directory else None
         if root is None or not root.is_mount():
@@ -119,7 +124,7 @@ class RuncAccess(RuncState):
         found = {}
         for handle in handles:
             cgroup = self._names.container_cgroup(handle)
-            if measured := usage.of_container(self._ready.cgroups, cgroup):
+            if measured := usage.read_usage(self._ready.cgroups, cgroup):
                 found[handle] = measured
         return found
 

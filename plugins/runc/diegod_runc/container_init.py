@@ -7,11 +7,11 @@ process does not handle has no effect, and orphans remain as zombies.
 from collections.abc import Mapping, Sequence
 from pathlib import PurePosixPath
 
-#: Static programs, which run in any root file system. The first one that a host has is taken.
+#: Static binaries, which run in any root file system. The first one that the host has is used.
 PROGRAMS = ("tini-static", "docker-init", "catatonit")
-#: Where it lies in a container: in a file system in which no image has a say.
+#: The path of the init in a container. /dev is a tmpfs, so the image cannot interfere with it.
 INIT = "/dev/init"
-#: Programs that are an init themselves; some refuse to be anything but process 1.
+#: Programs that are an init themselves. Some of them run only as PID 1.
 _INITS = frozenset(
     {"init", "systemd", "tini", "tini-static", "dumb-init", "docker-init", "catatonit"}
 )
@@ -21,11 +21,11 @@ def needs_init(argv: Sequence[str]) -> bool:
     return bool(argv) and PurePosixPath(argv[0]).name not in _INITS
 
 
-def below_init(argv: Sequence[str]) -> list[str]:
+def with_init(argv: Sequence[str]) -> list[str]:
     return [INIT, "--", *argv]
 
 
 def has_init(process: Mapping[str, object]) -> bool:
-    """Of the `process` of a config.json, also of one that an earlier release has written."""
+    """Return whether `process` of a config.json, even an earlier release's, runs under an init."""
     arguments = process["args"]
     return isinstance(arguments, list) and arguments[:1] == [INIT]

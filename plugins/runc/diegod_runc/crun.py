@@ -49,7 +49,7 @@ class Crun(Runc):
         if not os.access(fifo, os.F_OK):
             await self._run("start", [handle], log)
             return
-        if not await _delivered(fifo, process):
+        if not await _deliver_byte(fifo, process):
             raise BackendError(EXITED_EARLY)
         with suppress(FileNotFoundError):
             os.unlink(fifo)
@@ -79,7 +79,7 @@ class Crun(Runc):
             return super()._spawn(argv, replace(streams, stdin=stdin), directory)
 
 
-async def _delivered(fifo: str, reader: Process) -> bool:
+async def _deliver_byte(fifo: str, reader: Process) -> bool:
     """Write a byte, and wait until it is read. Return False if the reader exits first."""
     descriptor = os.open(fifo, os.O_RDWR | os.O_NONBLOCK)
     try:

@@ -10,7 +10,7 @@ from diegod.rootfs.devices import DeviceNode, device_nodes
 
 
 def find_nodes(options: ContainerOptions) -> list[DeviceNode]:
-    """Blocking. Raises BackendError if the host lacks a device."""
+    """Return the container's device nodes. Raise BackendError if one is missing. Blocking."""
     everything = [Device("/dev", "/dev")] if options.privileged else []
     return device_nodes([*everything, *options.devices])
 

@@ -20,11 +20,11 @@ from diegod_runc.programs import PROGRAMS
 
 _IP_FORWARD = Path("/proc/sys/net/ipv4/ip_forward")
 _TIMEOUT_S = 10
-_OURS = "diegod_"  # what our own tables' names begin with
+_TABLE_PREFIX = "diegod_"  # the prefix of diegod's nftables table names
 
 
 def problems(runtime: str = "runc", settings: Mapping[str, object] | None = None) -> list[Finding]:
-    """Everything found, the worst first. `settings`: those under [backends.runc]."""
+    """Return all findings, the most severe first. `settings` is the table [backends.runc]."""
     found = [
         *_missing_tools(host.missing(runtime)),
         *filter(None, [runtime_choice.problem(runtime)]),
@@ -42,7 +42,7 @@ def problems(runtime: str = "runc", settings: Mapping[str, object] | None = None
                 "start the cell as root, or with sudo",
             )
         )
-        return found  # without root the rest can't be seen
+        return found  # the other checks need root
     if not Cgroups.detect().writable():
         found.append(
             Finding(
@@ -52,7 +52,10 @@ def problems(runtime: str = "runc", settings: Mapping[str, object] | None = None
                 " (--privileged)",
             )
         )
-    found += [*_controllers(Cgroups.detect().lacking()), *_name_servers(host.resolver())]
+    found += [
+        *_controllers(Cgroups.detect().missing_controllers()),
+        *_name_servers(host.resolver()),
+    ]
     found += _bridge_filters(_can_filter_bridges())
     found += _forwarding(_IP_FORWARD.read_text().strip())
     address, wanted = (settings or {}).get("address", ""), (settings or {}).get("uplinks")
@@ -126,9 +129,9 @@ def _missing_init(init: str) -> list[Finding]:
 
 
 def _version_of(runtime: str) -> Version | None:
-    """Return None for a runtime other than runc."""
+    """Return runc's version, or None for another runtime."""
     program = host.find(runtime)
-    return PROGRAMS[0].version_in(_ran([program, "--version"]) or "") if program else None
+    return PROGRAMS[0].version_in(_try_run([program, "--version"]) or "") if program else None
 
 
 def _escapes(version: Version | None) -> list[Finding]:
@@ -159,13 +162,13 @@ def _closed_links(allowed: Sequence[str], closed: Sequence[str]) -> list[Finding
     ]
 
 
-def _controllers(lacking: Sequence[str]) -> list[Finding]:
-    if not lacking:
+def _controllers(missing_controllers: Sequence[str]) -> list[Finding]:
+    if not missing_controllers:
         return []
-    enable = " ".join(f"cgroup_enable={name}" for name in lacking)
+    enable = " ".join(f"cgroup_enable={name}" for name in missing_controllers)
     return [
         Finding(
-            f"this kernel has no cgroup controller for {', '.join(lacking)}",
+            f"this kernel has no cgroup controller for {', '.join(missing_controllers)}",
             "runc cannot create a container if it cannot set its limits",
             f"add this to the kernel command line and reboot: {enable}",
         )
@@ -214,14 +217,14 @@ def _forwarding(setting: str) -> list[Finding]:
 
 
 def _can_filter_bridges() -> bool:
-    """Asked by a command that is only checked. Without nft something else is to be done first."""
+    """Test with a dry run of nft. Return True if nft is missing, which is reported separately."""
     nft = host.find("nft")
-    command = [nft or "", "-c", "add", "table", "bridge", f"{_OURS}check"]
-    return nft is None or _ran(command) is not None
+    command = [nft or "", "-c", "add", "table", "bridge", f"{_TABLE_PREFIX}check"]
+    return nft is None or _try_run(command) is not None
 
 
-def _ran(argv: Sequence[str]) -> str | None:
-    """Return what a tool prints, or None if it fails or hangs."""
+def _try_run(argv: Sequence[str]) -> str | None:
+    """Return a command's output, or None if it fails or hangs."""
     with suppress(OSError):
         return output_of(argv, OSError, _TIMEOUT_S, env=TOOL_ENVIRONMENT)
     return None

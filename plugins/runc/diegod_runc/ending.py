@@ -12,41 +12,42 @@ from diegod_runc import procfs
 from diegod_runc.cgroups import Cgroups
 from diegod_runc.procfs import Process
 
-_LAST_WORDS_S = 2.0  # for conmon to write out the output and the status
+_FINAL_OUTPUT_S = 2.0  # the time for conmon to write the remaining output and the exit status
 _KILL_TRIES_MAX = 1000
 _KILL_PAUSE_S = 0.01
 
 
-async def end_known(program: Process | None, conmon: Process | None) -> None:
-    """Kill the program, let conmon write down how it ended, and see both gone."""
+async def kill_container(program: Process | None, conmon: Process | None) -> None:
+    """Kill the process, let conmon record its exit status, and wait until both have exited."""
     if program is not None:
         program.signal(signal.SIGKILL)
-        await program.gone()
+        await program.wait_for_exit()
     if conmon is None:
         return
     with suppress(TimeoutError):
-        async with asyncio.timeout(_LAST_WORDS_S):
-            await conmon.gone()
+        async with asyncio.timeout(_FINAL_OUTPUT_S):
+            await conmon.wait_for_exit()
     conmon.signal(signal.SIGKILL)
-    await conmon.gone()
+    await conmon.wait_for_exit()
 
 
-async def end_makers(bundle: Path) -> None:
-    """Kill conmon and runc where an agent died while they were making the container.
+async def kill_creating_processes(bundle: Path) -> None:
+    """Kill the conmon and runc processes left by an agent that died while creating a container.
 
-    Both stand in the bundle and name it. Whoever was forked while we looked is found in the next
-    round, so it takes two quiet ones.
+    Both have the bundle as their working directory and as an argument. A scan can miss a process
+    that is forked meanwhile, so two scans must find nothing.
     """
     for _ in range(2):
-        await _until_nobody(
-            lambda: _kill(procfs.at_work_on(bundle)), f"the processes that are creating {bundle}"
+        await _kill_until_none_left(
+            lambda: _kill(procfs.using_directory(bundle)),
+            f"the processes that are creating {bundle}",
         )
         await asyncio.sleep(_KILL_PAUSE_S)
 
 
-async def end_cgroup(cgroups: Cgroups, path: str) -> None:
-    """Kill all that is in the container's cgroup, whoever it is, and remove the cgroup."""
-    await _until_nobody(lambda: cgroups.kill(path), f"the processes in cgroup {path}")
+async def destroy_cgroup(cgroups: Cgroups, path: str) -> None:
+    """Kill every process in the cgroup, and remove the cgroup."""
+    await _kill_until_none_left(lambda: cgroups.kill(path), f"the processes in cgroup {path}")
     await cgroups.remove(path)
 
 
@@ -56,9 +57,9 @@ def _kill(found: Sequence[Process]) -> Sequence[Process]:
     return found
 
 
-async def _until_nobody(kill: Callable[[], Sequence[object]], whom: str) -> None:
+async def _kill_until_none_left(kill: Callable[[], Sequence[object]], description: str) -> None:
     for _ in range(_KILL_TRIES_MAX):
         if not kill():
             return
         await asyncio.sleep(_KILL_PAUSE_S)
-    raise BackendError(f"cannot kill {whom}; they are still running")
+    raise BackendError(f"cannot kill {description}; they are still running")

@@ -11,7 +11,7 @@ _SEARCHES = (["search"], ["domain"])
 def hosts(
     address: str, hostname: str, gateway: str = "", extra_hosts: Sequence[tuple[str, str]] = ()
 ) -> str:
-    """As in Docker, a host name with dots also resolves by its first label."""
+    """Return /etc/hosts. As in Docker, a host name with dots also resolves by its first label."""
     name = hostname or "container"
     lines = [
         ("127.0.0.1", "localhost"),
@@ -28,24 +28,24 @@ def extra_lines(address: str, gateway: str, extra_hosts: Sequence[tuple[str, str
 
 
 def resolv_conf(host: str, systemd_resolved: str) -> str:
-    """What the container asks for names.
+    """Return the resolv.conf for containers.
 
-    `host` is the host's /etc/resolv.conf, `systemd_resolved` the file in which systemd-resolved
-    keeps the real servers ("" where it doesn't run). A server on loopback is the host's own and
-    dead inside a network namespace.
+    `host` is the host's /etc/resolv.conf. `systemd_resolved` is the file in which systemd-resolved
+    lists the upstream servers, or "" if it is not running. Servers on loopback are omitted, because
+    they are unreachable from another network namespace.
     """
     text = systemd_resolved if systemd_resolved and _is_stub(host) else host
-    return "".join(f"{line}\n" for line in text.splitlines() if not _names_loopback(line))
+    return "".join(f"{line}\n" for line in text.splitlines() if not _is_loopback_server(line))
 
 
 def with_servers(text: str, servers: Sequence[str]) -> str:
-    """The same resolv.conf with other name servers."""
+    """Return the resolv.conf with its DNS servers replaced by `servers`."""
     kept = [line for line in text.splitlines() if line.split()[:1] != ["nameserver"]]
     return "".join(f"{line}\n" for line in (*(f"nameserver {each}" for each in servers), *kept))
 
 
 def with_search(text: str, domain: str) -> str:
-    """The same resolv.conf, by which a bare name is looked for in this domain first."""
+    """Return the resolv.conf with `domain` first in its search list."""
     lines = [line.split() for line in text.splitlines()]
     others = next((words[1:] for words in reversed(lines) if words[:1] in _SEARCHES), [])
     kept = [line for line in text.splitlines() if line.split()[:1] not in _SEARCHES]
@@ -54,16 +54,16 @@ def with_search(text: str, domain: str) -> str:
 
 
 def name_servers(text: str) -> list[str]:
-    """The addresses of a resolv.conf."""
+    """Return the addresses of the DNS servers in a resolv.conf."""
     lines = (line.split() for line in text.splitlines())
     return [words[1] for words in lines if len(words) > 1 and words[0] == "nameserver"]
 
 
 def _is_stub(text: str) -> bool:
-    return any(_names_loopback(line) for line in text.splitlines())
+    return any(_is_loopback_server(line) for line in text.splitlines())
 
 
-def _names_loopback(line: str) -> bool:
+def _is_loopback_server(line: str) -> bool:
     for server in name_servers(line):
         try:
             return ip_address(server.partition("%")[0]).is_loopback

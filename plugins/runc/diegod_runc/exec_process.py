@@ -16,58 +16,60 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from diegod.contracts.backend import BackendError
 from diegod.contracts.exec import ExecOverrides, StandardStreams
+from diegod.rootfs.identity import identify
 
-from diegod_runc import bundle, processes, procfs
+from diegod_runc import bundle, config_file, processes, procfs, safe_paths
 from diegod_runc.cgroups import Cgroups
-from diegod_runc.ending import end_cgroup
-from diegod_runc.exec_overrides import overridden
-from diegod_runc.execution import end_child
+from diegod_runc.ending import destroy_cgroup
+from diegod_runc.execution import kill_exec
+from diegod_runc.rootfs import rootfs_of
 from diegod_runc.runc import Runc, last_error
 from diegod_runc.signalling import signal_number
 from diegod_runc.terminal_relay import TerminalRelay
 
-#: Of its folder in the bundle, and of its control group.
+#: The name prefix of an exec's cgroup, and of its directory in the bundle.
 _PREFIX = "beside-"
-_BEGINS_S = 60.0
+_START_TIMEOUT_S = 60.0
 _PAUSE_S = 0.005
-_LAST_WORDS_S = 2.0
+_FINAL_OUTPUT_S = 2.0
 
 
 @dataclass(frozen=True)
-class Surroundings:
-    """Who runs it, and where."""
+class ExecTarget:
+    """The container in which an exec runs, and its runtime."""
 
     runc: Runc
     cgroups: Cgroups
     handle: str
-    folder: Path  # the container's bundle
-    cgroup: str  # the container's
+    bundle_dir: Path  # the container's bundle
+    cgroup: str  # the container's cgroup
 
 
 class RuncExecProcess:
-    """Implements `diegod.contracts.exec.ExecProcess`. Made by `begin`."""
+    """Implements `diegod.contracts.exec.ExecProcess`. `start_process` creates it."""
 
     def __init__(
         self,
-        host: Surroundings,
-        own: Path,
+        target: ExecTarget,
+        exec_dir: Path,
         child: "subprocess.Popen[bytes]",
         relay: TerminalRelay | None,
     ) -> None:
         self._relay = relay
-        self._host = host
-        self._own = own
+        self._target = target
+        self._exec_dir = exec_dir
         self._child = child
-        self._runc_ended = asyncio.create_task(processes.ended(child))
+        self._runc_exit = asyncio.create_task(processes.wait_for_exit(child))
         self._program: procfs.Process | None = None
-        self._over: asyncio.Task[int] | None = None
+        self._exit_task: asyncio.Task[int] | None = None
 
     async def wait(self) -> int:
-        assert self._over is not None
-        return await asyncio.shield(self._over)
+        assert self._exit_task is not None
+        return await asyncio.shield(self._exit_task)
 
     async def signal(self, signal: str) -> None:
         number = signal_number(signal)
@@ -76,120 +78,145 @@ class RuncExecProcess:
                 self._signal_group(os.getpgid(self._program.pid), number)
 
     def _signal_group(self, group: int, number: int) -> None:
-        """crun 1.8 leaves the command in crun's own process group, and must not get the signal."""
+        """Signal a process group, except for crun itself: crun 1.8 shares it with the command."""
         if group != self._child.pid:
             os.killpg(group, number)
             return
-        for pid in self._host.cgroups.pids(self._cgroup):
+        for pid in self._target.cgroups.pids(self._cgroup):
             with suppress(ProcessLookupError):
                 if os.getpgid(pid) == group:
                     os.kill(pid, number)
 
     async def resized(self) -> None:
-        """runc looks at the size of our terminal, and gives it to the container's."""
+        """Copy the size of the caller's terminal to the container's. runc does so on SIGWINCH."""
         if self._relay is not None:
             self._relay.resize()
-        elif not self._runc_ended.done():
+        elif not self._runc_exit.done():
             self._child.send_signal(signals.SIGWINCH)
 
     async def kill(self) -> None:
-        self._host.cgroups.kill(self._cgroup)
-        if self._over is None:  # it has not come to run
-            await end_child(self._child)
-            self._over = asyncio.create_task(self._until_over())
-        _, going_on = await asyncio.wait([self._over], timeout=_LAST_WORDS_S)
-        if going_on:  # runc still has output that nobody reads
+        self._target.cgroups.kill(self._cgroup)
+        if self._exit_task is None:  # the command has not started
+            await kill_exec(self._child)
+            self._exit_task = asyncio.create_task(self._wait_and_clean_up())
+        _, pending = await asyncio.wait([self._exit_task], timeout=_FINAL_OUTPUT_S)
+        if pending:  # runc is blocked on output that the caller does not read
             self._child.kill()
             if self._relay is not None:
                 self._relay.cancel()
-            await asyncio.wait([self._over])
+            await asyncio.wait([self._exit_task])
 
     @property
     def _cgroup(self) -> str:
-        return f"{self._host.cgroup}/{self._own.name}"
+        return f"{self._target.cgroup}/{self._exec_dir.name}"
 
-    async def begun(self, program: str) -> None:
-        """Raises what runc has to say when it does not run."""
-        runtime = self._host.runc
+    async def wait_until_started(self, program: str) -> None:
+        """Wait until the command runs. Raise the runtime's error if it cannot start."""
+        runtime = self._target.runc
         try:
-            async with asyncio.timeout(_BEGINS_S):
-                while not (pid := _pid(self._own)):
-                    if self._runc_ended.done():
-                        why = last_error(self._own / "runc.log")
+            async with asyncio.timeout(_START_TIMEOUT_S):
+                while not (pid := _pid(self._exec_dir)):
+                    if self._runc_exit.done():
+                        why = last_error(self._exec_dir / "runc.log")
                         raise runtime.error(
                             why or f"{runtime.name} exec exited without a message", program
                         )
                     await asyncio.sleep(_PAUSE_S)
         except TimeoutError:
-            raise BackendError(f"{runtime.name} exec timed out after {_BEGINS_S:g} s") from None
+            raise BackendError(
+                f"{runtime.name} exec timed out after {_START_TIMEOUT_S:g} s"
+            ) from None
         if self._relay is not None:
             self._relay.start()
         self._program = procfs.find(pid)
-        self._over = asyncio.create_task(self._until_over())
+        self._exit_task = asyncio.create_task(self._wait_and_clean_up())
 
-    async def _until_over(self) -> int:
-        """What it has left running holds its output open, and runc would wait for that."""
+    async def _wait_and_clean_up(self) -> int:
+        """Wait for the command to exit, kill its descendants, and return its exit status.
+
+        Descendants would hold its output open, and runc would wait for them.
+        """
         if self._program is not None:
-            await self._program.gone()
-        await end_cgroup(self._host.cgroups, self._cgroup)
-        status = await self._runc_ended
+            await self._program.wait_for_exit()
+        await destroy_cgroup(self._target.cgroups, self._cgroup)
+        status = await self._runc_exit
         if self._relay is not None:
             await self._relay.close()
-        shutil.rmtree(self._own, ignore_errors=True)  # destroy may have been faster
+        shutil.rmtree(self._exec_dir, ignore_errors=True)  # `destroy` may already have removed it
         return status
 
 
-async def begin(
-    host: Surroundings,
+async def start_process(
+    target: ExecTarget,
     argv: Sequence[str],
     env: Mapping[str, str],
     streams: StandardStreams,
     overrides: ExecOverrides,
 ) -> RuncExecProcess:
     """Start a process like the container's main process, except for `overrides`."""
-    main = await asyncio.to_thread(overridden, host.folder, overrides)
-    own = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=host.folder))
+    main = await asyncio.to_thread(_process_with_overrides, target.bundle_dir, overrides)
+    exec_dir = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=target.bundle_dir))
     relay = None
     try:
-        described = bundle.exec_process(main, argv, env) | {"terminal": streams.is_terminal}
-        if streams.is_terminal and not host.runc.relays_terminal:
-            relay = TerminalRelay(own, streams.stdin)
+        process_spec = bundle.exec_process(main, argv, env) | {"terminal": streams.is_terminal}
+        if streams.is_terminal and not target.runc.relays_terminal:
+            relay = TerminalRelay(exec_dir, streams.stdin)
             size = os.get_terminal_size(streams.stdin)
-            described["consoleSize"] = {"height": size.lines, "width": size.columns}
-        (own / "process.json").write_text(json.dumps(described))
-        host.cgroups.make_below(host.cgroup, own.name)
-        if streams.is_terminal:  # the program gets one of the container; runc stands in between
+            process_spec["consoleSize"] = {"height": size.lines, "width": size.columns}
+        (exec_dir / "process.json").write_text(json.dumps(process_spec))
+        target.cgroups.create_child(target.cgroup, exec_dir.name)
+        if streams.is_terminal:  # runc relays to a terminal in the container
             tty.setraw(streams.stdin)
-        child = host.runc.spawn_beside(host.handle, own, streams)
+        child = target.runc.spawn_interactive(target.handle, exec_dir, streams)
     except BaseException:
         if relay is not None:
             await relay.close()
-        shutil.rmtree(own, ignore_errors=True)
-        await host.cgroups.remove(f"{host.cgroup}/{own.name}")
+        shutil.rmtree(exec_dir, ignore_errors=True)
+        await target.cgroups.remove(f"{target.cgroup}/{exec_dir.name}")
         raise
-    program = RuncExecProcess(host, own, child, relay)
+    program = RuncExecProcess(target, exec_dir, child, relay)
     try:
-        await program.begun(argv[0])
+        await program.wait_until_started(argv[0])
     except BaseException:
         await asyncio.shield(program.kill())
         raise
     return program
 
 
-async def end_strays(cgroups: Cgroups, owner: str) -> None:
-    """Of an agent that has died: end what it was running beside its containers' programs.
+def _process_with_overrides(bundle_dir: Path, overrides: ExecOverrides) -> dict[str, Any]:
+    """Return `process` of config.json with overrides. Raise BackendError for an unknown user."""
+    process = dict(config_file.process(bundle_dir))
+    if overrides.working_dir:
+        process["cwd"] = overrides.working_dir
+    if not overrides.user:
+        return process
+    root, main = rootfs_of(bundle_dir), process["user"]
+    passwd, group = (safe_paths.read_text(root, name) for name in ("etc/passwd", "etc/group"))
+    before = identify(str(main["uid"]), passwd, group)
+    # As in Docker, the groups that the definition adds apply to every user.
+    added = [str(gid) for gid in main.get("additionalGids", ()) if gid not in before.groups]
+    user = identify(overrides.user, passwd, group, added)
+    process["user"] = {"uid": user.uid, "gid": user.gid, "additionalGids": list(user.groups)}
+    # a HOME that the definition sets is unchanged
+    homes = {f"HOME={before.home}": f"HOME={user.home}"}
+    process["env"] = [homes.get(entry, entry) for entry in process["env"]]
+    return process
 
-    `owner`: the control group above those of the containers.
+
+async def kill_orphans(cgroups: Cgroups, owner: str) -> None:
+    """Kill the exec processes that a previous agent left running.
+
+    `owner` is the parent of the containers' cgroups.
     """
     for handle in cgroups.children(owner):
         for name in cgroups.children(f"{owner}/{handle}"):
             if name.startswith(_PREFIX):
-                await end_cgroup(cgroups, f"{owner}/{handle}/{name}")
+                await destroy_cgroup(cgroups, f"{owner}/{handle}/{name}")
 
 
-def _pid(own: Path) -> int:
-    """runc writes it once the program runs; 0: not yet."""
+def _pid(exec_dir: Path) -> int:
+    """Return the PID that runc writes once the command runs, or 0 before that."""
     try:
-        return int((own / "pid").read_text())
+        return int((exec_dir / "pid").read_text())
     except (FileNotFoundError, ValueError):
         return 0

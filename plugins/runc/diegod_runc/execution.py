@@ -17,80 +17,85 @@ from diegod_runc import bundle, config_file, processes, procfs
 from diegod_runc.runc import Runc, last_error
 
 OUTPUT_MAX = 64 * 1024
-_BURIAL_S = 2.0
+_REAP_TIMEOUT_S = 2.0
 
 
 async def execute(
     runc: Runc,
     handle: str,
-    folder: Path,
+    bundle_dir: Path,
     argv: Sequence[str],
     env: Mapping[str, str],
     timeout_s: float,
 ) -> ExecResult:
-    """Run it as the container's program runs: same user, rights, folder. `folder` is its bundle."""
-    own = Path(tempfile.mkdtemp(prefix="exec-", dir=config_file.lies_in(folder)))
+    """Run a command with the user, privileges and working directory of the main process.
+
+    `bundle_dir` is the container's bundle.
+    """
+    exec_dir = Path(tempfile.mkdtemp(prefix="exec-", dir=config_file.real_directory(bundle_dir)))
     try:
-        main = config_file.process(folder)
-        described = own / "process.json"
-        described.write_text(json.dumps(bundle.exec_process(main, argv, env)))
-        result = await _run(runc, handle, described, own / "runc.log", timeout_s)
-        if result.status != 0 and (message := last_error(own / "runc.log")):
+        main = config_file.process(bundle_dir)
+        process_spec = exec_dir / "process.json"
+        process_spec.write_text(json.dumps(bundle.exec_process(main, argv, env)))
+        result = await _run(runc, handle, process_spec, exec_dir / "runc.log", timeout_s)
+        if result.status != 0 and (message := last_error(exec_dir / "runc.log")):
             raise runc.error(message, argv[0])
         return result
     finally:
-        shutil.rmtree(own, ignore_errors=True)  # destroy may have been faster
+        shutil.rmtree(exec_dir, ignore_errors=True)  # `destroy` may already have removed it
 
 
-async def _run(runc: Runc, handle: str, described: Path, log: Path, timeout_s: float) -> ExecResult:
+async def _run(
+    runc: Runc, handle: str, process_spec: Path, log: Path, timeout_s: float
+) -> ExecResult:
     reading, writing = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     os.set_blocking(writing, True)
     try:
-        child = runc.spawn_exec(handle, described, log, writing)
+        child = runc.spawn_exec(handle, process_spec, log, writing)
         os.close(writing)
-        status, output = await _finished(child, reading, timeout_s)
+        status, output = await _collect_result(child, reading, timeout_s)
     finally:
         os.close(reading)
     return ExecResult(status, output)
 
 
-async def _finished(
+async def _collect_result(
     child: "subprocess.Popen[bytes]", reading: int, timeout_s: float
 ) -> tuple[int, bytes]:
     output = bytearray()
     loop = asyncio.get_running_loop()
-    loop.add_reader(reading, _take, reading, output)
+    loop.add_reader(reading, _read_available, reading, output)
     try:
         async with asyncio.timeout(timeout_s):
-            status = await processes.ended(child)
-        while _take(reading, output):  # what was written just before the end
+            status = await processes.wait_for_exit(child)
+        while _read_available(reading, output):  # output written just before the exit
             continue
         return status, bytes(output)
-    except BaseException:  # also when the caller gives up: nothing may go on unseen
-        await end_child(child)
+    except BaseException:  # including cancellation: the command must not keep running
+        await kill_exec(child)
         raise
     finally:
         loop.remove_reader(reading)
 
 
-def _take(reading: int, output: bytearray) -> bool:
-    """Take what there is, keep what has room. False: nothing there now, or ever."""
+def _read_available(reading: int, output: bytearray) -> bool:
+    """Read the available output, and store it up to the limit. Return False if there was none."""
     try:
         part = os.read(reading, OUTPUT_MAX)
     except BlockingIOError:
         return False
     if not part:
-        asyncio.get_running_loop().remove_reader(reading)  # the end: it would be readable for ever
+        asyncio.get_running_loop().remove_reader(reading)  # at EOF, it would stay readable forever
     output += part[: OUTPUT_MAX - len(output)]
     return bool(part)
 
 
-async def end_child(child: "subprocess.Popen[bytes]") -> None:
-    """Kill what `runc exec` runs, which is its child, and see it end.
+async def kill_exec(child: "subprocess.Popen[bytes]") -> None:
+    """Kill the descendants of `runc exec`, and wait for runc to exit.
 
-    All are stopped before the first is killed: a child of a dead parent would be out of sight.
-    runc itself is left a moment to bury its child: an unburied one would hold up the container's
-    own end, until the host's init finds time for it.
+    All are stopped before any is killed, because the children of a dead parent could no longer be
+    found. runc then gets a moment to reap its child: a zombie would delay the container's exit
+    until the host's init reaps it.
     """
     stopped: dict[int, procfs.Process] = {}
     while new := [one for one in procfs.descendants(child.pid) if one.pid not in stopped]:
@@ -99,11 +104,11 @@ async def end_child(child: "subprocess.Popen[bytes]") -> None:
             stopped[process.pid] = process
     for process in stopped.values():
         process.signal(signal.SIGKILL)
-    if not stopped:  # it has not come to run anything
+    if not stopped:  # runc has not started the command yet
         child.kill()
     with suppress(TimeoutError):
-        async with asyncio.timeout(_BURIAL_S):
-            await processes.ended(child)
+        async with asyncio.timeout(_REAP_TIMEOUT_S):
+            await processes.wait_for_exit(child)
             return
     child.kill()
-    await processes.ended(child)
+    await processes.wait_for_exit(child)

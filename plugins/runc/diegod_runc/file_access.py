@@ -14,7 +14,10 @@ _PROC = Path("/proc")
 
 
 def open_access(process: Process, program: Mapping[str, Any]) -> FileAccess | None:
-    """`program`: as config.json has it. None: the process has ended."""
+    """Return access to the process's files, or None if it has exited.
+
+    `program` is `process` of config.json.
+    """
     try:
         root = os.open(_PROC / f"{process.pid}/root", os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
     except (FileNotFoundError, ProcessLookupError):
@@ -22,7 +25,7 @@ def open_access(process: Process, program: Mapping[str, Any]) -> FileAccess | No
     namespace = None
     try:
         namespace = _other_user_namespace(process.pid)
-        is_alive = process.alive()  # only now these are known to be this very process's
+        is_alive = process.alive()  # checked last, in case the PID was reused before the opens
     except (FileNotFoundError, ProcessLookupError):
         is_alive = False
     if not is_alive:
@@ -38,12 +41,12 @@ def open_access(process: Process, program: Mapping[str, Any]) -> FileAccess | No
         gid=user["gid"],
         groups=user.get("additionalGids", ()),
         user_namespace=namespace,
-        capabilities=mask_of(program["capabilities"]["effective"]),
+        capabilities=capability_mask(program["capabilities"]["effective"]),
     )
 
 
 def _other_user_namespace(pid: int) -> int | None:
-    """None: it is ours."""
+    """Open the process's user namespace. Return None if it is the same as the agent's."""
     namespace = os.open(_PROC / f"{pid}/ns/user", os.O_RDONLY | os.O_CLOEXEC)
     if os.fstat(namespace).st_ino != os.stat(_PROC / "self/ns/user").st_ino:
         return namespace
@@ -51,6 +54,6 @@ def _other_user_namespace(pid: int) -> int | None:
     return None
 
 
-def mask_of(names: Iterable[str]) -> int:
-    """Of CAP_CHOWN and the like, a bit each."""
+def capability_mask(names: Iterable[str]) -> int:
+    """Return the bit mask of capabilities with names such as CAP_CHOWN."""
     return sum(1 << CAPABILITIES.index(name.removeprefix("CAP_")) for name in names)

@@ -22,7 +22,7 @@ class Firewall:
     def __init__(
         self, nft: str, base: Callable[[], nat.Rules], ranges: published.Published
     ) -> None:
-        """`base` returns the rules of the bridge. `ranges`: the ports of existing containers."""
+        """`base` returns the bridge's rules, and `ranges` has the existing containers' ports."""
         self._base = base
         self._published: dict[str, Sequence[PublishedRange]] = dict(ranges)  # by address
         self._ports = nat.MappedPorts(nft, self._rules())
@@ -32,11 +32,11 @@ class Firewall:
         await self._ports.change(self._rules())
 
     async def restore(self) -> bool:
-        """Return whether the rules were missing."""
+        """Restore the rules if they are missing or changed, and return whether they were."""
         return await self._ports.restore()
 
     async def close(self) -> None:
-        await self._localhost.end()
+        await self._localhost.close_all()
 
     async def remove(self) -> None:
         await self._ports.remove()
@@ -46,7 +46,7 @@ class Firewall:
         self._localhost.close(await self._ports.unmap(address))
 
     async def reopen(self, ports: Mapping[int, nat.Target], limits: nat.Limits) -> None:
-        """Map all and only these, which are those of the containers that are there."""
+        """Replace all port mappings and egress limits with those of the existing containers."""
         await self._ports.open(ports, limits)
         await self._localhost.open(ports)
         for address in self._published:

@@ -14,96 +14,108 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TextIO
 
-_FOLDER = Path("/run/diegod/ip_forward")
+_DIRECTORY = Path("/run/diegod/ip_forward")
 _LOCK = "lock"
 _SETTING = Path("/proc/sys/net/ipv4/ip_forward")
 #: The kernel has it only in the initial network namespace.
 _HOST_ONLY_SETTING = Path("/proc/sys/net/core/netdev_max_backlog")
 
 
-def directory_of_namespace(name: str = _FOLDER.name) -> Path:
+def directory_of_namespace(name: str = _DIRECTORY.name) -> Path:
     if _HOST_ONLY_SETTING.exists():
-        return _FOLDER.with_name(name)
-    return _FOLDER.with_name(f"{name}-{os.stat('/proc/self/ns/net').st_ino}")
+        return _DIRECTORY.with_name(name)
+    return _DIRECTORY.with_name(f"{name}-{os.stat('/proc/self/ns/net').st_ino}")
 
 
 class Forwarding:
-    """`lives` tells whether an owner, by its short id, is still there: some never say goodbye."""
+    """A forwarding sysctl that all owners on a host share.
+
+    `owner_exists` checks an owner by its short ID. It is needed because an owner that crashes does
+    not remove its marker.
+    """
 
     def __init__(
-        self, lives: Callable[[str], bool], folder: Path | None = None, setting: Path = _SETTING
+        self,
+        owner_exists: Callable[[str], bool],
+        directory: Path | None = None,
+        setting: Path = _SETTING,
     ) -> None:
-        self._lives = lives
-        self._folder = folder or directory_of_namespace()
-        self._name = self._folder.name.partition("-")[0]  # without the namespace
+        self._owner_exists = owner_exists
+        self._directory = directory or directory_of_namespace()
+        self._name = self._directory.name.partition("-")[0]  # without the namespace
         self._setting = setting
 
     def need(self, owner: str) -> bool:
-        """Switch it on if it is off, and remember who needs it. Whether this host was no router:
-        then it must not become one by this, but for containers."""
+        """Enable forwarding, and record that `owner` needs it.
+
+        Return whether it was originally off. If so, the host must forward only container traffic.
+        """
         with self._locked():
-            found_off = self._folder / "was-0"
+            found_off = self._directory / "was-0"
             if self._setting.read_text().strip() == "0":
                 found_off.touch()
                 self._setting.write_text("1")
-            self._adopt_mark_of_host_directory(owner)
-            self._mark(owner).touch()
+            self._migrate_marker(owner)
+            self._marker(owner).touch()
             return found_off.exists()
 
     def is_on(self) -> bool:
         return self._setting.read_text().strip() != "0"
 
     def is_needed_by(self, owner: str) -> bool:
-        """In any network namespace."""
-        return any(self._folder.parent.glob(f"{self._name}*/owner-{owner}"))
+        """Return whether `owner` has a marker in any network namespace."""
+        return any(self._directory.parent.glob(f"{self._name}*/owner-{owner}"))
 
     def leave(self, owner: str) -> None:
-        """The owner doesn't need it any more. With the last one the folder goes."""
-        for mark in list(self._folder.parent.glob(f"{self._name}-*/owner-{owner}")):
-            if mark.parent != self._folder:
-                Forwarding(self._lives, mark.parent)._forget(owner)
+        """Remove the owner's marker. The last owner restores the setting and cleans up."""
+        for marker in list(self._directory.parent.glob(f"{self._name}-*/owner-{owner}")):
+            if marker.parent != self._directory:
+                Forwarding(self._owner_exists, marker.parent)._forget(owner)
         with self._locked():
-            self._mark(owner).unlink(missing_ok=True)
-            if self._needed():
+            self._marker(owner).unlink(missing_ok=True)
+            if self._is_still_needed():
                 return
-            found_off = self._folder / "was-0"
+            found_off = self._directory / "was-0"
             if found_off.exists():
                 self._setting.write_text("0")
                 found_off.unlink()
-            self._remove_folder()
+            self._remove_directory()
 
-    def _adopt_mark_of_host_directory(self, owner: str) -> None:
-        """Older releases used the host's directory in every namespace."""
-        host = Forwarding(self._lives, self._folder.with_name(self._name))
-        if host._folder != self._folder and host._mark(owner).exists():
-            if (host._folder / "was-0").exists():
-                (self._folder / "was-0").touch()
+    def _migrate_marker(self, owner: str) -> None:
+        """Move the owner's marker out of the host's directory.
+
+        Older releases used that directory in every network namespace.
+        """
+        host = Forwarding(self._owner_exists, self._directory.with_name(self._name))
+        if host._directory != self._directory and host._marker(owner).exists():
+            if (host._directory / "was-0").exists():
+                (self._directory / "was-0").touch()
             host._forget(owner)
 
     def _forget(self, owner: str) -> None:
-        """Remove a mark without changing the setting, which is that of another namespace."""
+        """Remove a marker without changing the setting, which belongs to another namespace."""
         with self._locked():
-            self._mark(owner).unlink(missing_ok=True)
-            if not any(self._folder.glob("owner-*")):
-                (self._folder / "was-0").unlink(missing_ok=True)
-                self._remove_folder()
+            self._marker(owner).unlink(missing_ok=True)
+            if not any(self._directory.glob("owner-*")):
+                (self._directory / "was-0").unlink(missing_ok=True)
+                self._remove_directory()
 
-    def _remove_folder(self) -> None:
-        """Under the lock, which goes with it; the folder above may be somebody's."""
-        (self._folder / _LOCK).unlink()
+    def _remove_directory(self) -> None:
+        """Remove the lock file, the directory and, if it is empty, its parent. Needs the lock."""
+        (self._directory / _LOCK).unlink()
         with suppress(OSError):
-            self._folder.rmdir()
-            self._folder.parent.rmdir()
+            self._directory.rmdir()
+            self._directory.parent.rmdir()
 
-    def _needed(self) -> bool:
-        owners = [mark.name.removeprefix("owner-") for mark in self._folder.glob("owner-*")]
+    def _is_still_needed(self) -> bool:
+        owners = [marker.name.removeprefix("owner-") for marker in self._directory.glob("owner-*")]
         for owner in owners:
-            if not self._lives(owner):
-                self._mark(owner).unlink(missing_ok=True)
-        return any(self._lives(owner) for owner in owners)
+            if not self._owner_exists(owner):
+                self._marker(owner).unlink(missing_ok=True)
+        return any(self._owner_exists(owner) for owner in owners)
 
-    def _mark(self, owner: str) -> Path:
-        return self._folder / f"owner-{owner}"
+    def _marker(self, owner: str) -> Path:
+        return self._directory / f"owner-{owner}"
 
     @contextmanager
     def _locked(self) -> Iterator[None]:
@@ -113,11 +125,12 @@ class Forwarding:
             yield
 
     def _lock_file(self) -> TextIO | None:
-        """Open and locked; None when the last owner has just removed it."""
+        """Return the open, locked file, or None if the last owner has just removed it."""
         try:
-            self._folder.mkdir(parents=True, exist_ok=True)
-            lock = (self._folder / _LOCK).open("w")
-        except (FileNotFoundError, FileExistsError):  # the last: mkdir met it, and then it was gone
+            self._directory.mkdir(parents=True, exist_ok=True)
+            lock = (self._directory / _LOCK).open("w")
+        # FileExistsError: the directory was removed during mkdir
+        except (FileNotFoundError, FileExistsError):
             return None
         fcntl.flock(lock, fcntl.LOCK_EX)
         if os.fstat(lock.fileno()).st_nlink:

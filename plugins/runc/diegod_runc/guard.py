@@ -15,15 +15,15 @@ from diegod.contracts.backend import BackendError
 _NETLINK_NETFILTER = 12
 _NFTABLES_EVENTS = 1 << (7 - 1)  # the multicast group NFNLGRP_NFTABLES
 _LOOK_EVERY_S = 10.0
-#: A reload is many changes: let it end.
+#: A reload consists of many changes, so wait for it to finish.
 _SETTLE_S = 0.5
 
-#: Restores one thing if it must. What was wrong, for a person; "" where nothing was.
+#: Repairs one resource if necessary. Returns a message for the user, or "" if nothing was wrong.
 Restore = Callable[[], Awaitable[str]]
 
 
-async def guard(restores: Sequence[Restore], tell: Callable[[str], None]) -> None:
-    """Look at everything after each change of the packet filter, and now and then."""
+async def guard(restores: Sequence[Restore], report: Callable[[str], None]) -> None:
+    """Run all repairs after each firewall change, and periodically."""
     with _filter_events() as events:
         while True:
             await _next_change(events)
@@ -33,7 +33,7 @@ async def guard(restores: Sequence[Restore], tell: Callable[[str], None]) -> Non
                 except (BackendError, OSError) as error:
                     found = f"cannot restore container networking: {error}"
                 if found:
-                    tell(found)
+                    report(found)
 
 
 async def _next_change(events: socket.socket | None) -> None:
@@ -46,7 +46,7 @@ async def _next_change(events: socket.socket | None) -> None:
             await loop.sock_recv(events, 65536)
     except TimeoutError:
         return
-    except OSError:  # ENOBUFS: more than there was room for
+    except OSError:  # ENOBUFS: the events overflowed the socket's buffer
         pass
     await asyncio.sleep(_SETTLE_S)
     _drain(events)
@@ -64,7 +64,7 @@ def _drain(events: socket.socket) -> None:
 
 @contextmanager
 def _filter_events() -> Iterator[socket.socket | None]:
-    """Readable when somebody changes a table of nftables; None where the kernel does not tell."""
+    """Yield a socket that is readable when nftables changes, or None if the kernel lacks it."""
     try:
         events = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER)
     except OSError:

@@ -14,17 +14,17 @@ from pathlib import Path
 from diegod.contracts.backend import BackendError
 
 from diegod_runc import container_init, etc, netlink
-from diegod_runc.capabilities import ULIMITS, names_of
+from diegod_runc.capabilities import ULIMITS, names_in_mask
 from diegod_runc.processes import TOOL_ENVIRONMENT
 
-#: Program -> the Debian package that has it.
+#: The Debian package of each program.
 PACKAGES = {"runc": "runc", "crun": "crun", "conmon": "conmon", "nft": "nftables"}
 
 _ROUTES = Path("/proc/net/route")
 _SECCOMP = Path("/proc/sys/kernel/seccomp")
-_RLIMIT_LOCKS = 10  # the one that Python has no name for
+_RLIMIT_LOCKS = 10  # the only limit for which Python has no constant
 _NR_OPEN = Path("/proc/sys/fs/nr_open")
-#: What can be written into a rule of nft as it is.
+#: An interface name that is safe in an nft rule without escaping.
 _NAME = re.compile(r"[\w.@-]+")
 _RESOLV_CONF = Path("/etc/resolv.conf")
 _SYSTEMD_RESOLVED = Path("/run/systemd/resolve/resolv.conf")
@@ -37,7 +37,7 @@ class Tools:
 
 
 def find(program: str) -> str | None:
-    """Where a program is: in the agent's PATH, or where system programs usually are."""
+    """Return the path of a program in the agent's PATH or the standard system directories."""
     return shutil.which(program) or shutil.which(program, path=TOOL_ENVIRONMENT["PATH"])
 
 
@@ -48,7 +48,7 @@ def missing(runtime: str) -> list[str]:
 
 
 def tools(runtime: str) -> Tools:
-    """The tools, or one BackendError that names what is missing and how to get it."""
+    """Return the paths of the tools. Raise one BackendError that lists all missing packages."""
     if os.geteuid() != 0:
         raise BackendError("the runc backend requires root: start the cell as root")
     if lacking := missing(runtime):
@@ -61,33 +61,34 @@ def tools(runtime: str) -> Tools:
 
 
 def init() -> str:
-    """A program that can be process 1 of a container; "" for none."""
+    """Return the path of an init program for containers, or "" if there is none."""
     return next((found for name in container_init.PROGRAMS if (found := find(name))), "")
 
 
 def has_seccomp() -> bool:
-    """Whether this kernel can limit system calls."""
     return _SECCOMP.exists()
 
 
 def ulimits_max() -> dict[str, int]:
-    """The most that we may grant, where there is a limit. Whoever may raise limits is bound by the
-    kernel's for open files alone."""
-    most = {"nofile": int(_text(_NR_OPEN) or 1 << 20)}
+    """Return the highest ulimits that the agent can grant, omitting those without a limit.
+
+    With CAP_SYS_RESOURCE, only the kernel's limit on open files applies.
+    """
+    maximums = {"nofile": int(_text(_NR_OPEN) or 1 << 20)}
     for name in () if _may_raise_limits() else ULIMITS:
         number = getattr(resource, f"RLIMIT_{name.upper()}", _RLIMIT_LOCKS)
         if (hard := resource.getrlimit(number)[1]) != resource.RLIM_INFINITY:
-            most[name] = hard
-    return most
+            maximums[name] = hard
+    return maximums
 
 
 def capabilities() -> list[str]:
-    """Those that we could give to others."""
-    return names_of(_capability_mask("CapBnd:"))
+    """Return the capabilities that the agent can grant, which are its bounding set."""
+    return names_in_mask(_capability_mask("CapBnd:"))
 
 
 def _may_raise_limits() -> bool:
-    return "SYS_RESOURCE" in names_of(_capability_mask("CapEff:"))
+    return "SYS_RESOURCE" in names_in_mask(_capability_mask("CapEff:"))
 
 
 def _capability_mask(kind: str) -> int:
@@ -96,7 +97,7 @@ def _capability_mask(kind: str) -> int:
 
 
 def resolver(name_servers: Sequence[str] = ()) -> str:
-    """The resolv.conf for containers; `name_servers` take the place of the host's."""
+    """Return the resolv.conf for containers. `name_servers`, if given, replace the host's."""
     found = etc.resolv_conf(_text(_RESOLV_CONF), _text(_SYSTEMD_RESOLVED))
     return etc.with_servers(found, name_servers) if name_servers else found
 
@@ -107,9 +108,11 @@ def name_files() -> tuple[str, str]:
 
 
 def links() -> list[str]:
-    """The interfaces by which this host reaches others: neither loopback, nor bridges and cables
-    of containers, whoever made them."""
-    default = _way_out()
+    """Return the host's network devices and the interface of its default route.
+
+    This omits loopback, and the bridges and veths of all container engines.
+    """
+    default = _default_route_interface()
     return sorted(
         link.name
         for link in _all_links()
@@ -118,7 +121,7 @@ def links() -> list[str]:
 
 
 def is_listening(port: int) -> bool:
-    """Whether a program of the host answers there: it would be cut off by a mapped port."""
+    """Return whether a host process uses the port. A mapped port would take its traffic."""
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
@@ -133,8 +136,8 @@ def _all_links() -> list[netlink.Link]:
         return kernel.links()
 
 
-def _way_out() -> str:
-    """The interface of the default route; "" for none."""
+def _default_route_interface() -> str:
+    """Return the interface of the default route, or "" if there is none."""
     rows = [line.split() for line in _text(_ROUTES).splitlines()[1:]]
     return next((row[0] for row in rows if len(row) > 7 and row[1] == row[7] == "00000000"), "")
 

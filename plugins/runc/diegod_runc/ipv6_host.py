@@ -28,7 +28,7 @@ class Ipv6Host:
         self._closed_links: list[str] = []
         self.is_enabled = False
 
-    def decide(self) -> None:
+    def configure(self) -> None:
         """Set `is_enabled`, and start or stop the relay. Raises BackendError."""
         wanted = self._settings.ipv6
         self.is_enabled = uplinks.needs_ipv6(self._settings.address) if wanted is None else wanted
@@ -42,9 +42,9 @@ class Ipv6Host:
     def enable_forwarding(self) -> None:
         if not self._forwarding.is_on():
             _retain_router_advertisements()
-        was_no_router = self._forwarding.need(self._owner)
-        links = {*host.links(), *uplinks.of_ipv6(self._settings.address)}
-        self._closed_links = sorted(links) if was_no_router else []
+        was_forwarding_off = self._forwarding.need(self._owner)
+        links = {*host.links(), *uplinks.ipv6_links(self._settings.address)}
+        self._closed_links = sorted(links) if was_forwarding_off else []
 
     def restore(self) -> str:
         """Return what was repaired, or "". The rules may have changed. Raises BackendError."""
@@ -74,7 +74,7 @@ class Ipv6Host:
 
 
 def _retain_router_advertisements() -> None:
-    """With accept_ra = 1, forwarding would remove the default route that the host has learned."""
+    """Set accept_ra to 2. With 1, enabling forwarding would remove the learned default route."""
     for interface in _CONF.iterdir():
         with suppress(FileNotFoundError):  # the interface was just removed
             values = [(interface / name).read_text() for name in ("accept_ra", "forwarding")]

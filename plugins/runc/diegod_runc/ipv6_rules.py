@@ -19,13 +19,13 @@ _RANGES = "type ipv6_addr . inet_proto . ipv6_addr . inet_service; flags interva
 
 
 def as_ipv6(networks: Sequence[IPv4Network | IPv6Network]) -> list[IPv6Network]:
-    """A blocked IPv4 network must not be reachable through a NAT64 gateway."""
+    """Map IPv4 networks to their NAT64 ranges, so that a NAT64 gateway cannot bypass a block."""
     return [nat64_of(each) if isinstance(each, IPv4Network) else each for each in networks]
 
 
 @dataclass(frozen=True)
 class Ipv6Rules:
-    """The fields that `nat.Rules` also has mean the same as there."""
+    """The inputs of the IPv6 rules. Fields that `nat.Rules` also has are documented there."""
 
     subnet: str
     relay_port: int
@@ -92,7 +92,11 @@ class Ipv6Rules:
             yield f"{inside} {new} ip6 saddr != @limited6 oifname != {_links(uplinks)} goto refuse"
 
     def _inbound(self, published: Published) -> dict[str, list[str]]:
-        """Unlike a redirect, tproxy retains the port, so the host's firewall rules match it."""
+        """Return the inbound chains.
+
+        They use tproxy because, unlike a redirect, it retains the port, so the host's firewall
+        rules match it.
+        """
         to_host = "meta nfproto ipv6 fib daddr type local"
         relay = f"tproxy ip6 to [::1]:{self.relay_port} accept"
         return {
@@ -122,7 +126,7 @@ def _tcp_ports(published: Published) -> Iterator[str]:
 
 
 def _bound_ports(published: Published) -> Iterator[str]:
-    """A port that is published on one IPv6 address has its own listener."""
+    """Exempt ports that are published on one IPv6 address, because they have their own listener."""
     for each in (each for ranges in published.values() for each in ranges):
         if ":" in each.host_ip:
             address = "" if each.host_ip == "::" else f"ip6 daddr {each.host_ip} "

@@ -12,32 +12,32 @@ from pathlib import Path
 
 
 class Leases:
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
 
     def open(self) -> None:
-        self._folder.mkdir(parents=True, exist_ok=True)
+        self._directory.mkdir(parents=True, exist_ok=True)
 
     def take(self, slot: int, handle: str) -> bool:
-        """False: the slot is somebody's already."""
+        """Lease the slot to `handle`. Return False if it is already leased."""
         try:
-            os.symlink(handle, f"{self._folder}/{slot}")
+            os.symlink(handle, f"{self._directory}/{slot}")
         except FileExistsError:
             return False
         return True
 
-    def give_back(self, slot: int) -> None:
+    def release(self, slot: int) -> None:
         with suppress(FileNotFoundError):
-            (self._folder / str(slot)).unlink()
+            (self._directory / str(slot)).unlink()
 
     def slots(self) -> set[int]:
         try:
-            return {int(name) for name in os.listdir(self._folder) if name.isdigit()}
+            return {int(name) for name in os.listdir(self._directory) if name.isdigit()}
         except FileNotFoundError:
             return set()
 
     def all(self) -> dict[int, str]:
-        """Slot -> handle."""
+        """Return the handle that holds each leased slot."""
         slots = sorted(self.slots())
         return {slot: handle for slot in slots if (handle := self._holder(slot)) is not None}
 
@@ -45,11 +45,11 @@ class Leases:
         return [slot for slot, holder in self.all().items() if holder == handle]
 
     def clear(self) -> None:
-        if self._folder.exists():
-            shutil.rmtree(self._folder)
+        if self._directory.exists():
+            shutil.rmtree(self._directory)
 
     def _holder(self, slot: int) -> str | None:
         try:
-            return os.readlink(f"{self._folder}/{slot}")
-        except FileNotFoundError:  # given back meanwhile
+            return os.readlink(f"{self._directory}/{slot}")
+        except FileNotFoundError:  # the lease was just released
             return None

@@ -24,38 +24,40 @@ from diegod_runc import (
     userns,
 )
 from diegod_runc.conmon import Files
-from diegod_runc.ending import end_cgroup, end_known, end_makers
+from diegod_runc.ending import destroy_cgroup, kill_container, kill_creating_processes
 from diegod_runc.record import Record, bundle_of
 from diegod_runc.state import POLL_S, RuncState
 
 
 class RuncLifecycle(RuncState):
     async def create(self, spec: ContainerSpec) -> None:
-        ready, folder = self._ready, bundle_of(spec.directory)
+        ready, bundle_dir = self._ready, bundle_of(spec.directory)
         record = self._records.load(spec.handle)
         if record is None:
             raise BackendError(f"container {spec.handle} has not been prepared")
         process = record.process(ready.boot_id)
         if process is not None and (process.alive() or record.start_called):
             return
-        files, log = Files(folder), spec.directory / LOG_FILE
-        if files.begun:  # by an agent that died before it could write down what came of it
-            await self._end(spec.handle, folder, record)
-        config_file.tell_environment(folder, spec.env)
-        check_program(rootfs.rootfs_of(folder), spec.argv, spec.env, spec.working_dir)
+        files, log = Files(bundle_dir), spec.directory / LOG_FILE
+        if files.was_started:  # an agent started conmon, and died before it recorded the result
+            await self._kill_and_clean_up(spec.handle, bundle_dir, record)
+        config_file.update_environment(bundle_dir, spec.env)
+        check_program(rootfs.rootfs_of(bundle_dir), spec.argv, spec.env, spec.working_dir)
         async with self._tools_at_once:
             socket = self._names.socket(spec.handle)
-            streams = standard_input.options_of(spec.options)
+            streams = standard_input.conmon_options(spec.options)
             if spec.options.standard_input:
-                standard_input.begin_to_wait(folder)
+                standard_input.mark_waiting(bundle_dir)
             process = await ready.conmon.create(spec, files, log, socket, streams)
         if max_pids := bundle.max_pids(spec, ready.host):
             cgroup = self._names.container_cgroup(spec.handle)
             ready.cgroups.limit_processes(cgroup, max_pids)
-        rootfs.fill_in_index(rootfs.rootfs_of(folder), spec, process.pid)
+        rootfs.fill_in_index(rootfs.rootfs_of(bundle_dir), spec, process.pid)
         conmon = files.conmon()
-        if conmon is not None:  # in a thread: the kernel waits for all processors before a move
-            await asyncio.to_thread(ready.cgroups.take_in, self._names.conmon_cgroup, conmon.pid)
+        if conmon is not None:  # in a thread: the kernel waits for all CPUs before a move
+            await asyncio.to_thread(
+                ready.cgroups.move_process, self._names.conmon_cgroup, conmon.pid
+            )
         self._records.save(record.created(process, conmon))
 
     async def start(self, handle: str) -> ContainerStatus:
@@ -87,7 +89,7 @@ class RuncLifecycle(RuncState):
                 return status
             process = self._process(handle)
             if status.state is ContainerState.RUNNING and process is not None:
-                await process.gone()
+                await process.wait_for_exit()
             else:
                 await asyncio.sleep(POLL_S)
 
@@ -100,32 +102,34 @@ class RuncLifecycle(RuncState):
     async def destroy(self, handle: str) -> None:
         directory = self._records.directory(handle)
         if directory is not None:
-            folder: Path | None = bundle_of(directory)
-        elif handle in await self.handles():  # its record was lost, the container was not
-            folder = await self._ready.runtimes.of(handle).bundle(handle)
+            bundle_dir: Path | None = bundle_of(directory)
+        elif handle in await self.handles():  # the container exists, but its record was lost
+            bundle_dir = await self._ready.runtimes.of(handle).bundle(handle)
         else:
             return
-        await self._end(handle, folder, self._records.load(handle))
+        await self._kill_and_clean_up(handle, bundle_dir, self._records.load(handle))
         if network_modes.is_any_joined(self._names.joined_network()):
             await self._network.disconnect(handle)
         await self._network.release(handle)
         network_modes.leave(self._names.joined_network(handle))
         private.remove(self._names.private(handle))
         userns.remove(self._names.own_ids(handle))
-        if folder is not None:
-            await asyncio.to_thread(rootfs.take_down, folder)
+        if bundle_dir is not None:
+            await asyncio.to_thread(rootfs.tear_down, bundle_dir)
         self._records.forget(handle)
 
-    async def _end(self, handle: str, folder: Path | None, record: Record | None) -> None:
-        """End every process of a container, and remove what runc and the kernel keep of it."""
+    async def _kill_and_clean_up(
+        self, handle: str, bundle_dir: Path | None, record: Record | None
+    ) -> None:
+        """Kill every process of a container, and remove its runtime state and its cgroup."""
         ready = self._ready
         if record is not None and record.pid:
-            await end_known(record.process(ready.boot_id), record.conmon(ready.boot_id))
-        elif folder is not None and Files(folder).begun:
-            await end_makers(folder)
+            await kill_container(record.process(ready.boot_id), record.conmon(ready.boot_id))
+        elif bundle_dir is not None and Files(bundle_dir).was_started:
+            await kill_creating_processes(bundle_dir)
         async with self._deleting.setdefault(handle, asyncio.Lock()), self._tools_at_once:
             runtime = ready.runtimes.of(handle)
             if runtime.knows(handle):
                 await runtime.delete(handle, self._names.run_dir / "runc.log")
-        await end_cgroup(ready.cgroups, self._names.container_cgroup(handle))
+        await destroy_cgroup(ready.cgroups, self._names.container_cgroup(handle))
         ready.conmon.remove_socket(self._names.socket(handle))

@@ -20,7 +20,7 @@ class Localhost:
         self._relays: set[asyncio.Task[None]] = set()
 
     async def open(self, ports: Iterable[int]) -> None:
-        """Listen on these, too. A host without IPv6, or a port that somebody has there, is left."""
+        """Also listen on these ports of ::1. Skip those in use, and all on a host without IPv6."""
         for port in ports:
             with suppress(OSError):
                 await self.listen("::1", port, ("127.0.0.1", port))
@@ -36,7 +36,7 @@ class Localhost:
             if server := self._servers.pop((host_ip, port), None):
                 server.close()
 
-    async def end(self) -> None:
+    async def close_all(self) -> None:
         for host_ip, port in list(self._servers):
             self.close([port], host_ip)
         relays = list(self._relays)
@@ -56,14 +56,14 @@ class Localhost:
             await asyncio.gather(_copy(reader, inner_writer), _copy(inner_reader, writer))
             inner_writer.close()
         except (OSError, TimeoutError):
-            pass  # nobody answers there either
+            pass  # the target does not accept connections
         finally:
             writer.close()
             self._relays.discard(task)
 
 
 async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """To the end of one direction; the other one may go on."""
+    """Copy one direction until EOF. The other direction stays open."""
     while piece := await reader.read(_PIECE_BYTES):
         writer.write(piece)
         await writer.drain()

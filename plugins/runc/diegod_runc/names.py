@@ -17,10 +17,10 @@ _OWN_IDS = Path("/run/diegod/userns")
 
 
 def short_id(owner: Owner, run_dir: Path) -> str:
-    """Eight hexadecimal digits: interface names have room for 15 characters.
+    """Return the owner's ID of eight hex digits. Interface names are limited to 15 characters.
 
-    The run folder is part of it: two agents that were given one name, each with a run folder of
-    its own (a test beside another test), are two owners.
+    The ID includes the run directory, so two agents with the same name but different run
+    directories, as in concurrent tests, are different owners.
     """
     text = f"{owner.cluster_id}\0{owner.cell_id}\0{run_dir}"
     return hashlib.sha256(text.encode()).hexdigest()[:8]
@@ -29,7 +29,7 @@ def short_id(owner: Owner, run_dir: Path) -> str:
 @dataclass(frozen=True)
 class Names:
     short: str
-    run_dir: Path  # of this owner alone; lost when the machine restarts, as are all it points to
+    run_dir: Path  # only this owner's; a reboot clears it, along with everything it refers to
 
     @classmethod
     def of(cls, owner: Owner, run_dir: Path) -> "Names":
@@ -42,7 +42,7 @@ class Names:
 
     @property
     def bridge_mac(self) -> str:
-        """A bridge without an address of its own takes one of its ports', and changes it."""
+        """A fixed MAC address. Without one, a bridge's address changes with its ports."""
         return "02:" + ":".join(self.short[at : at + 2] for at in range(0, 8, 2)) + ":01"
 
     @property
@@ -50,7 +50,7 @@ class Names:
         return f"dv{self.short}"
 
     def veth(self, slot: int) -> str:
-        """The host's end of the cable to the container in `slot`."""
+        """Return the name of the host's end of the veth pair for `slot`."""
         return f"{self.veth_prefix}{slot:04x}"
 
     @property
@@ -63,12 +63,12 @@ class Names:
 
     @property
     def conmon_cgroup(self) -> str:
-        """Apart from the agent's: whoever ends all of a systemd unit ends no conmon."""
+        """The cgroup for conmon. It is outside the agent's, so stopping that unit spares conmon."""
         return f"{CGROUP_ROOT}/{self.short}-conmon"
 
     @property
     def cgroup_root(self) -> str:
-        """Shared by all owners of this host."""
+        """The cgroup that all owners on this host share."""
         return CGROUP_ROOT
 
     def container_cgroup(self, handle: str) -> str:
@@ -80,25 +80,25 @@ class Names:
 
     @property
     def runtimes(self) -> Path:
-        """Contains a directory for each OCI runtime other than the default."""
+        """The directory with one subdirectory for each OCI runtime other than the default."""
         return self.run_dir / "runtimes"
 
     @property
     def sockets(self) -> Path:
-        """Where conmon puts its attach sockets."""
+        """The directory of conmon's attach sockets."""
         return self.run_dir / "s"
 
     @staticmethod
     def socket(handle: str) -> str:
-        """A container's socket in there. Paths of sockets must be short, and handles are long."""
+        """Return a short name for a container's socket. A handle is too long for a socket path."""
         return hashlib.sha256(handle.encode()).hexdigest()[:12]
 
     def private(self, handle: str) -> Path:
-        """Where a container's secrets are mounted."""
+        """Return the mount point of the tmpfs for a container's secrets."""
         return self.run_dir / "private" / handle
 
     def joined_network(self, handle: str = "") -> Path:
-        """Where a container mounts the network namespace that it shares with another."""
+        """Return the directory in which a container pins another's network namespace."""
         return self.run_dir / "joined" / handle
 
     @cached_property
@@ -106,6 +106,9 @@ class Names:
         return self.run_dir / "netns"
 
     def own_ids(self, handle: str = "") -> Path:
-        """Of a container with a user namespace. Its root must get there: so not in the run folder,
-        which may lie in somebody's home."""
+        """Return the directory of a container's user namespace.
+
+        The container's root user must be able to enter it, so it is not in the run directory, which
+        may be in a user's home.
+        """
         return _OWN_IDS / self.short / handle

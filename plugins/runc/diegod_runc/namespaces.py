@@ -18,7 +18,7 @@ from diegod_runc.addresses import Subnet
 from diegod_runc.names import Names
 
 _LOOPBACK_INDEX = 1  # in every namespace
-_THIS = Path("/proc/thread-self/ns/net")
+_THREAD_NETNS = Path("/proc/thread-self/ns/net")
 
 
 class Namespaces:
@@ -33,14 +33,14 @@ class Namespaces:
         return slots_on(self._names)
 
     def exists(self, slot: int) -> bool:
-        """Whether there is anything in the slot; the kernel takes its time to remove cables."""
-        return os.access(f"{self._names.netns}/{slot}", os.F_OK) or self._has_cable(slot)
+        """Return whether the slot has a namespace or a veth. The kernel removes veths late."""
+        return os.access(f"{self._names.netns}/{slot}", os.F_OK) or self._has_veth(slot)
 
     def is_ready(self, slot: int) -> bool:
-        """A namespace is mounted there, and its cable is plugged in."""
+        """Return whether the slot has both a mounted namespace and its veth."""
         name = self.path(slot)
         mounted = name.exists() and name.stat().st_dev != self._names.netns.stat().st_dev
-        return mounted and self._has_cable(slot)
+        return mounted and self._has_veth(slot)
 
     def make(
         self,
@@ -48,20 +48,25 @@ class Namespaces:
         mtu: int,
         enter_new: Callable[[], None] = syscalls.unshare_network,
     ) -> list[int]:
-        """Make some; returns which. The calling thread ends up in the last one, for good."""
-        made = []
+        """Create the namespaces, and return the slots in which that succeeded.
+
+        The calling thread stays in the last namespace permanently.
+        """
+        created = []
         with netlink.Netlink() as host:
             bridge_index = socket.if_nametoindex(self._names.bridge)
             for slot in slots:
                 enter_new()
                 with suppress(FileExistsError):  # another agent of this cell was faster
                     self._make(host, bridge_index, slot, mtu)
-                    made.append(slot)
-        return made
+                    created.append(slot)
+        return created
 
     def update(self, slots: Sequence[int], mtu: int) -> list[int]:
-        """Apply this MTU, and add what an earlier release did not configure. Returns the slots in
-        which that failed. The calling thread stays in the last namespace."""
+        """Apply the MTU, and add the configuration that an earlier release did not.
+
+        Return the slots in which that failed. The calling thread stays in the last namespace.
+        """
         failed = []
         with netlink.Netlink() as host:
             bridges = (each for each in host.links() if each.name == self._names.bridge)
@@ -77,14 +82,14 @@ class Namespaces:
         remove(self._names, slot)
 
     def _make(self, host: netlink.Netlink, bridge_index: int, slot: int, size: int) -> None:
-        """Furnish the thread's new namespace, then give it its name."""
+        """Configure the thread's new namespace, then name it with a bind mount."""
         _write("ipv6/conf/default/disable_ipv6", "1")
         _write("ipv4/ping_group_range", "0 2147483647")  # ping without CAP_NET_RAW
-        _write("ipv4/ip_unprivileged_port_start", "0")  # all its ports are its own
+        _write("ipv4/ip_unprivileged_port_start", "0")  # the container may bind every port
         outer, mac = self._names.veth(slot), self._subnet.mac(slot)
-        with open(_THIS, "rb", buffering=0) as netns:
-            cable = netlink.veth(outer, bridge_index, netns.fileno(), "eth0", mac, size)
-            host.do(cable, netlink.hairpin(outer))
+        with open(_THREAD_NETNS, "rb", buffering=0) as netns:
+            veth_request = netlink.veth(outer, bridge_index, netns.fileno(), "eth0", mac, size)
+            host.do(veth_request, netlink.hairpin(outer))
         with netlink.Netlink() as inside:
             eth0 = socket.if_nametoindex("eth0")
             inside.do(
@@ -98,7 +103,7 @@ class Namespaces:
                 self._add_ipv6(host, inside, bridge_index, slot)
         name = self.path(slot)
         os.close(os.open(name, os.O_WRONLY | os.O_CREAT, 0o644))
-        syscalls.bind(_THIS, name)
+        syscalls.bind(_THREAD_NETNS, name)
 
     def _update(self, host: netlink.Netlink, bridge_index: int, slot: int, mtu: int) -> None:
         with open(self.path(slot), "rb", buffering=0) as netns:
@@ -117,7 +122,7 @@ class Namespaces:
     def _add_ipv6(
         self, host: netlink.Netlink, inside: netlink.Netlink, bridge_index: int, slot: int
     ) -> None:
-        """Permanent entries replace neighbour discovery, which a container could forge."""
+        """Add the IPv6 address and route. Neighbour entries are static: discovery can be forged."""
         subnet, eth0 = self._subnet, socket.if_nametoindex("eth0")
         own, gateway = ipv6_of(subnet.address(slot)), ipv6_of(subnet.gateway)
         _write("ipv6/conf/eth0/accept_ra", "0")
@@ -143,25 +148,25 @@ class Namespaces:
         gateway, own = self._subnet.gateway, self._subnet.address(slot)
         inside.do(netlink.local_table_route(DOCKER_RESOLVER, gateway, own))
 
-    def _has_cable(self, slot: int) -> bool:
+    def _has_veth(self, slot: int) -> bool:
         return netlink.has_link(self._names.veth(slot))
 
 
 def slots_on(names: Names) -> list[int]:
-    """Slots with a namespace, or with what is left of one."""
+    """Return the slots that have a namespace or a leftover mount point."""
     if not names.netns.is_dir():
         return []
     return sorted(int(file.name) for file in names.netns.iterdir())
 
 
 def remove(names: Names, slot: int) -> None:
-    """Let the namespace go. With it the kernel removes its cable, some milliseconds later."""
+    """Unmount and remove the namespace. The kernel removes its veth a few milliseconds later."""
     name = names.netns / str(slot)
     for last_try in (False, False, True):
         syscalls.unmount(name)
         try:
             name.unlink(missing_ok=True)
-        except OSError:  # busy: mounted between the two, by a thread of an agent that is leaving
+        except OSError:  # EBUSY: a thread of an exiting agent has just mounted it again
             if last_try:
                 raise
         else:
@@ -169,6 +174,6 @@ def remove(names: Names, slot: int) -> None:
 
 
 def _write(setting: str, value: str) -> None:
-    """Set a kernel setting; a kernel without it needs no setting either."""
+    """Set a network sysctl. Do nothing if the kernel lacks it, since it is then not needed."""
     with suppress(FileNotFoundError):
-        small_files.tell_kernel(f"/proc/sys/net/{setting}", value)
+        small_files.write_kernel_file(f"/proc/sys/net/{setting}", value)

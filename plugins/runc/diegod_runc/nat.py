@@ -29,7 +29,7 @@ from diegod_runc import processes
 from diegod_runc.ipv6_rules import Ipv6Rules
 
 Target = tuple[str, int]  # address and port of a container
-#: By the address of a container, for those that have any: all that it reaches outside.
+#: The only external destinations of each container with egress rules, keyed by its address.
 Limits = Mapping[str, Sequence[Destination]]
 _NO_LIMITS: Limits = {}
 _TO_MAPPED_PORT = (
@@ -39,24 +39,24 @@ _TO_MAPPED_PORT = (
 
 @dataclass(frozen=True)
 class Rules:
-    """What the table depends on besides mapped ports and limits."""
+    """The inputs of the table, other than mapped ports and egress limits."""
 
     table: str
     bridge: str
     subnet: IPv4Network
     deny: Sequence[IPv4Network]
     host_access: bool
-    #: Closed as well, but for rules of a container that name an address in there.
+    #: Networks that are also denied, unless a container's egress rule names an address in them.
     unless_named: Sequence[IPv4Network] = ()
-    #: Interfaces between which nothing is forwarded: the host was no router before us.
+    #: Interfaces between which nothing is forwarded, because forwarding was originally off.
     closed_links: Sequence[str] = ()
-    #: Interfaces by which containers reach others; none: by all. What has rules of its own goes by
-    #: those.
+    #: The interfaces that outbound container traffic may use; empty allows all. Containers with
+    #: egress rules follow those instead.
     uplinks: Sequence[str] = ()
-    #: What this host serves to containers, at its address in their network.
+    #: The ports of the service proxy and the DNS server, which listen on `gateway`.
     services: ServicePorts | None = None
     gateway: str = ""
-    #: What containers send by UDP to virtual addresses.
+    #: The UDP ports of virtual IPs, with their targets.
     datagrams: Sequence[UdpPort] = ()
     #: The traffic that the cell filters itself. It replaces `services` and `datagrams`.
     cluster: ClusterNetwork | None = None
@@ -65,7 +65,7 @@ class Rules:
 
     def text(self, ports: Mapping[int, Target], limits: Limits = _NO_LIMITS) -> str:
         """Return the commands that replace the table in one transaction."""
-        text = self._ipv4_text(ports, _of_version(limits, 4))
+        text = self._ipv4_text(ports, _for_ip_version(limits, 4))
         if self.ipv6 is not None:
             text += self.ipv6.text(self.table, self.bridge, self.uplinks, self.published_ports)
         return text + self.ipv6_changes(({}, ports), ({}, limits))
@@ -88,24 +88,24 @@ class Rules:
     def _ipv4_text(self, ports: Mapping[int, Target], limits: Limits) -> str:
         """Return the table without its IPv6 parts.
 
-        `early` comes before everything: what a container sends to 127.0.0.1 must never get
-        through, as the bridge has route_localnet (that is how the host's own 127.0.0.1:PORT
-        reaches a container), and nobody may use another's address. `limiting` comes before ports
-        are mapped: what is reached by a port of a cell counts as that cell's.
+        `early` runs first. It drops spoofed source addresses, and packets from containers to
+        127.0.0.1. Those would otherwise pass, because the bridge has route_localnet so that the
+        host's 127.0.0.1:PORT reaches a container. `limiting` runs before port mapping, so egress
+        rules treat a mapped port as a port of the cell.
         """
         return dedent(f"""\
             add table inet {self.table}
             delete table inet {self.table}
             table inet {self.table} {{
               map ports {{ type inet_service : ipv4_addr . inet_service; {_elements(ports)} }}
-              set limited {{ type ipv4_addr; {_set_of(limits)} }}
+              set limited {{ type ipv4_addr; {_set_elements(limits)} }}
               set reachable {{
                 type ipv4_addr . inet_proto . ipv4_addr . inet_service; flags interval;
-                {_set_of(_ranges(limits))}
+                {_set_elements(_ranges(limits))}
               }}
               set named {{
                 type ipv4_addr . inet_proto . ipv4_addr . inet_service; flags interval;
-                {_set_of(_ranges(limits, self.unless_named) if self.unless_named else ())}
+                {_set_elements(_ranges(limits, self.unless_named) if self.unless_named else ())}
               }}
               set dns_clients {{ type ipv4_addr; flags dynamic, timeout; timeout 10s; }}
               chain refuse {{
@@ -154,9 +154,9 @@ class Rules:
                 type filter hook forward priority 0;
                 {self._cluster_forwarding()}
                 {self._denied()}
-                {self._no_other_services()}
-                {self._not_a_router()}
-                {self._outside_only()}
+                {self._reject_untranslated()}
+                {self._closed_link_rule()}
+                {self._uplink_rule()}
                 iifname "{self.bridge}" accept
                 oifname "{self.bridge}" ct state new ct status & dnat == 0 drop
               }}
@@ -164,21 +164,24 @@ class Rules:
                 type filter hook input priority 0;
                 {self._cluster_input()}
                 {self._dns_limit()}
-                {self._services_inside()}
+                {self._service_port_access()}
                 {self._host_rules()}
               }}
             }}
             """)
 
     def _docker_resolver(self) -> str:
-        """The only loopback destination that a container may use. The cell redirects it."""
+        """Accept DNS queries to 127.0.0.11, the only loopback destination that containers may use.
+
+        The cell redirects them.
+        """
         if self.cluster is None or not self.cluster.resolves_names:
             return ""
         source = f'iifname "{self.bridge}" ip saddr {self.subnet}'
         return f"{source} ip daddr {DOCKER_RESOLVER} meta l4proto {{ tcp, udp }} th dport 53 accept"
 
     def _cluster_forwarding(self) -> str:
-        """A virtual IP that the cell has not translated would leave by the default route."""
+        """Accept cluster traffic. Reject untranslated virtual IPs, which would leave the host."""
         if self.cluster is None:
             return ""
         bridge, services = f'"{self.bridge}"', self.cluster.service_range
@@ -191,7 +194,7 @@ class Rules:
         )
 
     def _cluster_input(self) -> str:
-        """Accept what the cell has redirected to this host: DNS queries, and exec instances."""
+        """Accept traffic that the cell redirected to this host's DNS server or exec instances."""
         if self.cluster is None:
             return ""
         bridge = f'iifname "{self.bridge}"'
@@ -202,7 +205,10 @@ class Rules:
         )
 
     def _to_services(self) -> str:
-        """All of it is one connection to the proxy, which asks the kernel where it was to go."""
+        """Redirect DNS queries to the cell's DNS server, and service connections to the proxy.
+
+        The proxy gets each connection's original destination from the kernel.
+        """
         if self.services is None:
             return ""
         bridge, at = f'iifname "{self.bridge}"', self.services
@@ -213,7 +219,7 @@ class Rules:
         )
 
     def _to_instances(self) -> str:
-        """By chance, for each sender anew. What has nowhere to go is refused like a closed port."""
+        """Forward each UDP flow to a random instance. A port without targets acts as closed."""
         return "; ".join(
             f'iifname "{self.bridge}" ip daddr {port.address} udp dport {port.port} '
             f"dnat ip addr . port to numgen random mod {len(port.targets)} map {{ "
@@ -223,22 +229,22 @@ class Rules:
             if port.targets
         )
 
-    def _no_other_services(self) -> str:
-        """What is no TCP would leave by the default route."""
+    def _reject_untranslated(self) -> str:
+        """Reject other traffic to virtual IPs, which would leave by the default route."""
         if self.services is None:
             return ""
         return f'iifname "{self.bridge}" ip daddr {self.services.network} reject'
 
     def _dns_limit(self) -> str:
-        """One container's queries can't fill the DNS server that all of them share."""
+        """Rate-limit each container's queries, so that it cannot overload the shared DNS server."""
         if self.services is None:
             return ""
         queries = f'iifname "{self.bridge}" udp dport {self.services.name_port}'
         rate = f"{DNS_QUERIES_PER_S_MAX}/second burst {DNS_QUERIES_PER_S_MAX} packets"
         return f"{queries} update @dns_clients {{ ip saddr limit rate over {rate} }} drop"
 
-    def _services_inside(self) -> str:
-        """For this host and its containers alone."""
+    def _service_port_access(self) -> str:
+        """Allow only this host and its containers to reach the proxy and the DNS server."""
         if self.services is None:
             return ""
         ports = f"{{ {self.services.proxy_port}, {self.services.name_port} }}"
@@ -250,17 +256,17 @@ class Rules:
         if self.deny:
             rules.append(f"ip daddr {{ {_listed(self.deny)} }} drop")
         if self.unless_named:
-            asked = "ip saddr . ip protocol . ip daddr . th dport"
-            rules.append(f"ip daddr {{ {_listed(self.unless_named)} }} {asked} != @named drop")
+            connection = "ip saddr . ip protocol . ip daddr . th dport"
+            rules.append(f"ip daddr {{ {_listed(self.unless_named)} }} {connection} != @named drop")
         return "; ".join(f'iifname "{self.bridge}" {rule}' for rule in rules)
 
-    def _not_a_router(self) -> str:
+    def _closed_link_rule(self) -> str:
         if not self.closed_links:
             return ""
         links = ", ".join(f'"{link}"' for link in self.closed_links)
         return f"iifname {{ {links} }} oifname {{ {links} }} drop"
 
-    def _outside_only(self) -> str:
+    def _uplink_rule(self) -> str:
         if not self.uplinks:
             return ""
         links = ", ".join(f'"{link}"' for link in (self.bridge, *self.uplinks))
@@ -287,21 +293,24 @@ def _elements(ports: Mapping[int, Target]) -> str:
     return f"elements = {{ {', '.join(pairs)} }}"
 
 
-def _set_of(elements: Iterable[str]) -> str:
-    listed_there = ", ".join(elements)
-    return f"elements = {{ {listed_there} }}" if listed_there else ""
+def _set_elements(elements: Iterable[str]) -> str:
+    joined = ", ".join(elements)
+    return f"elements = {{ {joined} }}" if joined else ""
 
 
 def _listed(values: Sequence[object]) -> str:
     return ", ".join(map(str, values))
 
 
-def _of_version(limits: Limits, version: int) -> Limits:
+def _for_ip_version(limits: Limits, version: int) -> Limits:
     return {ip: each for ip, each in limits.items() if (":" in ip) == (version == 6)}
 
 
 def _ranges(limits: Limits, inside: Sequence[IPv4Network | IPv6Network] = ()) -> list[str]:
-    """What containers reach; `inside`: of that, what names nothing else than one of these."""
+    """Return the set elements for the egress limits.
+
+    With `inside`, return only destinations that are entirely within one of those networks.
+    """
     return [
         f"{address} . {_range(*protocols)} . {_addresses(address, to)} . {_range(*at)}"
         for address, destinations in limits.items()
@@ -315,7 +324,7 @@ def _addresses(source: str, bounds: tuple[int, int]) -> str:
 
 
 def _range(first: object, last: object) -> str:
-    """nft 0.9.8 rejects a range of one value."""
+    """Format a range, or a single value: nft 0.9.8 rejects a range whose ends are equal."""
     return str(first) if first == last else f"{first}-{last}"
 
 
@@ -330,8 +339,11 @@ def limit_changes(
     unless_named: Sequence[IPv4Network | IPv6Network] = (),
     version: int = 4,
 ) -> str:
-    """Commands that make the limits `after` from `before`. A container's never change."""
-    before, after = _of_version(before, version), _of_version(after, version)
+    """Return the commands that turn the limits `before` into `after`.
+
+    A container's limits never change, so they are only added or deleted.
+    """
+    before, after = _for_ip_version(before, version), _for_ip_version(after, version)
     suffix = "6" if version == 6 else ""
     gone = {address: each for address, each in before.items() if address not in after}
     new = {address: each for address, each in after.items() if address not in before}
@@ -351,7 +363,10 @@ def limit_changes(
 def changes(
     table: str, before: Mapping[int, Target], after: Mapping[int, Target], name: str = "ports"
 ) -> str:
-    """Commands that make the map `after` from `before`: deletions first, a port may move."""
+    """Return the commands that turn the port map `before` into `after`.
+
+    Deletions come first, because a port may move to another target.
+    """
     gone = [port for port in sorted(before) if after.get(port) != before[port]]
     new = [port for port in sorted(after) if after[port] != before.get(port)]
     lines = []
@@ -364,7 +379,7 @@ def changes(
 
 
 class MappedPorts:
-    """The table in the kernel, kept equal to what is wanted."""
+    """Keeps the kernel's table in sync with the desired ports and limits."""
 
     def __init__(self, nft: str, rules: Rules) -> None:
         self._nft = nft
@@ -374,10 +389,10 @@ class MappedPorts:
         self._limits: dict[str, Sequence[Destination]] = {}
         self._limits_applied: dict[str, Sequence[Destination]] = {}
         self._applying = asyncio.Lock()
-        self._rules_count = 0  # as the kernel lists the table after it was made
+        self._rules_count = 0  # the number that the kernel listed after the last rebuild
 
     async def open(self, ports: Mapping[int, Target], limits: Limits) -> None:
-        """Make the table anew with these. Connections that are open stay open."""
+        """Recreate the table with these ports and limits. Open connections are not affected."""
         self._wanted, self._limits = dict(ports), dict(limits)
         async with self._applying:
             await self._rebuild()
@@ -387,12 +402,12 @@ class MappedPorts:
         await self._apply()
 
     async def limit(self, limits: Limits) -> None:
-        """From now on, these addresses of a container reach nothing else outside."""
+        """Restrict the outbound traffic of these container addresses to their destinations."""
         self._limits.update(limits)
         await self._apply()
 
     async def unmap(self, target_address: str) -> list[int]:
-        """Forget an address: its limits, and every port that leads to it; returns those."""
+        """Remove the limits and port mappings of an address, and return the unmapped ports."""
         self._limits.pop(target_address, None)
         self._limits.pop(ipv6_of(target_address), None)
         ports = [port for port, (to, _) in self._wanted.items() if to == target_address]
@@ -406,18 +421,18 @@ class MappedPorts:
         return self._wanted.keys()
 
     def taken(self, ports: Iterable[int], address: str) -> int | None:
-        """A port that leads to another address already."""
+        """Return the first of `ports` that is already mapped to another address, or None."""
         held = (port for port in ports if self._wanted.get(port, (address, 0))[0] != address)
         return next(held, None)
 
     async def change(self, rules: Rules) -> None:
-        """Go by these from now on."""
+        """Replace the rules, and rebuild the table."""
         self._rules = rules
         async with self._applying:
             await self._rebuild()
 
     async def restore(self) -> bool:
-        """Make the table again if it is not what it was made as. True: it had to be."""
+        """Rebuild the table if it was changed or removed, and return whether it was."""
         async with self._applying:
             listed = await self._listed()
             if listed == (self._rules_count, self._applied):
@@ -426,15 +441,15 @@ class MappedPorts:
             return True
 
     async def _listed(self) -> tuple[int, dict[int, Target]]:
-        """How many rules the table has in the kernel, and its map."""
-        shown = await processes.run([self._nft, "-j", "list", "table", "inet", self._rules.table])
-        return listed(shown.output) if shown.status == 0 else (0, {})
+        """Return the number of rules in the kernel's table, and its port map."""
+        listing = await processes.run([self._nft, "-j", "list", "table", "inet", self._rules.table])
+        return listed(listing.output) if listing.status == 0 else (0, {})
 
     async def remove(self) -> None:
         await remove_table(self._nft, self._rules.table)
 
     async def _apply(self) -> None:
-        """Whoever gets the lock first does the work of all who wait for it."""
+        """Apply all pending changes. The first caller to get the lock applies everyone's."""
         async with self._applying:
             after, limits, table = dict(self._wanted), dict(self._limits), self._rules.table
             commands = changes(table, self._applied, after)
@@ -446,22 +461,22 @@ class MappedPorts:
                 return
             if (await processes.run([self._nft, "-f", "-"], commands)).status == 0:
                 self._applied, self._limits_applied = after, limits
-            else:  # somebody has flushed the ruleset: make the whole table again
+            else:  # the ruleset was probably flushed, so recreate the table
                 await self._rebuild()
 
     async def _rebuild(self) -> None:
         after, limits = dict(self._wanted), dict(self._limits)
-        made = await processes.run([self._nft, "-f", "-"], self._rules.text(after, limits))
-        if made.status != 0:
+        result = await processes.run([self._nft, "-f", "-"], self._rules.text(after, limits))
+        if result.status != 0:
             self._rules_count = -1  # so that `restore` tries again
-            first = next(iter(made.output.splitlines()), f"exit status {made.status}")
+            first = next(iter(result.output.splitlines()), f"exit status {result.status}")
             raise BackendError(f"nft rejected the table {self._rules.table}: {first}")
         self._applied, self._limits_applied = after, limits
         self._rules_count = (await self._listed())[0]
 
 
 def listed(text: str) -> tuple[int, dict[int, Target]]:
-    """From `nft -j list table`: the number of rules, and the map of ports."""
+    """Parse the output of `nft -j list table` into the number of rules and the port map."""
     entries = json.loads(text)["nftables"]
     maps = (entry["map"] for entry in entries if "map" in entry)
     maps = (each for each in maps if each.get("name") != "ports6")
@@ -474,5 +489,5 @@ def listed(text: str) -> tuple[int, dict[int, Target]]:
 
 
 async def remove_table(nft: str, table: str) -> None:
-    """Remove a table, also when it isn't there."""
+    """Remove a table if it exists."""
     await processes.run([nft, "-f", "-"], f"add table inet {table}\ndelete table inet {table}\n")

@@ -17,9 +17,11 @@ from diegod_runc.names import Names
 
 
 def table(names: Names, subnet: Subnet) -> str:
-    """The whole table, replacing what is there in one transaction. It comes before the bridge
-    learns who is where."""
-    cables = ", ".join(
+    """Return the commands that replace the table in one transaction.
+
+    Its rules run before the bridge learns a frame's source address.
+    """
+    veths = ", ".join(
         f'"{names.veth(slot)}" . {subnet.mac(slot)} . {subnet.address(slot)}'
         for slot in subnet.slots
     )
@@ -27,7 +29,7 @@ def table(names: Names, subnet: Subnet) -> str:
         add table bridge {names.table}
         delete table bridge {names.table}
         table bridge {names.table} {{
-          set own {{ type ifname . ether_addr . ipv4_addr; elements = {{ {cables} }}; }}
+          set own {{ type ifname . ether_addr . ipv4_addr; elements = {{ {veths} }}; }}
           chain early {{
             type filter hook prerouting priority -300;
             iifname "{names.veth_prefix}*" jump from_container
@@ -45,7 +47,7 @@ def table(names: Names, subnet: Subnet) -> str:
 
 
 def _ipv6_rules(names: Names, subnet: Subnet) -> str:
-    """A container sends IPv6 packets only to the host, and only from its own address."""
+    """Return the rules that let a container send IPv6 only to the host, from its own address."""
     own = ", ".join(
         f'"{names.veth(slot)}" . {subnet.mac(slot)} . {ipv6_of(subnet.address(slot))}'
         for slot in subnet.slots
@@ -58,8 +60,8 @@ def _ipv6_rules(names: Names, subnet: Subnet) -> str:
     )
 
 
-class Neighbours:
-    """The table in the kernel. A kernel without filters for bridges goes without."""
+class SpoofingFilter:
+    """The anti-spoofing table. It is omitted if the kernel cannot filter on bridges."""
 
     def __init__(self, nft: str, names: Names, subnet: Subnet) -> None:
         self._nft = nft
@@ -68,12 +70,12 @@ class Neighbours:
         self._rules_count = 0
 
     async def open(self) -> None:
-        made = await processes.run([self._nft, "-f", "-"], self._text)
-        self._rules_count = await self._listed() if made.status == 0 else 0
+        result = await processes.run([self._nft, "-f", "-"], self._text)
+        self._rules_count = await self._count_rules() if result.status == 0 else 0
 
     async def restore(self) -> bool:
-        """Make the table again if it is not what it was made as. True: it had to be."""
-        if not self._rules_count or await self._listed() == self._rules_count:
+        """Rebuild the table if it was changed or removed, and return whether it was."""
+        if not self._rules_count or await self._count_rules() == self._rules_count:
             return False
         await self.open()
         return True
@@ -81,15 +83,15 @@ class Neighbours:
     async def remove(self) -> None:
         await remove(self._nft, self._name)
 
-    async def _listed(self) -> int:
-        """How many rules it has, without its set, which is long."""
+    async def _count_rules(self) -> int:
+        """Return the number of rules in the kernel's table. `-t` omits the large address set."""
         command = [self._nft, "-t", "-j", "list", "table", "bridge", self._name]
-        shown = await processes.run(command)
-        entries = json.loads(shown.output)["nftables"] if shown.status == 0 else []
+        listing = await processes.run(command)
+        entries = json.loads(listing.output)["nftables"] if listing.status == 0 else []
         return sum("rule" in entry for entry in entries)
 
 
 async def remove(nft: str, name: str) -> None:
-    """Remove a table, also when it isn't there."""
+    """Remove a table if it exists."""
     commands = f"add table bridge {name}\ndelete table bridge {name}\n"
     await processes.run([nft, "-f", "-"], commands)

@@ -61,9 +61,11 @@ class LinkAddress(NamedTuple):
 
 
 def has_link(name: str) -> bool:
-    """In the calling thread's network namespace. /sys/class/net shows the namespace that it was
-    mounted in, which is another one under `nsenter --net`. `if_nametoindex` runs modprobe for each
-    name that it does not find."""
+    """Return whether the interface exists in the calling thread's network namespace.
+
+    /sys/class/net shows the namespace that it was mounted in, which is a different one under
+    `nsenter --net`. `if_nametoindex` runs modprobe for each name that it does not find.
+    """
     with Netlink() as kernel:
         return kernel.mtu(name) > 0
 
@@ -80,7 +82,7 @@ def bridge(name: str, mac: str) -> NetlinkRequest:
 def veth(
     name: str, bridge_index: int, netns: int, inner_name: str, inner_mac: str, mtu: int
 ) -> NetlinkRequest:
-    """A cable from the bridge into a network namespace, given as a descriptor."""
+    """Return a request for a veth pair from the bridge to the namespace descriptor `netns`."""
     size = _number(_IFLA_MTU, mtu)
     inner = _link(inner_name) + _mac(inner_mac) + _number(_IFLA_NET_NS_FD, netns) + size
     peer = _attribute(_IFLA_INFO_DATA, _attribute(_VETH_INFO_PEER, inner))
@@ -89,15 +91,15 @@ def veth(
 
 
 def plug(name: str, bridge_index: int) -> NetlinkRequest:
-    """Put the end of a cable into a bridge."""
+    """Return a request that attaches an interface to a bridge."""
     return NetlinkRequest(_NEWLINK, 0, _link(name, _UP) + _number(_IFLA_MASTER, bridge_index))
 
 
 def hairpin(name: str) -> NetlinkRequest:
-    """Let a bridge send packets out by the port that they came in by.
+    """Return a request that lets a bridge send packets back out of their incoming port.
 
-    Where br_netfilter is loaded (Docker does so) that is the way of what a container sends to a
-    mapped port of its own. Not by sysfs: there the kernel spins for its lock.
+    If br_netfilter is loaded, as it is by Docker, a container's packets to its own mapped port take
+    that path. sysfs is avoided because the kernel spins on its lock there.
     """
     data = _attribute(_IFLA_INFO_SLAVE_DATA, _attribute(_IFLA_BRPORT_MODE, b"\1"))
     kind = _attribute(_IFLA_LINKINFO, _text(_IFLA_INFO_SLAVE_KIND, "bridge") + data)
@@ -124,7 +126,7 @@ def permanent_neighbour(index: int, ip: str, mac: str) -> NetlinkRequest:
 
 
 def local_table_route(target: str, gateway: str, source: str) -> NetlinkRequest:
-    """A route to one address that takes precedence over the route for 127.0.0.0/8."""
+    """Return a request for a host route that takes precedence over the route for 127.0.0.0/8."""
     head = _ROUTE.pack(socket.AF_INET, 32, _LOCAL_TABLE, _STATIC_ROUTE, _UNICAST_ROUTE)
     body = head + _ip(_RTA_DST, target) + _ip(_RTA_GATEWAY, gateway) + _ip(_RTA_PREFSRC, source)
     return NetlinkRequest(_NEWROUTE, _CREATE | _REPLACE, body)
@@ -143,7 +145,7 @@ def delete_link(index: int) -> NetlinkRequest:
 
 
 class Netlink:
-    """A route socket in the network namespace of the thread that makes it."""
+    """An rtnetlink socket in the network namespace of the thread that creates it."""
 
     def __init__(self) -> None:
         self._socket = socket.socket(
@@ -158,17 +160,18 @@ class Netlink:
         self._socket.close()
 
     def do(self, *requests: NetlinkRequest) -> None:
-        """Send them in one go; OSError for the first that the kernel refuses."""
+        """Send the requests in one batch. Raise OSError for the first that the kernel rejects."""
         self._socket.send(b"".join(request.packed(_ACK) for request in requests))
         answered = 0
-        refused: OSError | None = None
-        while answered < len(requests):  # also after a refusal, or the next call reads our answers
-            for kind, body in self._received():
+        error: OSError | None = None
+        # even after an error, or the next call would read these replies
+        while answered < len(requests):
+            for kind, body in self._receive():
                 if kind == _ERROR:
                     answered += 1
-                    refused = refused or _refusal(body)
-        if refused is not None:
-            raise refused
+                    error = error or _parse_error(body)
+        if error is not None:
+            raise error
 
     def links(self) -> list[Link]:
         found = []
@@ -183,15 +186,15 @@ class Netlink:
         return found
 
     def mtu(self, name: str) -> int:
-        """0 if there is no such interface."""
+        """Return the interface's MTU, or 0 if it does not exist."""
         self._socket.send(NetlinkRequest(_GETLINK, 0, _link(name)).packed())
-        for kind, body in self._received():
+        for kind, body in self._receive():
             if kind == _NEWLINK:
                 return int(_NUMBER.unpack(_attributes(body, _LINK)[_IFLA_MTU])[0])
         return 0
 
     def routes(self) -> list[IPv4Network]:
-        """Where packets may go from here by any table, without default routes."""
+        """Return the networks of all tables' IPv4 unicast routes, except default routes."""
         found = []
         for body in self._dump(_GETROUTE, _ROUTE.pack(socket.AF_INET, 0, 0, 0, 0)):
             _, prefix_length, _, _, kind = _ROUTE.unpack_from(body)
@@ -200,25 +203,25 @@ class Netlink:
                 found.append(IPv4Network((target, prefix_length), strict=False))
         return found
 
-    def way_to(self, address: str) -> str:
-        """The interface by which a packet to this address leaves; empty: there is no way."""
+    def outgoing_link(self, address: str) -> str:
+        """Return the outgoing interface for this address, or "" if there is no route."""
         bits = 128 if ":" in address else 32
-        question = _ROUTE.pack(_family(address), bits, 0, 0, 0) + _ip(_RTA_DST, address)
-        self._socket.send(NetlinkRequest(_GETROUTE, 0, question).packed())
-        for kind, body in self._received():
+        query = _ROUTE.pack(_family(address), bits, 0, 0, 0) + _ip(_RTA_DST, address)
+        self._socket.send(NetlinkRequest(_GETROUTE, 0, query).packed())
+        for kind, body in self._receive():
             if kind == _NEWROUTE:
                 return socket.if_indextoname(*_NUMBER.unpack(_attributes(body, _ROUTE)[_RTA_OIF]))
         return ""
 
     def link_with(self, address: str) -> str:
-        """The interface that has this address; empty: none."""
+        """Return the interface that has this address, or "" if there is none."""
         indexes = [
             each.link_index for each in self.addresses(_family(address)) if each.ip == address
         ]
         return socket.if_indextoname(indexes[-1]) if indexes else ""
 
     def addresses(self, family: int = socket.AF_INET) -> list[LinkAddress]:
-        """The addresses of all interfaces."""
+        """Return the addresses of all interfaces."""
         kind = _IFA_LOCAL if family == socket.AF_INET else _IFA_ADDRESS
         found = []
         for body in self._dump(_GETADDR, _ADDRESS.pack(family, 0, 0)):
@@ -228,22 +231,22 @@ class Netlink:
                 found.append(LinkAddress(index, socket.inet_ntop(family, local), prefix_length))
         return found
 
-    def _dump(self, what: int, question: bytes) -> Iterator[bytes]:
-        self._socket.send(NetlinkRequest(what, _DUMP, question).packed())
+    def _dump(self, what: int, query: bytes) -> Iterator[bytes]:
+        self._socket.send(NetlinkRequest(what, _DUMP, query).packed())
         while True:
-            for kind, body in self._received():
-                if kind == _ERROR and (refused := _refusal(body)):
-                    raise refused
+            for kind, body in self._receive():
+                if kind == _ERROR and (error := _parse_error(body)):
+                    raise error
                 if kind in (_DONE, _ERROR):
                     return
                 yield body
 
-    def _received(self) -> Iterator[tuple[int, bytes]]:
+    def _receive(self) -> Iterator[tuple[int, bytes]]:
         return parts(self._socket.recv(65536), _HEADER)
 
 
 def parts(data: bytes, head: struct.Struct) -> Iterator[tuple[int, bytes]]:
-    """Type and body of each message of a datagram, or of each attribute of a message."""
+    """Yield the type and body of each message in a datagram, or of each attribute in a message."""
     at = 0
     while at + head.size <= len(data):
         length, kind, *_ = head.unpack_from(data, at)
@@ -257,8 +260,8 @@ def _attributes(body: bytes, head: struct.Struct) -> dict[int, bytes]:
     return dict(parts(body[head.size :], _ATTRIBUTE))
 
 
-def _refusal(body: bytes) -> OSError | None:
-    """None: the kernel says 'error 0', which is its way to say done."""
+def _parse_error(body: bytes) -> OSError | None:
+    """Convert an error message to an OSError. Return None for error 0, which means success."""
     (number,) = struct.unpack_from("=i", body)
     return OSError(-number, os.strerror(-number)) if number else None
 

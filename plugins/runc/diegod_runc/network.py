@@ -18,7 +18,7 @@ from diegod_runc.forwarding import Forwarding
 from diegod_runc.ipv6_host import Ipv6Host
 from diegod_runc.leases import Leases
 from diegod_runc.names import Names
-from diegod_runc.neighbours import Neighbours
+from diegod_runc.neighbours import SpoofingFilter
 from diegod_runc.service_routing import StoredRouting
 from diegod_runc.settings import METADATA, RuncSettings, parse_subnet
 from diegod_runc.slots import SlotPool
@@ -28,11 +28,11 @@ _GONE_PAUSE_S = 0.02
 
 
 class Network:
-    """`open` comes first; the others count on what it makes."""
+    """The network of a cell's containers. Call `open` before any other method."""
 
     _subnet: Subnet
     firewall: Firewall
-    _neighbours: Neighbours
+    _spoofing_filter: SpoofingFilter
     _closed_links: Sequence[str]
     _uplinks: Sequence[str]
     _nft: str
@@ -44,24 +44,24 @@ class Network:
         self._subnet_file = state_dir / "subnet.json"
         self._forwarding = Forwarding(bridge.exists)
         self._ipv6 = Ipv6Host(names, settings)
-        self._moving = asyncio.Lock()  # a repair must not restore the previous subnet
+        self._subnet_lock = asyncio.Lock()  # a repair must not restore the previous subnet
         self.slots = SlotPool(names, settings, self._leases)
         self.routing = StoredRouting(state_dir, lambda: self.firewall.apply())
 
     async def open(
         self, nft: str, servers: Sequence[str], ranges: published.Published | None = None
     ) -> None:
-        """Make bridge, table and folders, or find them. Ports are mapped by `firewall.reopen`.
+        """Create the bridge, table and directories if needed. `firewall.reopen` maps the ports.
 
-        `ranges`: the published ports of the containers that exist.
+        `ranges` has the published ports of the existing containers.
         """
         self._names.netns.mkdir(parents=True, exist_ok=True)
         self._leases.open()
         self._nft = nft
-        await asyncio.to_thread(self._ipv6.decide)
-        await self._use_subnet(await asyncio.to_thread(self._settle_subnet, servers))
-        was_no_router = self._forwarding.need(self._names.short)
-        self._closed_links = host.links() if was_no_router else []
+        await asyncio.to_thread(self._ipv6.configure)
+        await self._use_subnet(await asyncio.to_thread(self._select_subnet, servers))
+        was_forwarding_off = self._forwarding.need(self._names.short)
+        self._closed_links = host.links() if was_forwarding_off else []
         if self._ipv6.is_enabled:
             await asyncio.to_thread(self._ipv6.enable_forwarding)
         self._uplinks = await asyncio.to_thread(self._find_uplinks)
@@ -73,13 +73,13 @@ class Network:
     async def _use_subnet(self, subnet: Subnet) -> None:
         self._subnet = subnet = Subnet(subnet.network, self._ipv6.is_enabled)
         self.slots.use(subnet)
-        self._neighbours = Neighbours(self._nft, self._names, subnet)
-        await self._neighbours.open()
-        await asyncio.to_thread(bridge.make, self._names, subnet)
+        self._spoofing_filter = SpoofingFilter(self._nft, self._names, subnet)
+        await self._spoofing_filter.open()
+        await asyncio.to_thread(bridge.ensure, self._names, subnet)
 
     @property
     def gateway(self) -> str:
-        """This host, as containers reach it."""
+        """The host's address on the bridge."""
         return self._subnet.gateway
 
     def bridge_network(self) -> BridgeNetwork:
@@ -93,12 +93,15 @@ class Network:
         )
 
     async def move_to_subnet(self, text: str) -> bool:
-        """After a crash at any step, `open` completes the move or uses the previous subnet."""
+        """Move the bridge to another subnet. Return False if the current one is fixed or in use.
+
+        After a crash at any step, `open` completes the move or uses the previous subnet.
+        """
         try:
             subnet = parse_subnet(text)
         except ValueError as error:
             raise BackendError(f"cannot use {text!r} as the container subnet: {error}") from None
-        async with self._moving, self.slots.making:
+        async with self._subnet_lock, self.slots.creation_lock:
             if self._settings.subnet is not None or self._leases.slots():
                 return False
             try:
@@ -114,11 +117,11 @@ class Network:
         return True
 
     async def restore_bridge(self) -> str:
-        async with self._moving:
-            if await asyncio.to_thread(bridge.is_whole, self._names, self._subnet):
+        async with self._subnet_lock:
+            if await asyncio.to_thread(bridge.is_intact, self._names, self._subnet):
                 return ""
-            await asyncio.to_thread(bridge.make, self._names, self._subnet)
-            await asyncio.to_thread(bridge.plug_cables, self._names)
+            await asyncio.to_thread(bridge.ensure, self._names, self._subnet)
+            await asyncio.to_thread(bridge.attach_veths, self._names)
             if self._subnet.has_ipv6:  # the bridge has lost its neighbour entries
                 await self.slots.update_all()
         return "the container bridge or its address was removed; restored it"
@@ -136,7 +139,7 @@ class Network:
         return repaired
 
     async def follow_uplinks(self) -> str:
-        """The host may have moved to another network, or joined a VPN."""
+        """Update the uplinks, which change when the host switches networks or joins a VPN."""
         found = await asyncio.to_thread(self._find_uplinks)
         if found == self._uplinks:
             return ""
@@ -162,8 +165,8 @@ class Network:
         )
 
     async def restore_ports(self) -> str:
-        async with self._moving:
-            neighbours = await self._neighbours.restore()
+        async with self._subnet_lock:
+            neighbours = await self._spoofing_filter.restore()
         if not await self.firewall.restore() and not neighbours:
             return ""
         return "the container firewall rules were removed (was nftables reloaded?); restored them"
@@ -174,7 +177,7 @@ class Network:
             await asyncio.to_thread(bridge.remove_veth, self._names, slot)
 
     async def release(self, handle: str) -> None:
-        """Give up what a container has here."""
+        """Release a container's slot, ports and egress limits."""
         for slot in self._leases.slots_of(handle):
             await self.firewall.release(self.slots.address(slot))
             self.slots.drop(slot)
@@ -185,11 +188,11 @@ class Network:
         await self.slots.close()
 
     async def sweep(self) -> None:
-        """Remove everything, also what a broken agent has left: by name, not by memory."""
+        """Remove all network resources by name, including those that a crashed agent left."""
         await self.close()
         self.slots.forget_spares()
         await self.firewall.remove()
-        await self._neighbours.remove()
+        await self._spoofing_filter.remove()
         await self._remove_links()
         self._forwarding.leave(self._names.short)
         await asyncio.to_thread(self._ipv6.remove)
@@ -198,7 +201,7 @@ class Network:
         self.routing.remove()
 
     async def _remove_links(self) -> None:
-        """The bridge goes first: without it nobody can make another cable meanwhile."""
+        """Remove the bridge, veths and namespaces. The bridge is first, to prevent new veths."""
         for _ in range(_GONE_TRIES_MAX):
             await asyncio.to_thread(bridge.remove_links, self._names)
             left = namespaces.slots_on(self._names)
@@ -228,23 +231,25 @@ class Network:
             ipv6=self._ipv6.rules(self._subnet),
         )
 
-    def _settle_subnet(self, servers: Sequence[str]) -> Subnet:
-        """The subnet of last time, or the one that was set, or a free one; kept from now on."""
-        kept, wanted = bridge.kept_subnet(self._subnet_file), self._settings.subnet
-        if kept and wanted in (None, kept):
-            return Subnet(kept)
-        if kept and self._leases.all():
+    def _select_subnet(self, servers: Sequence[str]) -> Subnet:
+        """Return the configured subnet, else the stored one, else a free one, and store it."""
+        stored, wanted = bridge.load_subnet(self._subnet_file), self._settings.subnet
+        if stored and wanted in (None, stored):
+            return Subnet(stored)
+        if stored and self._leases.all():
             raise BackendError(
-                f"cannot change the subnet from {kept} to {wanted} while containers use it"
+                f"cannot change the subnet from {stored} to {wanted} while containers use it"
             )
         subnet = wanted or bridge.free_subnet(self._names, servers)
         self._store_subnet(subnet)
         return Subnet(subnet)
 
     def _store_subnet(self, subnet: IPv4Network) -> None:
-        """Remove the spare namespaces first, because their addresses are in the previous subnet."""
+        """Remove the spare namespaces, whose addresses are in the old subnet, and store the new
+        one.
+        """
         if not self._leases.slots():
             bridge.remove_veths(self._names)
             for slot in namespaces.slots_on(self._names):
                 namespaces.remove(self._names, slot)
-        bridge.keep_subnet(self._subnet_file, subnet)
+        bridge.save_subnet(self._subnet_file, subnet)

@@ -19,7 +19,7 @@ _SHARED_FILES = ("hosts", "resolv.conf")
 
 @dataclass(frozen=True)
 class Attachment:
-    """How one container is connected."""
+    """A container's network identity: its host name, address, namespace and name files."""
 
     hostname: str
     etc: Mapping[str, str]  # the content of its files in /etc, by name
@@ -29,7 +29,7 @@ class Attachment:
 
 
 def on_host(spec: ContainerSpec, gateway: str) -> Attachment:
-    """Its DNS servers may be on the host's loopback interface, so resolv.conf is not filtered."""
+    """Use the host's network. resolv.conf is not filtered: its loopback servers are reachable."""
     hostname = spec.hostname or socket.gethostname()
     hosts, resolv_conf = host.name_files()
     own = [*spec.extra_hosts, *([(spec.hostname, _LOOPBACK)] if spec.hostname else [])]
@@ -74,7 +74,7 @@ def leave(directory: Path) -> None:
 
 
 def is_any_joined(parent: Path) -> bool:
-    """Whether a container may be holding another's namespace. `parent` has their directories."""
+    """Return whether any container may be pinning another's namespace below `parent`."""
     return parent.is_dir() and any(parent.iterdir())
 
 

@@ -1,4 +1,4 @@
-"""Connects containers to the cluster's network and name servers, and repairs the host's network."""
+"""Connects containers to the cluster's network and DNS, and repairs the host's network."""
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -21,7 +21,7 @@ from diegod_runc.guard import guard
 from diegod_runc.record import bundle_of
 from diegod_runc.state import RuncState
 
-_SERVICES = "internal"  # the domain of their names: `db` is `db.internal`
+_SERVICE_DOMAIN = "internal"  # the DNS domain of services: `db` resolves as `db.internal`
 
 
 class RuncNetworking(RuncState):
@@ -30,7 +30,7 @@ class RuncNetworking(RuncState):
 
     async def configure_service_routing(self, ports: ServicePorts | None) -> None:
         await self._network.routing.configure_service_routing(ports)
-        self._asks_here = ports is not None
+        self._uses_cell_dns = ports is not None
         self._update_resolver()
 
     async def set_udp_forwarding(self, ports: Sequence[UdpPort]) -> None:
@@ -49,7 +49,7 @@ class RuncNetworking(RuncState):
 
     async def join_cluster_network(self, network: ClusterNetwork) -> None:
         await self._network.routing.join(network)
-        self._asks_here = False
+        self._uses_cell_dns = False
         self._update_resolver()
 
     def avoid_addresses(self, is_held: Callable[[str], bool]) -> None:
@@ -65,11 +65,11 @@ class RuncNetworking(RuncState):
         self._opened = replace(self._ready, resolv_conf=self._resolver())
 
     def _resolver(self) -> str:
-        """The resolv.conf of containers."""
+        """Return the resolv.conf for containers."""
         found = self._host_resolv_conf
-        if not (self._asks_here or self._network.routing.resolves_names):
+        if not (self._uses_cell_dns or self._network.routing.resolves_names):
             return found
-        return etc.with_search(etc.with_servers(found, [self._network.gateway]), _SERVICES)
+        return etc.with_search(etc.with_servers(found, [self._network.gateway]), _SERVICE_DOMAIN)
 
     async def _renew_name_servers(self) -> str:
         """Apply a change of the host's resolv.conf, except where a container has edited its own."""
@@ -85,6 +85,6 @@ class RuncNetworking(RuncState):
             root = rootfs.rootfs_of(bundle_of(directory)) if directory else None
             if root is None or safe_paths.read_text(root, "etc/resolv.conf") != before:
                 continue
-            with suppress(OSError):  # it is just being taken down
+            with suppress(OSError):  # the container is being destroyed
                 safe_paths.replace_text(root, "etc/resolv.conf", now)
         return "the host's DNS servers changed; updated resolv.conf in the containers"

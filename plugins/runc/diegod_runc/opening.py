@@ -31,8 +31,8 @@ WITHOUT_INIT = replace(CAPABILITIES, options=CAPABILITIES.options - {"init"})
 
 
 @dataclass(frozen=True)
-class Ready:
-    """What `open` has found out and made."""
+class HostSetup:
+    """The tools and host properties that `open` has set up or detected."""
 
     runtimes: Runtimes
     conmon: Conmon
@@ -42,18 +42,18 @@ class Ready:
     resolv_conf: str
 
 
-def ready(found: host.Tools, names: Names, settings: RuncSettings, resolv_conf: str) -> Ready:
+def ready(found: host.Tools, names: Names, settings: RuncSettings, resolv_conf: str) -> HostSetup:
     cgroups = Cgroups.detect()
-    what_is_there = _host(settings, cgroups)
+    host_info = _host(settings, cgroups)
     runtimes = Runtimes(names, settings.runtime)
     conmon = Conmon(found.conmon, runtimes.selected, names.sockets)
-    cgroups.make_room()
-    return Ready(runtimes, conmon, cgroups, what_is_there, procfs.boot_id(), resolv_conf)
+    cgroups.delegate_controllers()
+    return HostSetup(runtimes, conmon, cgroups, host_info, procfs.boot_id(), resolv_conf)
 
 
 def _host(settings: RuncSettings, cgroups: Cgroups) -> bundle.Host:
-    """What containers of this cell may be given."""
-    here = os.uname()
+    """Return the host properties and cell settings that config.json depends on."""
+    system = os.uname()
     allowed = Allowed(
         settings.allow_capabilities,
         settings.max_ulimits,
@@ -64,28 +64,31 @@ def _host(settings: RuncSettings, cgroups: Cgroups) -> bundle.Host:
     return bundle.Host(
         cgroups.version,
         cgroups.swap_limit,
-        Kernel(here.machine, here.release),
+        Kernel(system.machine, system.release),
         allowed,
         host.init(),
         profile(settings.seccomp) if host.has_seccomp() else None,
-        procfs.is_spared(),
+        procfs.is_oom_protected(),
     )
 
 
 def preloaded(given: Mapping[str, Path], state_dir: Path) -> Mapping[str, Path]:
-    """The same root file systems as directories, and those that are made of the host's programs:
-    `busybox`, which a first task needs, and `restic`, for backups of volumes. Blocking."""
-    directories = archives.unpacked(given, state_dir / "unpacked")
-    busybox, made = shutil.which("busybox"), state_dir / "rootfs"
+    """Return each preloaded root file system as a directory. Blocking.
+
+    This adds two that are built from the host's programs: `busybox` for a first task, and `restic`
+    for volume backups.
+    """
+    directories = archives.unpack_all(given, state_dir / "unpacked")
+    busybox, rootfs_dir = shutil.which("busybox"), state_dir / "rootfs"
     if busybox is None:
         return directories
-    made.mkdir(parents=True, exist_ok=True)
+    rootfs_dir.mkdir(parents=True, exist_ok=True)
     if "busybox" not in directories:
-        rootfs.build_busybox(made / "busybox", Path(busybox))
-        directories["busybox"] = made / "busybox"
+        rootfs.build_busybox(rootfs_dir / "busybox", Path(busybox))
+        directories["busybox"] = rootfs_dir / "busybox"
     if "restic" not in directories:
-        restic = host_programs.restic_place(made)  # made when it is wanted first
-        archives.remove_outdated(made, {restic} if restic else set(), "restic-*")
+        restic = host_programs.restic_place(rootfs_dir)  # built on first use
+        archives.remove_outdated(rootfs_dir, {restic} if restic else set(), "restic-*")
         if restic is not None:
             directories["restic"] = restic
     return directories

@@ -35,7 +35,7 @@ class RuncPreparation(RuncState):
             raise BackendError(f"container {spec.handle} belongs to another cell")
         known = self._records.load(spec.handle)
         if known is not None and (known.start_called or known.process(self._ready.boot_id)):
-            return  # made already; without a process, or after a restart, it is made again
+            return  # already created; if it has no process yet, or after a reboot, prepare it again
         if spec.rootfs == host_programs.RESTIC:
             await asyncio.to_thread(host_programs.make_restic_rootfs, self._settings.preloaded)
         lower = rootfs.find_lower(spec.rootfs, self._settings.preloaded)
@@ -43,14 +43,14 @@ class RuncPreparation(RuncState):
         ids = self._ids(spec)
         if spec.options.network_mode is not NetworkMode.BRIDGE:
             attachment = await asyncio.to_thread(self._attach_without_bridge, spec, ids)
-            await asyncio.to_thread(self._furnish, spec, lower, attachment, ids)
+            await asyncio.to_thread(self._build_bundle, spec, lower, attachment, ids)
             self._records.save(self._first_record(spec, attachment.address))
             return
         if isinstance(ids, userns.OwnIds):
             slot = await self._network.slots.acquire_own(spec.handle, ids.enter_new)
         else:
             slot = await self._network.slots.acquire(spec.handle, is_new=is_new)
-        await asyncio.to_thread(self._furnish, spec, lower, self._attachment(spec, slot), ids)
+        await asyncio.to_thread(self._build_bundle, spec, lower, self._attachment(spec, slot), ids)
         address = self._network.slots.address(slot)
         if spec.options.egress is not None:
             await self._network.firewall.limit(
@@ -63,7 +63,7 @@ class RuncPreparation(RuncState):
         self._records.save(self._first_record(spec, address))
 
     def _attach_without_bridge(self, spec: ContainerSpec, ids: userns.IdMapping) -> Attachment:
-        """Blocking."""
+        """Return the attachment for the network modes host, none and shared. Blocking."""
         mode, owner = spec.options.network_mode, spec.options.network_owner
         if isinstance(ids, userns.OwnIds):
             raise BackendError(f"user_namespace cannot be used with network_mode {mode.name}")
@@ -85,30 +85,30 @@ class RuncPreparation(RuncState):
             return userns.HostIds()
         return userns.OwnIds(self._names.own_ids(spec.handle), self._state_dir / "owners")
 
-    def _furnish(
+    def _build_bundle(
         self, spec: ContainerSpec, lower: Path, network: Attachment, ids: userns.IdMapping
     ) -> None:
-        """Root file system and config.json. In a thread: disks may be slow."""
-        ready, folder = self._ready, bundle_of(spec.directory)
-        folder.mkdir(mode=0o700, exist_ok=True)
+        """Set up the root file system and write config.json. Blocking: disks may be slow."""
+        ready, bundle_dir = self._ready, bundle_of(spec.directory)
+        bundle_dir.mkdir(mode=0o700, exist_ok=True)
         spec = network_modes.with_hostname(spec, network)
-        root = ids.lay_out(lower, folder, network.etc)
-        volumes.attach(folder, root, spec.options.volumes, spec.options.mounts, ids)
+        root = ids.mount_rootfs(lower, bundle_dir, network.etc)
+        volumes.attach(bundle_dir, root, spec.options.volumes, spec.options.mounts, ids)
         passwd, group = (safe_paths.read_text(root, name) for name in ("etc/passwd", "etc/group"))
         identity = identify(spec.user, passwd, group, spec.options.groups)
         cgroup = self._names.container_cgroup(spec.handle)
-        secrets = private.furnish(
+        secrets = private.write_secrets(
             self._names.private(spec.handle),
-            folder,
+            bundle_dir,
             spec,
-            lambda who: ids.of(identify(who, passwd, group)),
+            lambda who: ids.to_host(identify(who, passwd, group)),
         )
-        ids.of(identity)  # or it is refused
+        ids.to_host(identity)  # raises if the user namespace cannot map this user
         place = ids.place(
             bundle.Place(root, network.namespace, cgroup, secrets, name_files=network.bound_files)
         )
         place = replace(place, devices=devices.find_nodes(spec.options))
-        config_file.write(folder, bundle.config(spec, identity, place, ready.host))
+        config_file.write(bundle_dir, bundle.config(spec, identity, place, ready.host))
 
     def _attachment(self, spec: ContainerSpec, slot: int) -> Attachment:
         address, gateway = self._network.slots.address(slot), self._network.gateway

@@ -15,32 +15,32 @@ from diegod.rootfs.identity import ProcessUser
 
 from diegod_runc import config_file, syscalls
 
-#: A bound, not a reservation: as much as is written there is used.
+#: The size limit of the tmpfs. It uses only as much memory as its files need.
 _SIZE = "64m"
 
 
-def furnish(
-    place: Path, bundle: Path, spec: ContainerSpec, identify: Callable[[str], ProcessUser]
+def write_secrets(
+    directory: Path, bundle: Path, spec: ContainerSpec, identify: Callable[[str], ProcessUser]
 ) -> list[Path]:
-    """Where its secret files lie on the host, in their order. Done again, all is made anew.
+    """Write the secret files to a new tmpfs, and return their host paths in the spec's order.
 
-    `identify`: who an owner of a file is in the container.
+    A second call replaces the tmpfs. `identify` resolves a file's owner to a user in the container.
     """
     if not (spec.secret_variables or spec.secret_files):
         return []
-    remove(place)
-    place.mkdir(mode=0o700, parents=True)
-    mount(place, _SIZE)
-    config_file.keep_in(place, bundle)
+    remove(directory)
+    directory.mkdir(mode=0o700, parents=True)
+    mount(directory, _SIZE)
+    config_file.redirect_to(directory, bundle)
     written = []
     for number, file in enumerate(spec.secret_files):
-        written.append(place / str(number))
+        written.append(directory / str(number))
         _write(written[-1], file, identify(file.owner or spec.user))
     return written
 
 
 def renew(bundle: Path, files: Sequence[SecretFile]) -> bool:
-    """Whether one has changed. Each is bound into the container, so it stays the same file."""
+    """Update the secret files in place, as they are bind mounts. Return whether any changed."""
     bound = config_file.bound_files(bundle)
     changed = [
         file
@@ -54,31 +54,31 @@ def renew(bundle: Path, files: Sequence[SecretFile]) -> bool:
     return bool(changed)
 
 
-def remove(place: Path) -> None:
-    """Also when there is nothing."""
-    syscalls.unmount(place)
+def remove(directory: Path) -> None:
+    """Unmount and remove the directory if it exists."""
+    syscalls.unmount(directory)
     with suppress(FileNotFoundError):
-        place.rmdir()
+        directory.rmdir()
 
 
-def mount(place: Path, size: str) -> None:
+def mount(directory: Path, size: str) -> None:
     """Mount a tmpfs that only root can read."""
     try:
-        _mount(place, f"size={size},mode=0700")
+        _mount(directory, f"size={size},mode=0700")
     except OSError as error:
         raise BackendError(
             f"cannot set up in-memory storage for secrets: {error.strerror}"
         ) from None
 
 
-def _mount(place: Path, options: str) -> None:
-    """Memory may be swapped to a disk, where the kernel (before 6.4) can't be told to keep it."""
+def _mount(directory: Path, options: str) -> None:
+    """Mount a tmpfs with `noswap`. Kernels before 6.4 lack that option, and may swap it to disk."""
     try:
-        syscalls.mount_tmpfs(place, f"{options},noswap", executable=False)
+        syscalls.mount_tmpfs(directory, f"{options},noswap", executable=False)
     except OSError as error:
         if error.errno != errno.EINVAL:
             raise
-        syscalls.mount_tmpfs(place, options, executable=False)
+        syscalls.mount_tmpfs(directory, options, executable=False)
 
 
 def _write(path: Path, file: SecretFile, owner: ProcessUser) -> None:

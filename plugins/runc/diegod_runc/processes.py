@@ -20,17 +20,17 @@ from diegod.world import linux
 
 from diegod_runc.procfs import readable
 
-#: Tools get this and nothing of the agent's environment, which may hold secrets.
+#: The whole environment of a tool. The agent's is not passed on, because it may hold secrets.
 TOOL_ENVIRONMENT = {"PATH": DEFAULT_PATH}
 TOOL_TIMEOUT_S = 60.0
-#: Room for the list of a table with thousands of ports.
+#: Enough for the listing of a table with thousands of ports.
 _OUTPUT_MAX = 4 << 20
 
 
 @dataclass(frozen=True)
 class Finished:
     status: int
-    output: str  # both streams
+    output: str  # stdout and stderr
 
 
 def spawn(
@@ -43,7 +43,7 @@ def spawn(
     directory: Path = Path("/"),
     pass_fds: Sequence[int] = (),
 ) -> "subprocess.Popen[bytes]":
-    """Start a tool in a session of its own, so that nobody's Ctrl-C reaches it."""
+    """Start a tool in its own session, so that Ctrl-C in the agent's terminal does not reach it."""
     try:
         return subprocess.Popen(
             argv,
@@ -63,11 +63,11 @@ def unread_bytes(fifo: int) -> int:
     return int.from_bytes(fcntl.ioctl(fifo, termios.FIONREAD, bytes(4)), sys.byteorder)
 
 
-async def ended(child: "subprocess.Popen[bytes]") -> int:
-    """The exit status of a child, once it has ended. Any number may wait."""
+async def wait_for_exit(child: "subprocess.Popen[bytes]") -> int:
+    """Wait for a child to exit, and return its status. Several tasks may wait at once."""
     if (status := child.poll()) is not None:
         return status
-    descriptor = linux.pidfd_open(child.pid)  # a child keeps its number until it was waited for
+    descriptor = linux.pidfd_open(child.pid)  # a child's PID is not reused until it is reaped
     try:
         await readable(descriptor)
     finally:
@@ -76,18 +76,18 @@ async def ended(child: "subprocess.Popen[bytes]") -> int:
 
 
 async def run(argv: Sequence[str], text: str = "") -> Finished:
-    """Run a tool with `text` as its input. Only for tools that say little."""
-    with tempfile.TemporaryFile() as given, tempfile.TemporaryFile() as said:
-        given.write(text.encode())
-        given.seek(0)
-        child = spawn(argv, stdin=given.fileno(), output=said.fileno())
+    """Run a tool with `text` as its input. Use this only for tools with little output."""
+    with tempfile.TemporaryFile() as input_file, tempfile.TemporaryFile() as output_file:
+        input_file.write(text.encode())
+        input_file.seek(0)
+        child = spawn(argv, stdin=input_file.fileno(), output=output_file.fileno())
         try:
             async with asyncio.timeout(TOOL_TIMEOUT_S):
-                status = await ended(child)
+                status = await wait_for_exit(child)
         except TimeoutError:
             child.kill()
-            await ended(child)
+            await wait_for_exit(child)
             name = " ".join(argv[:2])
             raise BackendError(f"{name} timed out after {TOOL_TIMEOUT_S:g} s") from None
-        said.seek(0)
-        return Finished(status, said.read(_OUTPUT_MAX).decode(errors="replace"))
+        output_file.seek(0)
+        return Finished(status, output_file.read(_OUTPUT_MAX).decode(errors="replace"))

@@ -16,13 +16,13 @@ _PF_FORKNOEXEC = 0x40
 
 
 def boot_id() -> str:
-    """Another one after each start of the machine."""
+    """Return the kernel's boot ID, which changes at every boot."""
     return (_PROC / "sys/kernel/random/boot_id").read_text().strip()
 
 
 @dataclass(frozen=True)
 class Process:
-    """One process of this boot: its number, and when it was started (clock ticks after boot)."""
+    """A process of the current boot: its PID, and its start time in clock ticks after boot."""
 
     pid: int
     started: int
@@ -39,24 +39,24 @@ class Process:
         return stat is not None and not int(stat[1][6]) & _PF_FORKNOEXEC
 
     def has_children(self) -> bool:
-        """Also true where the kernel doesn't tell (it is built without CONFIG_PROC_CHILDREN)."""
+        """Return whether the process has children, or True without CONFIG_PROC_CHILDREN."""
         try:
             return bool((_PROC / f"{self.pid}/task/{self.pid}/children").read_text())
         except OSError:
             return True
 
     def signal(self, number: int) -> None:
-        """Send a signal; nothing happens when the process is gone."""
+        """Send a signal. Do nothing if the process has exited."""
         with suppress(ProcessLookupError):
             descriptor = linux.pidfd_open(self.pid)
             try:
-                if self.alive():  # only now the descriptor is known to be this very process
+                if self.alive():  # checked after the open, in case the PID was reused
                     linux.pidfd_send_signal(descriptor, number)
             finally:
                 os.close(descriptor)
 
-    async def gone(self, *or_readable: int) -> None:
-        """Return once it has ended, or one of these descriptors is readable."""
+    async def wait_for_exit(self, *or_readable: int) -> None:
+        """Wait until the process exits, or one of the descriptors is readable."""
         try:
             descriptor = linux.pidfd_open(self.pid)
         except ProcessLookupError:
@@ -74,7 +74,7 @@ def find(pid: int) -> Process | None:
 
 
 def start_time(pid: int) -> int | None:
-    """None: there is no such process, or it has ended and only waits to be reaped."""
+    """Return the start time of a process, or None if it does not exist or is a zombie."""
     stat = _stat(pid)
     if stat is None or stat[1][0] in ("Z", "X"):
         return None
@@ -82,9 +82,12 @@ def start_time(pid: int) -> int | None:
 
 
 def _stat(pid: int) -> tuple[str, list[str]] | None:
-    """The name, and the fields that follow it (which may hold anything, hence the last bracket)."""
+    """Return the process's name and the fields after it in /proc/PID/stat.
+
+    The name may contain any character, so the split is at the last parenthesis.
+    """
     try:
-        # A program names itself as it likes.
+        # A process can set its name to any bytes.
         text = small_files.read(f"{_PROC}/{pid}/stat").decode(errors="replace")
     except (FileNotFoundError, ProcessLookupError):
         return None
@@ -92,30 +95,30 @@ def _stat(pid: int) -> tuple[str, list[str]] | None:
     return name.partition("(")[2], rest.split()
 
 
-def at_work_on(folder: Path) -> list[Process]:
-    """Processes that stand in a folder, or have exactly its path among their arguments.
+def using_directory(directory: Path) -> list[Process]:
+    """Return the processes that have `directory` as their working directory or as an argument.
 
-    One that has only just been executed may show no arguments yet, but stands where it stands.
+    Just after exec, a process may show no arguments yet, but it has its working directory.
     """
     found = []
     for pid in _pids():
         process = find(pid)
-        if process is not None and _is_at_work_on(folder, pid):
+        if process is not None and _uses_directory(directory, pid):
             found.append(process)
     return found
 
 
-def _is_at_work_on(folder: Path, pid: int) -> bool:
-    with suppress(FileNotFoundError, ProcessLookupError):  # gone meanwhile
-        if _folder_of(pid) == str(folder):
+def _uses_directory(directory: Path, pid: int) -> bool:
+    with suppress(FileNotFoundError, ProcessLookupError):  # the process has just exited
+        if _working_directory(pid) == str(directory):
             return True
         arguments = (_PROC / str(pid) / "cmdline").read_bytes().split(b"\0")
-        return os.fsencode(folder) in arguments
+        return os.fsencode(directory) in arguments
     return False
 
 
-def _folder_of(pid: int) -> str:
-    """Where a process stands; "" for one with more rights than ours, which none of ours has."""
+def _working_directory(pid: int) -> str:
+    """Return the working directory, or "" if access is denied, as it never is for our processes."""
     try:
         return os.readlink(_PROC / str(pid) / "cwd")
     except PermissionError:
@@ -123,7 +126,7 @@ def _folder_of(pid: int) -> str:
 
 
 def descendants(root: int) -> list[Process]:
-    """Every process below `root`, children before grandchildren; without `root`."""
+    """Return all descendants of the process `root`, children before grandchildren."""
     children: dict[int, list[int]] = {}
     for pid in _pids():
         stat = _stat(pid)
@@ -142,7 +145,7 @@ def _pids() -> Iterator[int]:
 
 
 async def readable(*descriptors: int) -> None:
-    """Wait until one of them is readable; for a pidfd that is the end of its process."""
+    """Wait until any descriptor is readable. A pidfd is readable once its process exits."""
     loop = asyncio.get_running_loop()
     ready = asyncio.Event()
     try:
@@ -154,6 +157,6 @@ async def readable(*descriptors: int) -> None:
             loop.remove_reader(descriptor)
 
 
-def is_spared() -> bool:
-    """Whether the kernel takes others before us where memory runs out."""
+def is_oom_protected() -> bool:
+    """Return whether the OOM killer prefers other processes to this one."""
     return int(Path("/proc/self/oom_score_adj").read_text()) < 0

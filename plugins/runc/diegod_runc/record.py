@@ -20,21 +20,22 @@ from diegod.contracts.backend import BackendError, Destination
 from diegod_runc import small_files
 from diegod_runc.procfs import Process
 
-#: Longer than nearly every record: a file that stays as it is costs least.
+#: Records are padded to this length, which nearly all fit: an overwrite is cheapest if the size
+#: does not change.
 _LENGTH_MIN = 1024
-#: An earlier release cannot read a record that has these.
+#: An earlier release cannot read a record that has these fields.
 _OMITTED_IF_EMPTY = ("published", "network_owner", "egress_ipv6")
 _BUNDLE, _FILE = "bundle", "container.json"
 _HANDLE = re.compile(r"(?!\.+$)[A-Za-z0-9_.-]{1,128}")  # never `.` or `..`: it becomes a file name
 
 
-#: Paths are dear to make, and each verb asks for those of the same few containers.
+#: Paths are slow to construct, and most calls need those of the same few containers.
 _path = lru_cache(maxsize=64)(Path)
 
 
 @lru_cache(maxsize=64)
 def bundle_of(directory: Path) -> Path:
-    """Where everything of ours in a container's directory lies, except its log."""
+    """Return the bundle, which holds all of the backend's files for a container except its log."""
     return directory / _BUNDLE
 
 
@@ -44,25 +45,25 @@ class Record:
     rootfs: str
     boot_id: str
     address: str
-    ports: Mapping[str, int]  # host port (JSON has only text for keys) -> container port
+    ports: Mapping[str, int]  # host port (a string, as a JSON key) -> container port
     pid: int = 0  # 0: not created yet
     pid_started: int = 0
     conmon_pid: int = 0
     conmon_started: int = 0
-    egress: Sequence[Destination] | None = None  # all that it reaches outside
-    start_called: bool = False  # set before the program is run: from then on it may have run
+    egress: Sequence[Destination] | None = None  # its only allowed external destinations
+    start_called: bool = False  # set before the start, so if true, the command may have run
     published: Sequence[Sequence[Any]] = ()  # the fields of each `PublishedRange`
     network_owner: str = ""  # the handle of the container whose network it shares
     egress_ipv6: Sequence[Destination] | None = None  # applies only if `egress` is set
 
     def process(self, boot_id: str) -> Process | None:
-        """The container's first process; None when it can't be there any more."""
-        return self._believed(boot_id, self.pid, self.pid_started)
+        """Return the container's first process, or None before creation and after a reboot."""
+        return self._process_if_same_boot(boot_id, self.pid, self.pid_started)
 
     def conmon(self, boot_id: str) -> Process | None:
-        return self._believed(boot_id, self.conmon_pid, self.conmon_started)
+        return self._process_if_same_boot(boot_id, self.conmon_pid, self.conmon_started)
 
-    def _believed(self, boot_id: str, pid: int, started: int) -> Process | None:
+    def _process_if_same_boot(self, boot_id: str, pid: int, started: int) -> Process | None:
         if not pid or boot_id != self.boot_id:
             return None
         return Process(pid, started)
@@ -85,7 +86,7 @@ class Records:
         self._index.mkdir(parents=True, exist_ok=True)
 
     def register(self, handle: str, directory: Path) -> bool:
-        """Whether it is new: then nothing of it is anywhere."""
+        """Add a container to the index. Return True if it is new, and so has no resources yet."""
         if not _HANDLE.fullmatch(handle):
             raise BackendError(f"invalid container handle {handle!r}")
         with suppress(FileExistsError):
@@ -94,7 +95,7 @@ class Records:
         return False
 
     def directory(self, handle: str) -> Path | None:
-        """Where a container's files are; None for a handle that is not registered."""
+        """Return a container's directory, or None if the handle is not registered."""
         if not _HANDLE.fullmatch(handle):
             return None
         try:
@@ -112,7 +113,7 @@ class Records:
         (self._index / handle).unlink(missing_ok=True)
 
     def load(self, handle: str) -> Record | None:
-        """None also when there is no record yet, or the machine died while it was written."""
+        """Return the record, or None if it is missing or a crash of the host left it incomplete."""
         if not _HANDLE.fullmatch(handle):
             return None
         try:
@@ -121,10 +122,10 @@ class Records:
             return None
 
     def save(self, record: Record) -> None:
-        """A reader finds the old record or the new one."""
+        """Overwrite the record in one write, so that a reader sees the old or the new one."""
         fields = {k: v for k, v in vars(record).items() if v or k not in _OMITTED_IF_EMPTY}
         data = json.dumps(fields).encode().ljust(_LENGTH_MIN)
-        with suppress(FileNotFoundError):  # destroyed meanwhile
+        with suppress(FileNotFoundError):  # the container was just destroyed
             small_files.overwrite_json(self._file(record.handle), data)
 
     def _file(self, handle: str) -> str:

@@ -18,11 +18,11 @@ from diegod.rootfs.busybox import INDEX, TEMPLATE, build_busybox
 
 from diegod_runc import safe_paths, small_files, syscalls
 
-__all__ = ["build_busybox", "fill_in_index", "find_lower", "lay_out", "rootfs_of", "take_down"]
+__all__ = ["build_busybox", "fill_in_index", "find_lower", "mount_rootfs", "rootfs_of", "tear_down"]
 
 
 def find_lower(rootfs: str, preloaded: Mapping[str, Path]) -> Path:
-    """The directory that `preloaded:NAME` or `dir:/PATH` means."""
+    """Return the directory that `preloaded:NAME` or `dir:/PATH` refers to."""
     kind, _, name = rootfs.partition(":")
     if kind == "preloaded":
         return _preloaded(name, preloaded)
@@ -50,58 +50,59 @@ def rootfs_of(bundle: Path) -> Path:
     return bundle / "rootfs"
 
 
-def shown_lower_of(bundle: Path) -> Path:
-    """The lower layer with other owners, while a root file system is laid out; see `userns`."""
+def mapped_lower_of(bundle: Path) -> Path:
+    """Return the temporary mount point of the lower layer with mapped owners; see `userns`."""
     return bundle / "lower"
 
 
-def lay_out(lower: Path, bundle: Path, etc: Mapping[str, str], root_id: int = 0) -> Path:
-    """Mount a root file system of the container's own, with our files of /etc; returns its path.
+def mount_rootfs(lower: Path, bundle: Path, etc: Mapping[str, str], root_id: int = 0) -> Path:
+    """Mount the container's overlay, with the `etc` files in /etc, and return its path.
 
-    `root_id` is the container's root, as the host counts. Done again after a crash, it finds what
-    is mounted and leaves it.
+    `root_id` is the host ID of the container's root user. If the overlay is already mounted, as in
+    a retry after a crash, it is left unchanged.
     """
     rootfs = rootfs_of(bundle)
     if os.path.ismount(rootfs):
         return rootfs
     upper, work = bundle / "upper", bundle / "work"
-    for folder in (upper, work, rootfs):
-        folder.mkdir(parents=True, exist_ok=True)
-    _take_over(lower.lstat(), upper)
+    for directory in (upper, work, rootfs):
+        directory.mkdir(parents=True, exist_ok=True)
+    _copy_mode_and_owner(lower.lstat(), upper)
     _put_etc(lower, upper, etc, root_id)
     _put_index(lower, upper, root_id)
     try:
         mount_layers(rootfs, lower, upper, work)
     except OSError as error:
-        raise BackendError(_why_no_overlay(error, bundle)) from None
+        raise BackendError(_overlay_error_message(error, bundle)) from None
     return rootfs
 
 
 def mount_layers(target: Path, lower: Path, upper: Path, work: Path, *more: str) -> None:
-    """`more` options of overlayfs. Raises OSError."""
+    """Mount an overlay. `more` are additional overlayfs options. Raises OSError."""
     syscalls.mount_overlay(target, ",".join([_options(lower, upper, work), *more]))
 
 
 def mount_lower(target: Path, owners: Path, lower: Path) -> None:
-    """A layer that tells the owners of another one's files. Raises OSError."""
+    """Mount `lower` with the file owners from the metadata layer `owners`. Raises OSError."""
     layers = ":".join(map(_escaped, (owners, lower)))
     syscalls.mount_overlay(target, f"lowerdir={layers},metacopy=on")
 
 
-def take_down(bundle: Path) -> None:
+def tear_down(bundle: Path) -> None:
     """Unmount the root file system and remove all that the container has written."""
-    syscalls.unmount(shown_lower_of(bundle))
+    syscalls.unmount(mapped_lower_of(bundle))
     syscalls.unmount(rootfs_of(bundle))
-    _let_go(rootfs_of(bundle))
+    _release_mount_point(rootfs_of(bundle))
     while bundle.exists():
-        with suppress(FileNotFoundError):  # another agent of this cell removes it as well
+        with suppress(FileNotFoundError):  # another agent of this cell is also removing it
             shutil.rmtree(bundle)
 
 
-def _let_go(rootfs: Path) -> None:
-    """Folders of the host may have been mounted in there: nothing of them must be removed.
+def _release_mount_point(rootfs: Path) -> None:
+    """Remove the mount point, or unmount everything below it, so no host file is deleted later.
 
-    Once the folder itself is gone nothing can be mounted there any more.
+    Host directories may have been mounted there. Once the mount point is removed, nothing more can
+    be mounted below it.
     """
     try:
         rootfs.rmdir()
@@ -119,53 +120,55 @@ def _options(lower: Path, upper: Path, work: Path) -> str:
 
 
 def _escaped(path: Path) -> str:
-    """The kernel's own escapes: a colon separates lower layers, a comma options."""
+    """Escape a path for overlayfs, where a colon separates layers and a comma separates options."""
     text = str(path)
     for special in ("\\", ":", ","):
         text = text.replace(special, f"\\{special}")
     return text
 
 
-def _why_no_overlay(error: OSError, bundle: Path) -> str:
+def _overlay_error_message(error: OSError, bundle: Path) -> str:
     return (
         f"cannot mount the root file system at {bundle}: {error.strerror}."
         " overlayfs requires root, and a directory that is not itself on an overlay"
     )
 
 
-def _take_over(there: os.stat_result, upper: Path) -> None:
-    """Give a folder of the upper layer the mode and the owner that it has in the lower one."""
-    os.chown(upper, there.st_uid, there.st_gid)
-    os.chmod(upper, stat.S_IMODE(there.st_mode))
+def _copy_mode_and_owner(lower_stat: os.stat_result, upper: Path) -> None:
+    """Give a directory of the upper layer the mode and owner that it has in the lower layer."""
+    os.chown(upper, lower_stat.st_uid, lower_stat.st_gid)
+    os.chmod(upper, stat.S_IMODE(lower_stat.st_mode))
 
 
-def _folder(lower: Path, upper: Path, name: str, root_id: int) -> bool:
-    """Make a folder of the upper layer. False: in the lower one it is something else."""
-    folder = upper / name
+def _create_upper_directory(lower: Path, upper: Path, name: str, root_id: int) -> bool:
+    """Create an upper-layer directory. Return False if the lower layer has a file or link there."""
+    directory = upper / name
     try:
-        there = os.lstat(f"{lower}/{name}")
+        lower_stat = os.lstat(f"{lower}/{name}")
     except FileNotFoundError:
-        folder.mkdir(exist_ok=True)
-        folder.chmod(0o755)
-        os.chown(folder, root_id, root_id)
+        directory.mkdir(exist_ok=True)
+        directory.chmod(0o755)
+        os.chown(directory, root_id, root_id)
         return True
-    if not stat.S_ISDIR(there.st_mode):
+    if not stat.S_ISDIR(lower_stat.st_mode):
         return False
-    folder.mkdir(exist_ok=True)
-    _take_over(there, folder)
+    directory.mkdir(exist_ok=True)
+    _copy_mode_and_owner(lower_stat, directory)
     return True
 
 
 def _put_etc(lower: Path, upper: Path, etc: Mapping[str, str], root_id: int) -> None:
-    """A file here hides whatever the image has under its name, also a symbolic link."""
-    if not _folder(lower, upper, "etc", root_id):
+    """Write the /etc files to the upper layer. They hide the image's, even symbolic links."""
+    if not _create_upper_directory(lower, upper, "etc", root_id):
         return
     for name, text in etc.items():
         _put(f"{upper}/etc/{name}", text, root_id)
 
 
 def _put_index(lower: Path, upper: Path, root_id: int) -> None:
-    if safe_paths.read_text(lower, TEMPLATE) and _folder(lower, upper, "www", root_id):
+    if safe_paths.read_text(lower, TEMPLATE) and _create_upper_directory(
+        lower, upper, "www", root_id
+    ):
         _put(f"{upper}/{INDEX}", "", root_id)
 
 
@@ -180,10 +183,10 @@ def _put(path: str, text: str, owner: int) -> None:
 
 
 def fill_in_index(rootfs: Path, spec: ContainerSpec, pid: int) -> None:
-    """Write the page of a root file system that has a template for it.
+    """Render the index page if the root file system has a template for it.
 
-    A static web server can't know whose container it runs in, so the page is written once the
-    container has a pid and before its program runs.
+    A static web server cannot know which container it runs in, so the page is written once the
+    container has a PID and before its command runs.
     """
     template = safe_paths.read_text(rootfs, TEMPLATE)
     if not template:

@@ -26,15 +26,15 @@ from diegod.contracts.exec import StandardStreams
 from diegod_runc import processes
 from diegod_runc.procfs import Process
 
-_INIT = "runc:[2:INIT]"  # the name of a container's first process until its program is run
+_INIT = "runc:[2:INIT]"  # the name of a container's first process until its command starts
 #: An entry of the log. runc writes it on one line, and newer versions of crun on several.
 _LOG_ENTRY = re.compile(r"^\{(?:.+|(?:\n[ \t].*)*\n\})", re.MULTILINE)
 _NOISE = re.compile(
     r"^(runc \w+ failed: |unable to start container process: |exec failed: "
     r"|error during container init: )+"  # from runc 1.2 on
 )
-#: runc's texts for a program that is missing, and for one that can't be run. Any other text, such
-#: as an I/O error, is not known to be the program's fault.
+#: runc's messages for a command that is missing, and for one that is not executable. Any other
+#: message, such as an I/O error, may not be the command's fault.
 _NOT_FOUND = (
     "executable file not found in $PATH",
     "no such file or directory",
@@ -56,14 +56,14 @@ class Runc:
     name: ClassVar[str] = "runc"
     #: If a backup has paused the container, the command starts when the container resumes.
     exec_options: ClassVar[tuple[str, ...]] = ("--ignore-paused",)
-    #: If false, `spawn_beside` sends the container's terminal to a `TerminalRelay`.
+    #: If false, `spawn_interactive` sends the container's terminal to a `TerminalRelay`.
     relays_terminal: ClassVar[bool] = True
 
     path: str
-    root: Path  # where it keeps its state; whoever lists it sees only this owner's containers
+    root: Path  # the runtime's state directory, which has only this owner's containers
 
     def options(self, log: Path) -> list[str]:
-        """What stands before the command, also when conmon is the one who runs it."""
+        """Return the global options, which precede the subcommand. conmon passes them too."""
         return ["--root", str(self.root), "--log", str(log), "--log-format", "json"]
 
     def create_command(self, log: Path, *, user_namespace: bool) -> list[str]:
@@ -75,13 +75,13 @@ class Runc:
 
     def error(self, message: str, program: str = "") -> BackendError:
         """Convert the runtime's error message. `program` is the command that it tried to run."""
-        return refusal(message)
+        return parse_error(message)
 
     async def start(self, handle: str, process: Process, log: Path) -> None:
-        """Let a created container run its program.
+        """Start the command of a created container.
 
-        Its first process waits at a fifo until somebody reads there. That is all that `runc start`
-        does, at a third of the price of a container: it is run only where there is no fifo.
+        Its first process blocks on a FIFO until that is read. `runc start` does nothing else, but
+        takes a third of a container's startup cost, so it runs only if there is no FIFO.
         """
         fifo = self._fifo(handle)
         try:
@@ -90,55 +90,56 @@ class Runc:
             await self._run("start", [handle], log)
             return
         try:
-            if not await _written_to(descriptor, process):
+            if not await _wait_for_byte(descriptor, process):
                 raise BackendError(EXITED_EARLY)
             with suppress(FileNotFoundError):
-                os.unlink(fifo)  # by this runc knows that the program runs
+                os.unlink(fifo)  # runc then reports the container as running
         finally:
             os.close(descriptor)
 
     async def delete(self, handle: str, log: Path) -> None:
-        """Remove what runc knows of a container, whether it runs, ended or was half made."""
+        """Remove the runtime's state of a container that is running, exited or partly created."""
         if self.is_installed():
             await self._run("delete", ["--force", handle], log)
         else:  # the caller kills the processes and removes the cgroup
             shutil.rmtree(self.root / handle, ignore_errors=True)
 
     async def bundle(self, handle: str) -> Path | None:
-        """Where a container's bundle is, from runc's own memory; None for an unknown handle."""
+        """Return the bundle path from the runtime's state, or None for an unknown handle."""
         if not self.is_installed():
             return None
-        told = await processes.run([self.path, "--root", str(self.root), "state", handle])
-        if told.status != 0:
+        result = await processes.run([self.path, "--root", str(self.root), "state", handle])
+        if result.status != 0:
             return None
-        return Path(json.loads(told.output)["bundle"])
+        return Path(json.loads(result.output)["bundle"])
 
     def spawn_exec(
         self, handle: str, process: Path, log: Path, output: int
     ) -> "subprocess.Popen[bytes]":
-        """Begin to run another process, described by a file, in a container."""
+        """Start `runc exec` for the process that the JSON file `process` describes."""
         command = ["exec", *self.exec_options, "--process", str(process), handle]
         streams = StandardStreams(subprocess.DEVNULL, output, output)
         return self._spawn([self.path, *self.options(log), *command], streams, Path("/"))
 
-    def spawn_beside(
-        self, handle: str, own: Path, streams: StandardStreams
+    def spawn_interactive(
+        self, handle: str, exec_dir: Path, streams: StandardStreams
     ) -> "subprocess.Popen[bytes]":
-        """The same for a program that somebody talks to, in a control group of its own.
+        """Start `runc exec` for an interactive process, in its own cgroup.
 
-        `own` has its description, and gives the control group its name. Should we die, runc is
-        told, and passes that on to the program.
+        `exec_dir` holds its process.json, and gives the cgroup its name. If the agent dies, runc
+        gets SIGTERM and forwards it to the process.
         """
         setpriv = shutil.which("setpriv", path=DEFAULT_PATH)
         sends_terminal = streams.is_terminal and not self.relays_terminal
         command = [
             *([setpriv, "--pdeathsig", "TERM"] if setpriv else []),
-            *(self.path, *self.options(own / "runc.log"), "exec", *self.exec_options),
-            *("--cgroup", own.name),
+            *(self.path, *self.options(exec_dir / "runc.log"), "exec", *self.exec_options),
+            *("--cgroup", exec_dir.name),
             *(["--console-socket", CONSOLE_SOCKET] if sends_terminal else []),
-            *("--process", str(own / "process.json"), "--pid-file", str(own / "pid"), handle),
+            *("--process", str(exec_dir / "process.json")),
+            *("--pid-file", str(exec_dir / "pid"), handle),
         ]
-        return self._spawn(command, streams, own if sends_terminal else Path("/"))
+        return self._spawn(command, streams, exec_dir if sends_terminal else Path("/"))
 
     def _spawn(
         self, argv: list[str], streams: StandardStreams, directory: Path
@@ -161,10 +162,10 @@ class Runc:
         return (self.root / handle).exists()
 
     def waits_for_start(self, handle: str, process: Process) -> bool:
-        """Whether a created container's program has not been run yet.
+        """Return whether the command of a created container has not started yet.
 
-        runc's first process waits at a fifo, which `runc start` removes. A start that was killed
-        may leave it behind, hence the process is looked at, too.
+        runc's first process blocks on a FIFO, which `runc start` removes. An interrupted start can
+        leave the FIFO behind, so the name of the process is checked too.
         """
         return os.access(self._fifo(handle), os.F_OK) and process.name() == _INIT
 
@@ -179,16 +180,16 @@ class Runc:
             raise self.error(why or f"{self.name} {command} exited with status {finished.status}")
 
 
-async def _written_to(fifo: int, process: Process) -> bool:
-    """Wait for the first byte; False: the one who would write it has ended."""
-    await process.gone(fifo)
+async def _wait_for_byte(fifo: int, process: Process) -> bool:
+    """Wait for the first byte. Return False if the process exits without writing it."""
+    await process.wait_for_exit(fifo)
     return os.read(fifo, 1) != b""
 
 
-def refusal(message: str) -> BackendError:
-    """What runc said, as an error for a person that also tells what is wrong with the program."""
-    line = for_people(message)
-    program = _NO_PROGRAM.match(_plain(message))
+def parse_error(message: str) -> BackendError:
+    """Convert runc's message to an error whose type shows whether the command is at fault."""
+    line = readable_message(message)
+    program = _NO_PROGRAM.match(_strip_prefixes(message))
     why = program["why"] if program else ""
     if why in _NOT_FOUND:
         return ProgramNotFound(line)
@@ -196,7 +197,7 @@ def refusal(message: str) -> BackendError:
 
 
 def last_error(log: Path) -> str:
-    """The last error in runc's log, in its own words; "" when there is none."""
+    """Return the last error message in runc's log, or "" if there is none."""
     try:
         entries = _LOG_ENTRY.findall(log.read_text(errors="replace"))
     except FileNotFoundError:
@@ -211,12 +212,12 @@ def last_error(log: Path) -> str:
     return ""
 
 
-def for_people(message: str) -> str:
-    """One line, without runc's prefixes, and the program first when the program is at fault."""
-    line = _plain(message)
+def readable_message(message: str) -> str:
+    """Return the message as one line without runc's prefixes. A failed command is named first."""
+    line = _strip_prefixes(message)
     program = _NO_PROGRAM.match(line)
     return f"cannot run {program['program']}: {program['why']}" if program else line
 
 
-def _plain(message: str) -> str:
+def _strip_prefixes(message: str) -> str:
     return _NOISE.sub("", " ".join(message.split()))

@@ -10,25 +10,25 @@ import stat
 from pathlib import Path
 
 _SIZE_MAX = 1 << 20
-_FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
-_FILE = os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC  # non-blocking: it may be a fifo
+_DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
+_FILE = os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC  # non-blocking: it may be a FIFO
 
 
 def _open(root: Path, path: str, flags: int) -> int:
-    """A descriptor of a plain file; OSError for anything else, and for a link on the way."""
-    *folders, name = path.strip("/").split("/")
-    at = os.open(root, _FOLDER & ~os.O_NOFOLLOW)
+    """Open a regular file. Raise OSError for any other type, or a symbolic link in the path."""
+    *parents, name = path.strip("/").split("/")
+    at = os.open(root, _DIRECTORY & ~os.O_NOFOLLOW)
     try:
-        for folder in folders:
-            deeper = os.open(folder, _FOLDER, dir_fd=at)
+        for parent in parents:
+            deeper = os.open(parent, _DIRECTORY, dir_fd=at)
             os.close(at)
             at = deeper
-        return _plain(os.open(name, flags | _FILE, dir_fd=at), path)
+        return _require_regular_file(os.open(name, flags | _FILE, dir_fd=at), path)
     finally:
         os.close(at)
 
 
-def _plain(descriptor: int, path: str) -> int:
+def _require_regular_file(descriptor: int, path: str) -> int:
     if stat.S_ISREG(os.fstat(descriptor).st_mode):
         return descriptor
     os.close(descriptor)
@@ -41,7 +41,7 @@ def open_to_read(root: Path, path: str) -> int:
 
 
 def read_text(root: Path, path: str) -> str:
-    """The text of a plain file, cut at 1 MiB; "" when there is no such plain file."""
+    """Return the first 1 MiB of a regular file, or "" if there is no such file."""
     try:
         descriptor = _open(root, path, os.O_RDONLY)
     except OSError:
@@ -54,7 +54,7 @@ def read_text(root: Path, path: str) -> str:
 
 
 def replace_text(root: Path, path: str, text: str) -> None:
-    """Overwrite a plain file that is there."""
+    """Overwrite an existing regular file."""
     with os.fdopen(_open(root, path, os.O_WRONLY), "w") as file:
         file.truncate()
         file.write(text)

@@ -13,28 +13,28 @@ UNCONFINED = "unconfined"
 
 
 def profile(setting: str) -> Mapping[str, Any] | None:
-    """What `seccomp` of the settings means; None: every system call is allowed."""
+    """Return the profile that the `seccomp` setting selects, or None to allow all system calls."""
     if setting == UNCONFINED:
         return None
     if setting == DEFAULT:
-        return _parsed(resources.files(__package__).joinpath("seccomp.json").read_text(), setting)
+        return _parse(resources.files(__package__).joinpath("seccomp.json").read_text(), setting)
     try:
-        return _parsed(Path(setting).read_text(), setting)
+        return _parse(Path(setting).read_text(), setting)
     except (OSError, UnicodeDecodeError) as error:
         why = error.strerror if isinstance(error, OSError) else "not a text file"
         raise BackendError(f"[backends.runc] seccomp: cannot read {setting}: {why}") from None
 
 
-def _parsed(text: str, setting: str) -> Mapping[str, Any]:
+def _parse(text: str, setting: str) -> Mapping[str, Any]:
     try:
         found = json.loads(text)
     except ValueError as error:
         raise BackendError(
             f"[backends.runc] seccomp: {setting} is not valid JSON: {error}"
         ) from None
-    whole: Mapping[str, Any] = found if isinstance(found, dict) else {}
-    rules = whole.get("syscalls")
-    if not isinstance(rules, list) or not isinstance(whole.get("defaultAction"), str):
+    document: Mapping[str, Any] = found if isinstance(found, dict) else {}
+    rules = document.get("syscalls")
+    if not isinstance(rules, list) or not isinstance(document.get("defaultAction"), str):
         raise BackendError(
             f"[backends.runc] seccomp: {setting} is not a seccomp profile: it must have"
             " defaultAction and syscalls"
@@ -45,4 +45,4 @@ def _parsed(text: str, setting: str) -> Mapping[str, Any]:
                 f"[backends.runc] seccomp: {setting}: syscalls[{number}] does not name any"
                 " system call"
             )
-    return whole
+    return document

@@ -1,4 +1,4 @@
-"""How containers reach services. It is stored, so that it holds while an agent restarts."""
+"""The routing from containers to services. It is stored, so that it survives agent restarts."""
 
 import json
 import shutil
@@ -19,7 +19,7 @@ from diegod_runc import processes
 
 class StoredRouting:
     def __init__(self, state_dir: Path, apply: Callable[[], Awaitable[None]]) -> None:
-        """`apply` writes the packet filter after a change."""
+        """`apply` updates the firewall after a change."""
         self._apply = apply
         self._services_file = state_dir / "services.json"
         self._datagrams_file = state_dir / "datagrams.json"
@@ -29,7 +29,7 @@ class StoredRouting:
         self.cluster: ClusterNetwork | None = None
 
     def load(self) -> None:
-        self.services, self.datagrams = self._kept_services(), self._kept_datagrams()
+        self.services, self.datagrams = self._stored_services(), self._stored_datagrams()
         # `join` removes the services file, so that file is the newer one if both exist.
         self.cluster = None if self.services else self._stored_cluster()
 
@@ -43,7 +43,7 @@ class StoredRouting:
         return self.cluster is not None and self.cluster.resolves_names
 
     async def join(self, cluster: ClusterNetwork) -> None:
-        """Connections that the previous rules have redirected continue through conntrack."""
+        """Switch to the cluster network. conntrack preserves connections redirected before that."""
         write_atomically(
             self._cluster_file, json.dumps({**asdict(cluster), "interfaces": [*cluster.interfaces]})
         )
@@ -77,7 +77,7 @@ class StoredRouting:
             return ClusterNetwork(**json.loads(self._cluster_file.read_text()))
         return None
 
-    def _kept_datagrams(self) -> Sequence[UdpPort]:
+    def _stored_datagrams(self) -> Sequence[UdpPort]:
         with suppress(FileNotFoundError, ValueError, TypeError, KeyError):
             return tuple(
                 UdpPort(
@@ -89,10 +89,10 @@ class StoredRouting:
             )
         return ()
 
-    def _kept_services(self) -> ServicePorts | None:
+    def _stored_services(self) -> ServicePorts | None:
         with suppress(FileNotFoundError, ValueError, TypeError):
-            kept = json.loads(self._services_file.read_text())
-            return ServicePorts(**kept) if kept else None
+            stored = json.loads(self._services_file.read_text())
+            return ServicePorts(**stored) if stored else None
         return None
 
 
@@ -101,9 +101,12 @@ def _targets(ports: Sequence[UdpPort]) -> set[tuple[str, int]]:
 
 
 async def _forget_flows(address: str, port: int) -> None:
-    """The kernel leads a sender to the same instance for as long as it goes on sending. Without the
-    program that can tell it otherwise, this is over once the sender has been silent for 2 min."""
+    """Delete the conntrack entries of the UDP flows to a removed instance.
+
+    The kernel routes a sender to the same instance for as long as it keeps sending. Without
+    conntrack(8), that lasts until the sender has been silent for 2 min.
+    """
     if (program := shutil.which("conntrack")) is None:
         return
     words = ["-D", "-p", "udp", "--reply-src", address, "--reply-port-src", str(port)]
-    await processes.run([program, *words])  # fails where there is none
+    await processes.run([program, *words])  # fails if there is no such flow

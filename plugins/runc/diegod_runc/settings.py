@@ -16,38 +16,39 @@ RUNTIMES = ("runc", "crun")
 _LINK = re.compile(r"[\w.@-]{1,15}")
 
 
-#: Where clouds serve credentials to whoever asks from a machine of theirs.
+#: The range in which cloud metadata services give credentials to any client on the machine.
 METADATA = IPv4Network("169.254.0.0/16")
 
 
 @dataclass(frozen=True)
 class RuncSettings:
-    #: Name -> directory or tar file, for `preloaded:NAME`.
+    #: The directory or tar file for each `preloaded:NAME`.
     preloaded: Mapping[str, Path] = field(default_factory=dict)
-    #: What must not survive a restart of the machine. All cells of a host may share it.
+    #: The directory for state that must not survive a reboot. All cells on a host may share it.
     run_dir: Path = Path("/run/diegod")
-    #: The containers' network; None: a free /23, chosen once and kept.
+    #: The container subnet. If None, a free /23 is chosen once and stored.
     subnet: IPv4Network | None = None
-    #: How many networks are kept ready, so that the next container need not wait for its own.
+    #: The number of network namespaces that are created in advance, so that containers start
+    #: faster.
     spare_networks: int = 4
-    #: Networks that no container reaches, whatever its definition says. None: `METADATA`, unless
-    #: it names an address there.
+    #: Networks that containers can never reach, regardless of their definitions. If None,
+    #: `METADATA` is blocked, except for addresses that a container's egress rules name.
     deny: tuple[IPv4Network | IPv6Network, ...] | None = None
-    #: Whether containers reach what listens on this host (DNS and mapped ports they always reach).
+    #: Whether containers can reach services on this host. DNS and mapped ports are always open.
     host_access: bool = False
-    #: Whom containers ask for names; empty: whom the host asks.
+    #: The DNS servers for containers. If empty, the host's are used.
     name_servers: tuple[str, ...] = ()
-    #: Open files a process may have.
+    #: The default limit on a process's open files.
     nofile: int = 16384
-    #: The highest ulimits that a definition may ask for; those not named have no limit.
+    #: The highest ulimits that a definition may request. Those not listed have no maximum.
     max_ulimits: Mapping[str, int] = field(default_factory=dict)
-    #: Capabilities that a definition may ask for, besides the default ones.
+    #: Capabilities that a definition may request in addition to the defaults.
     allow_capabilities: tuple[str, ...] = ()
     #: Allowed system calls: "default", "unconfined", or a profile's file.
     seccomp: str = DEFAULT
-    #: Interfaces by which containers reach others; empty: found out; "*": all.
+    #: The interfaces for outbound container traffic. If empty, they are detected; "*" allows all.
     uplinks: tuple[str, ...] = ()
-    #: Where other machines reach this one.
+    #: The address at which other machines reach this host.
     address: str = ""
     #: Whether containers and host ports also have IPv6. None: if the host depends on IPv6.
     ipv6: bool | None = None
@@ -56,7 +57,7 @@ class RuncSettings:
 
     @classmethod
     def parse(cls, given: Mapping[str, object]) -> "RuncSettings":
-        """Settings from the values of a configuration file; BackendError names the wrong one."""
+        """Parse the values of a configuration file. Raise BackendError for an invalid setting."""
         known = [one.name for one in fields(cls)]
         values: dict[str, object] = {}
         for key, value in given.items():
@@ -70,12 +71,12 @@ class RuncSettings:
                 raise BackendError(f"runc: unknown setting {key!r}{hint}")
             try:
                 values[key] = _READERS[key](value)
-            except (TypeError, ValueError, AttributeError) as wrong:
-                raise BackendError(f"runc: invalid setting {key} = {value!r}: {wrong}") from None
+            except (TypeError, ValueError, AttributeError) as invalid:
+                raise BackendError(f"runc: invalid setting {key} = {value!r}: {invalid}") from None
         return cls(**values)  # type: ignore[arg-type]  # each reader returns its field's type
 
 
-#: The same for `diegod plugin show runc` and editors, as JSON Schema.
+#: The JSON Schema of the settings, for `diegod plugin show runc` and editors.
 SCHEMA: Mapping[str, object] = {
     "type": "object",
     "additionalProperties": False,
@@ -209,7 +210,7 @@ def _subnet(value: object) -> IPv4Network | None:
 
 
 def parse_subnet(text: str) -> IPv4Network:
-    """Raises ValueError."""
+    """Parse a subnet from /16 to /29. Raise ValueError for anything else."""
     subnet = IPv4Network(text)
     if not 16 <= subnet.prefixlen <= 29:
         raise ValueError("expected a network between /16 and /29")
@@ -231,9 +232,9 @@ def _servers(value: object) -> tuple[str, ...]:
 def _links(value: object) -> tuple[str, ...]:
     if isinstance(value, str) or not isinstance(value, list | tuple):
         raise TypeError("expected a list of interfaces")
-    wrong = [name for name in value if name != "*" and not _LINK.fullmatch(str(name))]
-    if wrong:
-        raise ValueError(f"{wrong[0]!r} is not a valid interface name")
+    invalid = [name for name in value if name != "*" and not _LINK.fullmatch(str(name))]
+    if invalid:
+        raise ValueError(f"{invalid[0]!r} is not a valid interface name")
     return tuple(map(str, value))
 
 
@@ -273,7 +274,7 @@ def _count(value: object) -> int:
     return value
 
 
-def _yes_or_no(value: object) -> bool:
+def _boolean(value: object) -> bool:
     if not isinstance(value, bool):
         raise TypeError("expected true or false")
     return value
@@ -286,7 +287,7 @@ _READERS: Mapping[str, Callable[[object], object]] = {
     "subnet": _subnet,
     "spare_networks": _count,
     "deny": _deny,
-    "host_access": _yes_or_no,
+    "host_access": _boolean,
     "name_servers": _servers,
     "nofile": _count,
     "max_ulimits": _ulimits,
@@ -294,5 +295,5 @@ _READERS: Mapping[str, Callable[[object], object]] = {
     "seccomp": _seccomp,
     "uplinks": _links,
     "address": str,
-    "ipv6": _yes_or_no,
+    "ipv6": _boolean,
 }

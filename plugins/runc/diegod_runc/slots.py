@@ -24,13 +24,13 @@ from diegod_runc.names import Names
 from diegod_runc.namespaces import Namespaces
 from diegod_runc.settings import RuncSettings
 
-_BATCH_MAX = 4  # a container that waits for the first of a batch waits for all of it
+_BATCH_MAX = 4  # a container that needs one namespace waits for the whole batch
 
 T = TypeVar("T")
 
 
 class SlotPool:
-    """Call `use` first."""
+    """Creates network namespaces and leases them to containers. Call `use` first."""
 
     _subnet: Subnet
     _namespaces: Namespaces
@@ -39,11 +39,11 @@ class SlotPool:
         self._names = names
         self._settings = settings
         self.leases = leases
-        self.making = asyncio.Lock()
-        self.mtu = 0  # of all namespaces
+        self.creation_lock = asyncio.Lock()
+        self.mtu = 0  # the MTU of all namespaces
         self.mtu_links: Sequence[str] = ()  # the host's interfaces that determine it
         self._spare: deque[int] = deque()
-        self._waiting = 0  # containers that want a slot
+        self._waiting = 0  # the number of containers that are waiting for a slot
         self._refill: asyncio.Task[None] | None = None
         self._cursor = 0  # where the search for an unused slot continues
         self._released: dict[int, None] = {}  # slots, the least recently used first
@@ -53,7 +53,7 @@ class SlotPool:
         self._subnet, self._namespaces = subnet, Namespaces(self._names, subnet)
 
     def forget_spares(self) -> None:
-        """The caller removes their namespaces."""
+        """Forget the spare and released slots. The caller removes their namespaces."""
         self._spare.clear()
         self._released.clear()
         self._cursor = 0
@@ -68,17 +68,17 @@ class SlotPool:
             self._refill = None
 
     def avoid_addresses(self, is_held: Callable[[str], bool]) -> None:
-        """The cell may use a held address itself, so no spare namespace may answer for it."""
+        """Avoid held addresses. The cell may use one itself, so no spare namespace may have it."""
         self._is_held = is_held
         for slot in [each for each in self._spare if is_held(self.address(each))]:
             self._discard_spare(slot)
 
     async def acquire(self, handle: str, *, is_new: bool = False) -> int:
-        """A slot for a container: the one it has, or a new one."""
+        """Return the container's slot, leasing a new one if necessary."""
         for slot in () if is_new else self.leases.slots_of(handle):
             if self._namespaces.is_ready(slot):
                 return slot
-            self.drop(slot)  # the machine was restarted: only the lease is left
+            self.drop(slot)  # the host rebooted, so only the lease is left
         await self.follow_mtu()
         while True:
             slot = await self._next_spare()
@@ -87,21 +87,25 @@ class SlotPool:
                 return slot
 
     async def acquire_own(self, handle: str, enter_new: Callable[[], None]) -> int:
-        """The same for a namespace that can't be made ahead of need. `enter_new` makes one, and
-        moves the calling thread there."""
+        """Like `acquire`, for a namespace that cannot be created in advance.
+
+        `enter_new` creates the namespace and moves the calling thread into it.
+        """
         for slot in self.leases.slots_of(handle):
             if self._namespaces.is_ready(slot):
                 return slot
             self.drop(slot)
         await self.follow_mtu()
         while True:  # another agent of this cell may be faster
-            async with self.making:
+            async with self.creation_lock:
                 free = self._free_slots(1)
                 if not self.leases.take(free[0], handle):
                     continue
-                if await _made(partial(self._namespaces.make, free, self.mtu, enter_new)):
+                if await _create_in_thread(
+                    partial(self._namespaces.make, free, self.mtu, enter_new)
+                ):
                     return free[0]
-                self.leases.give_back(free[0])
+                self.leases.release(free[0])
 
     def address(self, slot: int) -> str:
         return self._subnet.address(slot)
@@ -110,10 +114,10 @@ class SlotPool:
         return self._namespaces.path(slot)
 
     async def follow_mtu(self) -> bool:
-        """Update all namespaces if the MTU has changed, or is not known yet. True: it did."""
+        """Update all namespaces if the MTU is new or has changed, and return whether it was."""
         if (mtu := uplinks.smallest_mtu(self.mtu_links)) == self.mtu:
             return False
-        async with self.making:
+        async with self.creation_lock:
             if mtu == self.mtu:
                 return False
             update = partial(self._namespaces.update, self._namespaces.all(), mtu)
@@ -125,7 +129,7 @@ class SlotPool:
 
     def drop(self, slot: int) -> None:
         self._namespaces.remove(slot)
-        self.leases.give_back(slot)
+        self.leases.release(slot)
         self._released.pop(slot, None)
         self._released[slot] = None
 
@@ -134,7 +138,7 @@ class SlotPool:
         self._namespaces.remove(slot)
 
     def _has_spare(self) -> bool:
-        """Discards spare namespaces until the first one has an address that is not held."""
+        """Return whether a spare is available. First discard leading spares with held addresses."""
         while self._spare and self._is_held(self.address(self._spare[0])):
             self._discard_spare(self._spare[0])
         return bool(self._spare)
@@ -143,7 +147,7 @@ class SlotPool:
         self._waiting += 1
         try:
             while not self._has_spare():
-                async with self.making:
+                async with self.creation_lock:
                     if not self._has_spare():
                         await self._make(min(self._waiting, _BATCH_MAX))
         finally:
@@ -152,18 +156,18 @@ class SlotPool:
 
     def refill_soon(self) -> None:
         if self._refill is None or self._refill.done():
-            self._refill = asyncio.create_task(self._fill_up())
+            self._refill = asyncio.create_task(self._refill_spares())
 
-    async def _fill_up(self) -> None:
+    async def _refill_spares(self) -> None:
         with suppress(BackendError):  # the next request for a slot reports the same error
             while len(self._spare) < self._settings.spare_networks:
-                async with self.making:
+                async with self.creation_lock:
                     if (lacking := self._settings.spare_networks - len(self._spare)) > 0:
                         await self._make(min(lacking, _BATCH_MAX))
 
     async def _make(self, count: int) -> None:
         slots = self._free_slots(count)
-        self._spare.extend(await _made(lambda: self._namespaces.make(slots, self.mtu)))
+        self._spare.extend(await _create_in_thread(lambda: self._namespaces.make(slots, self.mtu)))
 
     def _free_slots(self, count: int) -> list[int]:
         """Return up to `count` slots that have no lease, no namespace and no held address."""
@@ -199,7 +203,9 @@ class SlotPool:
         yield from (slot for slot in self._released if slot in slots)
 
     def find_spares(self) -> None:
-        """Namespaces that nobody has leased: ready ones are spares, others are removed."""
+        """Adopt the unleased namespaces that are ready as spares, and remove the other unleased
+        ones.
+        """
         leased = self.leases.all()
         for slot in self._namespaces.all():
             if slot in leased:
@@ -213,7 +219,7 @@ class SlotPool:
             self._cursor = self._subnet.slots.index(last) + 1
 
 
-async def _made(make: Callable[[], list[int]]) -> list[int]:
+async def _create_in_thread(make: Callable[[], list[int]]) -> list[int]:
     try:
         return await _in_own_thread(make)
     except OSError as error:
@@ -222,14 +228,14 @@ async def _made(make: Callable[[], list[int]]) -> list[int]:
 
 
 async def _in_own_thread(work: Callable[[], T]) -> T:
-    """Run `work` in a thread that ends with it: it leaves the host's network and can't go back."""
+    """Run `work` in a disposable thread, because it leaves the host's network namespace."""
     result: Future[T] = Future()
-    result.set_running_or_notify_cancel()  # from here on a caller who gives up can't disturb it
+    result.set_running_or_notify_cancel()  # a cancelled caller can no longer cancel the future
 
     def body() -> None:
         try:
             result.set_result(work())
-        except BaseException as error:  # handed over to the one who waits
+        except BaseException as error:  # raised again in the caller
             result.set_exception(error)
 
     threading.Thread(target=body, name="diegod-runc-netns", daemon=True).start()

@@ -11,7 +11,7 @@ _PIECE_BYTES = 1 << 16
 
 
 def read(path: str | Path) -> bytes:
-    """A plain file, or one of the kernel's that is shorter than a page."""
+    """Read a regular file, or a /proc or /sys file that is shorter than a page."""
     file = os.open(path, os.O_RDONLY)
     try:
         pieces = [os.read(file, _PIECE_BYTES)]
@@ -22,8 +22,8 @@ def read(path: str | Path) -> bytes:
         os.close(file)
 
 
-def tell_kernel(path: str, value: object) -> None:
-    """Write to a file of /proc or /sys."""
+def write_kernel_file(path: str, value: object) -> None:
+    """Write a value to a file in /proc or /sys."""
     file = os.open(path, os.O_WRONLY)
     try:
         os.write(file, str(value).encode())
@@ -32,7 +32,7 @@ def tell_kernel(path: str, value: object) -> None:
 
 
 def overwrite_json(path: str | Path, data: bytes) -> None:
-    """One write over all of it, filled up with blanks: ext4 flushes a file that was truncated."""
+    """Overwrite a JSON file in one write, padded with spaces, as ext4 flushes a truncated file."""
     file = os.open(path, os.O_WRONLY | os.O_CREAT, 0o600)
     try:
         write_all(file, data.ljust(os.lseek(file, 0, os.SEEK_END)))
@@ -41,7 +41,7 @@ def overwrite_json(path: str | Path, data: bytes) -> None:
 
 
 def write_all(file: int, data: bytes) -> None:
-    """From the beginning of the file."""
+    """Write all of `data`, starting at offset 0."""
     written = 0
     while written < len(data):
         written += os.pwrite(file, data[written:], written)

@@ -25,36 +25,39 @@ from diegod_runc.procfs import Process, readable
 from diegod_runc.signalling import signal_number
 
 _FILE = "input"
-#: What it says: nobody has come yet; it is being given; it had all that it wanted; only a part.
 _CONMON_READS_S = 0.1
-_WAITS, _OPEN, _HAD, _CUT = "waits", "open", "had", "cut"
-_PIECE_BYTES = 16 * 1024  # conmon takes no larger ones
+#: The states in the marker file: no client yet; input in progress; input complete or no longer
+#: needed; input truncated.
+_WAITING, _OPEN, _COMPLETE, _TRUNCATED = "waits", "open", "had", "cut"
+_PIECE_BYTES = 16 * 1024  # the largest message that conmon accepts
 
 
-def options_of(options: ContainerOptions) -> Sequence[str]:
-    """Of conmon."""
+def conmon_options(options: ContainerOptions) -> Sequence[str]:
+    """Return conmon's options for the container's stdin and terminal."""
     chosen = {"--stdin": options.standard_input, "--terminal": options.terminal}
     return [name for name, is_wanted in chosen.items() if is_wanted]
 
 
-def begin_to_wait(bundle: Path) -> None:
-    (bundle / _FILE).write_text(_WAITS)
+def mark_waiting(bundle: Path) -> None:
+    (bundle / _FILE).write_text(_WAITING)
 
 
 def is_waiting(bundle: Path) -> bool:
-    return _state(bundle) == _WAITS
+    return _state(bundle) == _WAITING
 
 
-def is_cut(bundle: Path) -> bool:
-    """Whether its program was given a part, and ended by the next agent."""
-    return _state(bundle) == _CUT
+def is_truncated(bundle: Path) -> bool:
+    """Return whether the input was truncated, so that the next agent killed the process."""
+    return _state(bundle) == _TRUNCATED
 
 
-def end_cut(bundle: Path, process: Process | None) -> None:
-    """An agent was giving it input when it died. However the program ended since, nobody knows what
-    it would have done with all of it."""
+def kill_if_truncated(bundle: Path, process: Process | None) -> None:
+    """Mark the input as truncated and kill the process, if an agent died while forwarding input.
+
+    Even if the process has exited since, its result may differ from that for the complete input.
+    """
     if _state(bundle) == _OPEN:
-        (bundle / _FILE).write_text(_CUT)
+        (bundle / _FILE).write_text(_TRUNCATED)
         if process is not None:
             process.signal(signals.SIGKILL)
 
@@ -67,53 +70,53 @@ def _state(bundle: Path) -> str:
 
 
 class Attached:
-    """Implements `diegod.contracts.exec.ExecProcess`, for the container's own program."""
+    """Implements `diegod.contracts.exec.ExecProcess` for the container's main process."""
 
     def __init__(
-        self, conmon: Conmon, bundle: Path, process: Process, guest: socket.socket
+        self, conmon: Conmon, bundle: Path, process: Process, connection: socket.socket
     ) -> None:
         self._conmon = conmon
         self._bundle = bundle
         self._process = process
-        self._guest = guest
+        self._connection = connection
         self._stdin = -1
         self._is_terminal = False
-        self._over: asyncio.Task[int] | None = None
+        self._exit_task: asyncio.Task[int] | None = None
         self._first_size: asyncio.Task[None] | None = None
 
-    def begin(self, streams: StandardStreams) -> None:
+    def start(self, streams: StandardStreams) -> None:
         (self._bundle / _FILE).write_text(_OPEN)
         self._stdin, self._is_terminal = os.dup(streams.stdin), streams.is_terminal
         os.set_blocking(self._stdin, False)
         if self._is_terminal:
             tty.setraw(self._stdin)
-            self._first_size = asyncio.create_task(self._tell_size())
-        self._over = asyncio.create_task(self._until_over())
+            self._first_size = asyncio.create_task(self._send_size())
+        self._exit_task = asyncio.create_task(self._wait_and_clean_up())
 
     async def wait(self) -> int:
-        assert self._over is not None
-        return await asyncio.shield(self._over)
+        assert self._exit_task is not None
+        return await asyncio.shield(self._exit_task)
 
     async def signal(self, signal: str) -> None:
         self._process.signal(signal_number(signal))
 
     async def resized(self) -> None:
-        if self._over is not None and not self._over.done():
-            await self._tell_size()
+        if self._exit_task is not None and not self._exit_task.done():
+            await self._send_size()
 
     async def kill(self) -> None:
-        assert self._over is not None
+        assert self._exit_task is not None
         if _state(self._bundle) == _OPEN:
             self._process.signal(signals.SIGKILL)
         else:
-            self._over.cancel()
-        await asyncio.wait([self._over])
+            self._exit_task.cancel()
+        await asyncio.wait([self._exit_task])
 
-    async def _tell_size(self) -> None:
-        """Twice: of two messages that conmon finds at once it heeds the first one only."""
+    async def _send_size(self) -> None:
+        """Send the size twice: if conmon reads two messages at once, it handles only the first."""
         self._resize()
         await asyncio.sleep(_CONMON_READS_S)
-        if self._over is not None and not self._over.done():
+        if self._exit_task is not None and not self._exit_task.done():
             self._resize()
 
     def _resize(self) -> None:
@@ -122,54 +125,54 @@ class Attached:
         if rows and columns:
             self._conmon.resize(Files(self._bundle), columns, rows)
 
-    async def _until_over(self) -> int:
-        giving = asyncio.create_task(self._give())
+    async def _wait_and_clean_up(self) -> int:
+        forwarding = asyncio.create_task(self._forward_input())
         try:
-            await self._process.gone()
-            self._has_enough()
+            await self._process.wait_for_exit()
+            self._mark_complete()
             return 0
         finally:
-            giving.cancel()
-            await asyncio.wait([giving])
-            self._guest.close()
+            forwarding.cancel()
+            await asyncio.wait([forwarding])
+            self._connection.close()
             os.close(self._stdin)
 
-    async def _give(self) -> None:
-        """All of it, however slowly the program takes it."""
+    async def _forward_input(self) -> None:
+        """Forward all input, however slowly the process reads it."""
         loop = asyncio.get_running_loop()
-        with suppress(OSError):  # the program has ended, or closed its input
+        with suppress(OSError):  # the process has exited, or closed its stdin
             while data := await _read(self._stdin):
-                await loop.sock_sendall(self._guest, data)
-                # `kill` comes first where both are due: the streams of those who have gone are
-                # closed, which is not the end.
+                await loop.sock_sendall(self._connection, data)
+                # Let a pending `kill` run first. The streams of a disconnected client are closed,
+                # which must not be mistaken for the end of the input.
                 await asyncio.sleep(0)
         with suppress(OSError):
-            self._guest.shutdown(socket.SHUT_WR)
-        self._has_enough()
+            self._connection.shutdown(socket.SHUT_WR)
+        self._mark_complete()
 
-    def _has_enough(self) -> None:
-        """It has had all, or wanted no more."""
+    def _mark_complete(self) -> None:
+        """Record that the process has received all input, or needs no more."""
         if _state(self._bundle) == _OPEN:
-            (self._bundle / _FILE).write_text(_HAD)
+            (self._bundle / _FILE).write_text(_COMPLETE)
 
 
 async def attach(
     conmon: Conmon, bundle: Path, process: Process, address: Path, streams: StandardStreams
 ) -> Attached:
-    """`address`: conmon's socket."""
+    """Forward `streams.stdin` to the process through conmon's socket at `address`."""
     if not is_waiting(bundle):
         raise BackendError("the container does not accept input, or a client has already attached")
-    guest = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    guest.setblocking(False)
+    connection = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    connection.setblocking(False)
     try:
-        await asyncio.get_running_loop().sock_connect(guest, str(address))
-        guest.shutdown(socket.SHUT_RD)  # its output is in the log
+        await asyncio.get_running_loop().sock_connect(connection, str(address))
+        connection.shutdown(socket.SHUT_RD)  # the container's output goes to its log
     except OSError as error:
-        guest.close()
+        connection.close()
         why = error.strerror or error
         raise BackendError(f"cannot connect to the container's stdin: {why}") from None
-    attached = Attached(conmon, bundle, process, guest)
-    attached.begin(streams)
+    attached = Attached(conmon, bundle, process, connection)
+    attached.start(streams)
     return attached
 
 
@@ -179,5 +182,5 @@ async def _read(descriptor: int) -> bytes:
             return os.read(descriptor, _PIECE_BYTES)
         except BlockingIOError:
             await readable(descriptor)
-        except OSError:  # a terminal that nobody has any more
+        except OSError:  # the other side of the terminal is closed
             return b""

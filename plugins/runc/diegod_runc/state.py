@@ -26,7 +26,7 @@ from diegod_runc.network import Network
 from diegod_runc.record import Record, Records, bundle_of
 from diegod_runc.settings import RuncSettings
 
-_TOOLS_AT_ONCE = 2 * (os.cpu_count() or 2)  # more would only compete for the processors
+_TOOLS_AT_ONCE = 2 * (os.cpu_count() or 2)  # more would only compete for the CPUs
 POLL_S = 0.02
 
 
@@ -39,14 +39,14 @@ class RuncState:
         self._records = Records(state_dir)
         self._network = Network(self._names, self._settings, state_dir)
         self._tools_at_once = asyncio.Semaphore(_TOOLS_AT_ONCE)
-        #: By handle. Of two concurrent `crun delete` commands, one can fail.
+        #: One lock per handle: of two concurrent `crun delete` commands, one can fail.
         self._deleting: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
-        self._opened: opening.Ready | None = None
-        self._asks_here = False  # containers ask this host for names
-        self._host_resolv_conf = ""  # as last read
+        self._opened: opening.HostSetup | None = None
+        self._uses_cell_dns = False  # whether containers use this host as their DNS server
+        self._host_resolv_conf = ""  # the most recently read content
 
     @property
-    def _ready(self) -> opening.Ready:
+    def _ready(self) -> opening.HostSetup:
         if self._opened is None:
             raise BackendError("the runc backend has not been opened")
         return self._opened
@@ -66,7 +66,7 @@ class RuncState:
         return await self._status(record, directory)
 
     async def _status(self, record: Record, directory: Path) -> ContainerStatus:
-        """What is there now. May wait for conmon to write out a program's last words."""
+        """Return the current status. This may wait for conmon to write the final output."""
         ready, handle = self._ready, record.handle
         known = ContainerStatus(handle, ContainerState.PREPARED, address=record.address)
         process = record.process(ready.boot_id)
@@ -77,13 +77,13 @@ class RuncState:
                 return known
             return ContainerStatus(handle, ContainerState.RUNNING, process.pid, record.address)
         files, conmon = Files(bundle_of(directory)), record.conmon(ready.boot_id)
-        status = await ready.conmon.late_exit(handle, files, conmon)
-        if status is None or standard_input.is_cut(files.bundle):
+        status = await ready.conmon.wait_for_exit_status(handle, files, conmon)
+        if status is None or standard_input.is_truncated(files.bundle):
             return replace(known, state=ContainerState.LOST)
         return replace(known, state=ContainerState.EXITED, exit=self._exit(handle, status))
 
     def _exit(self, handle: str, status: int) -> Exit:
-        """A program that ended well was not killed, whatever happened to its children."""
+        """Return the exit. Status 0 is never an OOM kill, even if a child process was killed."""
         cgroup = self._names.container_cgroup(handle)
         return Exit(status, status != 0 and self._ready.cgroups.oom_kills(cgroup) > 0)
 

@@ -11,21 +11,23 @@ from contextlib import suppress
 from diegod_runc import netlink
 
 EVERY = "*"
-#: An address for documentation: nobody has it, so it is reached as everything outside is.
+#: Addresses reserved for documentation. No host has them, so they are routed like the internet.
 _OUTSIDE, _OUTSIDE_6 = "203.0.113.1", "2001:db8::1"
 _DEFAULT_MTU = 1500
 
 
 def find(own_address: str, wanted: Sequence[str] = (), *, ipv6: bool = False) -> list[str]:
-    """Those that are `wanted`, or else the way outside, and the one where other machines of the
-    cluster reach this one. Empty: all of them."""
+    """Return the allowed interfaces. An empty list allows all.
+
+    These are `wanted`, or else the interface to the internet and the one that has `own_address`.
+    """
     if wanted:
         return [] if EVERY in wanted else sorted(set(wanted))
     with netlink.Netlink() as kernel:
-        outside = kernel.way_to(_OUTSIDE)
+        outside = kernel.outgoing_link(_OUTSIDE)
         cluster = kernel.link_with(_ipv4(own_address))
-        has_default_route = outside or (ipv6 and kernel.way_to(_OUTSIDE_6))
-    found = {outside, cluster, *(of_ipv6(own_address) if ipv6 else ())}
+        has_default_route = outside or (ipv6 and kernel.outgoing_link(_OUTSIDE_6))
+    found = {outside, cluster, *(ipv6_links(own_address) if ipv6 else ())}
     return sorted(found - {""}) if has_default_route else []
 
 
@@ -40,18 +42,18 @@ def others(allowed: Sequence[str]) -> list[str]:
     return sorted(names.difference(allowed)) if allowed else []
 
 
-def of_ipv6(own_address: str) -> set[str]:
+def ipv6_links(own_address: str) -> set[str]:
     """Return the interfaces of the IPv6 default route and of the host's IPv6 address."""
     with netlink.Netlink() as kernel:
-        return {kernel.way_to(_OUTSIDE_6), kernel.link_with(_ipv6(own_address))} - {""}
+        return {kernel.outgoing_link(_OUTSIDE_6), kernel.link_with(_ipv6(own_address))} - {""}
 
 
 def needs_ipv6(own_address: str) -> bool:
-    """Whether only IPv6 connects the host to the cluster, or to the internet."""
+    """Return whether only IPv6 connects the host to the cluster, or to the internet."""
     if not _ipv4(own_address) and _ipv6(own_address):
         return True
     with netlink.Netlink() as kernel:
-        return not kernel.way_to(_OUTSIDE) and bool(kernel.way_to(_OUTSIDE_6))
+        return not kernel.outgoing_link(_OUTSIDE) and bool(kernel.outgoing_link(_OUTSIDE_6))
 
 
 def for_mtu(own_address: str, wanted: Sequence[str] = (), *, ipv6: bool = False) -> list[str]:
@@ -61,8 +63,8 @@ def for_mtu(own_address: str, wanted: Sequence[str] = (), *, ipv6: bool = False)
     without any of them uses all interfaces that have an address, except bridges.
     """
     with netlink.Netlink() as kernel:
-        found = {*wanted, kernel.way_to(_OUTSIDE), kernel.link_with(_ipv4(own_address))}
-        found.update(of_ipv6(own_address) if ipv6 else ())
+        found = {*wanted, kernel.outgoing_link(_OUTSIDE), kernel.link_with(_ipv4(own_address))}
+        found.update(ipv6_links(own_address) if ipv6 else ())
         links = [link for link in kernel.links() if link.is_up and link.name != "lo"]
         addressed = {each.link_index for each in kernel.addresses()}
     known = [link.name for link in links if link.name in found]
@@ -84,7 +86,7 @@ def _ipv6(host: str) -> str:
 
 
 def _ipv4(host: str) -> str:
-    """Of a name or an address; loopback tells nothing of interfaces. Empty: not known."""
+    """Resolve a name or address to IPv4. Return "" on failure, and for 127.x or 0.x."""
     with suppress(OSError, UnicodeError):
         found = socket.getaddrinfo(host, None, socket.AF_INET, socket.SOCK_STREAM)
         address = str(found[0][4][0])

@@ -10,20 +10,20 @@ from diegod_runc import host, processes
 from diegod_runc.cgroups import Cgroups, read_file
 
 
-def of_container(cgroups: Cgroups, path: str) -> Usage | None:
-    """None: there is no such group any more."""
+def read_usage(cgroups: Cgroups, path: str) -> Usage | None:
+    """Return the usage of a container's cgroup, or None if it no longer exists."""
     groups = [root / path.lstrip("/") for root in cgroups.roots]
     try:
-        return _of_version_2(groups[0]) if cgroups.version == 2 else _of_version_1(groups)
+        return _read_v2(groups[0]) if cgroups.version == 2 else _read_v1(groups)
     except FileNotFoundError:
         return None
 
 
-def _of_version_2(group: Path) -> Usage:
+def _read_v2(group: Path) -> Usage:
     memory = _table(group / "memory.stat")
     used = int(read_file(group / "memory.current"))
     read = written = None
-    with suppress(FileNotFoundError):  # the controller of disks is not given to everybody
+    with suppress(FileNotFoundError):  # the io controller is not always enabled
         devices = [dict(_pairs(line)) for line in read_file(group / "io.stat").splitlines()]
         read = sum(int(device.get("rbytes", 0)) for device in devices)
         written = sum(int(device.get("wbytes", 0)) for device in devices)
@@ -36,8 +36,8 @@ def _of_version_2(group: Path) -> Usage:
     )
 
 
-def _of_version_1(groups: list[Path]) -> Usage:
-    """Each controller has a folder, some for several."""
+def _read_v1(groups: list[Path]) -> Usage:
+    """Read the usage from `groups`, which has the container's cgroup in each v1 hierarchy."""
 
     def text(name: str) -> str:
         for group in groups:
@@ -62,14 +62,24 @@ def _of_version_1(groups: list[Path]) -> Usage:
 
 
 async def written_mb(bundle: Path) -> int:
-    """By `du`, which counts a file with two names once, and goes into no mount."""
-    folders = [str(folder) for name in ("upper", "volumes") if (folder := bundle / name).is_dir()]
+    """Return the size of the written files. `du` counts hard links once, and skips mounts."""
+    directories = [
+        str(directory) for name in ("upper", "volumes") if (directory := bundle / name).is_dir()
+    ]
     du = host.find("du")
-    if du is None or not folders:
+    if du is None or not directories:
         return 0
-    words = [du, "--summarize", "--block-size=1M", "--one-file-system", "--total", "--", *folders]
-    told = await processes.run(words)
-    total = told.output.strip().rpartition("\n")[2].split()  # before it there may be complaints
+    command = [
+        du,
+        "--summarize",
+        "--block-size=1M",
+        "--one-file-system",
+        "--total",
+        "--",
+        *directories,
+    ]
+    result = await processes.run(command)
+    total = result.output.strip().rpartition("\n")[2].split()  # warnings may precede the total
     return int(total[0]) if total and total[0].isdecimal() else 0
 
 
@@ -82,12 +92,12 @@ def _numbers(text: str) -> dict[str, int]:
 
 
 def _pairs(line: str) -> Iterator[tuple[str, str]]:
-    """`8:0 rbytes=1 wbytes=2`."""
+    """Yield the names and values in a line such as `8:0 rbytes=1 wbytes=2`."""
     for word in line.split()[1:]:
         name, _, value = word.partition("=")
         yield name, value
 
 
 def _sum(lines: list[str], operation: str) -> int:
-    """`8:0 Read 4096`, a line a disk."""
+    """Sum one operation over lines such as `8:0 Read 4096`, one per disk."""
     return sum(int(line.split()[2]) for line in lines if f" {operation} " in line)

@@ -25,55 +25,55 @@ from diegod_runc import host, processes, rootfs, syscalls
 from diegod_runc.bundle import Place
 from diegod_runc.seccomp import kernel_version
 
-#: Root of such a container, as the host counts. systemd and distributions give ids from here up to
-#: 2^31 to nobody.
+#: The host ID of root in a user namespace. systemd and distributions assign no IDs from here up to
+#: 2^31.
 FIRST_ID = 0x7000_0000
 IDS = 1 << 16
 
 _NOBODY = 65534
 _NAMESPACES_MAX = Path("/proc/sys/user/max_user_namespaces")
-_LAYERS_SINCE = (5, 19)  # kernels whose overlays take layers that are mounted with other owners
-_BY_OTHERS = 0o001  # may a folder be entered
+_LAYERS_SINCE = (5, 19)  # the first kernel whose overlayfs accepts ID-mapped layers
+_OTHERS_EXECUTE = 0o001  # the permission for other users to enter a directory
 _NO_SUCH_MOUNTS = (errno.ENOSYS, errno.EINVAL, errno.EOPNOTSUPP)
-_giving_owners = threading.Lock()
+_layers_lock = threading.Lock()
 
 
 class IdMapping(Protocol):
     @property
     def root(self) -> int:
-        """Of the container, as the host counts."""
+        """The host ID of the container's root user."""
 
-    def lay_out(self, lower: Path, bundle: Path, etc: Mapping[str, str]) -> Path:
-        """See `rootfs.lay_out`."""
+    def mount_rootfs(self, lower: Path, bundle: Path, etc: Mapping[str, str]) -> Path:
+        """Mount the container's root file system; see `rootfs.mount_rootfs`."""
 
     def bind(self, source: Path, target: Path) -> None:
-        """Mount a folder of the host, whose files keep their owners on disk. Raises OSError."""
+        """Mount a host directory without changing the owners on disk. Raises OSError."""
 
-    def own(self, copy: Path) -> None:
+    def chown_for_bind(self, copy: Path) -> None:
         """Give files that were copied from the container the owners that `bind` expects on disk."""
 
-    def of(self, user: ProcessUser) -> ProcessUser:
-        """The same user, as the host counts."""
+    def to_host(self, user: ProcessUser) -> ProcessUser:
+        """Return the user with its IDs converted to host IDs."""
 
     def place(self, place: Place) -> Place:
-        """Where runc finds the container's parts."""
+        """Return `place` with the paths and ID mapping that runc must use."""
 
 
 class HostIds:
-    """A container without a user namespace."""
+    """The identity mapping, for a container without a user namespace."""
 
     root = 0
 
-    def lay_out(self, lower: Path, bundle: Path, etc: Mapping[str, str]) -> Path:
-        return rootfs.lay_out(lower, bundle, etc)
+    def mount_rootfs(self, lower: Path, bundle: Path, etc: Mapping[str, str]) -> Path:
+        return rootfs.mount_rootfs(lower, bundle, etc)
 
     def bind(self, source: Path, target: Path) -> None:
         syscalls.bind(source, target)
 
-    def own(self, copy: Path) -> None:
+    def chown_for_bind(self, copy: Path) -> None:
         pass
 
-    def of(self, user: ProcessUser) -> ProcessUser:
+    def to_host(self, user: ProcessUser) -> ProcessUser:
         return user
 
     def place(self, place: Place) -> Place:
@@ -82,55 +82,60 @@ class HostIds:
 
 @dataclass(frozen=True)
 class OwnIds:
-    """A container with a user namespace, which is there from `enter_new` to `remove`."""
+    """The mapping of a container's user namespace, which exists from `enter_new` to `remove`."""
 
-    folder: Path  # of this container alone; its root gets there, and not into the cell's folders
-    layers: Path  # with new owners, where they are needed
+    directory: Path  # per container; its root user can enter this, but not the cell's directories
+    layers: Path  # holds the owner layers, for hosts without ID-mapped mounts
     kernel: str = os.uname().release
 
     root = FIRST_ID
 
     @property
     def namespace(self) -> Path:
-        return self.folder / "user"
+        return self.directory / "user"
 
     def enter_new(self) -> None:
-        """Make the namespace, and move the calling thread into a new network that belongs to it:
-        whoever joins the one may join the other."""
-        remove(self.folder)
-        self.folder.mkdir(parents=True)
+        """Create the user namespace, and move the calling thread into a new network namespace.
+
+        The user namespace owns the network namespace, so a process that joins the former may join
+        the latter.
+        """
+        remove(self.directory)
+        self.directory.mkdir(parents=True)
         self.namespace.touch()
-        with _inhabited() as process:
+        with _namespace_process() as process:
             syscalls.bind(process / "ns/user", self.namespace)
             with (process / "ns/net").open() as network:
                 syscalls.enter_network(network.fileno())
 
-    def lay_out(self, lower: Path, bundle: Path, etc: Mapping[str, str]) -> Path:
+    def mount_rootfs(self, lower: Path, bundle: Path, etc: Mapping[str, str]) -> Path:
         if rootfs.rootfs_of(bundle).is_mount():
             return rootfs.rootfs_of(bundle)
-        with self._shown(lower, rootfs.shown_lower_of(bundle)) as shown:
-            return rootfs.lay_out(shown, bundle, etc, FIRST_ID)
+        with self._mapped_view(lower, rootfs.mapped_lower_of(bundle)) as view:
+            return rootfs.mount_rootfs(view, bundle, etc, FIRST_ID)
 
     @contextmanager
-    def _shown(self, lower: Path, shown: Path) -> Iterator[Path]:
-        """The same files with other owners. An overlay that is mounted meanwhile keeps them."""
-        syscalls.unmount(shown)  # an agent may have died in here
-        shown.mkdir(exist_ok=True)
+    def _mapped_view(self, lower: Path, view: Path) -> Iterator[Path]:
+        """Mount `lower` with mapped owners. An overlay mounted meanwhile retains them."""
+        syscalls.unmount(view)  # a crashed agent may have left it mounted
+        view.mkdir(exist_ok=True)
         try:
-            if kernel_version(self.kernel) < _LAYERS_SINCE or not self._show(lower, shown):
-                layer = _with_owners(lower, self.layers)
-                rootfs.mount_lower(shown, layer, lower)
-            yield shown
+            if kernel_version(self.kernel) < _LAYERS_SINCE or not self._try_id_mapped_mount(
+                lower, view
+            ):
+                layer = _owner_layer(lower, self.layers)
+                rootfs.mount_lower(view, layer, lower)
+            yield view
         except OSError as error:
             raise BackendError(
                 f"cannot mount {lower} for a user namespace: {error.strerror}"
             ) from None
         finally:
-            syscalls.unmount(shown)
+            syscalls.unmount(view)
 
-    def _show(self, lower: Path, shown: Path) -> bool:
+    def _try_id_mapped_mount(self, lower: Path, view: Path) -> bool:
         try:
-            self._bind(lower, shown, read_only=True)
+            self._bind(lower, view, read_only=True)
         except OSError as error:
             if error.errno in _NO_SUCH_MOUNTS:
                 return False
@@ -152,100 +157,100 @@ class OwnIds:
         with self.namespace.open() as namespace:
             syscalls.bind_id_mapped(source, target, namespace.fileno(), read_only=read_only)
 
-    def own(self, copy: Path) -> None:
+    def chown_for_bind(self, copy: Path) -> None:
         _shift_all(copy, _on_disk)
 
-    def of(self, user: ProcessUser) -> ProcessUser:
-        if beyond := [each for each in (user.uid, user.gid, *user.groups) if each >= IDS]:
+    def to_host(self, user: ProcessUser) -> ProcessUser:
+        if too_large := [each for each in (user.uid, user.gid, *user.groups) if each >= IDS]:
             raise BackendError(
-                f"user or group ID {beyond[0]} is too large: IDs in a user namespace must be"
+                f"user or group ID {too_large[0]} is too large: IDs in a user namespace must be"
                 f" below {IDS}"
             )
         groups = tuple(FIRST_ID + each for each in user.groups)
         return replace(user, uid=FIRST_ID + user.uid, gid=FIRST_ID + user.gid, groups=groups)
 
     def place(self, place: Place) -> Place:
-        """By a way that is open to the container's root."""
-        door = self.folder / "root"
-        door.mkdir(exist_ok=True)
-        for own in (self.folder, self.folder.parent, self.folder.parent.parent):
-            own.chmod(0o711)  # whatever the agent's umask is
-        for folder in door.parents:
-            if not folder.stat().st_mode & _BY_OTHERS:
+        """Bind the root file system at a path that the container's root user can reach."""
+        entry = self.directory / "root"
+        entry.mkdir(exist_ok=True)
+        for path in (self.directory, self.directory.parent, self.directory.parent.parent):
+            path.chmod(0o711)  # regardless of the agent's umask
+        for directory in entry.parents:
+            if not directory.stat().st_mode & _OTHERS_EXECUTE:
                 raise BackendError(
                     "a container with a user namespace cannot access its files, because other"
-                    f" users cannot enter {folder}. Run: chmod o+x {folder}"
+                    f" users cannot enter {directory}. Run: chmod o+x {directory}"
                 )
-        if not door.is_mount():
-            syscalls.bind_tree(place.rootfs, door)
+        if not entry.is_mount():
+            syscalls.bind_tree(place.rootfs, entry)
         ids = {"containerID": 0, "hostID": FIRST_ID, "size": IDS}
-        return replace(place, rootfs=door, userns=self.namespace, ids=ids)
+        return replace(place, rootfs=entry, userns=self.namespace, ids=ids)
 
 
-def remove(folder: Path) -> None:
-    """What a container has there; also when there is nothing."""
-    if not folder.exists():
+def remove(directory: Path) -> None:
+    """Unmount and remove a container's user namespace directory if it exists."""
+    if not directory.exists():
         return
-    root, namespace = folder / "root", folder / "user"
+    root, namespace = directory / "root", directory / "user"
     for mounted in (root, namespace):
         syscalls.unmount(mounted)
     with suppress(FileNotFoundError):
         root.rmdir()
     namespace.unlink(missing_ok=True)
-    folder.rmdir()
+    directory.rmdir()
 
 
-def remove_all(folders: Path, layers: Path) -> None:
-    """By name, not by memory."""
-    if folders.exists():
-        for folder in folders.iterdir():
-            remove(folder)
-        folders.rmdir()
-    with suppress(OSError):  # other cells of this host may have some
-        folders.parent.rmdir()
+def remove_all(directories: Path, layers: Path) -> None:
+    """Remove all of an owner's user namespace directories and owner layers, found by path."""
+    if directories.exists():
+        for directory in directories.iterdir():
+            remove(directory)
+        directories.rmdir()
+    with suppress(OSError):  # other cells on this host may still use it
+        directories.parent.rmdir()
     shutil.rmtree(layers, ignore_errors=True)
 
 
 @contextmanager
-def _inhabited() -> Iterator[Path]:
-    """/proc/PID of a process in new namespaces, with its ids mapped."""
+def _namespace_process() -> Iterator[Path]:
+    """Yield /proc/PID of a temporary process in new user and network namespaces with mapped IDs."""
     if not _NAMESPACES_MAX.exists() or int(_NAMESPACES_MAX.read_text()) == 0:
         raise BackendError(
             "user namespaces are disabled on this host. Run: sysctl -w"
             " user.max_user_namespaces=10000"
         )
-    answer, told = os.pipe2(os.O_CLOEXEC)
+    reading, writing = os.pipe2(os.O_CLOEXEC)
     unshare = host.find("unshare") or "unshare"
     command = [unshare, "--user", "--net", "sh", "-c", "echo; exec sleep 60"]
     try:
-        child = processes.spawn(command, output=told)
+        child = processes.spawn(command, output=writing)
     finally:
-        os.close(told)
+        os.close(writing)
     try:
-        if said := os.read(answer, 4096).decode(errors="replace").strip():
-            raise BackendError(f"cannot create a user namespace: {said}")
+        if message := os.read(reading, 4096).decode(errors="replace").strip():
+            raise BackendError(f"cannot create a user namespace: {message}")
         process = Path(f"/proc/{child.pid}")
         for kind in ("uid_map", "gid_map"):
             (process / kind).write_text(f"0 {FIRST_ID} {IDS}")
         yield process
     finally:
-        os.close(answer)
+        os.close(reading)
         child.kill()
         child.wait()
 
 
-def _with_owners(lower: Path, layers: Path) -> Path:
-    """A layer that has an entry for each file of a root file system."""
-    was = lower.stat()
-    name = sha256(f"{lower}\0{was.st_ino}\0{was.st_ctime_ns}".encode()).hexdigest()[:16]
+def _owner_layer(lower: Path, layers: Path) -> Path:
+    """Return a metadata-only layer with a mapped owner for each file, creating it if necessary."""
+    status = lower.stat()
+    name = sha256(f"{lower}\0{status.st_ino}\0{status.st_ctime_ns}".encode()).hexdigest()[:16]
     layer = layers / name
-    with _giving_owners:
+    with _layers_lock:
         if not layer.exists():
-            _remove_others(layers)
+            _remove_stale_layers(layers)
             work = layers / "new"
             shutil.rmtree(work, ignore_errors=True)
-            for folder in ("upper", "work", "whole"):
-                (work / folder).mkdir(parents=True)
+            for directory in ("upper", "work", "whole"):
+                (work / directory).mkdir(parents=True)
             (work / "lower").symlink_to(lower)
             try:
                 rootfs.mount_layers(
@@ -258,8 +263,8 @@ def _with_owners(lower: Path, layers: Path) -> Path:
     return layer / "upper"
 
 
-def _remove_others(layers: Path) -> None:
-    """Those whose root file system has gone."""
+def _remove_stale_layers(layers: Path) -> None:
+    """Remove the layers whose root file system no longer exists."""
     for layer in layers.glob("*"):
         if not (layer / "lower").exists():
             shutil.rmtree(layer)
@@ -275,14 +280,14 @@ def _on_disk(owner: int) -> int:
 
 def _shift_all(root: Path, shifted: Callable[[int], int]) -> None:
     _shift(root, shifted)
-    for folder, folders, files in os.walk(root):
-        for name in (*folders, *files):
-            _shift(Path(folder, name), shifted)
+    for directory, directories, files in os.walk(root):
+        for name in (*directories, *files):
+            _shift(Path(directory, name), shifted)
 
 
 def _shift(path: Path, shifted: Callable[[int], int]) -> None:
-    """A new owner takes setuid away, which is given again."""
-    was = path.lstat()
-    os.lchown(path, shifted(was.st_uid), shifted(was.st_gid))
-    if was.st_mode & (stat.S_ISUID | stat.S_ISGID):
-        path.chmod(stat.S_IMODE(was.st_mode))
+    """Change a file's owner, and restore the setuid and setgid bits, which chown clears."""
+    status = path.lstat()
+    os.lchown(path, shifted(status.st_uid), shifted(status.st_gid))
+    if status.st_mode & (stat.S_ISUID | stat.S_ISGID):
+        path.chmod(stat.S_IMODE(status.st_mode))

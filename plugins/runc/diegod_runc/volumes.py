@@ -33,54 +33,54 @@ def attach(
     mounts: Sequence[Mount] = (),
     ids: IdMapping | None = None,
 ) -> None:
-    """Done again after a crash, it finds what is there. Outer folders come before inner ones."""
+    """Mount the volumes, outer paths first. A retry after a crash reuses existing mounts."""
     ids = ids or HostIds()
     if len(volumes) > _VOLUMES_MAX:
         raise BackendError(f"too many volumes: {len(volumes)}; the maximum is {_VOLUMES_MAX}")
     steps: dict[PurePosixPath, Callable[[], None]] = {}
-    for number, place in enumerate(_in_order({_place(volume) for volume in volumes})):
-        folder = bundle / "volumes" / str(number)
-        if not folder.exists():
-            with _explaining(place):
-                copy_directory(rootfs, str(place), folder, owner=ids.root)
-        steps[place] = partial(_attach_volume, folder, rootfs, str(place), ids.root)
+    for number, destination in enumerate(_in_order({_mount_path(volume) for volume in volumes})):
+        directory = bundle / "volumes" / str(number)
+        if not directory.exists():
+            with _mount_errors(destination):
+                copy_directory(rootfs, str(destination), directory, owner=ids.root)
+        steps[destination] = partial(_attach_volume, directory, rootfs, str(destination), ids.root)
     for mount in mounts:
-        place = _place(mount.path)
+        destination = _mount_path(mount.path)
         if mount.source is None:
-            steps[place] = partial(_attach_tmpfs, mount, rootfs, ids)
+            steps[destination] = partial(_attach_tmpfs, mount, rootfs, ids)
         else:
-            steps[place] = partial(_attach_source, mount, mount.source, rootfs, ids)
-    fill_mounts(rootfs, mounts, ids.own)  # before an outer mount hides the image's files
-    for place in _in_order(steps):
-        with _explaining(place):
-            steps[place]()
+            steps[destination] = partial(_attach_source, mount, mount.source, rootfs, ids)
+    fill_mounts(rootfs, mounts, ids.chown_for_bind)  # before an outer mount hides the image's files
+    for destination in _in_order(steps):
+        with _mount_errors(destination):
+            steps[destination]()
 
 
-def _place(path: str) -> PurePosixPath:
+def _mount_path(path: str) -> PurePosixPath:
     if "\0" in path:
         raise BackendError("the path of a volume contains a NUL character")
-    place = PurePosixPath("/", path)
-    if place == PurePosixPath("/"):
+    destination = PurePosixPath("/", path)
+    if destination == PurePosixPath("/"):
         raise BackendError("cannot use / as a volume: specify a directory below it")
-    return place
+    return destination
 
 
-def _in_order(places: Iterable[PurePosixPath]) -> list[PurePosixPath]:
-    return sorted(places, key=lambda each: (len(each.parts), each))
+def _in_order(destinations: Iterable[PurePosixPath]) -> list[PurePosixPath]:
+    return sorted(destinations, key=lambda each: (len(each.parts), each))
 
 
-def _attach_volume(folder: Path, rootfs: Path, place: str, owner: int) -> None:
-    with _closing(_folder_at(rootfs, place, owner)) as at:
-        if not os.path.samestat(folder.stat(), os.fstat(at)):
-            syscalls.bind(folder, _path_of(at))
-    with _closing(_folder_at(rootfs, place, owner)) as mounted:
+def _attach_volume(directory: Path, rootfs: Path, destination: str, owner: int) -> None:
+    with _closing(_directory_at(rootfs, destination, owner)) as at:
+        if not os.path.samestat(directory.stat(), os.fstat(at)):
+            syscalls.bind(directory, _path_of(at))
+    with _closing(_directory_at(rootfs, destination, owner)) as mounted:
         syscalls.make_private(_path_of(mounted))
 
 
 def _attach_tmpfs(mount: Mount, rootfs: Path, ids: IdMapping) -> None:
-    with _closing(_folder_at(rootfs, mount.path, ids.root)) as at:
+    with _closing(_directory_at(rootfs, mount.path, ids.root)) as at:
         if not _is_mounted(at):
-            owner = ids.of(ProcessUser(mount.uid, mount.gid))
+            owner = ids.to_host(ProcessUser(mount.uid, mount.gid))
             size = f"size={mount.size_mb}m," if mount.size_mb else ""
             options = f"{size}mode={mount.mode:o},uid={owner.uid},gid={owner.gid}"
             syscalls.mount_tmpfs(
@@ -89,10 +89,10 @@ def _attach_tmpfs(mount: Mount, rootfs: Path, ids: IdMapping) -> None:
 
 
 def _attach_source(mount: Mount, source: Path, rootfs: Path, ids: IdMapping) -> None:
-    """Both ends are descriptors, because other containers can change the paths to them."""
+    """Bind a host path. Both ends are descriptors, as other containers can change the paths."""
     with _closing(_open_source(mount, source)) as opened:
         wanted = os.fstat(opened)
-        target_at = _folder_at if stat.S_ISDIR(wanted.st_mode) else _file_at
+        target_at = _directory_at if stat.S_ISDIR(wanted.st_mode) else _file_at
         with _closing(target_at(rootfs, mount.path, ids.root)) as at:
             if not _is_bound(wanted, at):
                 ids.bind(_path_of(opened), _path_of(at))
@@ -114,34 +114,36 @@ def _open_source(mount: Mount, source: Path) -> int:
 
 
 def _is_bound(source: os.stat_result, at: int) -> bool:
-    """The same file can also be there because an outer mount has the same volume."""
+    """Return whether `source` is mounted at `at`, not just visible through an outer mount."""
     is_same = os.path.samestat(source, os.fstat(at))
     return is_same and _path_of(at).readlink() in syscalls.mount_points()
 
 
 def _is_mounted(at: int) -> bool:
-    """Whether a file system of its own begins here."""
+    """Return whether the directory is on another file system than its parent."""
     return os.stat("..", dir_fd=at).st_dev != os.fstat(at).st_dev
 
 
-def _folder_at(rootfs: Path, place: str, owner: int) -> int:
-    at = within.make_folder(rootfs, place, owner)
+def _directory_at(rootfs: Path, destination: str, owner: int) -> int:
+    at = within.make_folder(rootfs, destination, owner)
     if at is None:
         raise BackendError(
-            f"cannot mount a volume at {place}: the path exists and is not a directory"
+            f"cannot mount a volume at {destination}: the path exists and is not a directory"
         )
     return at
 
 
-def _file_at(rootfs: Path, place: str, owner: int) -> int:
-    at = within.make_file(rootfs, place, owner)
+def _file_at(rootfs: Path, destination: str, owner: int) -> int:
+    at = within.make_file(rootfs, destination, owner)
     if at is None:
-        raise BackendError(f"cannot mount a file at {place}: the path exists and is not a file")
+        raise BackendError(
+            f"cannot mount a file at {destination}: the path exists and is not a file"
+        )
     return at
 
 
 def _path_of(at: int) -> Path:
-    """This very folder, whatever links lead to it."""
+    """Return a path to exactly this open file, which symbolic links cannot redirect."""
     return Path(f"/proc/self/fd/{at}")
 
 
@@ -154,8 +156,8 @@ def _closing(descriptor: int) -> Iterator[int]:
 
 
 @contextmanager
-def _explaining(place: object) -> Iterator[None]:
+def _mount_errors(destination: object) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise BackendError(f"cannot mount {place}: {error.strerror}") from None
+        raise BackendError(f"cannot mount {destination}: {error.strerror}") from None

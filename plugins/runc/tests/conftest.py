@@ -1,6 +1,6 @@
-"""Fixtures for tests with real containers: a root file system, and a run folder with a short name.
+"""Fixtures for tests with real containers: a root file system, and a short run directory.
 
-Everything lies below folders of the test's own, and is swept when the test is over.
+Each test has its own directories, which are swept when it finishes.
 """
 
 import os
@@ -34,9 +34,9 @@ MISSING = [
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """What needs root and tools says so once, and is skipped where they are missing."""
+    """Skip the tests marked `root` if root privileges or a required program is missing."""
     why = "needs root" if os.geteuid() != 0 else f"needs {', '.join(MISSING)}" if MISSING else ""
-    here = Path(__file__).parent  # pytest hands this hook the tests of other folders, too
+    here = Path(__file__).parent  # pytest also passes the tests of other directories to this hook
     for item in items:
         if why and item.get_closest_marker("root") and item.path.is_relative_to(here):
             item.add_marker(pytest.mark.skip(reason=why))
@@ -51,7 +51,7 @@ def busybox(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def run_dir() -> Iterator[Path]:
-    """Sockets of containers lie here, and the path of a socket has at most 107 bytes."""
+    """A directory for container sockets, whose paths are limited to 107 bytes."""
     directory = Path(tempfile.mkdtemp(prefix="diegod-", dir="/run"))
     yield directory
     shutil.rmtree(directory)
@@ -59,12 +59,12 @@ def run_dir() -> Iterator[Path]:
 
 @pytest_asyncio.fixture
 async def bench(tmp_path: Path, make_backend: MakeBackend) -> AsyncIterator[Bench]:
-    """A host with containers, which is as it was before when the test is over."""
-    made = Bench(make_backend, tmp_path / "containers", "preloaded:busybox", 20)
+    """A bench for containers, which restores the host when the test finishes."""
+    new_bench = Bench(make_backend, tmp_path / "containers", "preloaded:busybox", 20)
     try:
-        yield made
+        yield new_bench
     finally:
-        await made.end()
+        await new_bench.end()
 
 
 @pytest.fixture
@@ -89,11 +89,11 @@ def runtime(request: pytest.FixtureRequest) -> str:
 
 @pytest.fixture
 def make_backend(tmp_path: Path, busybox: Path, run_dir: Path, runtime: str) -> MakeBackend:
-    """Makes backends over one state an owner; takes more settings."""
+    """A backend factory that uses one state directory per owner, and accepts extra settings."""
 
     def make(owner: Owner, **more: object) -> RuncBackend:
         settings = {"preloaded": {"busybox": str(busybox)}, "run_dir": str(run_dir), **more}
-        settings.setdefault("spare_networks", 1)  # most tests make one container
+        settings.setdefault("spare_networks", 1)  # most tests create one container
         settings.setdefault("runtime", runtime)
         return RuncBackend(owner, tmp_path / "state" / owner.cell_id, settings)
 
@@ -102,7 +102,7 @@ def make_backend(tmp_path: Path, busybox: Path, run_dir: Path, runtime: str) -> 
 
 @pytest.fixture
 def a_spec() -> Callable[..., ContainerSpec]:
-    """Makes container specs: valid by default, one argument to vary."""
+    """A factory of valid container specs. Keyword arguments override single fields."""
     return _a_spec
 
 

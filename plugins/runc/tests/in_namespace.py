@@ -1,7 +1,7 @@
-"""Runs the backend in a new network namespace that still has the host's /sys, as `nsenter --net`
-leaves it, and prints what it finds as JSON.
+"""Runs the backend in a new network namespace that still has the host's /sys, as under `nsenter
+--net`, and prints the results as JSON.
 
-Run by `test_in_namespace.py`: BUSYBOX RUN_DIR DIRECTORY.
+`test_in_namespace.py` runs it: BUSYBOX RUN_DIR DIRECTORY.
 """
 
 import asyncio

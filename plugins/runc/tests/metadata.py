@@ -1,6 +1,6 @@
-"""Who gets an answer at the address where clouds hand out credentials, as JSON.
+"""Prints, as JSON, which containers get a reply from a mock of a cloud's metadata service.
 
-Run by `test_network.py`, in a network without any way outside: BUSYBOX RUN_DIR FOLDER.
+`test_network.py` runs it in an isolated network namespace: BUSYBOX RUN_DIR DIRECTORY.
 """
 
 import asyncio
@@ -26,11 +26,11 @@ CASES = {
 }
 
 
-async def answers(busybox: str, run_dir: str, folder: Path) -> dict[str, str]:
+async def answers(busybox: str, run_dir: str, directory: Path) -> dict[str, str]:
     settings: dict[str, object] = {"preloaded": {"busybox": busybox}, "run_dir": run_dir}
     bench = Bench(
-        lambda owner: RuncBackend(owner, folder / "state", settings),
-        folder / "containers",
+        lambda owner: RuncBackend(owner, directory / "state", settings),
+        directory / "containers",
         "preloaded:busybox",
         20,
     )

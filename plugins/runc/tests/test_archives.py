@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from diegod.contracts.backend import BackendError
 
-from diegod_runc.archives import unpacked
+from diegod_runc.archives import unpack_all
 
 
 def pack(archive: Path, text: str) -> Path:
@@ -19,21 +19,21 @@ def pack(archive: Path, text: str) -> Path:
     return archive
 
 
-def test_it_is_unpacked_once_and_again_when_it_changed(tmp_path: Path) -> None:
-    archive, folder = pack(tmp_path / "app.tar.gz", "hello"), tmp_path / "unpacked"
+def test_archive_is_unpacked_again_only_after_a_change(tmp_path: Path) -> None:
+    archive, directory = pack(tmp_path / "app.tar.gz", "hello"), tmp_path / "unpacked"
     given = {"app": archive, "plain": tmp_path}
-    first = unpacked(given, folder)
+    first = unpack_all(given, directory)
     assert first["plain"] == tmp_path
     assert (first["app"] / "greeting").read_text() == "hello"
     assert (first["app"] / "greeting").stat().st_mode & 0o7777 == 0o4755
-    assert unpacked(given, folder) == first
+    assert unpack_all(given, directory) == first
     pack(archive, "hello again")
-    second = unpacked(given, folder)
+    second = unpack_all(given, directory)
     assert (second["app"] / "greeting").read_text() == "hello again"
-    assert [each.name for each in folder.iterdir()] == [second["app"].name]
+    assert [each.name for each in directory.iterdir()] == [second["app"].name]
 
 
-def test_what_is_no_archive_is_named(tmp_path: Path) -> None:
+def test_error_names_an_invalid_archive(tmp_path: Path) -> None:
     (tmp_path / "app.tar").write_text("no archive at all")
     with pytest.raises(BackendError, match=r"cannot unpack preloaded:app from .*app\.tar"):
-        unpacked({"app": tmp_path / "app.tar"}, tmp_path / "unpacked")
+        unpack_all({"app": tmp_path / "app.tar"}, tmp_path / "unpacked")

@@ -1,4 +1,4 @@
-"""Control groups, in a folder that looks like them."""
+"""Cgroup handling, tested on directories that imitate the cgroup file system."""
 
 import os
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from diegod_runc.cgroups import Cgroups
-from diegod_runc.usage import of_container
+from diegod_runc.usage import read_usage
 
 
 @pytest.fixture
@@ -21,18 +21,18 @@ def version_1(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_version_1(version_1: Path) -> None:
+def test_cgroup_v1_is_detected(version_1: Path) -> None:
     found = Cgroups.detect(version_1)
     assert (found.version, found.swap_limit) == (1, True)
-    assert [root.name for root in found.roots] == ["memory", "pids"]  # a link is no second root
+    assert [root.name for root in found.roots] == ["memory", "pids"]  # the symbolic link is skipped
 
 
-def test_version_2(tmp_path: Path) -> None:
+def test_cgroup_v2_is_detected(tmp_path: Path) -> None:
     (tmp_path / "cgroup.controllers").touch()
     assert Cgroups.detect(tmp_path) == Cgroups(2, (tmp_path,), True)
 
 
-def test_everybody_once(version_1: Path) -> None:
+def test_pids_and_children_are_listed_once_across_hierarchies(version_1: Path) -> None:
     cgroups = Cgroups.detect(version_1)
     assert cgroups.pids("/diegod/ab/h") == [11, 12]
     assert cgroups.pids("/diegod/ab/none") == []
@@ -40,7 +40,7 @@ def test_everybody_once(version_1: Path) -> None:
     assert cgroups.children("/diegod/none") == []
 
 
-def test_oom_kills(version_1: Path) -> None:
+def test_oom_kills_are_counted_on_cgroup_v1(version_1: Path) -> None:
     cgroups = Cgroups.detect(version_1)
     assert cgroups.oom_kills("/diegod/ab/h") == 0
     control = version_1 / "memory/diegod/ab/h/memory.oom_control"
@@ -48,7 +48,7 @@ def test_oom_kills(version_1: Path) -> None:
     assert cgroups.oom_kills("/diegod/ab/h") == 2
 
 
-def test_oom_kills_of_version_2(tmp_path: Path) -> None:
+def test_oom_kills_are_counted_on_cgroup_v2(tmp_path: Path) -> None:
     (tmp_path / "cgroup.controllers").touch()
     (tmp_path / "diegod/ab/h").mkdir(parents=True)
     (tmp_path / "diegod/ab/h/memory.events").write_text("low 0\noom 1\noom_kill 1\n")
@@ -58,7 +58,7 @@ def test_oom_kills_of_version_2(tmp_path: Path) -> None:
 @pytest.mark.root
 @pytest.mark.parametrize("version", [1, 2])
 def test_a_cgroup_that_is_removed_during_a_read_is_absent(version: int, tmp_path: Path) -> None:
-    """The links lead to an open file of a real cgroup that has been removed."""
+    """The symbolic links point to an open file of a real cgroup that has been removed."""
     group = Cgroups.detect().roots[-1] / f"diegod-test-{os.getpid()}"
     group.mkdir()
     try:
@@ -72,30 +72,30 @@ def test_a_cgroup_that_is_removed_during_a_read_is_absent(version: int, tmp_path
             (tmp_path / "memory.stat").read_text()
         cgroups = Cgroups(version, (tmp_path,), True)
         assert cgroups.oom_kills("/") == 0
-        assert of_container(cgroups, "/") is None
+        assert read_usage(cgroups, "/") is None
 
 
-def test_a_missing_controller_is_named(version_1: Path) -> None:
-    assert Cgroups.detect(version_1).lacking() == ["cpu"]
+def test_missing_controller_is_reported(version_1: Path) -> None:
+    assert Cgroups.detect(version_1).missing_controllers() == ["cpu"]
 
 
-def test_room_in_a_container_of_its_own(tmp_path: Path) -> None:
-    """The processes of its root leave it, or no group below could have a limit."""
+def test_controllers_are_delegated_only_inside_a_container(tmp_path: Path) -> None:
+    """The root cgroup's processes must move out first, or no child cgroup could have a limit."""
     for name, text in (
         ("cgroup.controllers", "cpu memory pids\n"),
         ("cgroup.subtree_control", "\n"),
         ("cgroup.procs", "1\n"),
     ):
         (tmp_path / name).write_text(text)
-    Cgroups.detect(tmp_path).make_room()
+    Cgroups.detect(tmp_path).delegate_controllers()
     assert not (tmp_path / "init").exists(), "the host's own root is left alone"
     (tmp_path / "cgroup.type").write_text("domain\n")
-    Cgroups.detect(tmp_path).make_room()
+    Cgroups.detect(tmp_path).delegate_controllers()
     assert (tmp_path / "init/cgroup.procs").read_text() == "1"
     assert (tmp_path / "cgroup.subtree_control").read_text() == "+cpu +memory +pids"
 
 
-def test_a_cell_that_leaves_does_not_remove_what_another_one_holds(tmp_path: Path) -> None:
+def test_shared_cgroup_is_not_removed_while_another_cell_holds_it(tmp_path: Path) -> None:
     cgroups = Cgroups(1, (tmp_path / "pids", tmp_path / "unified"), False)
     cgroups.hold("/diegod/ab")
     cgroups.remove_if_empty("/diegod")

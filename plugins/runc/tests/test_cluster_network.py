@@ -1,6 +1,6 @@
-"""The backend's part of the cluster network, on a host that is a network namespace of the test.
+"""The backend's part of the cluster network. The host is a network namespace of the test.
 
-A small table stands in for the cell's: it translates two virtual IPs and redirects DNS queries.
+A small table replaces the cell's: it translates two virtual IPs and redirects DNS queries.
 """
 
 import asyncio
@@ -41,7 +41,7 @@ MakeBackend = Callable[..., RuncBackend]
 SUBNET, GATEWAY = "10.213.4.0/24", "10.213.4.1"
 SERVICE_RANGE = "240.0.0.0/5"
 CLUSTER = ClusterNetwork(SERVICE_RANGE, ["tunnel"])
-#: Behind the interfaces `uplink`, `tunnel` and `office`.
+#: The machines behind the interfaces `uplink`, `tunnel` and `office`.
 OUTSIDE, PEER, OFFICE = "10.254.1.2", "10.254.2.2", "10.254.3.2"
 TO_OFFICE, TO_HOST, UNTRANSLATED = "240.0.8.0", "240.0.16.0", "240.0.24.0"
 ETH0_SETTINGS = "/proc/sys/net/ipv4/conf/eth0"
@@ -114,9 +114,9 @@ class Cell:
 
 @pytest_asyncio.fixture
 async def cell(bench: Bench, make_backend: MakeBackend) -> AsyncIterator[Cell]:
-    made = Cell(bench, make_backend)
-    yield made
-    await made.backend.close()
+    new_cell = Cell(bench, make_backend)
+    yield new_cell
+    await new_cell.backend.close()
 
 
 def install_cell_table() -> None:
@@ -196,7 +196,7 @@ async def test_redirected_connections_survive_the_join(cell: Cell, host: Namespa
 async def test_dockers_resolver_address_works_in_every_container(
     cell: Cell, bench: Bench, host: Namespace, run_dir: Path
 ) -> None:
-    """Also in the namespaces of the previous release, and in a user namespace."""
+    """This includes namespaces that the previous release created, and a user namespace."""
     await cell.open(subnet=SUBNET)
     containers = [await cell.start()]
     await cell.wait_for_spare(run_dir, 1)
@@ -343,7 +343,7 @@ async def test_held_addresses_are_avoided_and_the_oldest_is_reused_first(
     backend.avoid_addresses(held.__contains__)
     handles = dict([(await cell.prepare())[::-1]])
     await cell.wait_for_spare(run_dir, 1)
-    held.add("10.213.4.3")  # the spare's
+    held.add("10.213.4.3")  # the address of the spare namespace
     handles.update([(await cell.prepare())[::-1] for _ in range(3)])
     assert list(handles) == ["10.213.4.2", "10.213.4.4", "10.213.4.5", "10.213.4.6"]
     with pytest.raises(BackendError, match="other cells may still route to them"):
@@ -389,7 +389,7 @@ async def test_containers_get_the_mtu_of_the_host(
 async def test_containers_and_spares_follow_a_change_of_the_mtu(
     cell: Cell, host: Namespace, run_dir: Path
 ) -> None:
-    host.run("ip link set office mtu 1280")  # containers do not use it
+    host.run("ip link set office mtu 1280")  # containers do not use this interface
     await cell.open()
     first, _ = await cell.start()
     assert mtu_of(first) == 1500

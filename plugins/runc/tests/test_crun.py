@@ -60,8 +60,10 @@ async def test_containers_keep_their_runtime(bench: Bench, make_backend, run_dir
 
 @pytest.mark.root
 @pytest.mark.parametrize("user_namespace", [False, True])
-async def test_exec(bench: Bench, tmp_path: Path, user_namespace: bool) -> None:
-    """With a user other than root, so that the fixture notices a new owner of /dev/null."""
+async def test_exec_reports_errors_waits_while_paused_and_sizes_the_terminal(
+    bench: Bench, tmp_path: Path, user_namespace: bool
+) -> None:
+    """The user is not root, so that the fixture would notice a new owner of /dev/null."""
     options = ContainerOptions(user_namespace=user_namespace)
     agent, spec = await bench.agent(), bench.spec("sleep", "600", user="1000", options=options)
     pid = (await bench.start(agent, spec)).pid

@@ -1,4 +1,4 @@
-"""doctor notes a runc without the fixes for the container escapes of November 2025."""
+"""`doctor` warns about a runc without the fixes for the container escapes of November 2025."""
 
 import pytest
 

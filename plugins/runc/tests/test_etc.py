@@ -1,4 +1,4 @@
-"""hosts and resolv.conf of a container."""
+"""A container's /etc/hosts and /etc/resolv.conf."""
 
 import pytest
 
@@ -22,15 +22,17 @@ REAL = "nameserver 10.0.0.53\nsearch example.com\n"
         pytest.param("nameserver what?\n", "", "nameserver what?\n", id="nonsense is passed on"),
     ],
 )
-def test_resolv_conf(host: str, systemd: str, container: str) -> None:
+def test_resolv_conf_omits_the_hosts_loopback_servers(
+    host: str, systemd: str, container: str
+) -> None:
     assert resolv_conf(host, systemd) == container
 
 
-def test_name_servers() -> None:
+def test_name_servers_skips_comments_and_incomplete_lines() -> None:
     assert name_servers(f"# nameserver 1.1.1.1\n{REAL}nameserver\n") == ["10.0.0.53"]
 
 
-def test_hosts() -> None:
+def test_hosts_file_has_the_hostname_and_localhost() -> None:
     assert "10.1.0.2\tweb-0\n" in hosts("10.1.0.2", "web-0")
     assert hosts("10.1.0.2", "").startswith("127.0.0.1\tlocalhost\n")
 
@@ -43,13 +45,13 @@ def test_hosts() -> None:
         ("search b.example internal\n", "search internal b.example"),
     ],
 )
-def test_bare_names_are_those_of_services_first(before: str, search: str) -> None:
+def test_service_domain_comes_first_in_the_search_list(before: str, search: str) -> None:
     lines = with_search(before, "internal").splitlines()
     assert lines[-1] == search
     assert sum(line.startswith(("search", "domain")) for line in lines) == 1
 
 
-def test_other_name_servers_than_the_hosts() -> None:
+def test_configured_dns_servers_replace_the_hosts_servers() -> None:
     text = with_servers("search example.com\nnameserver 127.0.0.1\n", ["9.9.9.9"])
     assert text == "nameserver 9.9.9.9\nsearch example.com\n"
 

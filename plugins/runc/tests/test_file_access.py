@@ -1,4 +1,4 @@
-"""Files go into a container with the rights of its program, and not with the agent's."""
+"""Files are copied into a container with its process's permissions, not the agent's."""
 
 import io
 import os
@@ -12,12 +12,12 @@ from diegod.contracts.exec import StandardStreams
 from diegod.testing.backend_bench import WITNESS, Bench
 from diegod.v1.container_pb2 import FileTransfer
 
-from diegod_runc.file_access import mask_of
+from diegod_runc.file_access import capability_mask
 
 pytestmark = pytest.mark.root
 
 WRITTEN = (0, "")
-REFUSED = (1, "permission denied")
+DENIED = (1, "permission denied")
 
 
 def archive() -> bytes:
@@ -32,30 +32,30 @@ def archive() -> bytes:
     [
         pytest.param({}, WRITTEN, id="root"),
         pytest.param({"user_namespace": True}, WRITTEN, id="user-namespace"),
-        pytest.param({"drop_capabilities": ["DAC_OVERRIDE"]}, REFUSED, id="less-than-root"),
+        pytest.param({"drop_capabilities": ["DAC_OVERRIDE"]}, DENIED, id="less-than-root"),
     ],
 )
-async def test_it_may_write_where_the_program_may(
+async def test_file_transfer_has_the_permissions_of_the_main_process(
     bench: Bench, tmp_path: Path, options: dict[str, object], expected: tuple[int, str]
 ) -> None:
-    shared, given, said = (tmp_path / name for name in ("shared", "given", "said"))
+    shared, stdin_file, stdout_file = (tmp_path / name for name in ("shared", "given", "said"))
     shared.mkdir(mode=0o755)
     os.chown(shared, 33, 33)
-    given.write_bytes(archive())
+    stdin_file.write_bytes(archive())
     agent = await bench.agent()
     mounts = (Mount("/shared", shared),)
     spec = bench.spec(*WITNESS, options=ContainerOptions(mounts=mounts, **options))
     await bench.start(agent, spec)
     files = await agent.open_files(spec.handle)
-    with given.open("rb") as stdin, said.open("wb") as out:
+    with stdin_file.open("rb") as stdin, stdout_file.open("wb") as out:
         streams = StandardStreams(stdin.fileno(), out.fileno(), out.fileno())
         archiver = await start_archiver(files, FileTransfer(path="/shared", write=True), streams)
         status = await archiver.wait()
-    assert (status, said.read_text().strip().rpartition(": ")[2]) == expected
+    assert (status, stdout_file.read_text().strip().rpartition(": ")[2]) == expected
     if expected == WRITTEN:
         written = (shared / "new").stat()
         assert (written.st_uid, written.st_gid) == (0, 0)
 
 
-def test_capabilities_are_bits_of_linux_capability_h() -> None:
-    assert mask_of(["CAP_CHOWN", "CAP_SETFCAP"]) == 1 << 0 | 1 << 31
+def test_capability_mask_uses_the_kernels_bit_numbers() -> None:
+    assert capability_mask(["CAP_CHOWN", "CAP_SETFCAP"]) == 1 << 0 | 1 << 31

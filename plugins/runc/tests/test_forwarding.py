@@ -1,4 +1,4 @@
-"""ip_forward belongs to all owners of a host together."""
+"""All owners on a host share the `ip_forward` setting."""
 
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -8,7 +8,7 @@ import pytest
 from diegod_runc.forwarding import Forwarding
 
 
-def everybody(_: str) -> bool:
+def always_exists(_: str) -> bool:
     return True
 
 
@@ -19,8 +19,8 @@ def setting(tmp_path: Path) -> Path:
     return file
 
 
-def test_the_last_to_leave_puts_it_back(tmp_path: Path, setting: Path) -> None:
-    forwarding = Forwarding(everybody, tmp_path / "run", setting)
+def test_last_owner_to_leave_restores_the_setting(tmp_path: Path, setting: Path) -> None:
+    forwarding = Forwarding(always_exists, tmp_path / "run", setting)
     forwarding.need("a")
     forwarding.need("b")
     forwarding.need("b")
@@ -31,27 +31,25 @@ def test_the_last_to_leave_puts_it_back(tmp_path: Path, setting: Path) -> None:
     assert setting.read_text() == "0"
 
 
-def test_what_was_on_stays_on(tmp_path: Path, setting: Path) -> None:
+def test_forwarding_stays_enabled_if_it_was_enabled_before(tmp_path: Path, setting: Path) -> None:
     setting.write_text("1\n")
-    forwarding = Forwarding(everybody, tmp_path / "run", setting)
+    forwarding = Forwarding(always_exists, tmp_path / "run", setting)
     forwarding.need("a")
     forwarding.leave("a")
     assert setting.read_text() == "1\n"
 
 
-def test_leaving_twice_does_not_switch_off_what_somebody_else_switched_on(
-    tmp_path: Path, setting: Path
-) -> None:
-    forwarding = Forwarding(everybody, tmp_path / "run", setting)
+def test_leaving_twice_does_not_undo_a_later_external_change(tmp_path: Path, setting: Path) -> None:
+    forwarding = Forwarding(always_exists, tmp_path / "run", setting)
     forwarding.leave("a")
     forwarding.need("a")
     forwarding.leave("a")
-    setting.write_text("1\n")  # somebody else's wish, from now on
+    setting.write_text("1\n")  # other software enables it
     forwarding.leave("a")
     assert setting.read_text() == "1\n"
 
 
-def test_an_owner_who_died_without_a_word_does_not_count(tmp_path: Path, setting: Path) -> None:
+def test_crashed_owner_does_not_keep_forwarding_enabled(tmp_path: Path, setting: Path) -> None:
     forwarding = Forwarding(lambda owner: owner != "dead", tmp_path / "run", setting)
     for owner in ("dead", "a"):
         forwarding.need(owner)
@@ -59,10 +57,10 @@ def test_an_owner_who_died_without_a_word_does_not_count(tmp_path: Path, setting
     assert setting.read_text() == "0"
 
 
-def test_nothing_is_left_when_the_last_has_left(tmp_path: Path, setting: Path) -> None:
+def test_last_owner_to_leave_removes_the_directory(tmp_path: Path, setting: Path) -> None:
     for found in ("0", "1"):
         setting.write_text(found)
-        forwarding = Forwarding(everybody, tmp_path / "run" / "ip_forward", setting)
+        forwarding = Forwarding(always_exists, tmp_path / "run" / "ip_forward", setting)
         forwarding.need("a")
         forwarding.need("b")
         forwarding.leave("a")
@@ -71,25 +69,23 @@ def test_nothing_is_left_when_the_last_has_left(tmp_path: Path, setting: Path) -
         assert sorted(tmp_path.iterdir()) == [setting]
 
 
-def test_who_waited_for_the_lock_while_the_folder_went_makes_it_anew(
-    tmp_path: Path, setting: Path
-) -> None:
-    forwardings = [Forwarding(everybody, tmp_path / "run" / "f", setting) for _ in range(4)]
+def test_concurrent_owners_recreate_a_removed_lock_directory(tmp_path: Path, setting: Path) -> None:
+    forwardings = [Forwarding(always_exists, tmp_path / "run" / "f", setting) for _ in range(4)]
 
-    def come_and_go(number: int) -> None:
+    def join_and_leave(number: int) -> None:
         for _ in range(50):
             forwardings[number].need(str(number))
             assert setting.read_text() == "1"
             forwardings[number].leave(str(number))
 
     with ThreadPoolExecutor() as pool:
-        list(pool.map(come_and_go, range(4)))
+        list(pool.map(join_and_leave, range(4)))
     assert setting.read_text() == "0"
     assert not (tmp_path / "run").exists()
 
 
 def test_a_sweep_from_outside_removes_the_marks_of_another_namespace(tmp_path: Path) -> None:
-    """The cell was killed with its namespace, where forwarding was off. The host's stays on."""
+    """The cell died with its namespace, where forwarding was off. The host's setting stays on."""
     inner, outer, run = tmp_path / "inner", tmp_path / "outer", tmp_path / "run"
     inner.write_text("0")
     outer.write_text("1")

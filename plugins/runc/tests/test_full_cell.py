@@ -1,4 +1,4 @@
-"""As many containers as a cell takes, on runc."""
+"""Runs a cell's maximum number of containers on runc."""
 
 import pytest
 from diegod.testing.suite_concurrency import FullCellSuite

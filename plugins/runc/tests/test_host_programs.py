@@ -1,4 +1,4 @@
-"""A root file system with restic: it runs there, with nothing but what was copied."""
+"""The root file system for restic, which must work with only the copied files."""
 
 import os
 import shutil
@@ -16,14 +16,14 @@ pytestmark = [
 ]
 
 
-def test_restic_runs_in_it(tmp_path: Path) -> None:
+def test_restic_runs_in_the_built_rootfs(tmp_path: Path) -> None:
     root = restic_place(tmp_path)
     assert root is not None
     with ThreadPoolExecutor() as pool:
         list(pool.map(make_restic_rootfs, [{"restic": root}] * 3))
     assert [each.name for each in tmp_path.iterdir()] == [root.name]
     for command in (["restic", "version"], ["sh", "-c", "echo restic"]):
-        told = subprocess.run(
+        result = subprocess.run(
             ["/usr/bin/env", *command],
             capture_output=True,
             check=True,
@@ -31,10 +31,12 @@ def test_restic_runs_in_it(tmp_path: Path) -> None:
             preexec_fn=lambda: os.chroot(root),
             cwd="/",
         )
-        assert told.stdout.startswith("restic")
+        assert result.stdout.startswith("restic")
 
 
-def test_another_restic_makes_another(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_different_restic_binary_gets_a_different_rootfs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     first = restic_place(tmp_path)
     programs = tmp_path / "bin"
     programs.mkdir()
@@ -44,6 +46,6 @@ def test_another_restic_makes_another(tmp_path: Path, monkeypatch: pytest.Monkey
     assert restic_place(tmp_path) != first
 
 
-def test_somebody_elses_stays_as_it_is(tmp_path: Path) -> None:
+def test_user_configured_restic_rootfs_is_not_built(tmp_path: Path) -> None:
     make_restic_rootfs({"restic": tmp_path / "own"})
     assert not list(tmp_path.iterdir())

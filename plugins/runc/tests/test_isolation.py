@@ -1,4 +1,4 @@
-"""What a real container may not see or do."""
+"""The isolation of real containers from the host."""
 
 import os
 import re
@@ -21,57 +21,57 @@ from diegod_runc.names import Names
 
 pytestmark = pytest.mark.root
 
-PERL = "/usr/bin/perl"  # part of every Debian
+PERL = "/usr/bin/perl"  # installed on every Debian system
 
 
-async def said(bench: Bench, script: str, **changes: Any) -> str:
-    """What a shell script in a container prints, both streams."""
+async def run_script(bench: Bench, script: str, **changes: Any) -> str:
+    """Run a shell script in a container, and return its stdout and stderr."""
     spec = bench.spec("/bin/sh", "-c", f"exec 2>&1; {script}", **changes)
     await bench.run(await bench.agent(), spec)
     return output(spec).decode()
 
 
-def status_of(text: str) -> Mapping[str, str]:
-    """/proc/PID/status as a mapping."""
+def parse_status(text: str) -> Mapping[str, str]:
+    """Parse the content of /proc/PID/status."""
     pairs = (line.split(":", 1) for line in text.splitlines() if ":" in line)
     return {key: value.strip() for key, value in pairs}
 
 
-async def test_capabilities(bench: Bench) -> None:
+async def test_container_has_only_the_default_capabilities(bench: Bench) -> None:
     allowed = sum(1 << CAPABILITIES.index(name) for name in DEFAULT_CAPABILITIES)
-    status = status_of(await said(bench, "cat /proc/self/status"))
+    status = parse_status(await run_script(bench, "cat /proc/self/status"))
     masks = {key: int(status[key], 16) for key in ("CapPrm", "CapEff", "CapBnd")}
     assert masks == {"CapPrm": allowed, "CapEff": allowed, "CapBnd": allowed}
     assert (int(status["CapInh"], 16), int(status["CapAmb"], 16)) == (0, 0)
     assert (status["NoNewPrivs"], status["Seccomp"]) == ("1", "2")
 
 
-async def test_another_user_has_no_capability_at_all(bench: Bench) -> None:
-    status = status_of(await said(bench, "cat /proc/self/status", user="nobody"))
+async def test_non_root_user_has_no_capabilities(bench: Bench) -> None:
+    status = parse_status(await run_script(bench, "cat /proc/self/status", user="nobody"))
     assert int(status["CapEff"], 16) == 0
     assert status["Uid"].split() == ["65534"] * 4
 
 
-async def test_no_descriptor_of_the_host(bench: Bench) -> None:
-    """Not the agent's, not conmon's, not runc's; 3 is the folder that is being listed."""
+async def test_container_inherits_no_host_descriptors(bench: Bench) -> None:
+    """The agent, conmon and runc leak no descriptors. 3 is the directory that `ls` reads."""
     held = os.open("/etc/passwd", os.O_RDONLY)
     os.set_inheritable(held, True)
     try:
-        assert (await said(bench, "ls /proc/self/fd")).split() == ["0", "1", "2", "3"]
+        assert (await run_script(bench, "ls /proc/self/fd")).split() == ["0", "1", "2", "3"]
     finally:
         os.close(held)
 
 
-async def test_namespaces_are_its_own(bench: Bench) -> None:
+async def test_container_has_its_own_namespaces(bench: Bench) -> None:
     spec = bench.spec(*WITNESS)
     pid = (await bench.start(await bench.agent(), spec)).pid
     for kind in ("pid", "mnt", "ipc", "uts", "net", "cgroup"):
         assert os.readlink(f"/proc/{pid}/ns/{kind}") != os.readlink(f"/proc/self/ns/{kind}"), kind
 
 
-async def test_it_is_alone(bench: Bench) -> None:
-    """But for the init above it, and what it runs itself."""
-    own, *processes = (await said(bench, "echo /proc/$$; ls -d /proc/[0-9]*")).split()
+async def test_container_sees_only_its_own_processes(bench: Bench) -> None:
+    """These are its init, its shell and the shell's child."""
+    own, *processes = (await run_script(bench, "echo /proc/$$; ls -d /proc/[0-9]*")).split()
     assert {"/proc/1", own} <= {*processes}
     assert len(processes) <= 3
 
@@ -94,11 +94,11 @@ async def test_it_is_alone(bench: Bench) -> None:
         ("chroot /proc/1/root sh -c 'ls /work'; kill -9 1; ls /host", "No such file"),
     ],
 )
-async def test_escape_is_refused(bench: Bench, script: str, refusal: str) -> None:
-    assert re.search(refusal, await said(bench, script))
+async def test_escape_attempt_is_denied(bench: Bench, script: str, refusal: str) -> None:
+    assert re.search(refusal, await run_script(bench, script))
 
 
-#: What no program needs that is not part of the host, by its numbers on both kinds of machine.
+#: System calls that only host programs need, with their numbers on x86_64 and aarch64.
 SYSCALLS = {
     "keyctl": (250, 219),
     "add_key": (248, 217),
@@ -111,18 +111,20 @@ SYSCALLS = {
 }
 
 
-def with_program(program: str, busybox: Path, folder: Path) -> str:
-    """A root file system that has a program of the host's as well, and its libraries."""
-    shutil.copytree(busybox, folder, symlinks=True)
+def with_program(program: str, busybox: Path, directory: Path) -> str:
+    """Create a root file system with busybox, a host program and its libraries."""
+    shutil.copytree(busybox, directory, symlinks=True)
     needed = subprocess.run(["ldd", program], capture_output=True, text=True, check=True).stdout
     for file in (program, *re.findall(r"(/\S+) (?:=> \S+ )?\(0x", needed)):
-        (folder / file[1:]).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(file, folder / file[1:])
-    return f"dir:{folder}"
+        (directory / file[1:]).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(file, directory / file[1:])
+    return f"dir:{directory}"
 
 
-async def test_calls_of_the_kernel_are_refused(bench: Bench, busybox: Path, tmp_path: Path) -> None:
-    """By the filter, whatever their arguments: with these none of them would do anything."""
+async def test_seccomp_denies_dangerous_system_calls(
+    bench: Bench, busybox: Path, tmp_path: Path
+) -> None:
+    """The filter denies them for any arguments. With these arguments, they would have no effect."""
     number = 1 if os.uname().machine == "aarch64" else 0
     calls = {name: numbers[number] for name, numbers in SYSCALLS.items()}
     script = "; ".join(
@@ -130,11 +132,11 @@ async def test_calls_of_the_kernel_are_refused(bench: Bench, busybox: Path, tmp_
         for name, call in calls.items()
     )
     rootfs = with_program(PERL, busybox, tmp_path / "perl")
-    lines = (await said(bench, script, rootfs=rootfs)).splitlines()
+    lines = (await run_script(bench, script, rootfs=rootfs)).splitlines()
     assert lines == [f"{name} Operation not permitted" for name in SYSCALLS]
 
 
-#: Waits for runc to run inside, keeps hold of its program, ends it, and writes where that was.
+#: Waits for runc to run in the container, opens its binary, kills it, and writes to the binary.
 REPLACE = r"""
 exec 2>&1
 mkfifo /held; echo ready
@@ -146,12 +148,12 @@ echo other >>/proc/self/fd/3
 """
 
 
-async def test_runc_is_not_replaced_from_inside(
+async def test_container_cannot_overwrite_the_runc_binary(
     bench: Bench, busybox: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A program that is a link to "what runs here" is runc itself for a moment (CVE-2019-5736).
+    """An exec of /proc/self/exe runs runc itself in the container (CVE-2019-5736).
 
-    What is tried is a copy of the host's. A log that nobody reads holds it there.
+    The test uses a copy of the host's runc, and blocks it on a log FIFO that has no reader.
     """
     runc = tmp_path / "bin" / "runc"
     runc.parent.mkdir()
@@ -170,21 +172,23 @@ async def test_runc_is_not_replaced_from_inside(
     assert runc.read_bytes() == before
 
 
-async def test_its_init_is_not_replaced_from_inside(bench: Bench) -> None:
-    """That is a program of the host's, which all containers have."""
-    assert "Read-only" in await said(bench, "touch /proc/1/exe")
+async def test_container_cannot_overwrite_the_init_binary(bench: Bench) -> None:
+    """The init is a host binary that all containers share."""
+    assert "Read-only" in await run_script(bench, "touch /proc/1/exe")
 
 
 @pytest.mark.parametrize("descriptor", range(3, 13))
-async def test_no_descriptor_of_the_host_is_a_working_folder(bench: Bench, descriptor: int) -> None:
-    """Some are open while the container is made, and could lead out of it."""
+async def test_host_descriptor_cannot_be_the_working_directory(
+    bench: Bench, descriptor: int
+) -> None:
+    """Some descriptors are open while the container is created, and could allow an escape."""
     with pytest.raises(BackendError, match=f"/proc/self/fd/{descriptor}: n"):
-        await said(bench, "ls ..", working_dir=f"/proc/self/fd/{descriptor}")
+        await run_script(bench, "ls ..", working_dir=f"/proc/self/fd/{descriptor}")
 
 
-async def test_hidden_files_of_proc_are_empty(bench: Bench) -> None:
+async def test_masked_paths_are_empty(bench: Bench) -> None:
     script = "".join(f"[ -d {path} ] && ls -A {path} || cat {path};" for path in MASKED_PATHS)
-    lines = (await said(bench, script)).splitlines()
+    lines = (await run_script(bench, script)).splitlines()
     assert [line for line in lines if not line.endswith("No such file or directory")] == []
     assert len(lines) < len(MASKED_PATHS)  # this kernel has some of them
 
@@ -209,32 +213,38 @@ async def test_limits_are_in_the_cgroup(bench: Bench, run_dir: Path) -> None:
 
 
 async def test_open_files_are_limited(bench: Bench) -> None:
-    assert int(await said(bench, "ulimit -n")) <= 16384
+    assert int(await run_script(bench, "ulimit -n")) <= 16384
 
 
-async def test_it_writes_into_its_own_layer(bench: Bench, busybox: Path) -> None:
-    assert await said(bench, "echo mine > /etc/passwd; rm -r /www; cat /etc/passwd") == "mine\n"
+async def test_container_writes_do_not_change_the_lower_layer(bench: Bench, busybox: Path) -> None:
+    assert (
+        await run_script(bench, "echo mine > /etc/passwd; rm -r /www; cat /etc/passwd") == "mine\n"
+    )
     assert (busybox / "etc/passwd").read_text().startswith("root:")
     assert (busybox / "www").is_dir()
 
 
-async def test_files_of_etc(bench: Bench) -> None:
-    lines = (await said(bench, "cat /etc/hostname; cat /etc/hosts", hostname="web-7")).splitlines()
+async def test_etc_hostname_and_hosts_contain_the_hostname(bench: Bench) -> None:
+    lines = (
+        await run_script(bench, "cat /etc/hostname; cat /etc/hosts", hostname="web-7")
+    ).splitlines()
     assert lines[0] == "web-7"
     assert lines[-1].split()[1] == "web-7"
 
 
-def evil_rootfs(busybox: Path, folder: Path) -> str:
-    """An image that has links to the host where we read and write."""
-    (folder / "etc").mkdir(parents=True)
-    (folder / "bin").symlink_to(busybox / "bin")
-    (folder / "victim").write_text("untouched")
+def evil_rootfs(busybox: Path, directory: Path) -> str:
+    """Create an image with links to a host file at the paths that the backend reads and writes."""
+    (directory / "etc").mkdir(parents=True)
+    (directory / "bin").symlink_to(busybox / "bin")
+    (directory / "victim").write_text("untouched")
     for name in ("passwd", "hosts", "hostname", "resolv.conf"):
-        (folder / "etc" / name).symlink_to(folder / "victim")
-    return f"dir:{folder}"
+        (directory / "etc" / name).symlink_to(directory / "victim")
+    return f"dir:{directory}"
 
 
-async def test_links_in_an_image_lead_nowhere(bench: Bench, busybox: Path, tmp_path: Path) -> None:
+async def test_symlinks_in_an_image_cannot_reach_host_files(
+    bench: Bench, busybox: Path, tmp_path: Path
+) -> None:
     rootfs = evil_rootfs(busybox, tmp_path / "evil")
     backend = await bench.agent()
     await backend.prepare(bench.spec("/bin/sh", rootfs=rootfs))

@@ -1,4 +1,4 @@
-"""Leases: one holder a slot, across objects and crashes."""
+"""Each slot has at most one lease, also across `Leases` objects and crashes."""
 
 import tempfile
 from pathlib import Path
@@ -26,40 +26,40 @@ def test_nothing_is_leased_before_the_first_open(tmp_path: Path) -> None:
     leases = Leases(tmp_path / "leases")
     assert leases.all() == {}
     leases.clear()
-    leases.give_back(3)
+    leases.release(3)
 
 
 class LeasesAgainstADict(RuleBasedStateMachine):
-    """The folder of links behaves as a dict of slot to handle."""
+    """The directory of symbolic links behaves like a dict from slot to handle."""
 
     def __init__(self) -> None:
         super().__init__()
-        self._folder = tempfile.TemporaryDirectory()
-        self.leases = Leases(Path(self._folder.name) / "leases")
+        self._directory = tempfile.TemporaryDirectory()
+        self.leases = Leases(Path(self._directory.name) / "leases")
         self.leases.open()
-        self.twin: dict[int, str] = {}
+        self.model: dict[int, str] = {}
 
     @rule(slot=SLOTS, handle=HANDLES)
     def take(self, slot: int, handle: str) -> None:
-        assert self.leases.take(slot, handle) == (slot not in self.twin)
-        self.twin.setdefault(slot, handle)
+        assert self.leases.take(slot, handle) == (slot not in self.model)
+        self.model.setdefault(slot, handle)
 
     @rule(slot=SLOTS)
-    def give_back(self, slot: int) -> None:
-        self.leases.give_back(slot)
-        self.twin.pop(slot, None)
+    def release(self, slot: int) -> None:
+        self.leases.release(slot)
+        self.model.pop(slot, None)
 
     @invariant()
     def same(self) -> None:
-        assert self.leases.all() == self.twin
+        assert self.leases.all() == self.model
 
     @rule(handle=HANDLES)
     def slots_of(self, handle: str) -> None:
-        held = sorted(slot for slot, holder in self.twin.items() if holder == handle)
+        held = sorted(slot for slot, holder in self.model.items() if holder == handle)
         assert self.leases.slots_of(handle) == held
 
     def teardown(self) -> None:
-        self._folder.cleanup()
+        self._directory.cleanup()
 
 
 TestLeasesAgainstADict = LeasesAgainstADict.TestCase

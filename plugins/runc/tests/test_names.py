@@ -1,4 +1,4 @@
-"""Names on the host: short enough, and never another owner's."""
+"""Names of host resources are short enough, and unique to their owner."""
 
 from pathlib import Path
 
@@ -13,27 +13,27 @@ OWNERS = st.builds(Owner, st.text(max_size=20), st.text(max_size=20))
 
 
 @given(OWNERS, st.integers(0, 0xFFFF))
-def test_interface_names_fit(owner: Owner, slot: int) -> None:
+def test_interface_names_fit_in_15_characters(owner: Owner, slot: int) -> None:
     names = Names.of(owner, Path("/run/diegod"))
     assert len(names.bridge) <= 15
     assert len(names.veth(slot)) <= 15
 
 
 @given(OWNERS, OWNERS)
-def test_other_owners_have_other_names(one: Owner, other: Owner) -> None:
+def test_different_owners_have_different_short_ids(one: Owner, other: Owner) -> None:
     assert (one == other) == (short_id(one, RUN) == short_id(other, RUN))
 
 
-def test_another_run_folder_is_another_owner() -> None:
+def test_different_run_directories_give_different_short_ids() -> None:
     owner = Owner("c", "cell-1")
     assert short_id(owner, RUN) != short_id(owner, Path("/run/other"))
 
 
-def test_cluster_and_cell_do_not_run_together() -> None:
+def test_short_id_separates_the_cluster_id_from_the_cell_id() -> None:
     assert short_id(Owner("a", "bc"), RUN) != short_id(Owner("ab", "c"), RUN)
 
 
-def test_no_name_of_one_owner_begins_with_one_of_another() -> None:
+def test_interface_names_do_not_match_another_owners_prefixes() -> None:
     mine, theirs = (Names.of(Owner("c", cell), Path("/run")) for cell in ("1", "2"))
     assert not theirs.veth(2).startswith((mine.bridge, mine.veth_prefix))
     assert not theirs.bridge.startswith((mine.bridge, mine.veth_prefix))

@@ -1,4 +1,4 @@
-"""The packet filter's text: what is in the table, and which commands make one map from another."""
+"""The text of the nftables table, and the commands that update its port map."""
 
 import json
 from dataclasses import replace
@@ -12,13 +12,13 @@ RULES = Rules("diegod_ab", "dgab", IPv4Network("10.1.0.0/23"), (), host_access=F
 WEB = {61001: ("10.1.0.2", 8080)}
 
 
-def test_ports_of_a_new_table() -> None:
+def test_new_table_contains_the_mapped_ports() -> None:
     text = RULES.text({61002: ("10.1.0.3", 80), **WEB})
     assert "elements = { 61001 : 10.1.0.2 . 8080, 61002 : 10.1.0.3 . 80 }" in text
     assert "elements" not in RULES.text({})
 
 
-def test_only_our_table_is_named() -> None:
+def test_commands_affect_only_the_owners_table() -> None:
     tables = [line.split()[-1] for line in RULES.text({}).splitlines() if "table inet" in line]
     assert tables == ["diegod_ab", "diegod_ab", "{"]
     assert "flush" not in RULES.text(WEB)
@@ -28,20 +28,20 @@ def test_loopback_is_out_of_reach_for_containers() -> None:
     assert 'iifname "dgab" ip daddr 127.0.0.0/8 drop' in RULES.text({})
 
 
-def test_host_access_is_a_choice() -> None:
+def test_host_access_removes_the_rule_that_blocks_the_host() -> None:
     closed = 'iifname "dgab" goto refuse'
     assert closed in RULES.text({})
     opened = Rules("t", "dgab", RULES.subnet, (), host_access=True)
     assert closed not in opened.text({})
 
 
-def test_denied_networks() -> None:
+def test_traffic_to_denied_networks_is_dropped() -> None:
     deny = (IPv4Network("169.254.0.0/16"), IPv4Network("192.168.0.0/16"))
     text = Rules("t", "dgab", RULES.subnet, deny, host_access=True).text({})
     assert 'iifname "dgab" ip daddr { 169.254.0.0/16, 192.168.0.0/16 } drop' in text
 
 
-def test_what_only_a_rule_opens_that_names_it() -> None:
+def test_only_an_explicit_egress_rule_opens_a_restricted_network() -> None:
     named, all_of_them = ((0xA9FEA9FE, 0xA9FEA9FE), (0, 2**32 - 1))
     closed = replace(RULES, unless_named=(IPv4Network("169.254.0.0/16"),))
     limits = {
@@ -79,7 +79,7 @@ def test_the_host_does_not_become_a_router() -> None:
     assert "oifname { " not in RULES.text({})
 
 
-def test_other_networks_of_the_host_are_for_those_who_have_rules() -> None:
+def test_only_containers_with_egress_rules_may_use_other_interfaces() -> None:
     rules = Rules("t", "dgab", RULES.subnet, (), host_access=True, uplinks=("eth0",))
     assert (
         'iifname "dgab" ct state new ct status & dnat == 0 ip saddr != @limited'
@@ -87,7 +87,7 @@ def test_other_networks_of_the_host_are_for_those_who_have_rules() -> None:
     ) in rules.text({})
 
 
-def test_a_table_as_nft_lists_it() -> None:
+def test_nft_listing_is_parsed_into_rule_count_and_ports() -> None:
     concat = {"concat": ["10.1.0.2", 8080]}
     entries = [
         {"metainfo": {}},
@@ -101,7 +101,7 @@ def test_a_table_as_nft_lists_it() -> None:
     assert listed(json.dumps({"nftables": entries[:2]})) == (0, {})
 
 
-def test_services_are_for_containers_alone() -> None:
+def test_service_ports_are_open_only_to_containers() -> None:
     assert "redirect" not in RULES.text({})
     text = replace(
         RULES, services=ServicePorts("240.0.0.0/5", 9999, 9998), gateway="10.1.0.1"

@@ -1,4 +1,4 @@
-"""What we pack is what pyroute2 reads, and what we read of the kernel is what pyroute2 finds."""
+"""Compares the encoding and decoding of netlink messages with pyroute2's."""
 
 import socket
 import struct
@@ -13,7 +13,7 @@ from pyroute2.netlink.rtnl.rtmsg import rtmsg
 from diegod_runc import netlink
 
 MAC = "02:00:0a:ff:00:07"
-names = st.text("abcdef012", min_size=1, max_size=15)  # of each length: padding
+names = st.text("abcdef012", min_size=1, max_size=15)  # all lengths, to test the padding
 
 
 def read(kind, request):
@@ -24,7 +24,7 @@ def read(kind, request):
 
 
 @given(names, names)
-def test_a_cable(outer, inner):
+def test_veth_request_decodes_with_pyroute2(outer, inner):
     link = read(ifinfmsg, netlink.veth(outer, 7, 11, inner, MAC, 1420))
     assert [link.get(key) for key in ("ifname", "master", "mtu", "flags")] == [outer, 7, 1420, 1]
     assert link.get_nested("IFLA_LINKINFO", "IFLA_INFO_KIND") == "veth"
@@ -33,7 +33,7 @@ def test_a_cable(outer, inner):
     assert peer.get_attr("IFLA_NET_NS_FD") == 11
 
 
-def test_a_bridge_and_its_ports():
+def test_bridge_and_hairpin_requests_decode_with_pyroute2():
     link = read(ifinfmsg, netlink.bridge("dg1", MAC))
     assert [link.get(key) for key in ("ifname", "address", "flags")] == ["dg1", MAC, 1]
     assert link.get_nested("IFLA_LINKINFO", "IFLA_INFO_KIND") == "bridge"
@@ -42,15 +42,15 @@ def test_a_bridge_and_its_ports():
     assert port["change"] == 0
 
 
-def test_an_address_and_a_route():
+def test_address_and_default_route_requests_decode_with_pyroute2():
     own = read(ifaddrmsg, netlink.address(3, "10.9.0.2", 23))
     assert [own.get(key) for key in ("index", "local", "prefixlen")] == [3, "10.9.0.2", 23]
-    way = read(rtmsg, netlink.default_route("10.9.0.1"))
-    assert [way[key] for key in ("dst_len", "table", "proto", "type")] == [0, 254, 4, 1]
-    assert way.get_attr("RTA_GATEWAY") == "10.9.0.1"
+    default = read(rtmsg, netlink.default_route("10.9.0.1"))
+    assert [default[key] for key in ("dst_len", "table", "proto", "type")] == [0, 254, 4, 1]
+    assert default.get_attr("RTA_GATEWAY") == "10.9.0.1"
 
 
-def test_routes_are_those_that_lead_somewhere_without_the_default(monkeypatch):
+def test_routes_lists_only_unicast_routes_other_than_the_default(monkeypatch):
     def route(target, prefix_length, kind):
         message = rtmsg()
         message.update(family=socket.AF_INET, dst_len=prefix_length, type=kind)
@@ -58,25 +58,25 @@ def test_routes_are_those_that_lead_somewhere_without_the_default(monkeypatch):
         message.encode()
         return bytes(message.data[16:])
 
-    told = [route("10.0.0.0", 0, 1), route("10.9.0.0", 23, 1), route("10.9.0.1", 32, 2)]
-    monkeypatch.setattr(netlink.Netlink, "_dump", lambda *_: told)
+    replies = [route("10.0.0.0", 0, 1), route("10.9.0.0", 23, 1), route("10.9.0.1", 32, 2)]
+    monkeypatch.setattr(netlink.Netlink, "_dump", lambda *_: replies)
     with netlink.Netlink() as kernel:
         assert kernel.routes() == [IPv4Network("10.9.0.0/23")]
 
 
-def test_the_kernel_knows_loopback():
+def test_address_and_route_lookups_find_the_loopback_interface():
     with netlink.Netlink() as kernel:
-        assert (kernel.link_with("127.0.0.1"), kernel.way_to("127.0.0.9")) == ("lo", "lo")
+        assert (kernel.link_with("127.0.0.1"), kernel.outgoing_link("127.0.0.9")) == ("lo", "lo")
         assert kernel.link_with("127.0.0.9") == ""
 
 
 @given(st.binary(max_size=64))
-def test_any_bytes_are_read_to_an_end(data):
+def test_parser_terminates_on_arbitrary_bytes(data):
     found = list(netlink.parts(data, struct.Struct("=HH")))
     assert sum(4 + len(body) for _, body in found) <= len(data)
 
 
-def test_a_route_in_the_local_table_an_mtu_and_a_removed_address():
+def test_local_route_mtu_and_delete_requests_decode_with_pyroute2():
     route = read(rtmsg, netlink.local_table_route("127.0.0.11", "10.9.0.1", "10.9.0.2"))
     assert [route[key] for key in ("dst_len", "table", "type")] == [32, 255, 1]
     assert [route.get_attr(f"RTA_{key}") for key in ("DST", "GATEWAY", "PREFSRC")] == [

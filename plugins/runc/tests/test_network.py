@@ -1,4 +1,4 @@
-"""Ports and ways of real containers."""
+"""Port mapping and network access of real containers."""
 
 import asyncio
 import contextlib
@@ -35,9 +35,9 @@ MakeBackend = Callable[..., RuncBackend]
 HTTPD = ("httpd", "-f", "-p", "8080", "-h", "/www")
 
 
-async def get(address: str, port: int, patience_s: float = 5) -> str:
-    """GET / and the whole answer; goes on trying until somebody listens."""
-    async with asyncio.timeout(patience_s):
+async def get(address: str, port: int, timeout_s: float = 5) -> str:
+    """Return the full response to GET /, retrying until the server listens."""
+    async with asyncio.timeout(timeout_s):
         while True:
             try:
                 reader, writer = await asyncio.open_connection(address, port)
@@ -47,7 +47,7 @@ async def get(address: str, port: int, patience_s: float = 5) -> str:
             writer.write(b"GET / HTTP/1.0\r\n\r\n")
             answer = (await reader.read()).decode()
             writer.close()
-            if answer:  # else it came to us, and the program does not listen yet
+            if answer:  # otherwise the relay accepted, but the container is not listening yet
                 return answer
 
 
@@ -69,7 +69,7 @@ def bridge_address(names: Names) -> str:
 
 @contextlib.asynccontextmanager
 async def listening(address: str) -> AsyncIterator[int]:
-    """Somebody of the host who says hello."""
+    """Run a server on the host that sends a greeting, and yield its port."""
 
     async def hello(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"hello from the host\n")
@@ -80,15 +80,17 @@ async def listening(address: str) -> AsyncIterator[int]:
         yield server.sockets[0].getsockname()[1]
 
 
-async def opened(bench: Bench, make_backend: MakeBackend, **settings: Any) -> RuncBackend:
-    """An agent with other settings, on a bench that knows whom to sweep when the test is over."""
+async def open_backend(bench: Bench, make_backend: MakeBackend, **settings: Any) -> RuncBackend:
+    """Open a backend with other settings. The bench sweeps its owner after the test."""
     await (await bench.agent()).sweep()
     agent = make_backend(OWNER, **settings)
     await agent.open()
     return agent
 
 
-async def test_mapped_port_from_everywhere_on_the_host(bench: Bench, run_dir: Path) -> None:
+async def test_mapped_port_is_reachable_on_loopback_and_the_bridge(
+    bench: Bench, run_dir: Path
+) -> None:
     spec = a_web(bench)
     started = await bench.start(await bench.agent(), spec)
     host_port = spec.ports[0].host_port
@@ -102,7 +104,7 @@ async def test_mapped_port_from_everywhere_on_the_host(bench: Bench, run_dir: Pa
 async def test_one_container_reaches_another_by_its_mapped_port(
     bench: Bench, run_dir: Path
 ) -> None:
-    """And itself, which takes a way back through the bridge."""
+    """A container also reaches its own mapped port, which needs hairpin mode on the bridge."""
     agent, spec = await bench.agent(), a_web(bench)
     await bench.start(agent, spec)
     bridge, port = bridge_address(Names.of(OWNER, run_dir)), spec.ports[0].host_port
@@ -127,7 +129,9 @@ async def test_a_port_is_free_again_after_destroy(bench: Bench) -> None:
     assert f"pid {started.pid}" in await get("127.0.0.1", first.ports[0].host_port)
 
 
-async def test_ports_live_through_agents_and_flushed_tables(bench: Bench, run_dir: Path) -> None:
+async def test_mapped_ports_survive_an_agent_restart_and_a_deleted_table(
+    bench: Bench, run_dir: Path
+) -> None:
     first, second = a_web(bench), a_web(bench)
     await bench.start(await bench.agent(), first)
     heir = await bench.agent()
@@ -140,10 +144,10 @@ async def test_ports_live_through_agents_and_flushed_tables(bench: Bench, run_di
 
 
 @pytest.mark.parametrize("host_access", [False, True])
-async def test_what_listens_on_the_host(
+async def test_container_reaches_host_services_only_with_host_access(
     make_backend: MakeBackend, bench: Bench, run_dir: Path, host_access: bool
 ) -> None:
-    agent = await opened(bench, make_backend, host_access=host_access)
+    agent = await open_backend(bench, make_backend, host_access=host_access)
     bridge = bridge_address(Names.of(OWNER, run_dir))
     async with listening(bridge) as port:
         asking = bench.spec("nc", "-w", "1", bridge, str(port))
@@ -154,12 +158,12 @@ async def test_what_listens_on_the_host(
 async def test_loopback_of_the_host_is_out_of_reach(
     make_backend: MakeBackend, bench: Bench, run_dir: Path
 ) -> None:
-    """The bridge has route_localnet, so only our rule stands between (CVE-2020-8558).
+    """The bridge has route_localnet, so only the backend's rule blocks this (CVE-2020-8558).
 
-    The attacker is given the rights that a container does not have; without the rule it gets
-    through, or the test would prove nothing.
+    The client gets privileges that a container lacks. It must succeed once the rule is removed, or
+    the test would prove nothing.
     """
-    agent = await opened(bench, make_backend, host_access=True)
+    agent = await open_backend(bench, make_backend, host_access=True)
     spec = bench.spec(*WITNESS)
     pid = (await bench.start(agent, spec)).pid
     names = Names.of(OWNER, run_dir)
@@ -171,15 +175,15 @@ async def test_loopback_of_the_host_is_out_of_reach(
             f" busybox nc -w 1 127.0.0.1 {port}"
         )
         attack = ("nsenter", f"--net=/proc/{pid}/ns/net", "sh", "-c", script)
-        said = await asyncio.to_thread(subprocess.run, attack, capture_output=True, check=False)
-        assert said.stdout == b""
+        result = await asyncio.to_thread(subprocess.run, attack, capture_output=True, check=False)
+        assert result.stdout == b""
         flush = ("nft", "flush", "chain", "inet", names.table, "early")
         subprocess.run(flush, check=True)
-        said = await asyncio.to_thread(subprocess.run, attack, capture_output=True, check=False)
-        assert b"hello" in said.stdout
+        result = await asyncio.to_thread(subprocess.run, attack, capture_output=True, check=False)
+        assert b"hello" in result.stdout
 
 
-async def test_cables_go_with_their_containers(bench: Bench, run_dir: Path) -> None:
+async def test_veths_are_removed_with_their_containers(bench: Bench, run_dir: Path) -> None:
     agent = await bench.agent()
     names = Names.of(OWNER, run_dir)
     specs = [bench.spec(*WITNESS) for _ in range(3)]
@@ -191,7 +195,9 @@ async def test_cables_go_with_their_containers(bench: Bench, run_dir: Path) -> N
     await bench.until(lambda: len(links(names)) <= spares_and_bridge, "cables are removed")
 
 
-async def test_two_cells_have_two_of_everything(bench: Bench, run_dir: Path) -> None:
+async def test_two_cells_have_independent_bridges_and_addresses(
+    bench: Bench, run_dir: Path
+) -> None:
     mine, theirs = Names.of(OWNER, run_dir), Names.of(NEIGHBOUR, run_dir)
     first, second = await bench.agent(), await bench.agent(NEIGHBOUR)
     a, b = a_web(bench), a_web(bench, owner=NEIGHBOUR)
@@ -203,9 +209,11 @@ async def test_two_cells_have_two_of_everything(bench: Bench, run_dir: Path) -> 
     assert "200 OK" in await get("127.0.0.1", b.ports[0].host_port)
 
 
-async def test_the_subnet_is_kept(make_backend: MakeBackend, bench: Bench, run_dir: Path) -> None:
+async def test_subnet_persists_and_cannot_change_while_in_use(
+    make_backend: MakeBackend, bench: Bench, run_dir: Path
+) -> None:
     names = Names.of(OWNER, run_dir)
-    first = await opened(bench, make_backend, subnet="10.213.4.0/28")
+    first = await open_backend(bench, make_backend, subnet="10.213.4.0/28")
     assert bridge_address(names) == "10.213.4.1"
     await bench.start(first, bench.spec(*WITNESS))
     await (await bench.agent()).close()
@@ -214,54 +222,55 @@ async def test_the_subnet_is_kept(make_backend: MakeBackend, bench: Bench, run_d
         await make_backend(OWNER, subnet="10.213.8.0/28").open()
 
 
-async def test_a_full_subnet_says_so(make_backend: MakeBackend, bench: Bench) -> None:
-    agent = await opened(bench, make_backend, subnet="10.213.4.0/29", spare_networks=1)
+async def test_prepare_fails_when_the_subnet_is_full(
+    make_backend: MakeBackend, bench: Bench
+) -> None:
+    agent = await open_backend(bench, make_backend, subnet="10.213.4.0/29", spare_networks=1)
     for _ in range(5):
         await agent.prepare(bench.spec("true"))
     with pytest.raises(BackendError, match="no free IP address"):
         await agent.prepare(bench.spec("true"))
 
 
-async def test_what_the_host_takes_away_comes_back(bench: Bench, run_dir: Path) -> None:
-    """A flushed table, forwarding switched off, a bridge that somebody removed."""
+async def test_deleted_tables_and_bridge_are_restored(bench: Bench, run_dir: Path) -> None:
     spec = a_web(bench)
     agent = await bench.agent()
     await bench.start(agent, spec)
     port, names = spec.ports[0].host_port, Names.of(OWNER, run_dir)
-    told: asyncio.Queue[str] = asyncio.Queue()
-    guarding = asyncio.create_task(agent.repair_host(told.put_nowait))
+    reports: asyncio.Queue[str] = asyncio.Queue()
+    guarding = asyncio.create_task(agent.repair_host(reports.put_nowait))
     try:
         assert "200 OK" in await get("127.0.0.1", port)
-        for broken, said in (
+        for broken, expected in (
             (("nft", "delete", "table", "inet", names.table), "firewall rules"),
             (("nft", "delete", "table", "bridge", names.table), "firewall rules"),
             (("ip", "link", "delete", names.bridge), "bridge"),
         ):
             subprocess.run(broken, check=True)
             async with asyncio.timeout(20):
-                assert said in await told.get()
+                assert expected in await reports.get()
             assert "200 OK" in await get("127.0.0.1", port)
     finally:
         guarding.cancel()
 
 
-async def test_a_host_that_refuses_the_rules_keeps_no_bridge(
+async def test_bridge_is_removed_if_nft_rejects_the_table(
     make_backend: MakeBackend,
     run_dir: Path,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    refusing = tmp_path / "bin" / "nft"
-    refusing.parent.mkdir()
-    refusing.write_text("#!/bin/sh\necho 'Error: Operation not supported'\nexit 1\n")
-    refusing.chmod(0o755)
-    monkeypatch.setenv("PATH", f"{refusing.parent}:{os.environ['PATH']}")
+    failing_nft = tmp_path / "bin" / "nft"
+    failing_nft.parent.mkdir()
+    failing_nft.write_text("#!/bin/sh\necho 'Error: Operation not supported'\nexit 1\n")
+    failing_nft.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{failing_nft.parent}:{os.environ['PATH']}")
     with pytest.raises(BackendError, match=r"nft rejected the table .*: Error: Operation not"):
         await make_backend(OWNER).open()
     assert links(Names.of(OWNER, run_dir)) == []
 
 
-async def test_localhost_may_mean_ipv6(bench: Bench) -> None:
+async def test_mapped_port_is_reachable_on_ipv6_loopback(bench: Bench) -> None:
     spec, agent = a_web(bench), await bench.agent()
     await bench.start(agent, spec)
     port = spec.ports[0].host_port
@@ -271,18 +280,18 @@ async def test_localhost_may_mean_ipv6(bench: Bench) -> None:
         await asyncio.open_connection("::1", port)
 
 
-async def test_a_port_of_the_host_is_not_taken_over(bench: Bench) -> None:
+async def test_port_in_use_on_the_host_is_rejected(bench: Bench) -> None:
     async with listening("0.0.0.0") as port:
         spec = a_web(bench, ports=[PortSpec("web", 8080, port)])
         with pytest.raises(BackendError, match=f"host port {port} is already used by a process"):
             await (await bench.agent()).prepare(spec)
 
 
-async def test_what_a_container_may_reach_is_all_that_it_reaches(
+async def test_container_reaches_only_its_egress_destinations(
     make_backend: MakeBackend, bench: Bench, run_dir: Path
 ) -> None:
-    """Also for the next agent, whose table is made anew; a mapped port counts as the cell's."""
-    agent = await opened(bench, make_backend, host_access=True)
+    """This also holds after the next agent rebuilds the table. A mapped port is the cell's port."""
+    agent = await open_backend(bench, make_backend, host_access=True)
     bridge = bridge_address(Names.of(OWNER, run_dir))
     to = int(IPv4Address(bridge))
     web = a_web(bench)
@@ -299,34 +308,34 @@ async def test_what_a_container_may_reach_is_all_that_it_reaches(
         nothing = bench.spec(*WITNESS, options=ContainerOptions(egress=[]))
         for spec in (limited, nothing):
             await bench.start(agent, spec)
-        for who in (agent, await opened_again(bench, make_backend)):
-            said = await who.exec(limited.handle, ("sh", "-c", script), {}, 20)
-            assert said.output.count(b"hello") == 1
-            said = await who.exec(nothing.handle, ("sh", "-c", script), {}, 20)
-            assert said.output.count(b"hello") == 0
+        for backend in (agent, await reopen_backend(bench, make_backend)):
+            result = await backend.exec(limited.handle, ("sh", "-c", script), {}, 20)
+            assert result.output.count(b"hello") == 1
+            result = await backend.exec(nothing.handle, ("sh", "-c", script), {}, 20)
+            assert result.output.count(b"hello") == 0
 
 
-async def opened_again(bench: Bench, make_backend: MakeBackend) -> RuncBackend:
+async def reopen_backend(bench: Bench, make_backend: MakeBackend) -> RuncBackend:
     agent = make_backend(OWNER, host_access=True)
     await agent.open()
     return agent
 
 
-async def test_nobody_takes_a_neighbours_traffic(
+async def test_container_cannot_intercept_a_neighbours_traffic(
     make_backend: MakeBackend, bench: Bench, run_dir: Path
 ) -> None:
-    """Nor the gateway's, by forged answers to who has an address.
+    """Forged ARP replies capture neither a neighbour's traffic nor the gateway's.
 
-    The thief is given the rights that a container does not have; without the table it gets all, or
-    the test would prove nothing.
+    The thief gets capabilities that a container lacks by default. It must succeed once the table is
+    flushed, or the test would prove nothing.
     """
-    rights = ["NET_ADMIN", "NET_RAW"]
-    agent = await opened(bench, make_backend, allow_capabilities=rights)
+    privileges = ["NET_ADMIN", "NET_RAW"]
+    agent = await open_backend(bench, make_backend, allow_capabilities=privileges)
     names = Names.of(OWNER, run_dir)
     gateway, web = bridge_address(names), a_web(bench)
     owned = (await bench.start(agent, web)).address
     thief = a_web(
-        bench, labels={"guid": "thief"}, options=ContainerOptions(add_capabilities=rights)
+        bench, labels={"guid": "thief"}, options=ContainerOptions(add_capabilities=privileges)
     )
     await bench.start(agent, thief)
     claims = "; ".join(f"arping -U -c 1 -I eth0 -s {each} {each}" for each in (owned, gateway))
@@ -334,50 +343,50 @@ async def test_nobody_takes_a_neighbours_traffic(
     script = f"{takes}; (while sleep 0.1; do {claims}; done) >/dev/null 2>&1 &"
     assert (await agent.exec(thief.handle, ("sh", "-c", script), {}, 5)).status == 0
 
-    async def asked(address: str) -> str:
+    async def fetch(address: str) -> str:
         ask = f"printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w 1 {address} 8080"
         return (await agent.exec(client.handle, ("sh", "-c", ask), {}, 5)).output.decode()
 
     client = bench.spec(*WITNESS)
     await bench.start(agent, client)
-    for _ in range(2):  # longer than the kernel holds on to what it has just learned
-        assert "web/3 on" in await asked(owned)
-        assert "thief/" not in await asked(gateway)  # nobody: this takes a second
+    for _ in range(2):  # longer than the kernel locks a new ARP entry
+        assert "web/3 on" in await fetch(owned)
+        assert "thief/" not in await fetch(gateway)  # no server answers, so this takes a second
     flush = ("nft", "flush", "chain", "bridge", names.table, "early")
     subprocess.run(flush, check=True)
     for address in (owned, gateway):
         async with asyncio.timeout(10):
-            while "thief/" not in await asked(address):
+            while "thief/" not in await fetch(address):
                 await asyncio.sleep(0.1)
 
 
-async def test_other_networks_of_the_host_need_a_rule(
+async def test_other_host_networks_need_an_egress_rule(
     make_backend: MakeBackend, bench: Bench, run_dir: Path
 ) -> None:
     ours, theirs, port = "10.254.7.1", "10.254.7.2", 7000
     to = int(IPv4Address(theirs))
     rule = ContainerOptions(egress=[Destination((6, 6), (to, to), (port, port))])
     with machine_elsewhere(f"dgt{os.getpid()}", ours, theirs, port):
-        asked = ("nc", "-w", "1", theirs, str(port))
-        agent = await opened(bench, make_backend)
-        without, with_one = bench.spec(*asked), bench.spec(*asked, options=rule)
+        command = ("nc", "-w", "1", theirs, str(port))
+        agent = await open_backend(bench, make_backend)
+        without, with_one = bench.spec(*command), bench.spec(*command, options=rule)
         for spec in (without, with_one):
             await bench.run(agent, spec)
         assert (output(without), output(with_one)) == (b"", b"hello\n")
-        member = await opened(bench, make_backend, address=ours)
-        neighbour = bench.spec(*asked)
+        member = await open_backend(bench, make_backend, address=ours)
+        neighbour = bench.spec(*command)
         await bench.run(member, neighbour)
         assert output(neighbour) == b"hello\n"
 
 
-def test_metadata_of_a_cloud_needs_a_rule_that_names_it(
+def test_cloud_metadata_needs_an_explicit_egress_rule(
     busybox: Path, run_dir: Path, tmp_path: Path
 ) -> None:
-    """The address that hands out credentials, played by a machine in a network of the test's."""
+    """A mock server in the test's own network namespace has the metadata address."""
     (tmp_path / "cgroups").mkdir()
     script = Path(__file__).with_name("metadata.py")
-    folders = (str(busybox), str(run_dir), str(tmp_path / "cell"))
-    assert json.loads(run_apart(script, tmp_path / "cgroups", *folders)) == {
+    directories = (str(busybox), str(run_dir), str(tmp_path / "cell"))
+    assert json.loads(run_apart(script, tmp_path / "cgroups", *directories)) == {
         "no rule": "",
         "a rule for all addresses": "",
         "a rule that names it": "hello\n",
@@ -385,14 +394,14 @@ def test_metadata_of_a_cloud_needs_a_rule_that_names_it(
     }
 
 
-def test_the_way_outside_is_found() -> None:
+def test_configured_uplinks_and_interface_lookups_are_returned() -> None:
     assert uplinks.find("127.0.0.1", ["*"]) == []
     assert uplinks.find("127.0.0.1", ["eth9", "eth1"]) == ["eth1", "eth9"]
     with netlink.Netlink() as kernel:
         assert kernel.link_with("127.0.0.1") == "lo"
         assert kernel.link_with("203.0.113.9") == ""
-        assert kernel.way_to("127.0.0.1") == "lo"
+        assert kernel.outgoing_link("127.0.0.1") == "lo"
 
 
-async def test_one_container_can_not_flood_the_dns_server(bench: Bench) -> None:
+async def test_one_container_cannot_flood_the_dns_server(bench: Bench) -> None:
     await check_one_container_is_limited(bench, await bench.agent())

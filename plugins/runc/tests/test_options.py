@@ -1,4 +1,4 @@
-"""What only runc's containers show of their options: refusals, owners, users without root."""
+"""Container options specific to runc: rejected options, file owners and non-root users."""
 
 import asyncio
 import os
@@ -9,14 +9,14 @@ from diegod.contracts.backend import BackendError, ContainerOptions, Exit, Mount
 from diegod.testing.backend_bench import Bench, output
 
 from diegod_runc import host, syscalls
-from diegod_runc.rootfs import take_down
+from diegod_runc.rootfs import tear_down
 from diegod_runc.volumes import attach
 
 pytestmark = pytest.mark.root
 
 
-async def test_a_capability_that_the_cell_does_not_allow(bench: Bench) -> None:
-    """Said before anything is started, and `destroy` leaves nothing."""
+async def test_disallowed_capability_is_rejected_by_prepare(bench: Bench) -> None:
+    """The error comes before anything starts, and `destroy` leaves nothing behind."""
     spec = bench.spec("true", options=ContainerOptions(add_capabilities=["NET_ADMIN"]))
     agent = await bench.agent()
     with pytest.raises(BackendError, match=r"allow_capabilities = .* under \[backends.runc\]"):
@@ -25,20 +25,20 @@ async def test_a_capability_that_the_cell_does_not_allow(bench: Bench) -> None:
     assert list(await agent.handles()) == []
 
 
-async def test_another_user_has_the_capability_that_was_asked_for(bench: Bench) -> None:
+async def test_non_root_user_has_an_added_capability(bench: Bench) -> None:
     options = ContainerOptions(add_capabilities=["CHOWN"])
     script = ">/tmp/own; chown 0:0 /tmp/own && ls -ln /tmp/own; grep CapEff /proc/self/status"
     spec = bench.spec("/bin/sh", "-c", script, user="nobody", options=options)
     await bench.run(await bench.agent(), spec)
-    said = output(spec).split()
-    assert said[2:4] == [b"0", b"0"]
-    assert said[-1] == b"0000000000000001"
+    words = output(spec).split()
+    assert words[2:4] == [b"0", b"0"]
+    assert words[-1] == b"0000000000000001"
 
 
 async def test_a_volume_keeps_owner_mode_and_links(
     bench: Bench, busybox: Path, tmp_path: Path
 ) -> None:
-    """And is found through a link of the image's, which leads nowhere out of it."""
+    """The volume's path is a symbolic link in the image, which resolves inside the image."""
     image = tmp_path / "image"
     (image / "srv/data/sub").mkdir(parents=True)
     (image / "srv/data/link").symlink_to("sub")
@@ -70,8 +70,10 @@ async def test_a_volume_keeps_owner_mode_and_links(
     assert str(spec.directory) not in Path("/proc/self/mountinfo").read_text()
 
 
-async def test_a_host_without_an_init(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its containers are as they were before there was one, and are taken up all the same."""
+async def test_container_started_without_an_init_is_adopted_by_an_agent_with_one(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """On a host without an init program, the command runs as PID 1."""
     if not host.init():
         pytest.skip("needs tini")
     with monkeypatch.context() as patched:
@@ -99,17 +101,19 @@ async def test_a_host_without_an_init(bench: Bench, monkeypatch: pytest.MonkeyPa
         ([f"/{number}" for number in range(65)], "the maximum is 64"),
     ],
 )
-def test_what_can_be_no_volume(busybox: Path, tmp_path: Path, volumes: list[str], why: str) -> None:
+def test_invalid_volumes_are_rejected(
+    busybox: Path, tmp_path: Path, volumes: list[str], why: str
+) -> None:
     with pytest.raises(BackendError, match=why):
         attach(tmp_path, busybox, volumes)
 
 
-async def test_folders_of_the_host_and_of_memory(bench: Bench, tmp_path: Path) -> None:
-    """One within another, made again by `prepare`, and never removed with the container."""
+async def test_host_directories_and_tmpfs_are_mounted(bench: Bench, tmp_path: Path) -> None:
+    """Mounts can nest, survive a second `prepare`, and `destroy` does not delete their sources."""
     shared, fixed = tmp_path / "shared", tmp_path / "fixed"
-    for folder in (shared, fixed):
-        folder.mkdir()
-        (folder / "before").write_text("kept")
+    for source in (shared, fixed):
+        source.mkdir()
+        (source / "before").write_text("kept")
     options = ContainerOptions(
         read_only_root=True,
         mounts=[
@@ -136,19 +140,19 @@ async def test_folders_of_the_host_and_of_memory(bench: Bench, tmp_path: Path) -
     assert str(tmp_path) not in Path("/proc/self/mountinfo").read_text()
 
 
-def test_what_is_mounted_late_is_not_removed(tmp_path: Path) -> None:
-    """A preparation that was given up may still be at work when its container is destroyed."""
+def test_tear_down_does_not_delete_the_source_of_a_late_mount(tmp_path: Path) -> None:
+    """A cancelled `prepare` may still be running when its container is destroyed."""
     kept, place = tmp_path / "kept", tmp_path / "bundle/rootfs/data"
     kept.mkdir()
     place.mkdir(parents=True)
     (kept / "file").touch()
     syscalls.bind(kept, place)
-    take_down(tmp_path / "bundle")
+    tear_down(tmp_path / "bundle")
     assert (kept / "file").exists()
     assert not (tmp_path / "bundle").exists()
 
 
-async def test_what_is_written_outside_of_mounts_is_counted(bench: Bench) -> None:
+async def test_disk_usage_counts_only_writes_outside_mounts(bench: Bench) -> None:
     agent = await bench.agent()
     script = "head -c 5000000 /dev/zero >/a; ln /a /b; head -c 9000000 /dev/zero >/m/c; sleep 100"
     spec = bench.spec("sh", "-c", script, options=ContainerOptions(mounts=[Mount("/m")]))

@@ -1,4 +1,4 @@
-"""The hook: found through the entry point, and what it makes."""
+"""The plugin hook, and the backend that it creates."""
 
 from pathlib import Path
 
@@ -8,7 +8,7 @@ from diegod_runc import diegod_backends
 from diegod_runc.backend import RuncBackend
 
 
-def test_hook(tmp_path: Path) -> None:
+def test_hook_registers_the_runc_backend(tmp_path: Path) -> None:
     (record,) = diegod_backends()
     assert (record.name, record.platforms) == ("runc", ("linux",))
     assert isinstance(record.factory(Owner("c", "cell-1"), tmp_path, {}), RuncBackend)

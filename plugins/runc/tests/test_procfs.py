@@ -1,4 +1,4 @@
-"""Processes of this machine, seen through /proc."""
+"""Inspection of this machine's processes through /proc."""
 
 import asyncio
 import os
@@ -12,7 +12,7 @@ from subprocess import PIPE
 
 import pytest
 
-from diegod_runc.procfs import Process, at_work_on, descendants, find, start_time
+from diegod_runc.procfs import Process, descendants, find, start_time, using_directory
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="there is no /proc")
 
@@ -25,14 +25,14 @@ def sleeper(tmp_path: Path) -> Iterator["subprocess.Popen[bytes]"]:
     child.wait()
 
 
-def test_a_process_is_itself(sleeper: "subprocess.Popen[bytes]") -> None:
+def test_find_returns_a_live_process_with_its_name(sleeper: "subprocess.Popen[bytes]") -> None:
     process = find(sleeper.pid)
     assert process is not None
     assert process.alive()
     assert process.name() == "sleep"
 
 
-def test_a_pid_that_was_used_again_is_another_process(sleeper: "subprocess.Popen[bytes]") -> None:
+def test_reused_pid_is_treated_as_another_process(sleeper: "subprocess.Popen[bytes]") -> None:
     started = start_time(sleeper.pid)
     assert started is not None
     earlier = Process(sleeper.pid, started - 1)
@@ -41,26 +41,30 @@ def test_a_pid_that_was_used_again_is_another_process(sleeper: "subprocess.Popen
     assert sleeper.poll() is None
 
 
-async def test_gone(sleeper: "subprocess.Popen[bytes]") -> None:
+async def test_waiting_for_a_process_returns_when_it_exits(
+    sleeper: "subprocess.Popen[bytes]",
+) -> None:
     process = find(sleeper.pid)
     assert process is not None
-    waiting = asyncio.ensure_future(process.gone())
+    waiting = asyncio.ensure_future(process.wait_for_exit())
     await asyncio.sleep(0.05)
     assert not waiting.done()
     process.signal(signal.SIGTERM)
     await asyncio.wait_for(waiting, 5)
-    assert not process.alive()  # although nobody has reaped it yet
-    await process.gone()
+    assert not process.alive()  # although it has not been reaped yet
+    await process.wait_for_exit()
 
 
-def test_found_by_folder(sleeper: "subprocess.Popen[bytes]", tmp_path: Path) -> None:
-    assert [process.pid for process in at_work_on(tmp_path)] == [sleeper.pid]
-    assert at_work_on(tmp_path / "other") == []
-    assert sleeper.pid not in [process.pid for process in at_work_on(tmp_path.parent)]
+def test_process_is_found_by_its_working_directory(
+    sleeper: "subprocess.Popen[bytes]", tmp_path: Path
+) -> None:
+    assert [process.pid for process in using_directory(tmp_path)] == [sleeper.pid]
+    assert using_directory(tmp_path / "other") == []
+    assert sleeper.pid not in [process.pid for process in using_directory(tmp_path.parent)]
 
 
-def test_found_by_argument(tmp_path: Path) -> None:
-    """An argument that only begins with the folder doesn't count."""
+def test_process_is_found_by_an_exact_argument(tmp_path: Path) -> None:
+    """An argument that only starts with the directory's path does not match."""
     script = "echo ready; read -r end"
     for argument, found in ((tmp_path, True), (f"{tmp_path}-2", False)):
         child = subprocess.Popen(
@@ -68,17 +72,17 @@ def test_found_by_argument(tmp_path: Path) -> None:
         )
         assert child.stdout is not None
         assert child.stdout.readline() == b"ready\n"
-        assert (child.pid in [process.pid for process in at_work_on(tmp_path)]) == found
+        assert (child.pid in [process.pid for process in using_directory(tmp_path)]) == found
         child.communicate(b"\n")
 
 
-def test_descendants(sleeper: "subprocess.Popen[bytes]") -> None:
+def test_descendants_lists_child_processes(sleeper: "subprocess.Popen[bytes]") -> None:
     assert sleeper.pid in [process.pid for process in descendants(os.getpid())]
     assert descendants(sleeper.pid) == []
 
 
-def test_a_name_that_the_kernel_cuts_within_a_letter_hides_no_process(tmp_path):
-    program = tmp_path / "abcdefghijklmné"  # 14 bytes, then one letter of two
+def test_process_is_found_if_its_name_is_truncated_inside_a_character(tmp_path):
+    program = tmp_path / "abcdefghijklmné"  # 14 bytes, then a two-byte character
     program.symlink_to(shutil.which("sh"))
     with subprocess.Popen([program, "-c", "echo; read a"], stdin=PIPE, stdout=PIPE) as child:
         child.stdout.readline()

@@ -1,4 +1,4 @@
-"""What is found after deaths and losses, and that nothing at all is left after a sweep."""
+"""Recovery from killed processes and lost state, and cleanup by a sweep."""
 
 import gc
 import json
@@ -26,19 +26,19 @@ def conmon_of(directory: Path) -> procfs.Process:
     return process
 
 
-def after_a_restart_of_the_machine(directory: Path) -> None:
+def simulate_reboot(directory: Path) -> None:
     file = bundle_of(directory) / "container.json"
     file.write_text(json.dumps({**json.loads(file.read_text()), "boot_id": "an earlier one"}))
 
 
 def cgroups() -> list[str]:
-    """Omit the plain directories that crun creates in the tmpfs of `host_for_crun`."""
+    """List the cgroups, without the plain directories that crun creates under `host_for_crun`."""
     markers = {"cgroup.controllers", "notify_on_release"}  # every v2 cgroup, every v1 cgroup
     return [path for path, _, files in os.walk("/sys/fs/cgroup") if markers.intersection(files)]
 
 
 def traces(names: Names, tmp_path: Path) -> dict[str, list[str]]:
-    """All of this host that a backend touches, as far as it is this test's."""
+    """Return the host resources that belong to this test's backend, by kind."""
     tables = subprocess.run(["nft", "list", "tables"], capture_output=True, check=True, text=True)
     mounts = (line.split()[4] for line in Path("/proc/self/mountinfo").read_text().splitlines())
     ours = (str(tmp_path), str(names.run_dir))
@@ -53,7 +53,7 @@ def traces(names: Names, tmp_path: Path) -> dict[str, list[str]]:
 
 
 def descriptors() -> int:
-    gc.collect()  # sockets of the tests before this one
+    gc.collect()  # close the sockets of earlier tests
     return len(os.listdir("/proc/self/fd"))
 
 
@@ -76,12 +76,12 @@ async def test_nothing_is_left_after_a_sweep(bench: Bench, run_dir: Path, tmp_pa
     assert descriptors() <= open_before
     assert not any(conmon.alive() for conmon in conmons)
     for spec in specs:
-        assert procfs.at_work_on(bundle_of(spec.directory)) == []
+        assert procfs.using_directory(bundle_of(spec.directory)) == []
         assert {path.name for path in spec.directory.iterdir()} <= {"container.log"}
     assert list(run_dir.iterdir()) == []
 
 
-async def test_program_and_conmon_killed_together_is_lost(bench: Bench) -> None:
+async def test_container_is_lost_if_its_process_and_conmon_are_killed(bench: Bench) -> None:
     agent, spec = await bench.agent(), bench.spec(*WITNESS)
     pid = (await bench.start(agent, spec)).pid
     conmon_of(spec.directory).signal(signal.SIGKILL)
@@ -89,12 +89,12 @@ async def test_program_and_conmon_killed_together_is_lost(bench: Bench) -> None:
     assert (await bench.in_time(agent.wait(spec.handle))).state is ContainerState.LOST
 
 
-async def test_what_has_ended_before_its_start_is_not_started(bench: Bench) -> None:
+async def test_start_fails_if_the_created_process_has_exited(bench: Bench) -> None:
     backend, spec = await bench.agent(), bench.spec("true")
     await backend.prepare(spec)
     await backend.create(spec)
-    made = json.loads((bundle_of(spec.directory) / "container.json").read_text())
-    os.kill(made["pid"], signal.SIGKILL)
+    record = json.loads((bundle_of(spec.directory) / "container.json").read_text())
+    os.kill(record["pid"], signal.SIGKILL)
     with pytest.raises(BackendError, match="exited before its command started"):
         await bench.in_time(backend.start(spec.handle))
     assert (await bench.in_time(backend.wait(spec.handle))).state is not ContainerState.RUNNING
@@ -129,7 +129,7 @@ async def test_create_does_not_keep_the_errors_of_an_interrupted_attempt(bench: 
     assert last_error(log) == ""
 
 
-async def test_program_without_conmon_runs_on(bench: Bench) -> None:
+async def test_container_keeps_running_after_conmon_is_killed(bench: Bench) -> None:
     agent, spec = await bench.agent(), bench.spec(*WITNESS)
     started = await bench.start(agent, spec)
     conmon_of(spec.directory).signal(signal.SIGKILL)
@@ -138,28 +138,28 @@ async def test_program_without_conmon_runs_on(bench: Bench) -> None:
     assert procfs.find(started.pid) is None
 
 
-async def test_a_pid_of_an_earlier_boot_is_not_believed(bench: Bench) -> None:
+async def test_pid_from_an_earlier_boot_is_ignored(bench: Bench) -> None:
     agent, spec = await bench.agent(), bench.spec(*WITNESS)
     await bench.start(agent, spec)
-    after_a_restart_of_the_machine(spec.directory)
+    simulate_reboot(spec.directory)
     status = await agent.inspect(spec.handle)
     assert status is not None
     assert (status.state, status.pid) == (ContainerState.LOST, 0)
 
 
-async def test_an_exit_status_outlives_the_machine(bench: Bench) -> None:
+async def test_exit_status_survives_a_reboot(bench: Bench) -> None:
     agent, spec = await bench.agent(), bench.spec("/bin/sh", "-c", "exit 5")
     await bench.run(agent, spec)
-    after_a_restart_of_the_machine(spec.directory)
+    simulate_reboot(spec.directory)
     status = await agent.inspect(spec.handle)
     assert status is not None
     assert status.exit == Exit(5)
 
 
-async def test_prepared_before_a_restart_can_be_prepared_and_run_after(bench: Bench) -> None:
+async def test_container_prepared_before_a_reboot_runs_after_the_reboot(bench: Bench) -> None:
     agent, spec = await bench.agent(), bench.spec("/bin/sh", "-c", "exit 6")
     await agent.prepare(spec)
-    after_a_restart_of_the_machine(spec.directory)
+    simulate_reboot(spec.directory)
     subprocess.run(["umount", bundle_of(spec.directory) / "rootfs"], check=True)
     assert (await bench.run(await bench.agent(), spec)).exit == Exit(6)
 
@@ -178,8 +178,8 @@ async def test_container_whose_record_was_lost_is_found_and_destroyed(
     assert str(spec.directory) not in Path("/proc/self/mountinfo").read_text()
 
 
-async def test_conmon_does_not_end_with_the_agents_unit(bench: Bench, run_dir: Path) -> None:
-    """systemd ends a whole control group, unless a unit says otherwise."""
+async def test_conmon_runs_outside_the_agents_cgroup(bench: Bench, run_dir: Path) -> None:
+    """By default, systemd kills a unit's whole cgroup when it stops the unit."""
     agent = await bench.agent()
     spec = bench.spec("sleep", "1000")
     await bench.start(agent, spec)

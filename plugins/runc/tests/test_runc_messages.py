@@ -1,11 +1,11 @@
-"""What runc says, turned into one line for a person."""
+"""Conversion of runc's error messages to one readable line."""
 
 from pathlib import Path
 
 import pytest
 from diegod.contracts.backend import BackendError, ProgramNotExecutable, ProgramNotFound
 
-from diegod_runc.runc import for_people, last_error, refusal
+from diegod_runc.runc import last_error, parse_error, readable_message
 
 
 @pytest.mark.parametrize(
@@ -29,11 +29,11 @@ from diegod_runc.runc import for_people, last_error, refusal
         ("two\nlines", "two lines"),
     ],
 )
-def test_readable(message: str, line: str) -> None:
-    assert for_people(message) == line
+def test_runc_message_becomes_one_readable_line(message: str, line: str) -> None:
+    assert readable_message(message) == line
 
 
-def test_last_error_of_a_log(tmp_path: Path) -> None:
+def test_last_error_returns_the_last_complete_error_entry(tmp_path: Path) -> None:
     log = tmp_path / "runc.log"
     assert last_error(log) == ""
     log.write_text(
@@ -62,6 +62,6 @@ def test_last_error_of_a_log(tmp_path: Path) -> None:
         ("cgroup: no such file or directory", BackendError),
     ],
 )
-def test_what_is_wrong_with_the_program(message: str, kind: type[BackendError]) -> None:
-    error = refusal(f"runc create failed: unable to start container process: {message}")
+def test_runc_message_determines_the_error_type(message: str, kind: type[BackendError]) -> None:
+    error = parse_error(f"runc create failed: unable to start container process: {message}")
     assert type(error) is kind

@@ -15,7 +15,7 @@ DEFAULT = [f"CAP_{name}" for name in DEFAULT_CAPABILITIES]
 
 
 def allowed(capabilities: list[str], kernel: Kernel = PC) -> set[str]:
-    """System calls of the default profile that may be made with some or all arguments."""
+    """Return the system calls that the default profile allows with some or all arguments."""
     shipped = profile("default")
     assert shipped is not None
     rules = resolve(shipped, capabilities, kernel)["syscalls"]
@@ -26,7 +26,7 @@ def rule(name: str, **more: Any) -> dict[str, Any]:
     return {"names": [name], "action": "SCMP_ACT_ALLOW", **more}
 
 
-def test_rules_hold_for_capabilities_architectures_and_kernels() -> None:
+def test_rules_are_selected_by_capabilities_architecture_and_kernel() -> None:
     rules = [
         rule("always", args=None, comment="why", includes={}, excludes={}),
         rule("chroot", includes={"caps": ["CAP_SYS_CHROOT"]}),
@@ -45,8 +45,8 @@ def test_rules_hold_for_capabilities_architectures_and_kernels() -> None:
         "archMap": [{"architecture": "SCMP_ARCH_X86_64", "subArchitectures": ["SCMP_ARCH_X86"]}],
         "syscalls": rules,
     }
-    made = resolve(given, ["CAP_SYS_CHROOT"], PC)
-    assert made == {
+    result = resolve(given, ["CAP_SYS_CHROOT"], PC)
+    assert result == {
         "defaultAction": "SCMP_ACT_ERRNO",
         "defaultErrnoRet": 1,
         "architectures": ["SCMP_ARCH_X86_64", "SCMP_ARCH_X86"],
@@ -55,11 +55,11 @@ def test_rules_hold_for_capabilities_architectures_and_kernels() -> None:
             {"names": ["single"], "action": "SCMP_ACT_ERRNO", "errnoRet": 38},
         ],
     }
-    assert resolve(made, (), PC) == made  # what is resolved stays as it is
+    assert resolve(result, (), PC) == result  # resolving is idempotent
 
 
-def test_the_default_profile_keeps_the_kernels_riskiest_doors_shut() -> None:
-    shut = {
+def test_default_profile_denies_the_riskiest_system_calls() -> None:
+    denied = {
         "mount",
         "unshare",
         "setns",
@@ -69,7 +69,7 @@ def test_the_default_profile_keeps_the_kernels_riskiest_doors_shut() -> None:
         "add_key",
         "userfaultfd",
     }
-    assert not shut & allowed(DEFAULT)
+    assert not denied & allowed(DEFAULT)
     assert {"read", "clone", "chroot", "socket", "futex", "arch_prctl"} <= allowed(DEFAULT)
     assert {"mount", "unshare"} <= allowed([*DEFAULT, "CAP_SYS_ADMIN"])
     assert "arch_prctl" not in allowed(DEFAULT, Kernel("aarch64", "6.1"))
@@ -83,7 +83,9 @@ def test_the_default_profile_keeps_the_kernels_riskiest_doors_shut() -> None:
         ('{"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [{}]}', r"syscalls\[0\] does not name"),
     ],
 )
-def test_a_file_that_is_no_profile(tmp_path: Path, text: str, message: str) -> None:
+def test_invalid_or_missing_profile_file_is_rejected(
+    tmp_path: Path, text: str, message: str
+) -> None:
     file = tmp_path / "seccomp.json"
     file.write_text(text)
     with pytest.raises(BackendError, match=message):
@@ -92,7 +94,7 @@ def test_a_file_that_is_no_profile(tmp_path: Path, text: str, message: str) -> N
         profile(f"{file}.no")
 
 
-def test_a_file_of_ones_own(tmp_path: Path) -> None:
+def test_custom_profile_is_loaded_and_unconfined_has_none(tmp_path: Path) -> None:
     mine = {"defaultAction": "SCMP_ACT_ALLOW", "syscalls": []}
     (tmp_path / "mine.json").write_text(json.dumps(mine))
     assert profile(str(tmp_path / "mine.json")) == mine

@@ -1,4 +1,4 @@
-"""Settings: what is read, and what is said about a wrong one."""
+"""Parsing of the settings, and the errors for invalid ones."""
 
 from dataclasses import fields
 from ipaddress import IPv4Network
@@ -10,11 +10,11 @@ from diegod.contracts.backend import BackendError
 from diegod_runc.settings import SCHEMA, RuncSettings
 
 
-def test_defaults() -> None:
+def test_empty_settings_give_the_defaults() -> None:
     assert RuncSettings.parse({}) == RuncSettings()
 
 
-def test_everything_set() -> None:
+def test_given_settings_are_parsed() -> None:
     given = {
         "preloaded": {"busybox": "/srv/busybox"},
         "run_dir": "/run/other",
@@ -48,7 +48,7 @@ def test_everything_set() -> None:
 
 
 @pytest.mark.parametrize("auto", ["auto", "", None])
-def test_auto_subnet(auto: object) -> None:
+def test_auto_or_empty_subnet_parses_as_none(auto: object) -> None:
     assert RuncSettings.parse({"subnet": auto}).subnet is None
 
 
@@ -75,7 +75,7 @@ def test_auto_subnet(auto: object) -> None:
         ("seccomp", "none"),
     ],
 )
-def test_wrong_value_is_named(key: str, value: object) -> None:
+def test_error_for_an_invalid_value_names_the_setting(key: str, value: object) -> None:
     with pytest.raises(BackendError, match=key):
         RuncSettings.parse({key: value})
 

@@ -1,4 +1,4 @@
-"""User namespaces: whose files are whose, inside and on the host."""
+"""File ownership with user namespaces, inside the container and on the host."""
 
 import os
 from pathlib import Path
@@ -20,10 +20,10 @@ def owners(path: Path) -> tuple[int, int]:
 
 @pytest.fixture
 def image(busybox: Path, tmp_path: Path) -> Path:
-    """Files of several people, one of them setuid."""
+    """An image with files of several users, including a setuid file."""
     image = tmp_path / "image"
-    for folder in ("bin", "etc", "srv/data", "tmp"):
-        (image / folder).mkdir(parents=True)
+    for directory in ("bin", "etc", "srv/data", "tmp"):
+        (image / directory).mkdir(parents=True)
     (image / "bin/sh").write_bytes((busybox / "bin/busybox").read_bytes())
     (image / "bin/busybox").symlink_to("sh")
     (image / "srv/data/of-33").write_text("33")
@@ -34,20 +34,20 @@ def image(busybox: Path, tmp_path: Path) -> Path:
 
 
 @pytest.mark.root
-async def test_everybody_has_the_files_that_are_theirs(
+async def test_files_keep_their_owners_inside_a_user_namespace(
     bench: Bench, image: Path, tmp_path: Path
 ) -> None:
-    """Of the image, of its volumes, of the host, in memory, and those that we put there."""
+    """This covers the image, volumes, host directories, tmpfs and the backend's own files."""
     shared = tmp_path / "shared"
     shared.mkdir()
     os.chown(shared, 33, 33)
-    folders = (
+    paths = (
         *("/bin/sh", "/etc/hosts", "/etc", "/srv/data/of-33", "/srv/data"),
         *("/srv/new", "/shared", "/memory", "/sys/class"),
     )
-    asked = f'for f in {" ".join(folders)}; do busybox stat -c "%u:%g %n" $f; done'
+    show_owners = f'for f in {" ".join(paths)}; do busybox stat -c "%u:%g %n" $f; done'
     written = "busybox touch /shared/new /srv/new/file /memory/file"
-    script = f"exec 2>&1; {asked}; {written} && busybox cat /run/key"
+    script = f"exec 2>&1; {show_owners}; {written} && busybox cat /run/key"
     mounts = (Mount("/shared", shared), Mount("/memory", mode=0o700))
     secret = SecretFile("/run/key", b"1234", mode=0o400)
     options = ContainerOptions(
@@ -67,10 +67,10 @@ async def test_everybody_has_the_files_that_are_theirs(
 
 
 @pytest.mark.root
-async def test_a_volume_begins_with_files_of_the_image(
+async def test_new_volume_is_filled_with_the_images_files_and_owners(
     bench: Bench, image: Path, tmp_path: Path
 ) -> None:
-    """It outlives the container, and the next one may have no user namespace."""
+    """The volume outlives the container, and the next container may have no user namespace."""
     kept = tmp_path / "kept"
     agent = await bench.agent()
     for user_namespace in (True, False):
@@ -85,13 +85,15 @@ async def test_a_volume_begins_with_files_of_the_image(
 
 
 @pytest.mark.root
-def test_a_kernel_without_such_mounts(image: Path, tmp_path: Path) -> None:
-    """Files get an owner each; what is in them is not copied."""
+def test_owner_layer_replaces_id_mapped_mounts_on_an_old_kernel(
+    image: Path, tmp_path: Path
+) -> None:
+    """Each file gets a mapped owner, but its content is not copied."""
     (image / "srv/data/of-33").write_bytes(bytes(8 << 20))
     ids = OwnIds(tmp_path / "ids", tmp_path / "owners", "5.4.0-generic")
     bundle = tmp_path / "bundle"
     bundle.mkdir()
-    root = ids.lay_out(image, bundle, {"hosts": ""})
+    root = ids.mount_rootfs(image, bundle, {"hosts": ""})
     try:
         found = [owners(root / name) for name in ("bin/sh", "bin/busybox", "etc/hosts", "srv/data")]
         assert found == [(FIRST_ID,) * 2] * 3 + [(FIRST_ID + 33,) * 2]
@@ -101,19 +103,19 @@ def test_a_kernel_without_such_mounts(image: Path, tmp_path: Path) -> None:
         assert written < 1 << 20
         (root / "bin/sh").write_text("changed")
     finally:
-        rootfs.take_down(bundle)
+        rootfs.tear_down(bundle)
     bundle.mkdir()
-    try:  # for the next one they are there
-        assert owners(ids.lay_out(image, bundle, {}) / "bin/sh") == (FIRST_ID,) * 2
+    try:  # the next container reuses the layer
+        assert owners(ids.mount_rootfs(image, bundle, {}) / "bin/sh") == (FIRST_ID,) * 2
     finally:
-        rootfs.take_down(bundle)
+        rootfs.tear_down(bundle)
     assert len(list(ids.layers.iterdir())) == 1
     assert b"changed" not in (image / "bin/sh").read_bytes()[:7]
     assert owners(image / "srv/data") == (33, 33)
 
 
 @pytest.mark.root
-async def test_a_user_that_the_namespace_does_not_have(bench: Bench) -> None:
+async def test_user_id_outside_the_namespace_is_rejected(bench: Bench) -> None:
     agent = await bench.agent()
     spec = bench.spec("true", user="100000", options=OPTIONS)
     with pytest.raises(BackendError, match=r"ID 100000 is too large: .* below 65536"):
@@ -122,8 +124,8 @@ async def test_a_user_that_the_namespace_does_not_have(bench: Bench) -> None:
 
 
 @pytest.mark.root
-async def test_whoever_a_program_becomes_may_write_to_its_output(bench: Bench) -> None:
-    """Servers open /dev/stdout for their log after they have dropped to their user."""
+async def test_process_can_reopen_its_output_after_switching_users(bench: Bench) -> None:
+    """Servers open /dev/stdout for their log after they have dropped privileges."""
     words = "echo $(id -u) >/dev/stdout && echo >/dev/stderr"
     agent = await bench.agent()
     for options in (ContainerOptions(), OPTIONS):
@@ -132,7 +134,9 @@ async def test_whoever_a_program_becomes_may_write_to_its_output(bench: Bench) -
         assert output(spec) == b"65534\n"
 
 
-def test_a_host_that_allows_none(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_error_names_the_sysctl_if_user_namespaces_are_disabled(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     setting = tmp_path / "max_user_namespaces"
     setting.write_text("0\n")
     monkeypatch.setattr(userns, "_NAMESPACES_MAX", setting)
