@@ -32,19 +32,24 @@ class Auctioneer:
         self._rules = rules
         self._queue = WorkQueue(rules.filters)
 
-    def reviewing(
-        self, snapshot: ClusterSnapshot, keys: Iterable[Key], *, everything: bool, room_grew: bool
+    def review(
+        self,
+        snapshot: ClusterSnapshot,
+        keys: Iterable[Key],
+        *,
+        everything: bool,
+        capacity_grew: bool,
     ) -> Steps[None]:
         """Update the queue for these changed keys, or rebuild it if `everything` is set."""
         if everything:
-            yield from self._queue.beginning_anew(snapshot)
+            yield from self._queue.rebuild(snapshot)
             return
-        yield from self._queue.reviewing(snapshot, keys)
-        if room_grew:
+        yield from self._queue.review(snapshot, keys)
+        if capacity_grew:
             self._queue.reopen()
 
-    def has_turns(self) -> bool:
-        return self._queue.has_turns()
+    def has_work(self) -> bool:
+        return self._queue.has_work()
 
     def backlog(self) -> int:
         return self._queue.backlog()
@@ -55,23 +60,23 @@ class Auctioneer:
         """Run one auction on the current cells, with the in-flight placements already booked."""
         cells = CellTable.of(snapshot, now)
         yield
-        yield from in_flight.booking_into(cells)
+        yield from in_flight.book_in_steps(cells)
         use = DomainUse(snapshot, self._rules.quota)
-        in_flight.counting_in(use)
+        in_flight.book_quotas(use)
         held = claims(snapshot, cells)
         view = AuctionView(snapshot, now, in_flight.rows(), hold_replacements, use, held)
         auction = Auction(cells, self._rules)
         return (yield from self._queue.auction_in_steps(auction, view, batch_size(snapshot)))
 
 
-def refusals_to_write(plan: PlacementPlan, *, with_figures: bool) -> list[Decision]:
+def rejections_to_write(plan: PlacementPlan, *, with_numbers: bool) -> list[Decision]:
     """Return the placement errors to store.
 
-    Unless `with_figures` is set, skip errors in which only numbers changed, because those change
+    Unless `with_numbers` is set, skip errors in which only numbers changed, because those change
     with every placement in the cluster.
     """
     return [
-        refusal.decision()
-        for refusal in plan.refusals
-        if (refusal.is_news if with_figures else refusal.is_news_in_kind)
+        rejection.decision()
+        for rejection in plan.refusals
+        if (rejection.text_changed if with_numbers else rejection.reason_changed)
     ]

@@ -45,11 +45,11 @@ class AutoscaleLoop:
 
     async def _round(self, lease: LockLease) -> None:
         watch = self._watch
-        load = await self._read(await self._steps.over(load_request(watch.snapshot)))
+        load = await self._read(await self._steps.run(load_request(watch.snapshot)))
         deciding = self._autoscaler.decide(
             watch.snapshot, load, watch.now(), self._clock.monotonic()
         )
-        if decisions := await self._steps.over(deciding):
+        if decisions := await self._steps.run(deciding):
             await self._submit(decisions, lease)
 
     async def _read(self, request: ReadLoadRequest) -> ReadLoadReply:

@@ -103,7 +103,7 @@ class Brain:
         )
         self._limits = limits
         self._sender = sender
-        settings = settings_of(default_strategy, limits, address, starting_max)
+        settings = published_settings(default_strategy, limits, address, starting_max)
         settings.ignored_filters.extend(ignored_filters)
         if quota is not None:
             settings.quota.CopyFrom(quota)
@@ -186,7 +186,7 @@ class Brain:
         )
         log.info("lock.acquired", brain=self._name, token=lease.token)
         try:
-            beside = (
+            alerting = (
                 [] if self._alerts is None else [self._alerts.keep(self._snapshot_watch, lease)]
             )
             why = await _first_of(
@@ -194,7 +194,7 @@ class Brain:
                 term.work(),
                 self._stopping.wait(),
                 autoscaling.run(lease),
-                *beside,
+                *alerting,
             )
         finally:
             self._placements += term.placements
@@ -206,7 +206,7 @@ class Brain:
             log.warning("lock.lost", brain=self._name, token=lease.token, why=why)
 
 
-def settings_of(
+def published_settings(
     default_strategy: str, limits: ConvergenceLimits, address: str = "", starting_max: int = 0
 ) -> BrainSettings:
     """Return the settings that a brain publishes with its lock."""

@@ -40,7 +40,7 @@ class StepRunner:
         self._held_s = held_s
         self.worked_s = 0.0  # the duration of the last computation, without its pauses
 
-    async def over(self, steps: Steps[T]) -> T:
+    async def run(self, steps: Steps[T]) -> T:
         self.worked_s, began = 0.0, self._clock.monotonic()
         while True:
             try:

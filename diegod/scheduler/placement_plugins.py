@@ -74,23 +74,23 @@ class _Guard:
     def __init__(self, make: Callable[[], object], clock: Clock) -> None:
         self._make = make
         self._clock = clock
-        self._attendant = PluginCallGuard(PLUGIN_TIMEOUT_S)
+        self._call_guard = PluginCallGuard(PLUGIN_TIMEOUT_S)
         self._plugin: object = None
         self._paused_until = 0.0
 
     def has(self, method: str) -> bool:
         """Return whether the plugin has this optional method. False if it cannot be created."""
         try:
-            return self.ask(lambda plugin: hasattr(plugin, method))
+            return self.call_plugin(lambda plugin: hasattr(plugin, method))
         except Exception:  # reported later, when a required method is called
             return False
 
-    def ask(self, question: Callable[[object], T]) -> T:
+    def call_plugin(self, question: Callable[[object], T]) -> T:
         """Call `question` with the plugin. Anything that it raises is raised as an `Exception`."""
         if self._clock.monotonic() < self._paused_until:
             raise TimeoutError(_HANGS)
         try:
-            return self._attendant.call(lambda: question(self._made()))
+            return self._call_guard.call(lambda: question(self._instance()))
         except HungError:
             self._paused_until = self._clock.monotonic() + PAUSE_S
             raise TimeoutError(_HANGS) from None
@@ -99,7 +99,7 @@ class _Guard:
         except BaseException as fault:  # SystemExit, for example, must not stop the brain
             raise PluginAnswerError(f"the plugin raised {fault!r}") from fault
 
-    def _made(self) -> object:
+    def _instance(self) -> object:
         if self._plugin is None:
             self._plugin = self._make()
         return self._plugin
@@ -114,7 +114,7 @@ class GuardedStrategy:
             found: Floats = np.array(_method(plugin, "score")(cells, work), dtype=np.float64)
             return found
 
-        return self._guard.ask(scores)
+        return self._guard.call_plugin(scores)
 
 
 class GuardedFilter:
@@ -122,7 +122,7 @@ class GuardedFilter:
         self._name = record.name
         self._is_advice = record.is_advice
         self._guard = _Guard(record.factory, clock)
-        self._told: set[str] = set()
+        self._logged: set[str] = set()
 
     def has(self, method: str) -> bool:
         return self._guard.has(method)
@@ -132,32 +132,34 @@ class GuardedFilter:
             return _mask(_method(plugin, "admits")(cells, work), len(cells))
 
         try:
-            return self._guard.ask(admitted)
+            return self._guard.call_plugin(admitted)
         except Exception as error:
             if not self._is_advice:
                 raise
-            self._tell(error)
+            self._log_once(error)
             return np.ones(len(cells), dtype=np.bool_)
 
     def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:
         """Return the plugin's reason. If `explain` fails, the rejection still applies."""
 
-        def words(plugin: object) -> str:
-            said = _method(plugin, "explain")(cells, work, refused)
-            if not isinstance(said, str) or not said.strip():
-                raise PluginAnswerError(f"explain() returned {said!r}, expected a non-empty string")
-            return in_one_line(said, _REASON_CHARS_MAX)
+        def get_reason(plugin: object) -> str:
+            reason = _method(plugin, "explain")(cells, work, refused)
+            if not isinstance(reason, str) or not reason.strip():
+                raise PluginAnswerError(
+                    f"explain() returned {reason!r}, expected a non-empty string"
+                )
+            return in_one_line(reason, _REASON_CHARS_MAX)
 
         try:
-            return self._guard.ask(words)
+            return self._guard.call_plugin(get_reason)
         except Exception as error:
             why = f"rejected by filter {self._name}, whose explain() failed: {error!r}"
             return in_one_line(why, _REASON_CHARS_MAX)
 
-    def _tell(self, error: Exception) -> None:
+    def _log_once(self, error: Exception) -> None:
         kind = type(error).__name__
-        if kind not in self._told:
-            self._told.add(kind)
+        if kind not in self._logged:
+            self._logged.add(kind)
             log.error("placement.advisory_filter_failed", plugin=self._name, exc_info=error)
 
 
@@ -171,7 +173,7 @@ class GuardedFixedFilter(GuardedFilter):
             return found
 
         try:
-            return self._guard.ask(fields)
+            return self._guard.call_plugin(fields)
         except Exception:  # give each workload its own key; `admits` reports the error
             return work.kind, work.guid, work.index
 

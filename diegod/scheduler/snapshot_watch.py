@@ -20,7 +20,7 @@ from diegod.world import Clock
 
 _PAUSE_S = 0.2
 #: The number of changes that are applied without a pause, which takes a few milliseconds.
-_PORTION = 250
+_CHUNK_SIZE = 250
 #: `on_settled` is called after this many changes.
 _SETTLED = 5_000
 
@@ -46,25 +46,25 @@ class SnapshotWatch:
         self.snapshot = ClusterSnapshot()
         self.is_complete = False
         self.woken = asyncio.Event()  # wakes the active term
-        self._news = asyncio.Event()  # wakes `catch_up`; replaced for each reply
+        self._updated = asyncio.Event()  # wakes `catch_up`; replaced for each reply
         self._incoming = ClusterSnapshot()
         self._seen_at = 0.0  # monotonic, when `snapshot.at` was seen
-        self._is_read = False  # whether a term consumes the changed keys
+        self._is_tracking = False  # whether a term consumes the changed keys
         self._touched: dict[Key, None] = {}
-        self._room_grew = False
-        self._began = False
-        self._free = asyncio.Event()  # set while the snapshot may change
-        self._free.set()
+        self._capacity_grew = False
+        self._needs_full_pass = False
+        self._unfrozen = asyncio.Event()  # set while the snapshot may change
+        self._unfrozen.set()
         self._unsettled = 0  # changes since the last `on_settled`
 
     @contextmanager
     def held(self) -> Iterator[None]:
         """Freeze the snapshot, even across awaits. Incoming changes wait."""
-        self._free.clear()
+        self._unfrozen.clear()
         try:
             yield
         finally:
-            self._free.set()
+            self._unfrozen.set()
 
     def now(self) -> float:
         """Return the latest replicated timestamp plus the local time since then.
@@ -76,25 +76,25 @@ class SnapshotWatch:
 
     def open(self) -> None:
         """Start tracking changed keys for a new term, and request a full pass."""
-        self._is_read = self._began = True
-        self._touched, self._room_grew = {}, False
+        self._is_tracking = self._needs_full_pass = True
+        self._touched, self._capacity_grew = {}, False
 
     def close(self) -> None:
         """Stop tracking changed keys. A standby brain only keeps its snapshot up to date."""
-        self._is_read, self._touched = False, {}
+        self._is_tracking, self._touched = False, {}
 
     def take_touched(self) -> list[Key]:
         """Return the keys that have changed since the last call."""
         keys, self._touched = list(self._touched), {}
         return keys
 
-    def take_room_grew(self) -> bool:
-        grew, self._room_grew = self._room_grew, False
+    def take_capacity_grew(self) -> bool:
+        grew, self._capacity_grew = self._capacity_grew, False
         return grew
 
-    def take_began(self) -> bool:
+    def take_needs_full_pass(self) -> bool:
         """Return whether a full pass is needed, after `open` or a reload since the last call."""
-        began, self._began = self._began, False
+        began, self._needs_full_pass = self._needs_full_pass, False
         return began
 
     async def until_seen(self, revision: int) -> None:
@@ -108,7 +108,7 @@ class SnapshotWatch:
         with suppress(TimeoutError):
             async with asyncio.timeout(within_s):
                 while not self.is_complete or self.snapshot.revision < revision:
-                    await self._news.wait()
+                    await self._updated.wait()
         return self.is_complete
 
     async def follow(self) -> None:
@@ -128,22 +128,22 @@ class SnapshotWatch:
     async def _take(self, reply: WatchReply) -> None:
         # Record outages before the changes that follow them. An empty list means no update.
         if standstills := heard(reply.standstills):
-            await self._free.wait()
+            await self._unfrozen.wait()
             self.snapshot.standstills = self._incoming.standstills = standstills
         if self.is_complete:
             await self._take_changes(reply)
         else:
             await self._take_first_rows(reply)
         self.woken.set()
-        news, self._news = self._news, asyncio.Event()
-        news.set()
+        updated, self._updated = self._updated, asyncio.Event()
+        updated.set()
 
     async def _take_changes(self, reply: WatchReply) -> None:
-        for portion in _portions(reply.changes):
-            await self._free.wait()
-            self._apply(portion)
+        for chunk in _chunks(reply.changes):
+            await self._unfrozen.wait()
+            self._apply(chunk)
             await asyncio.sleep(0)
-        await self._free.wait()
+        await self._unfrozen.wait()
         self.snapshot.revision = max(self.snapshot.revision, reply.revision)
 
     def _apply(self, changes: Sequence[Change]) -> None:
@@ -151,24 +151,24 @@ class SnapshotWatch:
         touched = self.snapshot.apply_changes(changes)
         if self.snapshot.at > before:
             self._seen_at = self._clock.monotonic()
-        if self._is_read:
+        if self._is_tracking:
             self._touched.update(dict.fromkeys(touched.keys))
         has_started = self.snapshot.starting_left > starting_left
-        self._room_grew |= touched.room_grew or (self._starts_are_limited and has_started)
+        self._capacity_grew |= touched.capacity_grew or (self._starts_are_limited and has_started)
         self._settle(len(changes))
 
     async def _take_first_rows(self, reply: WatchReply) -> None:
         """The old snapshot stays in use until the new one has been read completely."""
         incoming = self._incoming
         for changes in (reply.rows, reply.changes):
-            for at in range(0, len(changes), _PORTION):
-                portion = changes[at : at + _PORTION]
-                incoming.apply_changes(portion)
-                self._settle(len(portion))
+            for at in range(0, len(changes), _CHUNK_SIZE):
+                chunk = changes[at : at + _CHUNK_SIZE]
+                incoming.apply_changes(chunk)
+                self._settle(len(chunk))
                 await asyncio.sleep(0)
         incoming.revision = max(incoming.revision, reply.revision)
         if reply.rows_end:
-            await self._free.wait()
+            await self._unfrozen.wait()
             self._begin(incoming)
 
     def _settle(self, count: int) -> None:
@@ -184,16 +184,16 @@ class SnapshotWatch:
         else:
             incoming.at = self.snapshot.at
         self.snapshot, self._incoming = incoming, ClusterSnapshot()
-        self.is_complete = self._began = self._room_grew = True
+        self.is_complete = self._needs_full_pass = self._capacity_grew = True
 
 
-def _portions(changes: Sequence[Change]) -> Iterator[list[Change]]:
+def _chunks(changes: Sequence[Change]) -> Iterator[list[Change]]:
     """Split the changes only between revisions, because a partial revision is not a valid state."""
-    portion: list[Change] = []
+    chunk: list[Change] = []
     for _, same in groupby(changes, key=lambda change: change.revision):
-        portion += same
-        if len(portion) >= _PORTION:
-            yield portion
-            portion = []
-    if portion:
-        yield portion
+        chunk += same
+        if len(chunk) >= _CHUNK_SIZE:
+            yield chunk
+            chunk = []
+    if chunk:
+        yield chunk

@@ -14,7 +14,7 @@ from diegod.internal.v1.command_pb2 import Command, Outcome
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.cluster.mass_loss import MassLoss, mass_loss
 from diegod.models.errors import DomainError, Reason
-from diegod.scheduler.auctioneer import Auctioneer, batch_size, refusals_to_write
+from diegod.scheduler.auctioneer import Auctioneer, batch_size, rejections_to_write
 from diegod.scheduler.callbacks.posting import Callbacks
 from diegod.scheduler.core.auction.cell_table import CellTable
 from diegod.scheduler.core.auction.claim_window import ClaimWindow
@@ -79,25 +79,25 @@ class Term:
         self._ids = ids
         self._lease = lease
         self._limits = limits
-        self._agenda = DeadlineQueue()
-        self._troubles: set[str] = set()  # the problems that have been logged
+        self._deadlines = DeadlineQueue()
+        self._logged_problems: set[str] = set()  # the problems that have been logged
         self._pace = Pace()
-        self._breaks = StepRunner(clock)
+        self._runner = StepRunner(clock)
         self._rules = rules
         self._auctioneer = Auctioneer(rules)
         self._held = HeldPlacements(self.in_flight)
         self._claims = ClaimWindow()
         self._batch = RepairBatch(_COMMANDS_MAX)
         self._new_lrps = NewLrpQueue()
-        self._has_more_turns = self._owes_figures = False
+        self._has_more_work = self._must_refresh_numbers = False
         self._written_revision = 0
         self._full_pass_at = 0.0
         self._began_at: float | None = None  # in replicated time; set by the first round
         self._dependencies = DependencyWatch()
         self._joined_cells = JoinedCells(rebalance_moves_max)
-        self._room_grew = False  # since the rejected workloads were last retried
+        self._capacity_grew = False  # since the rejected workloads were last retried
         self._reopens_at = 0.0
-        self._room_held_until: float | None = None
+        self._withheld_until: float | None = None
         self._overdue: list[Key] = []  # keys whose decisions timed out in flight
 
     async def work(self) -> str:
@@ -128,18 +128,18 @@ class Term:
         woken.clear()
 
     def _idle_s(self) -> float:
-        if self._overdue or self._has_more_turns or self._new_lrps or self._held:
+        if self._overdue or self._has_more_work or self._new_lrps or self._held:
             return 0.0
         elapsed = self._clock.monotonic()
         idle_s = self._full_pass_at - elapsed
-        if (at := self._agenda.next_at()) is not None:
+        if (at := self._deadlines.next_at()) is not None:
             idle_s = min(idle_s, at - self._snapshot_watch.now())
         if (at := self.in_flight.next_at()) is not None:
             idle_s = min(idle_s, at - elapsed)
-        if self._room_grew:
+        if self._capacity_grew:
             idle_s = min(idle_s, self._reopens_at - elapsed)
-        if self._room_held_until is not None:
-            idle_s = min(idle_s, self._room_held_until - self._snapshot_watch.now())
+        if self._withheld_until is not None:
+            idle_s = min(idle_s, self._withheld_until - self._snapshot_watch.now())
         if (at := self._joined_cells.next_at) is not None:
             idle_s = min(idle_s, at - self._snapshot_watch.now())
         if self.mass_loss is not None:
@@ -149,36 +149,38 @@ class Term:
     async def _round(self) -> None:
         """Handle all changes and deadlines since the last round."""
         snapshot_watch, elapsed = self._snapshot_watch, self._clock.monotonic()
-        await self._land()
+        await self._prune_in_flight()
         overdue, self._overdue = self._overdue, []
-        keys = snapshot_watch.take_touched() + self._agenda.take_due(snapshot_watch.now()) + overdue
+        keys = (
+            snapshot_watch.take_touched() + self._deadlines.take_due(snapshot_watch.now()) + overdue
+        )
         keys += self.callbacks.take_postponed()
         keys += self._dependencies.woken_by(snapshot_watch.snapshot, keys)
-        self._room_grew |= snapshot_watch.take_room_grew() or bool(overdue)
-        is_full = snapshot_watch.take_began() or elapsed >= self._full_pass_at
+        self._capacity_grew |= snapshot_watch.take_capacity_grew() or bool(overdue)
+        is_full = snapshot_watch.take_needs_full_pass() or elapsed >= self._full_pass_at
         if is_full:
             self._full_pass_at = elapsed + self._limits.full_pass_s
             self._new_lrps.forget_started(snapshot_watch.snapshot)
-        await self._tell_of_callbacks()
+        await self._report_callbacks()
         due = all_keys(snapshot_watch.snapshot) if is_full else keys
         await self._converge(self._new_lrps.without_new(snapshot_watch.snapshot, due))
         await self._hold_auction(keys + await self._admit_new_lrps(), is_full)
         await self._send_held()
-        await self._share_with_joined_cells(keys)
+        await self._rebalance_joined_cells(keys)
 
-    async def _land(self) -> None:
+    async def _prune_in_flight(self) -> None:
         elapsed = self._clock.monotonic()
         with self._snapshot_watch.held():
-            landing = self.in_flight.landing(self._snapshot_watch.snapshot, elapsed)
-            self._overdue += await self._breaks.over(landing)
+            prune_in_steps = self.in_flight.prune_in_steps(self._snapshot_watch.snapshot, elapsed)
+            self._overdue += await self._runner.run(prune_in_steps)
 
     async def _converge(self, keys: Iterable[Key]) -> None:
         for part in sliced(self._snapshot_watch.snapshot, keys, self._pace.rows):
             repairs = await self._repairs(part)
-            self._pace.took(self._breaks.worked_s)
-            self._agenda.replace(repairs.reviewed, repairs.deadlines)
+            self._pace.took(self._runner.worked_s)
+            self._deadlines.replace(repairs.reviewed, repairs.deadlines)
             self._note_mass_loss(repairs)
-            self._note_troubles(repairs)
+            self._log_problems(repairs)
             self._batch.add(repairs.decisions, self._clock.monotonic())
             if self._batch.is_due(self._clock.monotonic()):
                 await self._send_repairs()
@@ -194,7 +196,7 @@ class Term:
         if self._began_at is None:
             self._began_at = now
         with self._snapshot_watch.held():
-            return await self._breaks.over(
+            return await self._runner.run(
                 converge_in_steps(
                     self._snapshot_watch.snapshot,
                     keys,
@@ -206,15 +208,15 @@ class Term:
                 )
             )
 
-    async def _tell_of_callbacks(self) -> None:
-        answers = self.callbacks.to_tell(self._snapshot_watch.snapshot)
+    async def _report_callbacks(self) -> None:
+        answers = self.callbacks.unconfirmed_results(self._snapshot_watch.snapshot)
         await self._carry_out([(each, None) for each in answers])
 
-    def _note_troubles(self, repairs: Repairs) -> None:
-        for trouble in repairs.troubles:
-            if trouble not in self._troubles:
-                self._troubles.add(trouble)
-                log.error("convergence.problem", reason=trouble)
+    def _log_problems(self, repairs: Repairs) -> None:
+        for problem in repairs.problems:
+            if problem not in self._logged_problems:
+                self._logged_problems.add(problem)
+                log.error("convergence.problem", reason=problem)
 
     def _note_mass_loss(self, repairs: Repairs) -> None:
         before, self.mass_loss = self.mass_loss, repairs.mass_loss
@@ -227,8 +229,8 @@ class Term:
     async def _admit_new_lrps(self) -> list[Key]:
         """Converge new LRPs, but create their instances no faster than auctions can place them."""
         watch = self._snapshot_watch
-        room = 0 if self._held else batch_size(watch.snapshot) - self._auctioneer.backlog()
-        if admitted := self._new_lrps.admit(watch.snapshot, room, watch.now()):
+        allowance = 0 if self._held else batch_size(watch.snapshot) - self._auctioneer.backlog()
+        if admitted := self._new_lrps.admit(watch.snapshot, allowance, watch.now()):
             await self._converge(admitted)
         if self._new_lrps:  # the auction must include these instances
             await watch.catch_up(self._written_revision, _CATCH_UP_S)
@@ -237,11 +239,11 @@ class Term:
     async def _hold_auction(self, keys: Sequence[Key], is_full: bool) -> None:
         """Auction one batch. The next round makes its repairs before it auctions another."""
         await self._review(keys, is_full)
-        self._has_more_turns = self._auctioneer.has_turns()
-        self._owes_figures |= is_full
-        has_room = len(self._held) <= batch_size(self._snapshot_watch.snapshot)
-        if self._has_more_turns and has_room:
-            await self._land()  # drop the placements that the snapshot already shows
+        self._has_more_work = self._auctioneer.has_work()
+        self._must_refresh_numbers |= is_full
+        can_hold_more = len(self._held) <= batch_size(self._snapshot_watch.snapshot)
+        if self._has_more_work and can_hold_more:
+            await self._prune_in_flight()  # drop the placements that the snapshot already shows
             with self._snapshot_watch.held():
                 auction = self._auctioneer.run_in_steps(
                     self._snapshot_watch.snapshot,
@@ -249,18 +251,18 @@ class Term:
                     self._snapshot_watch.now(),
                     hold_replacements=self._is_mass_loss(),
                 )
-                plan = await self._breaks.over(auction)
-            worked_s = self._breaks.worked_s
-            self._has_more_turns = await self._write(plan) and self._auctioneer.has_turns()
+                plan = await self._runner.run(auction)
+            worked_s = self._runner.worked_s
+            self._has_more_work = await self._write(plan) and self._auctioneer.has_work()
             self._reopens_at = max(self._reopens_at, self._clock.monotonic() + 10 * worked_s)
-        self._owes_figures &= self._has_more_turns
+        self._must_refresh_numbers &= self._has_more_work
 
     async def _write(self, plan: PlacementPlan) -> bool:
         """Submit the plan's decisions, and return whether all of them reached the BBS."""
         self._note_faults(plan)
         placements = () if self._held.hold_if_many(plan.placements) else plan.placements
         planned: list[PlannedDecision] = [(each.decision(), each) for each in placements]
-        refusals = refusals_to_write(plan, with_figures=self._owes_figures)
+        refusals = rejections_to_write(plan, with_numbers=self._must_refresh_numbers)
         reached = await self._carry_out(planned + [(each, None) for each in refusals])
         if reached and (moves := self._preemption(plan)):
             reached = await self._carry_out([(each, None) for each in moves])
@@ -285,19 +287,19 @@ class Term:
 
         return preemption(self._snapshot_watch.snapshot, asking, self._rules, cells)
 
-    async def _share_with_joined_cells(self, keys: Iterable[Key]) -> None:
+    async def _rebalance_joined_cells(self, keys: Iterable[Key]) -> None:
         """Move instances to newly joined cells, one at a time, and never during a mass loss."""
         snapshot, now, joined = (
             self._snapshot_watch.snapshot,
             self._snapshot_watch.now(),
             self._joined_cells,
         )
-        joined.notice(snapshot, keys, now)
+        joined.detect(snapshot, keys, now)
         if self._is_mass_loss():
             return
         if joined.next_at is not None and now >= joined.next_at:
             with self._snapshot_watch.held():
-                moves = await self._breaks.over(joined.planning(snapshot, self._rules, now))
+                moves = await self._runner.run(joined.plan_moves(snapshot, self._rules, now))
             log.info("rebalance.planned", moves=moves)
         if joined.has_moves and (move := joined.next_move(snapshot, self.in_flight.rows())):
             await self._carry_out([(move, None)])
@@ -310,23 +312,23 @@ class Term:
         """
         snapshot, now = self._snapshot_watch.snapshot, self._snapshot_watch.now()
         elapsed = self._clock.monotonic()
-        self._room_grew |= self._room_held_until is not None and now >= self._room_held_until
-        reopens = self._room_grew and elapsed >= self._reopens_at
+        self._capacity_grew |= self._withheld_until is not None and now >= self._withheld_until
+        reopens = self._capacity_grew and elapsed >= self._reopens_at
         with self._snapshot_watch.held():
-            review = self._auctioneer.reviewing(
-                snapshot, keys, everything=is_full, room_grew=reopens
+            review = self._auctioneer.review(
+                snapshot, keys, everything=is_full, capacity_grew=reopens
             )
-            await self._breaks.over(review)
+            await self._runner.run(review)
         if reopens or is_full:
-            self._room_grew = False
+            self._capacity_grew = False
             self._reopens_at = elapsed + _REOPENED_EVERY_S
-        self._room_held_until = snapshot.held_room.next_at(now)
+        self._withheld_until = snapshot.withheld.next_at(now)
 
     def _note_faults(self, plan: PlacementPlan) -> None:
         """Log each distinct plugin failure once, because it repeats for every waiting workload."""
         for fault in (each.fault for each in plan.refusals if each.fault is not None):
-            if fault.place not in self._troubles:
-                self._troubles.add(fault.place)
+            if fault.place not in self._logged_problems:
+                self._logged_problems.add(fault.place)
                 log.error("placement.plugin_failed", plugin=fault.plugin, exc_info=fault.error)
 
     def _is_mass_loss(self) -> bool:
@@ -349,12 +351,12 @@ class Term:
             if reached and (placed := [*filter(None, placements.values())]):
                 await self._await_claims(placed)
             new = self.in_flight.new(decision for decision, _ in chunk)
-            decisions = self.callbacks.admitted(new)
+            decisions = self.callbacks.admit(new)
             for decision in decisions:
                 placement = placements[decision.about]
                 self.in_flight.sent(decision, placement, self._clock.monotonic())
             if not reached:
-                self._not_made(decisions)
+                self._note_not_applied(decisions)
             elif decisions:
                 reached = await self._submit(decisions)
         return reached
@@ -374,31 +376,31 @@ class Term:
         except DomainError as error:
             log.warning("commands.failed", count=len(decisions), reason=str(error.reason))
             if error.reason is not Reason.UNKNOWN_OUTCOME:
-                self._not_made(decisions)
+                self._note_not_applied(decisions)
             return False
         self._batch.note_write(self._clock.monotonic() - began)
         for decision, outcome in zip(decisions, outcomes, strict=True):
-            self._answered(decision, outcome)
+            self._note_outcome(decision, outcome)
             self.placements += decision.is_placement and not outcome.reason
         return True
 
     def _command(self, decision: Decision) -> Command:
         return decision.command(self._ids.new_id(), BRAIN_LOCK, self._lease.token)
 
-    def _answered(self, decision: Decision, outcome: Outcome) -> None:
+    def _note_outcome(self, decision: Decision, outcome: Outcome) -> None:
         if outcome.reason == Reason.LOCK_COLLISION:
             raise LockLostError(outcome.message)
         self._written_revision = max(self._written_revision, outcome.revision)
-        self.in_flight.answered(decision, outcome, self._clock.monotonic())
-        self.callbacks.answered(decision, outcome, self._snapshot_watch.snapshot)
+        self.in_flight.note_outcome(decision, outcome, self._clock.monotonic())
+        self.callbacks.note_outcome(decision, outcome, self._snapshot_watch.snapshot)
         if outcome.reason:
             log.info("command.rejected", decision=str(decision), message=outcome.message)
         else:
             log.debug("command.done", decision=str(decision), revision=outcome.revision)
 
-    def _not_made(self, decisions: Iterable[Decision]) -> None:
+    def _note_not_applied(self, decisions: Iterable[Decision]) -> None:
         for decision in decisions:
-            self.in_flight.not_made(decision, self._clock.monotonic())
+            self.in_flight.note_not_applied(decision, self._clock.monotonic())
 
 
 def _slices(items: Sequence[T], size: int) -> Iterator[Sequence[T]]:

@@ -91,11 +91,11 @@ def explained(
         return _reply(snapshot, explain_task(snapshot, request.task_guid, rules, now, limits))
     guid = request.process_guid
     if request.HasField("index"):
-        of_index = explain_instance(snapshot, guid, request.index, rules, now, limits)
-        return _reply(snapshot, of_index)
+        instance_explanation = explain_instance(snapshot, guid, request.index, rules, now, limits)
+        return _reply(snapshot, instance_explanation)
     together = crowding(snapshot, rules, guid)
-    of_process = explain_process(snapshot, guid, now, limits)
-    return _reply(snapshot, of_process, [together] if together else [])
+    process_explanation = explain_process(snapshot, guid, now, limits)
+    return _reply(snapshot, process_explanation, [together] if together else [])
 
 
 def _reply(

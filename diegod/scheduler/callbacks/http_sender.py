@@ -42,13 +42,13 @@ class _Head:
     location: str
 
 
-async def resolved(host: str, port: int) -> Sequence[str]:
+async def resolve_host(host: str, port: int) -> Sequence[str]:
     """Return the host's addresses in the system's order; 0x7f.1 becomes 127.0.0.1."""
     found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
     return list(dict.fromkeys(str(address[0]) for *_, address in found))
 
 
-async def dialled(address: str, port: int, tls: ssl.SSLContext | None, host: str) -> Streams:
+async def open_stream(address: str, port: int, tls: ssl.SSLContext | None, host: str) -> Streams:
     return await asyncio.open_connection(
         address, port, ssl=tls, server_hostname=host if tls else None
     )
@@ -60,8 +60,8 @@ class HttpCallbackSender:
     def __init__(
         self,
         tls: ssl.SSLContext | None = None,
-        resolve: Resolve = resolved,
-        dial: Dial = dialled,
+        resolve: Resolve = resolve_host,
+        dial: Dial = open_stream,
     ) -> None:
         self._tls = tls
         self._resolve = resolve

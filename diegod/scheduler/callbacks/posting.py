@@ -44,35 +44,35 @@ class Callbacks:
         self._posts_max = posts_max
         self._posts: dict[RowVersion, asyncio.Task[None]] = {}  # by the claim
         self._postponed: dict[Key, None] = {}
-        self._to_tell: dict[str, Decision] = {}
+        self._results: dict[str, Decision] = {}
 
     def __len__(self) -> int:
         return len(self._posts)
 
-    def admitted(self, decisions: Sequence[Decision]) -> list[Decision]:
+    def admit(self, decisions: Sequence[Decision]) -> list[Decision]:
         """Return the decisions without the claims that exceed the concurrency limit. Postpone
         those.
         """
-        room = self._posts_max - len(self._posts) if self._sender else 0
+        free_slots = self._posts_max - len(self._posts) if self._sender else 0
         kept = []
         for decision in decisions:
             if isinstance(decision.action, ClaimCallback):
-                if room <= 0:
+                if free_slots <= 0:
                     self._postponed[decision.key] = None
                     continue
-                room -= 1
+                free_slots -= 1
             kept.append(decision)
         return kept
 
     def take_postponed(self) -> list[Key]:
         """Remove and return as many postponed keys as can be posted now."""
-        room = self._posts_max - len(self._posts) if self._sender else 0
-        keys = list(islice(self._postponed, max(room, 0)))
+        free_slots = self._posts_max - len(self._posts) if self._sender else 0
+        keys = list(islice(self._postponed, max(free_slots, 0)))
         for key in keys:
             del self._postponed[key]
         return keys
 
-    def answered(self, decision: Decision, outcome: Outcome, snapshot: ClusterSnapshot) -> None:
+    def note_outcome(self, decision: Decision, outcome: Outcome, snapshot: ClusterSnapshot) -> None:
         """Start the POST if the decision is a granted claim. The outcome holds the row to send."""
         action = decision.action
         if isinstance(action, ClaimCallback) and not outcome.reason:
@@ -82,12 +82,12 @@ class Callbacks:
             posting = self._post(decision.about, outcome.task, rules)
             self._posts[decision.about] = asyncio.create_task(posting)
 
-    def to_tell(self, snapshot: ClusterSnapshot) -> list[Decision]:
+    def unconfirmed_results(self, snapshot: ClusterSnapshot) -> list[Decision]:
         """Return the results of finished POSTs that the watch has not shown yet."""
-        for guid, decision in list(self._to_tell.items()):
+        for guid, decision in list(self._results.items()):
             if _is_over(snapshot, decision):
-                del self._to_tell[guid]
-        return list(self._to_tell.values())
+                del self._results[guid]
+        return list(self._results.values())
 
     async def drop(self) -> None:
         """Cancel all POSTs at the end of the term."""
@@ -98,14 +98,14 @@ class Callbacks:
 
     async def _post(self, claim: RowVersion, task: Task, rules: Sequence[EgressRule]) -> None:
         try:
-            answer = await self._answer(task, rules)
+            answer = await self._send(task, rules)
         finally:
             self._posts.pop(claim, None)
         log.info("callback.posted", task=task.task_guid, status=answer.status, error=answer.error)
-        self._to_tell[task.task_guid] = finish(task, answer)
+        self._results[task.task_guid] = finish(task, answer)
         self._wake()
 
-    async def _answer(self, task: Task, rules: Sequence[EgressRule]) -> CallbackResponse:
+    async def _send(self, task: Task, rules: Sequence[EgressRule]) -> CallbackResponse:
         assert self._sender is not None
         try:
             async with asyncio.timeout(TIMEOUT_S):

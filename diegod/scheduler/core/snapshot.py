@@ -22,7 +22,7 @@ from diegod.models.settings.table import SettingsTable
 from diegod.models.timestamps import seconds
 from diegod.models.validation.defaults import DEFAULT_MAX_PIDS
 from diegod.scheduler.core.array_index import ArrayIndex
-from diegod.scheduler.core.auction.withheld_capacity import HeldRoom
+from diegod.scheduler.core.auction.withheld_capacity import WithheldCapacity
 from diegod.scheduler.core.volume_users import VolumeUsers
 from diegod.v1.definition_pb2 import Dependency, DomainQuota, LrpDefinition
 from diegod.v1.record_pb2 import (
@@ -68,7 +68,7 @@ class Touched:
     """The keys that a batch of changes affects."""
 
     keys: tuple[Key, ...]
-    room_grew: bool  # a cell may have more free capacity, so rejected workloads can be retried
+    capacity_grew: bool  # a cell may have more free capacity, so rejected workloads can be retried
 
 
 @dataclass
@@ -92,7 +92,7 @@ def key_of(row: Occupant) -> Key:
     return Key(PROCESS, row.process_guid)
 
 
-def depended_on(dependency: Dependency) -> Key:
+def dependency_key(dependency: Dependency) -> Key:
     return Key(PROCESS, dependency.lrp) if dependency.lrp else Key(TASK, dependency.task)
 
 
@@ -125,7 +125,7 @@ class ClusterSnapshot:
         self.instances: dict[str, ActualLrp] = {}
         self.cells: dict[str, Cell] = {}
         #: A cache for values that are derived from the cells. Cleared when any cell changes.
-        self.of_cells: dict[str, object] = {}
+        self.cell_cache: dict[str, object] = {}
         self.domains: dict[str, Domain] = {}
         self.volumes: dict[str, Volume] = {}
         #: The names of the volumes with a directory that awaits a refill.
@@ -146,12 +146,12 @@ class ClusterSnapshot:
         self.missing: list[tuple[float, str]] = []
         self.schedules: dict[str, TaskSchedule] = {}
         self.apps: dict[str, App] = {}  # by `app_key`
-        self.told: Sequence[Alert] = ()  # the alerts that are stored with the brain lock
+        self.alerts: Sequence[Alert] = ()  # the alerts that are stored with the brain lock
         #: Exactly the tasks and instances that wait for placement.
         self.pending: dict[str, Task] = {}
         self.unclaimed: dict[str, ActualLrp] = {}
         #: Preempted instances, which evacuate to free capacity for another workload.
-        self.making_way: dict[str, ActualLrp] = {}
+        self.preempted: dict[str, ActualLrp] = {}
         #: For alerts and metrics: instances that have crashed, and those that get no traffic.
         self.with_crashes: dict[str, ActualLrp] = {}
         self.not_serving: dict[str, ActualLrp] = {}
@@ -160,8 +160,8 @@ class ClusterSnapshot:
         #: The number of suspect instances, by process and index.
         self._suspects: dict[tuple[str, int], int] = {}
         #: When each cell was last seen to claim a workload.
-        self._took_up_at: dict[str, float] = {}
-        self.held_room = HeldRoom()
+        self._last_claim_at: dict[str, float] = {}
+        self.withheld = WithheldCapacity()
         self.starting_left = 0  # increases whenever a container may have finished starting
         #: The memory in use on cells, by kind of workload and domain.
         self.used_mb: dict[tuple[str, str], int] = {}
@@ -185,7 +185,7 @@ class ClusterSnapshot:
     def apply_changes(self, changes: Iterable[Change]) -> Touched:
         """Apply initial rows or later changes, which must be in the order of the feed."""
         keys: dict[Key, None] = {}
-        room_grew = False
+        capacity_grew = False
         for change in changes:
             self.at = max(self.at, seconds(change.at))
             self.revision = max(self.revision, change.revision)
@@ -197,19 +197,19 @@ class ClusterSnapshot:
                     keys[key] = None
                     keys.update(self._dependents.get(key, ()))
                     keys.update(self._note_name(key, task, removed))
-                    if self._may_bring_a_retry(task):
+                    if self._may_trigger_retry(task):
                         keys[Key(SCHEDULE, task.schedule_name)] = None
                     if task.HasField("element"):
                         keys[Key(TASK, task.element.array_guid)] = None
                     if task.app:  # a release command delays the expiry of its app
                         keys[Key(APP, app_key(task.domain, task.app))] = None
-                    room_grew |= self._set_task(task, removed)
+                    capacity_grew |= self._set_task(task, removed)
                     if task.needs.volumes:
                         self.volume_users.update(task, removed=removed)
                 case "actual_lrp":
                     keys[Key(PROCESS, change.actual_lrp.process_guid)] = None
                     keys.update(self.network_guests_of(change.actual_lrp.process_guid))
-                    room_grew |= self._set_instance(change.actual_lrp, removed)
+                    capacity_grew |= self._set_instance(change.actual_lrp, removed)
                     if self.replicated:
                         keys.update(self._replicated_in(change.actual_lrp.needs))
                 case "desired_lrp":
@@ -223,33 +223,33 @@ class ClusterSnapshot:
                 case "cell":
                     keys[Key(CELL, change.cell.cell_id)] = None
                     self._set_cell(change.cell, removed)
-                    room_grew = True
+                    capacity_grew = True
                 case "domain":
                     keys[Key(DOMAIN, change.domain.domain)] = None
                     for job in change.domain.jobs:
                         keys.update(self._dependents.get(Key(TASK, job.task), ()))
-                    room_grew |= self._may_have_more(change.domain, removed)
+                    capacity_grew |= self._quota_changed(change.domain, removed)
                     self._set_domain(change.domain, removed)
                 case "lock" if change.lock.name == BRAIN_LOCK:
-                    self.told = tuple(change.lock.alerts)
+                    self.alerts = tuple(change.lock.alerts)
                     self.default_quota.CopyFrom(change.lock.brain.quota)
                 case "volume":  # a workload that waits for it may be placeable now
                     self._set_volume(change.volume, removed)
                     if change.volume.name in self.replicated:
                         keys[Key(VOLUME, change.volume.name)] = None
-                    room_grew = True
+                    capacity_grew = True
                 case "setting":  # a grant changes which workloads its cell may run
                     keys[Key(CELL, change.setting.cell_id)] = None
                     self.settings.update(change.setting, removed=removed)
-                    room_grew = True
+                    capacity_grew = True
                 case "app":
                     keys[self._set_app(change.app, removed)] = None
                 case "task_schedule":
                     keys[Key(SCHEDULE, change.task_schedule.name)] = None
                     self._set_schedule(change.task_schedule, removed)
-        if self.refilling and room_grew:
+        if self.refilling and capacity_grew:
             keys[REFILLS] = None
-        return Touched(tuple(sorted(keys)), room_grew)
+        return Touched(tuple(sorted(keys)), capacity_grew)
 
     def instances_of(self, process_guid: str) -> list[ActualLrp]:
         """Return the instances sorted by index. Within an index, the ordinary one is first."""
@@ -291,12 +291,12 @@ class ClusterSnapshot:
 
     def guid_of(self, dependency: Dependency, domain: str) -> str:
         """Resolve a dependency: as a name in the domain first, and otherwise as a guid."""
-        key = depended_on(dependency)
+        key = dependency_key(dependency)
         return self._named.get((domain, key), key.guid)
 
-    def took_up_at(self, cell_id: str) -> float:
+    def last_claim_at(self, cell_id: str) -> float:
         """Return when the cell was last seen to claim a workload, or 0 if it never was."""
-        return self._took_up_at.get(cell_id, 0.0)
+        return self._last_claim_at.get(cell_id, 0.0)
 
     def instance_count(self, process_guid: str) -> int:
         return len(self._instances_of.get(process_guid, _NONE))
@@ -305,7 +305,7 @@ class ClusterSnapshot:
         """Return the processes that have instances, in order of arrival."""
         return list(self._instances_of)
 
-    def unsure_in(self, domain: str) -> list[Key]:
+    def awaiting_freshness(self, domain: str) -> list[Key]:
         """Return the processes whose instances may have to stop once this domain is fresh."""
         return [
             Key(PROCESS, guid)
@@ -330,7 +330,7 @@ class ClusterSnapshot:
 
     def load_at(self, cell_id: str, now: float) -> CellLoad:
         """Return the cell's load, including stopping containers and withheld capacity."""
-        memory_mb, disk_mb, containers = self.held_room.on(cell_id, now)
+        memory_mb, disk_mb, containers = self.withheld.on(cell_id, now)
         load, cell = self.load(cell_id), self.cells.get(cell_id)
         leaving = cell.leaving if cell is not None else Resources()
         return replace(
@@ -374,7 +374,7 @@ class ClusterSnapshot:
         outdated: dict[str, int] = {}
         failing: dict[str, int] = {}
         for row in self.rows_of(process_guid):
-            cell_id = _whereabouts(row)
+            cell_id = _occupied_cell(row)
             if cell_id and row.presence == ActualLrp.ORDINARY and not row.stopping:
                 counts = staying if is_wanted(desired, row) else outdated
                 counts[cell_id] = counts.get(cell_id, 0) + 1
@@ -404,7 +404,7 @@ class ClusterSnapshot:
 
     def _set_task(self, task: Task, removed: bool) -> bool:
         before = self.tasks.pop(task.task_guid, None)
-        room_grew = self._leave(before)
+        capacity_grew = self._leave(before)
         if before is not None and task.state == Task.PENDING and not task.placed_cell_id:
             self._hold(before)
         self.pending.pop(task.task_guid, None)
@@ -414,24 +414,24 @@ class ClusterSnapshot:
             is_over = removed or task.state not in (Task.PENDING, Task.RUNNING)
             self._note_guest(Key(TASK, task.task_guid), before, None if is_over else task)
         if removed:
-            return room_grew
+            return capacity_grew
         self.tasks[task.task_guid] = task
         if task.HasField("array"):  # only its elements are placed
             return False
         if task.state == Task.PENDING and not task.placed_cell_id:
             self.pending[task.task_guid] = task
         if task.state == Task.RUNNING:
-            self._note_take_up(task.cell_id, seconds(task.started_at))
+            self._note_claim(task.cell_id, seconds(task.started_at))
         self._enter(task)
-        return room_grew and not _whereabouts(task)
+        return capacity_grew and not _occupied_cell(task)
 
     def _set_instance(self, row: ActualLrp, removed: bool) -> bool:
         guid = row.instance_guid
         old = self.instances.pop(guid, None)
-        self.making_way.pop(guid, None)
+        self.preempted.pop(guid, None)
         self.with_crashes.pop(guid, None)
         self.not_serving.pop(guid, None)
-        room_grew = self._leave(old)
+        capacity_grew = self._leave(old)
         if self.unclaimed.pop(guid, None) is not None:
             _drop(self._unclaimed_of, row.process_guid, guid)
         siblings = self._instances_of.setdefault(row.process_guid, {})
@@ -445,14 +445,14 @@ class ClusterSnapshot:
                 self._hold(old)
             if not siblings:
                 del self._instances_of[row.process_guid]
-            return room_grew
+            return capacity_grew
         self.instances[guid] = siblings[guid] = row
         if row.crash_count:
             self.with_crashes[guid] = row
         if row.state != ActualLrp.RUNNING or not row.routable:
             self.not_serving[guid] = row
         if row.makes_way_for and row.presence == ActualLrp.EVACUATING:
-            self.making_way[guid] = row
+            self.preempted[guid] = row
         self._count_in_domain(row, 1)
         if row.presence == ActualLrp.SUSPECT:
             _add(self._suspects, (row.process_guid, row.index), 1)
@@ -460,9 +460,9 @@ class ClusterSnapshot:
             self.unclaimed[guid] = row
             self._unclaimed_of.setdefault(row.process_guid, {})[guid] = None
         elif row.state == ActualLrp.CLAIMED:
-            self._note_take_up(row.cell_id, seconds(row.since))
+            self._note_claim(row.cell_id, seconds(row.since))
         self._enter(row)
-        return room_grew and not _whereabouts(row)
+        return capacity_grew and not _occupied_cell(row)
 
     def _count_in_domain(self, row: ActualLrp, sign: int) -> None:
         processes = self._in_domain.setdefault(row.domain, {})
@@ -479,7 +479,7 @@ class ClusterSnapshot:
         before, key = self.desired.pop(guid, None), Key(PROCESS, guid)
         self._note_guest(key, before, None if removed else desired)
         for dependency in (*before.depends_on, *before.waiting.depends_on) if before else ():
-            _drop(self._dependents, depended_on(dependency), key)
+            _drop(self._dependents, dependency_key(dependency), key)
         if before is not None:
             self._count_desired(before, -1)
         if removed:
@@ -487,7 +487,7 @@ class ClusterSnapshot:
         self.desired[guid] = desired
         self._count_desired(desired, 1)
         for dependency in (*desired.depends_on, *desired.waiting.depends_on):
-            self._dependents.setdefault(depended_on(dependency), {})[key] = None
+            self._dependents.setdefault(dependency_key(dependency), {})[key] = None
         if desired.mode == LrpDefinition.GLOBAL:
             self.everywhere[guid] = None
         elif desired.HasField("autoscale"):
@@ -500,7 +500,7 @@ class ClusterSnapshot:
         else:
             self.desired_in[desired.domain] = use
 
-    def _may_have_more(self, domain: Domain, removed: bool) -> bool:
+    def _quota_changed(self, domain: Domain, removed: bool) -> bool:
         before = self.domains.get(domain.domain)
         quota = before.quota if before is not None else DomainQuota()
         return quota != (DomainQuota() if removed else domain.quota)
@@ -530,16 +530,16 @@ class ClusterSnapshot:
 
     def _set_cell(self, cell: Cell, removed: bool) -> None:
         cell_id, old = cell.cell_id, self.cells.pop(cell.cell_id, None)
-        self.of_cells.clear()
+        self.cell_cache.clear()
         self.steady.pop(cell_id, None)
         if old is not None and old.state == Cell.PRESENT:
             self._present_count -= 1
         elif old is not None and not old.loss_accepted:
             self.missing.remove((seconds(old.since), cell_id))
         if removed or old is None or old.incarnation != cell.incarnation:
-            self.held_room.forget(cell_id)
+            self.withheld.forget(cell_id)
         if removed:
-            self._took_up_at.pop(cell_id, None)
+            self._last_claim_at.pop(cell_id, None)
             return
         self.cells[cell_id] = cell
         if cell.state == Cell.PRESENT:
@@ -549,7 +549,7 @@ class ClusterSnapshot:
         elif not cell.loss_accepted:
             insort(self.missing, (seconds(cell.since), cell_id))
 
-    def _may_bring_a_retry(self, task: Task) -> bool:
+    def _may_trigger_retry(self, task: Task) -> bool:
         """Return whether the task is a completed run of a schedule that has retries left."""
         if task.state != Task.COMPLETED or not task.HasField("slot"):
             return False
@@ -574,45 +574,45 @@ class ClusterSnapshot:
         """Index the task by its dependencies, and by the schedule whose slot it runs."""
         key = Key(TASK, after.task_guid)
         for dependency in before.depends_on if before else ():
-            _drop(self._dependents, depended_on(dependency), key)
+            _drop(self._dependents, dependency_key(dependency), key)
         if before is not None and before.schedule_name:
             _drop(self._unfinished, before.schedule_name, before.task_guid)
         if removed:
             return
         for dependency in after.depends_on if after.state == Task.PENDING else ():
-            self._dependents.setdefault(depended_on(dependency), {})[key] = None
+            self._dependents.setdefault(dependency_key(dependency), {})[key] = None
         if after.HasField("slot") and after.state in (Task.PENDING, Task.RUNNING):
             self._unfinished.setdefault(after.schedule_name, {})[after.task_guid] = None
 
     def _hold(self, row: Occupant) -> None:
         """Withhold the capacity of a placement that its cell rejected or did not claim."""
-        if cell_id := _whereabouts(row):
-            self.held_room.hold(cell_id, row.needs, self.at)
+        if cell_id := _occupied_cell(row):
+            self.withheld.hold(cell_id, row.needs, self.at)
 
-    def _note_take_up(self, cell_id: str, at: float) -> None:
-        self._took_up_at[cell_id] = max(at, self._took_up_at.get(cell_id, 0.0))
+    def _note_claim(self, cell_id: str, at: float) -> None:
+        self._last_claim_at[cell_id] = max(at, self._last_claim_at.get(cell_id, 0.0))
 
     def _enter(self, row: Occupant) -> None:
-        if cell_id := _whereabouts(row):
+        if cell_id := _occupied_cell(row):
             self._count(cell_id, row, 1)
 
     def _leave(self, row: Occupant | None) -> bool:
-        if row is None or not (cell_id := _whereabouts(row)):
+        if row is None or not (cell_id := _occupied_cell(row)):
             return False
         self._count(cell_id, row, -1)
         return True
 
     def _count(self, cell_id: str, row: Occupant, sign: int) -> None:
         key, needs, starts = key_of(row), row.needs, is_starting(row)
-        room, is_task = needs.resources, key.kind == TASK
-        memory_mb, occupants = room.memory_mb, self._occupants.setdefault(cell_id, {})
+        resources, is_task = needs.resources, key.kind == TASK
+        memory_mb, occupants = resources.memory_mb, self._occupants.setdefault(cell_id, {})
         _add(occupants, key, sign)
         load = self._loads.get(cell_id) or self._loads.setdefault(cell_id, CellLoad())
         load.memory_mb += sign * memory_mb
-        load.disk_mb += sign * room.disk_mb
-        load.containers += sign * (room.containers or 1)
-        load.cpu_percent += sign * room.cpu_percent
-        load.pids += sign * pids_of(room)
+        load.disk_mb += sign * resources.disk_mb
+        load.containers += sign * (resources.containers or 1)
+        load.cpu_percent += sign * resources.cpu_percent
+        load.pids += sign * pids_of(resources)
         if ports := needs.host_ports:
             held = load.host_ports
             load.host_ports = (*held, *ports) if sign > 0 else without_ports(held, ports)
@@ -642,7 +642,7 @@ def _drop(index: dict[_K, dict[_V, None]], key: _K, value: _V) -> None:
             del index[key]
 
 
-def _whereabouts(row: Occupant) -> str:
+def _occupied_cell(row: Occupant) -> str:
     """Return the cell whose capacity the row uses, or "" if there is none."""
     if isinstance(row, Task):
         if row.state == Task.RUNNING:

@@ -16,13 +16,13 @@ Steps: TypeAlias = Generator[None, None, T]
 ROWS = 100
 
 
-def in_portions(items: Iterable[T], size: int = ROWS) -> Iterator[list[T]]:
+def in_chunks(items: Iterable[T], size: int = ROWS) -> Iterator[list[T]]:
     left = iter(items)
-    while portion := list(islice(left, size)):
-        yield portion
+    while chunk := list(islice(left, size)):
+        yield chunk
 
 
-def in_one_go(steps: Steps[T]) -> T:
+def run_to_completion(steps: Steps[T]) -> T:
     """Run the computation to completion without pausing."""
     while True:
         try:

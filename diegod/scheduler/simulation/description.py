@@ -70,7 +70,7 @@ def read(document: object, strategies: Collection[str]) -> Description:
 _MISSING = object()
 # replaces a non-object, so that its missing fields are not reported too
 _NO_OBJECT: Mapping[str, Any] = {}
-_OF_ALL_WORK = (
+_COMMON_FIELDS = (
     *("memory_mb", "disk_mb", "rootfs", "tags"),
     *("constraints", "max_per_cell", "max_per_zone"),
 )
@@ -103,7 +103,7 @@ class _Reader:
         if described.strategy not in self.strategies:
             known = ", ".join(self.strategies)
             self._add("strategy", f'unknown strategy "{described.strategy}"; available: {known}')
-        self._find_doubles(described, work)
+        self._find_duplicates(described, work)
         if self.problems:
             raise DescriptionError(self.problems[:_PROBLEMS_MAX])
         runs = {(each.process_guid, each.index) for each in running}
@@ -141,7 +141,7 @@ class _Reader:
     def _work(self, value: object, at: str) -> list[Work]:
         is_task = isinstance(value, Mapping) and "task_guid" in value
         own = ("task_guid",) if is_task else ("process_guid", "instances", "index")
-        given = self._object(value, at, (*own, *_OF_ALL_WORK))
+        given = self._object(value, at, (*own, *_COMMON_FIELDS))
         guid = self._text(given, at, own[0])
         if "instances" in given and "index" in given:
             self._add(at, "set either instances or index, not both")
@@ -175,7 +175,7 @@ class _Reader:
                 self._add(f"{at}.constraints[{number}]", str(error))
         return texts
 
-    def _find_doubles(self, described: Description, work: list[Work]) -> None:
+    def _find_duplicates(self, described: Description, work: list[Work]) -> None:
         cell_ids: set[str] = set()
         for number, cell in enumerate(described.cells):
             if cell.cell_id and cell.cell_id in cell_ids:
@@ -190,10 +190,14 @@ class _Reader:
                 self._add(at, f"{each.process_guid}/{each.index} is listed twice")
             seen.add(("lrp", each.process_guid, each.index))
         seen.clear()
-        for lot in work:
-            key = (lot.kind, lot.guid, lot.index)
-            if lot.guid and key in seen:
-                title = lot.guid if lot.kind == "task" else f"{lot.guid}/{lot.index}"
+        for workload in work:
+            key = (workload.kind, workload.guid, workload.index)
+            if workload.guid and key in seen:
+                title = (
+                    workload.guid
+                    if workload.kind == "task"
+                    else f"{workload.guid}/{workload.index}"
+                )
                 self._add("work", f"{title} is listed twice")
             seen.add(key)
 

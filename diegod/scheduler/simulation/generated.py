@@ -14,15 +14,15 @@ _DISK_MB = 512
 _FULL = 0.7
 
 
-def generated(words: str) -> Description:
+def generated(options: str) -> Description:
     """Generate LRPs with random instance counts, and cells of random sizes that fit them all."""
-    numbers = _numbers(words)
-    chance = SeededIds(numbers["seed"])
+    numbers = _numbers(options)
+    rng = SeededIds(numbers["seed"])
     zones, instances = max(numbers["zones"], 1), numbers["instances"]
     processes = min(numbers["processes"] or max(instances // 5, 1), instances)
     counts = [1] * processes
     for _ in range(instances - processes):
-        counts[int(processes * chance.uniform(0, 1) ** 2) % processes] += 1
+        counts[int(processes * rng.uniform(0, 1) ** 2) % processes] += 1
     work = [
         Work("lrp", f"app-{number}", index, _MEMORY_MB[number % 4], _DISK_MB, 1, "preloaded:linux")
         for number, count in enumerate(counts)
@@ -32,7 +32,7 @@ def generated(words: str) -> Description:
         Work("task", f"task-{number}", 0, _MEMORY_MB[number % 4], _DISK_MB, 1, "preloaded:linux")
         for number in range(numbers["tasks"])
     ]
-    sizes = [1 + int(chance.uniform(0, 4)) for _ in range(numbers["cells"])]
+    sizes = [1 + int(rng.uniform(0, 4)) for _ in range(numbers["cells"])]
     part_mb = sum(each.memory_mb for each in work) / _FULL / max(sum(sizes), 1)
     cells = tuple(
         DescribedCell(
@@ -46,9 +46,9 @@ def generated(words: str) -> Description:
     return Description(cells, (), tuple(work))
 
 
-def _numbers(words: str) -> dict[str, int]:
+def _numbers(options: str) -> dict[str, int]:
     numbers, problems = dict(_DEFAULTS), []
-    for word in filter(None, words.split(",")):
+    for word in filter(None, options.split(",")):
         name, _, value = word.partition("=")
         if name not in numbers:
             near = closest(name, numbers)

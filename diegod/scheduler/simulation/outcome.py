@@ -38,11 +38,12 @@ class Outcome:
         """Return the outcome as a JSON object, with the same field names as a description."""
         return {
             "placed": [
-                {**_named(each.work_item.work), "cell_id": each.cell_id}
+                {**_identity_fields(each.work_item.work), "cell_id": each.cell_id}
                 for each in self.plan.placements
             ],
             "failed": [
-                {**_named(each.work_item.work), "reason": each.text} for each in self.plan.refusals
+                {**_identity_fields(each.work_item.work), "reason": each.text}
+                for each in self.plan.refusals
             ],
             "seconds": round(seconds, 6),
             "summary": self.summary(),
@@ -88,7 +89,7 @@ def of_cluster(
 
     Workloads in `more` that already exist are not placed again.
     """
-    new = [_pending(work) for work in more if not _is_there(snapshot, work)]
+    new = [_pending(work) for work in more if not _exists(snapshot, work)]
     table, use = CellTable.of(snapshot, now), DomainUse(snapshot, rules.quota)
     batch = ordered([*pending_work(snapshot, now), *new], DomainUse(snapshot, rules.quota))
     auction, placements, refusals = Auction(table, rules), [], []
@@ -102,7 +103,7 @@ def of_cluster(
     return Outcome(PlacementPlan(placements, tuple(refusals)), table)
 
 
-def _is_there(snapshot: ClusterSnapshot, work: Work) -> bool:
+def _exists(snapshot: ClusterSnapshot, work: Work) -> bool:
     if work.kind == TASK:
         return work.guid in snapshot.tasks
     return any(row.index == work.index for row in snapshot.rows_of(work.guid))
@@ -155,7 +156,7 @@ def _pending(work: Work) -> PendingWork:
     return PendingWork(work, f"{work.guid}/{work.index}", 0)
 
 
-def _named(work: Work) -> dict[str, object]:
+def _identity_fields(work: Work) -> dict[str, object]:
     if work.kind == "task":
         return {"task_guid": work.guid}
     return {"process_guid": work.guid, "index": work.index}

@@ -20,7 +20,7 @@ _OUTDATED_WEIGHT, _OUTDATED_MAX = 10.0, 90
 _ZONE_WEIGHT = _SAME_PROCESS_WEIGHT * 10_000
 #: Loads are truncated to multiples of 1 / this, so that adding the weights loses no precision.
 #: Smaller differences, such as one megabyte in five terabytes, count as ties.
-_PARTS = float(2**24)
+_RESOLUTION = float(2**24)
 
 
 class Spread:
@@ -40,10 +40,10 @@ class Spread:
         load = _used_share(cells, work)
         load += cells.starting * self.starting_weight
         if work.kind == "task":
-            return _in_parts(load) + cells.tasks * _SAME_PROCESS_WEIGHT
+            return _quantize(load) + cells.tasks * _SAME_PROCESS_WEIGHT
         if self.binpack_weight:
             load += cells.index_in_zone * self.binpack_weight
-        load = _in_parts(load)
+        load = _quantize(load)
         if cells.same_process_outdated is not None:
             load += np.minimum(cells.same_process_outdated, _OUTDATED_MAX) * _OUTDATED_WEIGHT
         load += cells.same_process * _SAME_PROCESS_WEIGHT
@@ -70,7 +70,7 @@ class Spread:
             ) / 3.0 + starting[row] * starting_weight
             if binpack_weight:
                 load += index[row] * binpack_weight
-            load = trunc(load * _PARTS) / _PARTS
+            load = trunc(load * _RESOLUTION) / _RESOLUTION
             return load + tasks[row] * _SAME_PROCESS_WEIGHT if is_task else load
 
         return score
@@ -89,14 +89,14 @@ def _used_share(cells: CellColumns, work: Work) -> Floats:
     return share
 
 
-def _used(total: Ints, free: Ints, asked: int) -> Floats:
+def _used(total: Ints, free: Ints, requested: int) -> Floats:
     """Return the used fraction. A cell with a total of zero counts as full, and causes no error."""
-    share: Floats = 1.0 - (free - asked) / np.maximum(total, 1)
+    share: Floats = 1.0 - (free - requested) / np.maximum(total, 1)
     return share
 
 
-def _in_parts(load: Floats) -> Floats:
-    parts: Floats = np.trunc(load * _PARTS) / _PARTS
+def _quantize(load: Floats) -> Floats:
+    parts: Floats = np.trunc(load * _RESOLUTION) / _RESOLUTION
     return parts
 
 

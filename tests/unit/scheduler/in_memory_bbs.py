@@ -289,14 +289,16 @@ class BrainTestClient:
             rows = [as_created(row) for row in self.board.rows.values()]
             yield WatchReply(rows=rows)
             yield WatchReply(rows_end=True, revision=position)
-        looks = 0
+        idle_polls = 0
         while breaks == self._breaks:
             # Poll less often when idle, so that simulating an hour stays fast.
-            looks += 1
-            await asyncio.sleep(self.watch_lag_s if looks < 1000 else max(0.05, self.watch_lag_s))
+            idle_polls += 1
+            await asyncio.sleep(
+                self.watch_lag_s if idle_polls < 1000 else max(0.05, self.watch_lag_s)
+            )
             self._refuse_if_cut_off()
             if changes := self.board.changes_since(position):
-                looks = 0
+                idle_polls = 0
                 position = self.board.revision
                 yield WatchReply(changes=changes, revision=position)
 
@@ -418,7 +420,7 @@ class People:
         retire = c.RetireIndex(process_guid=guid, index=index)
         self.board.do("user/alice", retire_index=retire)
 
-    def cell_is(self, verb: str, cell_id: str, deadline_s: float = 600) -> None:
+    def control_cell(self, verb: str, cell_id: str, deadline_s: float = 600) -> None:
         """Send CORDON, UNCORDON, DRAIN, REMOVE or ACCEPT_LOSS for a cell."""
         named = ControlCellRequest.Verb.Value(verb)
         control = c.ControlCell(cell_id=cell_id, verb=named, deadline_ms=int(deadline_s * 1000))
@@ -469,7 +471,7 @@ class People:
         crash = c.CrashInstance(instance_guid=row.instance_guid, crash_reason="exit status 1")
         self.board.do(f"cell/{row.cell_id}", crash_instance=crash)
 
-    def obey(self) -> None:
+    def run_cells(self) -> None:
         """Make every present cell claim, start and stop workloads as its rows require."""
         for row in self.board.all(r.ActualLrp):
             if row.state == r.ActualLrp.UNCLAIMED and self._is_up(row.placed_cell_id):

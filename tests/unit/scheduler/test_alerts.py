@@ -3,8 +3,8 @@
 from collections.abc import Callable, Sequence
 
 from diegod.models.errors import DomainError, Reason
-from diegod.scheduler.alert_watch import GATHERED_S, AlertWatch
-from diegod.scheduler.core.alerts.alerting import MISSING_AFTER_S, OVER_AFTER_S, MemberReport
+from diegod.scheduler.alert_watch import BATCH_INTERVAL_S, AlertWatch
+from diegod.scheduler.core.alerts.alerting import MISSING_AFTER_S, RESOLVED_AFTER_S, MemberReport
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
 from diegod.world.ids import SeededIds
@@ -12,7 +12,7 @@ from tests.unit.scheduler.in_memory_bbs import LOCK, BrainTestClient
 from tests.unit.scheduler.test_brain import Cluster, play
 from tests.unit.scheduler.virtual_time import LoopClock
 
-LOOK_S = 10.0
+CHECK_S = 10.0
 FULL = Alarm(kind="disk", what="bbs-1 has 60 MB of free disk")
 
 
@@ -21,8 +21,8 @@ class Mailbox:
 
     def __init__(self, *addresses: str) -> None:
         self.addresses: Sequence[str] = addresses or ("ann",)
-        self.told: list[tuple[str, str, str]] = []
-        self.refuses: set[str] = set()
+        self.sent: list[tuple[str, str, str]] = []
+        self.unreachable: set[str] = set()
         self.tries = 0
         self.members = [MemberReport("bbs-1", ())]
         self.is_cut_off = False
@@ -30,9 +30,9 @@ class Mailbox:
 
     async def send(self, address: str, title: str, text: str) -> str:
         self.tries += 1
-        if address in self.refuses:
+        if address in self.unreachable:
             return "it is not there"
-        self.told.append((address, title, text))
+        self.sent.append((address, title, text))
         return ""
 
     async def alarms(self) -> Sequence[MemberReport]:
@@ -44,10 +44,10 @@ class Mailbox:
         return self.routers
 
     def watch(self, bbs: BrainTestClient, clock: LoopClock, ids: SeededIds) -> AlertWatch:
-        return AlertWatch("prod", bbs, self, self, clock, ids, LOOK_S)
+        return AlertWatch("prod", bbs, self, self, clock, ids, CHECK_S)
 
-    def heard(self, count: int) -> Callable[[], bool]:
-        return lambda: len(self.told) == count
+    def received(self, count: int) -> Callable[[], bool]:
+        return lambda: len(self.sent) == count
 
 
 def test_alert_is_sent_once_when_firing_and_once_when_resolved() -> None:
@@ -57,23 +57,23 @@ def test_alert_is_sent_once_when_firing_and_once_when_resolved() -> None:
         cluster.people.cell("cell-1")
         cluster.start(alerts=box.watch)
         cluster.people.lose("cell-1")
-        await cluster.stays(box.heard(0), MISSING_AFTER_S - 1)  # it may only be restarting
-        await cluster.until(box.heard(1), 2 * LOOK_S)
-        _, title, text = box.told[0]
+        await cluster.stays(box.received(0), MISSING_AFTER_S - 1)  # it may only be restarting
+        await cluster.until(box.received(1), 2 * CHECK_S)
+        _, title, text = box.sent[0]
         assert title == "prod: cell cell-1 is missing: it has stopped sending heartbeats"
         assert "diegod alerts show DiegodCellMissing" in text
-        await cluster.stays(box.heard(1), 600)
+        await cluster.stays(box.received(1), 600)
         cluster.people.cell("cell-1")
-        await cluster.stays(box.heard(1), OVER_AFTER_S - 1)
-        await cluster.until(box.heard(2), 3 * LOOK_S)
+        await cluster.stays(box.received(1), RESOLVED_AFTER_S - 1)
+        await cluster.until(box.received(2), 3 * CHECK_S)
         assert (
-            box.told[1][1]
+            box.sent[1][1]
             == "prod: resolved: cell cell-1 is missing: it has stopped sending heartbeats"
         )
-        await cluster.until(lambda: not cluster.board.lock(LOCK).alerts, LOOK_S)
-        await cluster.stays(box.heard(2), 600)
+        await cluster.until(lambda: not cluster.board.lock(LOCK).alerts, CHECK_S)
+        await cluster.stays(box.received(2), 600)
 
-    play(scenario, cells_look_every_s=LOOK_S)
+    play(scenario, cell_poll_s=CHECK_S)
 
 
 def test_an_expiring_certificate_is_resolved_only_by_a_complete_report() -> None:
@@ -85,19 +85,19 @@ def test_an_expiring_certificate_is_resolved_only_by_a_complete_report() -> None
     async def scenario(cluster: Cluster) -> None:
         box.routers = GetIngressReply(certificates=[certificate])
         cluster.start(alerts=box.watch)
-        await cluster.until(box.heard(1), 2 * LOOK_S)
-        await cluster.until(lambda: cluster.board.lock(LOCK).alerts, LOOK_S)
-        assert "shop.example.com" in box.told[0][1]
-        assert "diegod alerts show DiegodHttpsCertificateExpiring" in box.told[0][2]
+        await cluster.until(box.received(1), 2 * CHECK_S)
+        await cluster.until(lambda: cluster.board.lock(LOCK).alerts, CHECK_S)
+        assert "shop.example.com" in box.sent[0][1]
+        assert "diegod alerts show DiegodHttpsCertificateExpiring" in box.sent[0][2]
         assert "shop" not in cluster.board.lock(LOCK).alerts[0].about  # every user can read it
         for unknown in (None, GetIngressReply(is_partial=True)):
             box.routers = unknown
-            await cluster.stays(box.heard(1), 2 * OVER_AFTER_S)
+            await cluster.stays(box.received(1), 2 * RESOLVED_AFTER_S)
         box.routers = GetIngressReply()
-        await cluster.until(box.heard(2), OVER_AFTER_S + 3 * LOOK_S)
-        assert "resolved" in box.told[1][1]
+        await cluster.until(box.received(2), RESOLVED_AFTER_S + 3 * CHECK_S)
+        assert "resolved" in box.sent[1][1]
 
-    play(scenario, cells_look_every_s=LOOK_S)
+    play(scenario, cell_poll_s=CHECK_S)
 
 
 def test_new_brain_does_not_repeat_notifications() -> None:
@@ -106,18 +106,18 @@ def test_new_brain_does_not_repeat_notifications() -> None:
     async def scenario(cluster: Cluster) -> None:
         box.members = [MemberReport("bbs-1", [FULL])]
         cluster.start("brain-1", alerts=box.watch)
-        await cluster.until(box.heard(1), 5)
+        await cluster.until(box.received(1), 5)
         await cluster.until(lambda: cluster.board.lock(LOCK).alerts, 5)
         cluster.start("brain-2", alerts=box.watch)
         cluster.kill("brain-1")
         cluster.expire_lock()
         await cluster.until(lambda: cluster.brains["brain-2"].status().active, 5)
-        await cluster.stays(box.heard(1), 300)
+        await cluster.stays(box.received(1), 300)
         box.members = [MemberReport("bbs-1", ())]
-        await cluster.until(box.heard(2), OVER_AFTER_S + 3 * LOOK_S)
-        assert "resolved" in box.told[1][1]
+        await cluster.until(box.received(2), RESOLVED_AFTER_S + 3 * CHECK_S)
+        assert "resolved" in box.sent[1][1]
 
-    play(scenario, cells_look_every_s=LOOK_S)
+    play(scenario, cell_poll_s=CHECK_S)
 
 
 def test_burst_of_alerts_is_batched_into_few_messages() -> None:
@@ -126,32 +126,32 @@ def test_burst_of_alerts_is_batched_into_few_messages() -> None:
     async def scenario(cluster: Cluster) -> None:
         cluster.start(alerts=box.watch)
         box.members = [MemberReport("bbs-1", [FULL])]
-        await cluster.until(box.heard(1), 2 * LOOK_S)
+        await cluster.until(box.received(1), 2 * CHECK_S)
         for number in range(50):
             box.members.append(MemberReport(f"bbs-{number + 2}", [FULL]))
-        await cluster.stays(box.heard(1), GATHERED_S - 2 * LOOK_S)
-        await cluster.until(box.heard(2), 3 * LOOK_S)
-        assert box.told[1][1].endswith("(and 49 more)")
-        assert box.told[1][2].count("since") == 50
+        await cluster.stays(box.received(1), BATCH_INTERVAL_S - 2 * CHECK_S)
+        await cluster.until(box.received(2), 3 * CHECK_S)
+        assert box.sent[1][1].endswith("(and 49 more)")
+        assert box.sent[1][2].count("since") == 50
 
-    play(scenario, cells_look_every_s=LOOK_S)
+    play(scenario, cell_poll_s=CHECK_S)
 
 
 def test_only_the_unreachable_address_is_retried() -> None:
     box = Mailbox("ann", "bob")
 
     async def scenario(cluster: Cluster) -> None:
-        box.refuses = {"bob"}
+        box.unreachable = {"bob"}
         box.members = [MemberReport("bbs-1", [FULL])]
         cluster.start(alerts=box.watch)
-        await cluster.stays(lambda: len(box.told) <= 1, 3600)
-        assert [address for address, *_ in box.told] == ["ann"]
+        await cluster.stays(lambda: len(box.sent) <= 1, 3600)
+        assert [address for address, *_ in box.sent] == ["ann"]
         assert 6 < box.tries < 15, "less and less often"
-        box.refuses = set()
-        await cluster.until(box.heard(2), 1000)
-        assert box.told[1][0] == "bob"
+        box.unreachable = set()
+        await cluster.until(box.received(2), 1000)
+        assert box.sent[1][0] == "bob"
 
-    play(scenario, cells_look_every_s=LOOK_S)
+    play(scenario, cell_poll_s=CHECK_S)
 
 
 def test_alarm_of_an_unresponsive_member_is_not_resolved() -> None:
@@ -160,18 +160,18 @@ def test_alarm_of_an_unresponsive_member_is_not_resolved() -> None:
     async def scenario(cluster: Cluster) -> None:
         box.members = [MemberReport("bbs-1", [FULL])]
         cluster.start(alerts=box.watch)
-        await cluster.until(box.heard(1), 5)
+        await cluster.until(box.received(1), 5)
         box.is_cut_off = True
-        await cluster.stays(box.heard(1), 300)
+        await cluster.stays(box.received(1), 300)
         box.is_cut_off, box.members = False, [MemberReport("bbs-1", None)]
-        await cluster.until(box.heard(2), 5 * LOOK_S)
-        assert box.told[1][1].startswith("prod: BBS member bbs-1 is not responding")
-        await cluster.stays(box.heard(2), 300)  # its disk may still be full
+        await cluster.until(box.received(2), 5 * CHECK_S)
+        assert box.sent[1][1].startswith("prod: BBS member bbs-1 is not responding")
+        await cluster.stays(box.received(2), 300)  # its disk may still be full
 
-    play(scenario, cells_look_every_s=LOOK_S)
+    play(scenario, cell_poll_s=CHECK_S)
 
 
-def test_notification_is_not_repeated_if_recording_it_fails() -> None:
+def test_notification_is_not_repeated_if_recording_fails() -> None:
     box = Mailbox()
 
     async def scenario(cluster: Cluster) -> None:
@@ -179,13 +179,13 @@ def test_notification_is_not_repeated_if_recording_it_fails() -> None:
         await cluster.until(lambda: cluster.brains["brain-1"].status().active, 5)
         cluster.bbs["brain-1"].submit_fails = Reason.UNAVAILABLE
         box.members = [MemberReport("bbs-1", [FULL])]
-        await cluster.until(box.heard(1), 2 * LOOK_S)
-        await cluster.stays(box.heard(1), 300)
+        await cluster.until(box.received(1), 2 * CHECK_S)
+        await cluster.stays(box.received(1), 300)
         cluster.bbs["brain-1"].submit_fails = None
-        await cluster.until(lambda: cluster.board.lock(LOCK).alerts, 2 * LOOK_S)
-        assert box.heard(1)()
+        await cluster.until(lambda: cluster.board.lock(LOCK).alerts, 2 * CHECK_S)
+        assert box.received(1)()
 
-    play(scenario, cells_look_every_s=LOOK_S)
+    play(scenario, cell_poll_s=CHECK_S)
 
 
 def test_exception_in_the_sender_does_not_stop_the_brain() -> None:
@@ -199,7 +199,7 @@ def test_exception_in_the_sender_does_not_stop_the_brain() -> None:
     async def scenario(cluster: Cluster) -> None:
         box.members = [MemberReport("bbs-1", [FULL])]
         cluster.start(alerts=box.watch)
-        await cluster.until(lambda: box.tries == 2, 5 * LOOK_S)
+        await cluster.until(lambda: box.tries == 2, 5 * CHECK_S)
         assert cluster.brains["brain-1"].status().active
 
-    play(scenario, cells_look_every_s=LOOK_S)
+    play(scenario, cell_poll_s=CHECK_S)

@@ -31,7 +31,7 @@ LIMITS = ConvergenceLimits()
 ANN = Principal("c", Role.USER, "ann")
 
 
-class LiveBoard(BrainTestBbs):
+class LiveBbs(BrainTestBbs):
     """A BBS whose replicated time follows the event loop's."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -52,14 +52,14 @@ class Cluster:
 
     def __init__(self, loop: VirtualLoop) -> None:
         self.loop = loop
-        self.board = LiveBoard(loop)
+        self.board = LiveBbs(loop)
         self.people = People(self.board)
         self.bbs: dict[str, BrainTestClient] = {}
         self.clocks: dict[str, LoopClock] = {}
         self.brains: dict[str, Brain] = {}
         self.running: dict[str, asyncio.Task[None]] = {}
-        self.cells_obey = True
-        self.cells_look_every_s = 0.05
+        self.cells_run = True
+        self.cell_poll_s = 0.05
 
     def start(
         self,
@@ -120,9 +120,9 @@ class Cluster:
 
     async def cells(self) -> None:
         while True:
-            await asyncio.sleep(self.cells_look_every_s)
-            if self.cells_obey:
-                self.people.obey()
+            await asyncio.sleep(self.cell_poll_s)
+            if self.cells_run:
+                self.people.run_cells()
 
     def runs(self, process_guid: str, instances: int) -> Callable[[], bool]:
         def true() -> bool:
@@ -145,10 +145,10 @@ Scenario = Callable[[Cluster], Awaitable[None]]
 Alerts = Callable[[BrainTestClient, LoopClock, SeededIds], AlertWatch]
 
 
-def play(scenario: Scenario, cells_look_every_s: float = 0.05) -> Cluster:
+def play(scenario: Scenario, cell_poll_s: float = 0.05) -> Cluster:
     loop = VirtualLoop()
     cluster = Cluster(loop)
-    cluster.cells_look_every_s = cells_look_every_s
+    cluster.cell_poll_s = cell_poll_s
 
     async def scene() -> None:
         cells = asyncio.create_task(cluster.cells())
@@ -283,7 +283,7 @@ class TestWork:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1", memory_mb=10**6)
             cluster.people.lrp("web", 1200)
-            cluster.cells_obey = False
+            cluster.cells_run = False
             cluster.start()
             bbs = cluster.bbs["brain-1"]
             await cluster.until(lambda: bbs.actions().count("create_instance") == 1200, 5.0)
@@ -322,7 +322,7 @@ class TestWork:
 
     def test_lagging_watch_does_not_overcommit_a_cell(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.cells_obey = False
+            cluster.cells_run = False
             cluster.people.cell("cell-1", memory_mb=1000)
             cluster.start(watch_lag_s=0.5)
             await asyncio.sleep(3)
@@ -481,7 +481,7 @@ class TestTime:
 
     def test_unclaimed_placement_is_auctioned_again(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.cells_obey = False
+            cluster.cells_run = False
             cluster.people.cell("cell-1")
             cluster.people.task("backup")
             cluster.start()
@@ -655,7 +655,7 @@ class TestTheLock:
 
         play(scenario)
 
-    def test_brain_steps_down_when_a_command_shows_that_it_lost_the_lock(self) -> None:
+    def test_brain_steps_down_when_a_command_gets_a_lock_collision(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.people.cell("cell-1")
             brain = cluster.start()
@@ -821,7 +821,7 @@ class TestABbsThatFails:
         async def scenario(cluster: Cluster) -> None:
             bbs = self.started(cluster)
             await cluster.until(lambda: cluster.brains["brain-1"].status().active, 1.0)
-            cluster.cells_obey = False
+            cluster.cells_run = False
             bbs.submit_fails, bbs.calls = Reason.UNAVAILABLE, []
             cluster.people.lrp("web", 1200)
             await asyncio.sleep(0.9)

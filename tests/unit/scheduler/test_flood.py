@@ -29,7 +29,7 @@ def test_a_higher_priority_goes_first_and_domains_take_turns():
     snapshot, queue = ClusterSnapshot(), NewLrpQueue()
     keys = snapshot.apply_changes(Change(desired_lrp=row) for row in rows).keys
     assert [*queue.without_new(snapshot, [*keys, process_key("gone")])] == [process_key("gone")]
-    batches = [[key.guid for key in queue.admit(snapshot, room, 0)] for room in (0, 4, 9)]
+    batches = [[key.guid for key in queue.admit(snapshot, limit, 0)] for limit in (0, 4, 9)]
     assert batches == [["c1"], ["a1", "b1"], ["a2", "a3"]]
 
 
@@ -52,7 +52,7 @@ def test_a_repair_does_not_wait_for_the_flood_and_no_queued_lrp_fails():
         rows = lambda: board.all(DesiredLrp)  # noqa: E731
         await cluster.until(lambda: all(r.rollout.state == Rollout.DONE for r in rows()), 60)
 
-    play(scenario, cells_look_every_s=1.0)
+    play(scenario, cell_poll_s=1.0)
 
 
 def test_small_lrp_overtakes_a_large_auction_whose_capacity_stays_reserved(monkeypatch):
@@ -74,7 +74,7 @@ def test_small_lrp_overtakes_a_large_auction_whose_capacity_stays_reserved(monke
         await cluster.until(cluster.runs("large", 30), 40)
         assert [row.cell_id for row in cluster.board.instances("small")] == ["cell-1", ""]
 
-    play(scenario, cells_look_every_s=1.0)
+    play(scenario, cell_poll_s=1.0)
 
 
 def test_cells_that_claim_nothing_slow_the_placements_but_do_not_stop_them():
@@ -82,7 +82,7 @@ def test_cells_that_claim_nothing_slow_the_placements_but_do_not_stop_them():
         def placed():
             return sum(bool(row.placed_cell_id) for row in cluster.board.all(ActualLrp))
 
-        cluster.cells_obey = False
+        cluster.cells_run = False
         cluster.people.cell("cell-1")
         cluster.start()
         cluster.people.lrp("web", 2)

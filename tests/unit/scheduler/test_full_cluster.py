@@ -34,10 +34,10 @@ class BusyCell:
         self.running: list[asyncio.Task[None]] = []
         self.offered: deque[Task | ActualLrp] = deque()
 
-    def say(self, **command: object) -> bool:
+    def submit_command(self, **command: object) -> bool:
         cell = self.board.cell(self.cell_id)
-        said = c.Command(cell_incarnation=cell.incarnation, **command)
-        return not self.board.submit(said, f"cell/{self.cell_id}").reason
+        cell_command = c.Command(cell_incarnation=cell.incarnation, **command)
+        return not self.board.submit(cell_command, f"cell/{self.cell_id}").reason
 
     def offer(self, row: Task | ActualLrp) -> None:
         if row.placed_cell_id == self.cell_id and row.state in (Task.PENDING, ActualLrp.UNCLAIMED):
@@ -59,32 +59,36 @@ class BusyCell:
         self.most_held = max(self.most_held, self.held)
         await asyncio.sleep(self.start_s)
         if isinstance(row, Task):
-            started = self.say(start_task=c.StartTask(task_guid=row.task_guid, attempt=row.attempt))
+            started = self.submit_command(
+                start_task=c.StartTask(task_guid=row.task_guid, attempt=row.attempt)
+            )
             self.running.append(asyncio.create_task(self.run(row, self.run_s * started)))
             return
         guid = row.instance_guid
-        self.say(claim_instance=c.ClaimInstance(instance_guid=guid))
-        self.say(start_instance=c.StartInstance(instance_guid=guid, routable=True))
+        self.submit_command(claim_instance=c.ClaimInstance(instance_guid=guid))
+        self.submit_command(start_instance=c.StartInstance(instance_guid=guid, routable=True))
 
     async def run(self, task: Task, run_s: float) -> None:
         await asyncio.sleep(run_s)
         done = c.CompleteTask(task_guid=task.task_guid, attempt=task.attempt)
-        self.ended += self.say(complete_task=done)
+        self.ended += self.submit_command(complete_task=done)
         self.leaving += 1
         await asyncio.sleep(0.5)
         self.leaving -= 1
         self.held -= 1
 
     def crash(self, row: ActualLrp) -> None:
-        self.say(crash_instance=c.CrashInstance(instance_guid=row.instance_guid, crash_reason="x"))
+        self.submit_command(
+            crash_instance=c.CrashInstance(instance_guid=row.instance_guid, crash_reason="x")
+        )
         self.held -= 1
 
     def reject(self, row: Task | ActualLrp) -> None:
         if isinstance(row, Task):
             no = c.RejectTask(task_guid=row.task_guid, attempt=row.attempt, no_room=True)
-            self.say(reject_task=no)
+            self.submit_command(reject_task=no)
         else:
-            self.say(
+            self.submit_command(
                 reject_instance=c.RejectInstance(instance_guid=row.instance_guid, no_room=True)
             )
 
@@ -103,7 +107,7 @@ async def dispatch_changes(cluster: Cluster, cells: Sequence[BusyCell]) -> None:
 
 @asynccontextmanager
 async def running_cells(cluster: Cluster, *cells: BusyCell) -> AsyncIterator[None]:
-    cluster.cells_obey = False
+    cluster.cells_run = False
     for cell in cells:
         cluster.people.cell(cell.cell_id, memory_mb=100_000)
     lives = [dispatch_changes(cluster, cells), *(cell.live() for cell in cells)]

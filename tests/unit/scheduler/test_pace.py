@@ -71,7 +71,7 @@ def breaks_taken(step_s: float, steps: int) -> tuple[list[int], StepRunner]:
 
     async def work() -> None:
         task = asyncio.create_task(others())
-        assert await breaks.over(some_steps(steps, done)) == "over"
+        assert await breaks.run(some_steps(steps, done)) == "over"
         task.cancel()
 
     asyncio.run(work())
@@ -99,4 +99,4 @@ def test_exception_in_a_step_propagates_to_the_caller() -> None:
         raise ValueError("in the second step")
 
     with pytest.raises(ValueError, match="second"):
-        asyncio.run(StepRunner(StepClock(0.0)).over(broken()))
+        asyncio.run(StepRunner(StepClock(0.0)).run(broken()))

@@ -33,10 +33,10 @@ class SteppedClock(SystemClock):
 def with_plugin(record: FilterPlugin | StrategyPlugin) -> Plugins:
     """Return a registry with the built-in plugins and this third-party one."""
     kind = "filter" if isinstance(record, FilterPlugin) else "strategy"
-    stranger = PluginEntry(
+    third_party = PluginEntry(
         kind, record.name, PluginSource("acme", "1", ""), PluginState.READY, "", record
     )
-    return registry([*load_plugins([builtin], load_entry_points=False).entries, stranger])
+    return registry([*load_plugins([builtin], load_entry_points=False).entries, third_party])
 
 
 class Filter:
@@ -56,8 +56,8 @@ def auction(filters: dict[str, PlacementFilter]) -> PlacementPlan:
     return run_auction(batch, a_table([a_cell("c1"), a_cell("c2")]), rules)
 
 
-def filtered(made: Callable[[], object], **fields: Any) -> PlacementPlan:
-    record = FilterPlugin("odd", 1, made, **fields)  # type: ignore[arg-type]
+def filtered(factory: Callable[[], object], **fields: Any) -> PlacementPlan:
+    record = FilterPlugin("odd", 1, factory, **fields)  # type: ignore[arg-type]
     return auction(filters_of(with_plugin(record), SteppedClock()))
 
 
@@ -74,7 +74,7 @@ def broken_factory() -> object:
 
 
 @pytest.mark.parametrize(
-    ("made", "text"),
+    ("factory", "text"),
     [
         (lambda: Filter(raising), "KeyError('gpu')"),
         (lambda: Filter(ending), "the plugin raised SystemExit(3)"),
@@ -89,9 +89,9 @@ def broken_factory() -> object:
     ],
 )
 def test_broken_filter_rejects_workloads_with_a_reason(
-    made: Callable[[], object], text: str
+    factory: Callable[[], object], text: str
 ) -> None:
-    plan = filtered(made)
+    plan = filtered(factory)
     assert not plan.placements
     for refusal in plan.refusals:
         assert refusal.text.startswith('filter "odd" failed: ')
@@ -99,7 +99,7 @@ def test_broken_filter_rejects_workloads_with_a_reason(
         refusal.decision()  # the text can be encoded in a command
 
 
-def test_filter_blocks_only_the_workloads_that_it_fails_for() -> None:
+def test_filter_error_blocks_only_the_affected_workload() -> None:
     def admits(cells: CellColumns, work: Work) -> Any:
         return [True] * len(cells) if work.memory_mb < 512 else 1 / 0
 
@@ -122,9 +122,9 @@ def test_ignored_filters_disables_plugins_but_not_builtin_filters() -> None:
     assert len(auction(filters).placements) == 2
 
 
-@pytest.mark.parametrize("said", [None, "", 7, "two\nlines \ud800", "long " * 500])
-def test_rejection_applies_even_if_explain_returns_unusable_text(said: object) -> None:
-    plan = filtered(lambda: Filter(lambda cells, work: [False] * len(cells), said))
+@pytest.mark.parametrize("reason", [None, "", 7, "two\nlines \ud800", "long " * 500])
+def test_rejection_applies_even_if_explain_returns_unusable_text(reason: object) -> None:
+    plan = filtered(lambda: Filter(lambda cells, work: [False] * len(cells), reason))
     assert [each.work_item.title for each in plan.refusals] == ["small", "large"]
     for refusal in plan.refusals:
         refusal.text.encode()
@@ -134,11 +134,11 @@ def test_rejection_applies_even_if_explain_returns_unusable_text(said: object) -
 
 
 @pytest.fixture
-def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
+def short_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(placement_plugins, "PLUGIN_TIMEOUT_S", 0.1)
 
 
-@pytest.mark.usefixtures("impatient")
+@pytest.mark.usefixtures("short_timeout")
 def test_hung_filter_times_out_once_and_is_retried_after_a_pause() -> None:
     hangs = [True]
 
@@ -179,7 +179,7 @@ def test_explain_reports_the_filters_exception() -> None:
         (raising, "KeyError('gpu')"),
     ],
 )
-def test_broken_strategy_affects_only_workloads_that_request_it(answer: Answer, text: str) -> None:
+def test_broken_strategy_blocks_only_its_own_workloads(answer: Answer, text: str) -> None:
     class Odd:
         def score(self, cells: CellColumns, work: Work) -> Any:
             return answer(cells, work)

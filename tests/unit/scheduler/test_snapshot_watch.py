@@ -38,10 +38,10 @@ async def turns(count: int = 50) -> None:
         await asyncio.sleep(0)
 
 
-class Following:
+class RunningWatch:
     """A running `SnapshotWatch` that has loaded an empty snapshot at revision 5."""
 
-    async def __aenter__(self) -> "Following":
+    async def __aenter__(self) -> "RunningWatch":
         self.feed = Feed()
         self.settled = 0
         self.snapshot_watch = SnapshotWatch(self.feed, SystemClock(), self._settle)
@@ -71,7 +71,7 @@ def created(number: int, revision: int) -> Change:
 
 def test_changes_wait_while_the_snapshot_is_held() -> None:
     async def scenario() -> None:
-        async with Following() as at:
+        async with RunningWatch() as at:
             with at.snapshot_watch.held():
                 await at.send(created(0, 6), created(1, 7))
                 assert at.snapshot_watch.snapshot.instances == {}
@@ -87,7 +87,7 @@ def test_changes_wait_while_the_snapshot_is_held() -> None:
 
 def test_reload_waits_while_the_snapshot_is_held() -> None:
     async def scenario() -> None:
-        async with Following() as at:
+        async with RunningWatch() as at:
             at.snapshot_watch.is_complete = False
             with at.snapshot_watch.held():
                 reply = WatchReply(rows=[created(0, 6)], rows_end=True, revision=6)
@@ -102,7 +102,7 @@ def test_reload_waits_while_the_snapshot_is_held() -> None:
 
 def test_exception_releases_the_hold() -> None:
     async def scenario() -> None:
-        async with Following() as at:
+        async with RunningWatch() as at:
             with pytest.raises(ValueError, match="halfway"), at.snapshot_watch.held():
                 raise ValueError("halfway")
             await at.send(created(0, 6))
@@ -115,19 +115,19 @@ def test_large_reply_is_applied_in_chunks_of_whole_revisions() -> None:
     """Other tasks run between the chunks, and always see a complete revision."""
 
     async def scenario() -> None:
-        async with Following() as at:
+        async with RunningWatch() as at:
             changes = [created(number, 6 + number // 30) for number in range(1500)]
             seen: list[tuple[int, int]] = []
 
-            async def look() -> None:
+            async def observe() -> None:
                 while True:
                     snapshot = at.snapshot_watch.snapshot
                     seen.append((snapshot.revision, len(snapshot.instances)))
                     await asyncio.sleep(0)
 
-            looking = asyncio.create_task(look())
+            observer = asyncio.create_task(observe())
             await at.send(*changes)
-            looking.cancel()
+            observer.cancel()
             states = list(dict.fromkeys(seen))
             assert states[0] == (5, 0)
             assert states[-1] == (55, 1500)
@@ -140,7 +140,7 @@ def test_large_reply_is_applied_in_chunks_of_whole_revisions() -> None:
 
 def test_on_settled_is_called_after_many_changes() -> None:
     async def scenario() -> None:
-        async with Following() as at:
+        async with RunningWatch() as at:
             await at.send(*(created(number, 6 + number) for number in range(4_000)))
             assert at.settled == 0
             await at.send(*(created(number, 6 + number) for number in range(4_000, 8_000)))
@@ -151,7 +151,7 @@ def test_on_settled_is_called_after_many_changes() -> None:
 
 def test_outages_are_recorded_and_survive_a_reload() -> None:
     async def scenario() -> None:
-        async with Following() as at:
+        async with RunningWatch() as at:
             outage = Standstill(began_at=stamp(100 * NS_PER_S), ended_at=stamp(900 * NS_PER_S))
             await at.feed.replies.put(WatchReply(standstills=[outage], revision=5))
             await at.send(created(0, 6))

@@ -23,12 +23,12 @@ from diegod.v1.record_pb2 import Alert, Cell
 #: A cell that has been missing for less than this may only be restarting.
 MISSING_AFTER_S = 60.0
 #: A problem must be absent for this long before its alert resolves, because it may recur.
-OVER_AFTER_S = 60.0
+RESOLVED_AFTER_S = 60.0
 ALERTS_MAX = 200
 WHAT_MAX = 300
 
 #: Maps the kind of a BBS member's alarm to the name of the alert that documents it.
-_OF_ALARM = {
+_ALERT_BY_ALARM = {
     "backup": "DiegodBackupOld",
     "backup_damaged": "DiegodBackupDamaged",
     "certificate": "DiegodCertificateEnds",
@@ -63,7 +63,7 @@ def signs(
     ingress: GetIngressReply | None = None,
 ) -> Mapping[AlertKey, str]:
     """Return all current problems that warrant an alert, each with a one-sentence text."""
-    found = dict(_of_cells(snapshot, members, now)) | _of_lrps(snapshot, now)
+    found = dict(_cell_alerts(snapshot, members, now)) | _lrp_alerts(snapshot, now)
     for name, schedule in snapshot.schedules.items():
         if last_work(snapshot, schedule)[0] is LastWork.FAILED:
             why = why_failed(snapshot, schedule)
@@ -71,14 +71,14 @@ def signs(
     for name, alarm in volume_alerts(snapshot, now):
         found[AlertKey(name, alarm.about)] = _short_text(alarm)
     for member in members:
-        found.update(_of_member(member))
+        found.update(_member_alerts(member))
     if ingress is not None and not ingress.is_partial:
-        found.update(_of_routers(snapshot, ingress))
-    found.update(_of_https(ingress.certificates if ingress is not None else ()))
-    return {sign: found[sign][:WHAT_MAX] for sign in sorted(found)[:ALERTS_MAX]}
+        found.update(_router_alerts(snapshot, ingress))
+    found.update(_certificate_alerts(ingress.certificates if ingress is not None else ()))
+    return {key: found[key][:WHAT_MAX] for key in sorted(found)[:ALERTS_MAX]}
 
 
-def _of_cells(
+def _cell_alerts(
     snapshot: ClusterSnapshot, members: Sequence[MemberReport], now: float
 ) -> Iterator[tuple[AlertKey, str]]:
     alarms = [alarm for member in members for alarm in member.alarms or ()]
@@ -94,7 +94,7 @@ def _of_cells(
             yield AlertKey(_HOST_FAULT, f"cell/{cell.cell_id} {problem.kind}"), problem.what
 
 
-def _of_lrps(snapshot: ClusterSnapshot, now: float) -> dict[AlertKey, str]:
+def _lrp_alerts(snapshot: ClusterSnapshot, now: float) -> dict[AlertKey, str]:
     """Return one crash loop alert per LRP, however many of its instances crash."""
     found = {}
     for row in snapshot.with_crashes.values():
@@ -104,7 +104,7 @@ def _of_lrps(snapshot: ClusterSnapshot, now: float) -> dict[AlertKey, str]:
     return found
 
 
-def _of_member(member: MemberReport) -> Iterator[tuple[AlertKey, str]]:
+def _member_alerts(member: MemberReport) -> Iterator[tuple[AlertKey, str]]:
     if member.alarms is None:
         what = (
             f"BBS member {member.member_id} is not responding: "
@@ -129,10 +129,12 @@ def _key_of(alarm: Alarm, member_id: str) -> AlertKey:
     if alarm.is_host_fault:
         return AlertKey(_HOST_FAULT, f"{alarm.about} {alarm.kind}")
     is_own = not alarm.about or alarm.about.startswith(_OWN)
-    return AlertKey(_OF_ALARM.get(alarm.kind, _OTHER_ALARM), member_id if is_own else alarm.about)
+    return AlertKey(
+        _ALERT_BY_ALARM.get(alarm.kind, _OTHER_ALARM), member_id if is_own else alarm.about
+    )
 
 
-def _of_routers(
+def _router_alerts(
     snapshot: ClusterSnapshot, ingress: GetIngressReply
 ) -> Iterator[tuple[AlertKey, str]]:
     """A router that is running reports its own problems, as alarms."""
@@ -142,7 +144,9 @@ def _of_routers(
             yield AlertKey(_HOST_FAULT, f"router/{each.about} {each.kind}"), each.what
 
 
-def _of_https(certificates: Sequence[IngressCertificate]) -> Iterator[tuple[AlertKey, str]]:
+def _certificate_alerts(
+    certificates: Sequence[IngressCertificate],
+) -> Iterator[tuple[AlertKey, str]]:
     """Yield alerts for expiring or invalid HTTPS certificates.
 
     The subject is a fingerprint and not a host name, because every user can read it.
@@ -160,27 +164,27 @@ def _of_https(certificates: Sequence[IngressCertificate]) -> Iterator[tuple[Aler
         yield AlertKey(_HTTPS_CERTIFICATE, each.fingerprint[:16]), what + reason
 
 
-def reviewed(
+def update_alerts(
     known: Sequence[Alert],
     found: Mapping[AlertKey, str],
-    over_since: Mapping[AlertKey, float],
+    cleared_since: Mapping[AlertKey, float],
     now: float,
 ) -> list[Alert]:
     """Return the known alerts with their states updated, plus the new ones.
 
-    `over_since` holds the time since which each known alert's problem has been absent.
+    `cleared_since` holds the time since which each known alert's problem has been absent.
     """
     alerts, left = [], dict(found)
     for old in known:
-        alert, sign = Alert(), sign_of(old)
+        alert, key = Alert(), alert_key(old)
         alert.CopyFrom(old)
         has_ended = old.HasField("ended_at")
-        if sign in left:
-            left.pop(sign)
+        if key in left:
+            left.pop(key)
             if has_ended:  # it is firing again
                 alert.ClearField("ended_at")
                 del alert.told[:]
-        elif not has_ended and now - over_since.get(sign, now) >= OVER_AFTER_S:
+        elif not has_ended and now - cleared_since.get(key, now) >= RESOLVED_AFTER_S:
             alert.ended_at.CopyFrom(stamp(int(now * NS_PER_S)))
             del alert.told[:]
         alerts.append(alert)
@@ -189,7 +193,7 @@ def reviewed(
     return [*alerts, *new][:ALERTS_MAX]
 
 
-def gone(
+def cleared_alerts(
     known: Sequence[Alert],
     found: Collection[AlertKey],
     members: Sequence[MemberReport],
@@ -204,21 +208,21 @@ def gone(
     for alert in known:
         if alert.name == _HTTPS_CERTIFICATE and not knows_certificates:
             continue
-        is_alarm = alert.name in (*_OF_ALARM.values(), _OTHER_ALARM)
-        if sign_of(alert) not in found and not (is_alarm and is_silent):
-            yield sign_of(alert)
+        is_alarm = alert.name in (*_ALERT_BY_ALARM.values(), _OTHER_ALARM)
+        if alert_key(alert) not in found and not (is_alarm and is_silent):
+            yield alert_key(alert)
 
 
-def sign_of(alert: Alert) -> AlertKey:
+def alert_key(alert: Alert) -> AlertKey:
     return AlertKey(alert.name, alert.about)
 
 
-def untold(alerts: Sequence[Alert], address: str) -> list[Alert]:
+def unsent_alerts(alerts: Sequence[Alert], address: str) -> list[Alert]:
     """Return the alerts that this address has not been notified of."""
     return [alert for alert in alerts if address not in alert.told]
 
 
-def kept(alerts: Sequence[Alert], addresses: Collection[str]) -> list[Alert]:
+def prune_alerts(alerts: Sequence[Alert], addresses: Collection[str]) -> list[Alert]:
     """Drop the resolved alerts that every address has been notified of."""
     return [
         alert

@@ -17,23 +17,25 @@ class AlertMessage(NamedTuple):
 
 def message(cluster: str, alerts: Sequence[Alert]) -> AlertMessage:
     """List firing alerts before resolved ones. The title has the first and counts the others."""
-    begun = [alert for alert in alerts if not alert.HasField("ended_at")]
-    over = [alert for alert in alerts if alert.HasField("ended_at")]
-    first = (*begun, *over)[0]
-    title = f"{cluster}: {'resolved: ' if first in over else ''}{first.what}"
+    firing = [alert for alert in alerts if not alert.HasField("ended_at")]
+    resolved = [alert for alert in alerts if alert.HasField("ended_at")]
+    first = (*firing, *resolved)[0]
+    title = f"{cluster}: {'resolved: ' if first in resolved else ''}{first.what}"
     if len(alerts) > 1:
         title += f" (and {len(alerts) - 1} more)"
-    lines = [_begun(alert) for alert in begun] + [_over(alert) for alert in over]
+    lines = [_firing_text(alert) for alert in firing] + [
+        _resolved_text(alert) for alert in resolved
+    ]
     return AlertMessage(" ".join(title.split()), "\n\n".join(lines))
 
 
-def _begun(alert: Alert) -> str:
+def _firing_text(alert: Alert) -> str:
     return (
         f"{alert.what}\nsince {_time(alert.since)}. How to fix it: diegod alerts show {alert.name}"
     )
 
 
-def _over(alert: Alert) -> str:
+def _resolved_text(alert: Alert) -> str:
     return f"resolved: {alert.what}\nfrom {_time(alert.since)} to {_time(alert.ended_at)}"
 
 

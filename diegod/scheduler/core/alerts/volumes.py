@@ -27,26 +27,28 @@ def volume_alerts(snapshot: ClusterSnapshot, now: float) -> Iterator[tuple[str, 
     """Yield the name of each alert, and its alarm."""
     for _, volume in sorted(snapshot.volumes.items()):
         obstacles = replica_obstacles(snapshot, volume, now)
-        for folder, alarm in alarms_of(volume, snapshot.cells.get, now, obstacles=obstacles):
+        for directory, alarm in alarms_of(volume, snapshot.cells.get, now, obstacles=obstacles):
             if alarm.kind == ReplicationAlarm.FAILED_OVER:  # each one is notified
-                alarm.about += f" at {folder.replication.last_failover.at.ToDatetime():%H:%M:%S}"
-            if name := _alert_name(snapshot, folder, alarm, now):
+                alarm.about += f" at {directory.replication.last_failover.at.ToDatetime():%H:%M:%S}"
+            if name := _alert_name(snapshot, directory, alarm, now):
                 yield name, alarm
 
 
-def _alert_name(snapshot: ClusterSnapshot, folder: VolumeFolder, alarm: Alarm, now: float) -> str:
-    state = folder.replication
+def _alert_name(
+    snapshot: ClusterSnapshot, directory: VolumeFolder, alarm: Alarm, now: float
+) -> str:
+    state = directory.replication
     match alarm.kind:
         case ReplicationAlarm.FAILING_OVER:
             is_new = now - seconds(state.failover.since) < _GRACE_S
-            is_new |= _has_just_left(snapshot, [folder.cell_id], now)
+            is_new |= _has_just_left(snapshot, [directory.cell_id], now)
             return "" if is_new else "DiegodVolumeFailoverWaiting"
         case ReplicationAlarm.FAILED_OVER if now - seconds(state.last_failover.at) < _FAILED_OVER_S:
             return "DiegodVolumeFailedOver"
         case ReplicationAlarm.COPIES | ReplicationAlarm.CONVERSION:
             is_new = _has_just_left(snapshot, (each.cell_id for each in state.replicas), now)
             return "" if is_new else "DiegodVolumeTooFewCopies"
-        case ReplicationAlarm.UNAVAILABLE if _has_just_left(snapshot, [folder.cell_id], now):
+        case ReplicationAlarm.UNAVAILABLE if _has_just_left(snapshot, [directory.cell_id], now):
             return ""
     return _IMMEDIATE.get(alarm.kind, VOLUME_AT_RISK if is_problem(alarm) else "")
 

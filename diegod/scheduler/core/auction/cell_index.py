@@ -44,7 +44,7 @@ class CellIndex:
         """Return the cached result of a filter that depends only on the cells' rows, or None."""
         return self._answers.get(key)
 
-    def keep(self, key: Hashable, answer: Mask) -> None:
+    def cache_mask(self, key: Hashable, answer: Mask) -> None:
         if len(self._answers) >= _ANSWERS_MAX:
             self._answers.clear()
         self._answers[key] = answer

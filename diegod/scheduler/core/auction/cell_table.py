@@ -2,7 +2,7 @@
 
 Changing values are stored by row in lists, which are fast for one cell at a time (`rankings`).
 Strategies and filters see the same data as columns, through read-only views. Only `book` and
-`book_alike` modify it.
+`book_many` modify it.
 """
 
 from collections import Counter
@@ -22,7 +22,7 @@ from diegod.scheduler.core.snapshot import TASK, CellLoad, ClusterSnapshot, Inst
 from diegod.v1.record_pb2 import Cell, Volume
 
 #: Returns the cells of a process's instances, given its guid.
-Whereabouts = Callable[[str], InstancesByCell]
+InstanceLocator = Callable[[str], InstancesByCell]
 
 _NOWHERE = InstancesByCell({}, {})
 _NONE: Mapping[int, int] = {}  # one shared object, because it is read for every workload
@@ -57,10 +57,10 @@ class CellRows:
 
 
 #: The key of the `CellIndex` in the snapshot's cache.
-_FACTS = "facts"
-_ROOM = ("memory_mb_free", "disk_mb_free", "containers_free")
+_CELL_INDEX_KEY = "facts"
+_FREE_COLUMNS = ("memory_mb_free", "disk_mb_free", "containers_free")
 #: The columns that `book` changes.
-_CHANGING = (*_ROOM, "starting", "tasks")
+_CHANGING = (*_FREE_COLUMNS, "starting", "tasks")
 
 
 class CellTable:
@@ -70,7 +70,7 @@ class CellTable:
         self,
         cells: Sequence[Cell],
         loads: Sequence[CellLoad],
-        instances_by_cell: Whereabouts,
+        instances_by_cell: InstanceLocator,
         volumes: Mapping[str, Volume] | None = None,
         facts: CellIndex | None = None,
         settings: SettingsTable | None = None,
@@ -105,8 +105,8 @@ class CellTable:
         self.bookings: list[int] = []
         self.booked = [0] * len(cells)
         #: The row of each booking that left too little capacity for some expected workload.
-        self.bookings_to_the_brim: list[int] = []
-        self._asked_max = (0, 0, 0)  # memory, disk and containers
+        self.filling_bookings: list[int] = []
+        self._largest_request = (0, 0, 0)  # memory, disk and containers
         self._instances_by_cell = instances_by_cell
         self.known: dict[str, Siblings] = {}  # by process
         self.no_siblings = Siblings({}, {}, [0] * self.zone_count)  # used for tasks
@@ -116,13 +116,13 @@ class CellTable:
         self._changing = {
             name: np.array(getattr(self.rows, name), dtype=np.int64) for name in _CHANGING
         }
-        self._shown = 0  # the number of bookings that the columns include
+        self._bookings_in_columns = 0  # the number of bookings that the columns include
 
     @classmethod
     def of(cls, snapshot: ClusterSnapshot, now: float = inf) -> "CellTable":
-        facts = snapshot.of_cells.get(_FACTS)
+        facts = snapshot.cell_cache.get(_CELL_INDEX_KEY)
         if not isinstance(facts, CellIndex):
-            facts = snapshot.of_cells[_FACTS] = CellIndex(snapshot.present_cells())
+            facts = snapshot.cell_cache[_CELL_INDEX_KEY] = CellIndex(snapshot.present_cells())
         loads = [snapshot.load_at(cell_id, now) for cell_id in facts.row_of]
         table = cls(
             facts.cells,
@@ -149,7 +149,7 @@ class CellTable:
 
     def columns(self, work: Work) -> CellColumns:
         """Return the cells' current state for strategies and filters. A task has no siblings."""
-        self._show_bookings()
+        self._update_columns()
         on_cell, in_zone, outdated = (np.zeros(len(self.cells), dtype=np.int64) for _ in range(3))
         if work.kind != TASK:
             siblings = self.siblings(work.guid)
@@ -170,8 +170,8 @@ class CellTable:
 
     def expect(self, work: Work) -> None:
         """Start tracking which cells become too full for workloads like this one."""
-        memory_mb, disk_mb, containers = self._asked_max
-        self._asked_max = (
+        memory_mb, disk_mb, containers = self._largest_request
+        self._largest_request = (
             max(memory_mb, work.memory_mb),
             max(disk_mb, work.disk_mb),
             max(containers, work.containers),
@@ -198,9 +198,9 @@ class CellTable:
         siblings.on_cell[row] = siblings.on_cell.get(row, 0) + 1
         siblings.in_zone[self.zone_of[row]] += 1
 
-    def book_alike(self, taken: Sequence[int], work: Work) -> None:
+    def book_many(self, taken: Sequence[int], work: Work) -> None:
         """Book one such workload on each row in `taken`, without updating sibling counts."""
-        self._show_bookings()
+        self._update_columns()
         times = np.bincount(np.array(taken, dtype=np.int64), minlength=len(self.cells))
         steps = -work.memory_mb, -work.disk_mb, -work.containers, 1, int(work.kind == TASK)
         for name, step in zip(_CHANGING, steps, strict=True):
@@ -208,13 +208,13 @@ class CellTable:
                 self._changing[name] = self._changing[name] + times * step
                 getattr(self.rows, name)[:] = self._changing[name].tolist()
         self.booked[:] = map(add, self.booked, times.tolist())
-        self.extras.take_alike(times, work)
+        self.extras.take_many(times, work)
         is_short = np.zeros(len(times), dtype=np.bool_) | self.extras.is_short(slice(None))
-        for name, asked in zip(_ROOM, self._asked_max, strict=True):
-            is_short |= self._changing[name] < asked
-        self.bookings_to_the_brim += np.flatnonzero(is_short & (times > 0)).tolist()
+        for name, requested in zip(_FREE_COLUMNS, self._largest_request, strict=True):
+            is_short |= self._changing[name] < requested
+        self.filling_bookings += np.flatnonzero(is_short & (times > 0)).tolist()
         self.bookings += taken
-        self._shown = len(self.bookings)
+        self._bookings_in_columns = len(self.bookings)
         self.starting_count += len(taken)
 
     def free(self, row: int, work: Work) -> None:
@@ -226,22 +226,22 @@ class CellTable:
         rows.memory_mb_free[row] += work.memory_mb
         rows.disk_mb_free[row] += work.disk_mb
         rows.containers_free[row] += work.containers
-        self.extras.give_back(row, work)
+        self.extras.release(row, work)
         self.bookings.append(row)  # its columns are out of date
 
-    def hold(self, row: int, room: Work) -> None:
+    def hold(self, row: int, amount: Work) -> None:
         """Withhold this much of the cell's capacity, without placing a workload there."""
         rows = self.rows
-        rows.memory_mb_free[row] -= room.memory_mb
-        rows.disk_mb_free[row] -= room.disk_mb
-        rows.containers_free[row] -= room.containers
-        self.extras.take(row, room)
+        rows.memory_mb_free[row] -= amount.memory_mb
+        rows.disk_mb_free[row] -= amount.disk_mb
+        rows.containers_free[row] -= amount.containers
+        self.extras.take(row, amount)
         self._note_booking(row)
 
     def _note_booking(self, row: int) -> None:
         self.bookings.append(row)
         self.booked[row] += 1
-        memory_mb, disk_mb, containers = self._asked_max
+        memory_mb, disk_mb, containers = self._largest_request
         rows = self.rows
         if (
             rows.memory_mb_free[row] < memory_mb
@@ -249,7 +249,7 @@ class CellTable:
             or rows.containers_free[row] < containers
             or (self.facts.bounded_extras and self.extras.is_short(row))
         ):
-            self.bookings_to_the_brim.append(row)
+            self.filling_bookings.append(row)
 
     def _find_siblings(self, process_guid: str) -> Siblings:
         staying, outdated, failing = (
@@ -269,9 +269,12 @@ class CellTable:
         rows = ((self.row_of.get(cell_id), count) for cell_id, count in by_cell.items())
         return {row: count for row, count in rows if row is not None}
 
-    def _show_bookings(self) -> None:
+    def _update_columns(self) -> None:
         """Update the columns with the bookings made since the last call."""
-        new, self._shown = self.bookings[self._shown :], len(self.bookings)
+        new, self._bookings_in_columns = (
+            self.bookings[self._bookings_in_columns :],
+            len(self.bookings),
+        )
         for name in _CHANGING:
             values = getattr(self.rows, name)
             if len(new) > len(values) // 8:

@@ -44,11 +44,11 @@ class DomainUse:
     @cached_property
     def _all_mb(self) -> int:
         """The total memory of all cells, cached until a cell changes."""
-        known = self._snapshot.of_cells.get(_ALL_MB)
+        known = self._snapshot.cell_cache.get(_ALL_MB)
         if not isinstance(known, int):
             cells = self._snapshot.cells.values()
             known = max(1, sum(cell.capacity.memory_mb for cell in cells))
-            self._snapshot.of_cells[_ALL_MB] = known
+            self._snapshot.cell_cache[_ALL_MB] = known
         return known
 
     def book(self, work_item: PendingWork) -> None:

@@ -37,7 +37,7 @@ class ExtraResources:
             )
             for name in facts.bounded_extras
         }
-        self._asked_max = dict.fromkeys(self._free, 0)
+        self._largest_request = dict.fromkeys(self._free, 0)
 
     def columns(self, work: Work) -> dict[str, Any]:
         free = {f"{name}_free": read_only(column) for name, column in self._free.items()}
@@ -70,17 +70,17 @@ class ExtraResources:
 
     def expect(self, work: Work) -> None:
         """Include this workload's needs in `is_short`."""
-        for name, asked in self._asked_max.items():
-            self._asked_max[name] = max(asked, getattr(work, name))
+        for name, requested in self._largest_request.items():
+            self._largest_request[name] = max(requested, getattr(work, name))
 
     def is_short(self, rows: int | slice) -> bool | Mask:
         """Return whether these rows have too little left for some expected workload."""
         is_short: bool | Mask = False
         for name, free in self._free.items():
-            is_short = is_short | (free[rows] < self._asked_max[name])
+            is_short = is_short | (free[rows] < self._largest_request[name])
         return is_short
 
-    def take_alike(self, times: Ints, work: Work) -> None:
+    def take_many(self, times: Ints, work: Work) -> None:
         """Book `times[row]` workloads like this one on each row. They must not use fixed ports."""
         for name, free in self._free.items():
             free -= times * getattr(work, name)
@@ -93,7 +93,7 @@ class ExtraResources:
         if work.published_ports:
             self._published[row] = (*self._published.get(row, ()), *work.published_ports)
 
-    def give_back(self, row: int, work: Work) -> None:
+    def release(self, row: int, work: Work) -> None:
         for name, free in self._free.items():
             free[row] += getattr(work, name)
         if work.host_ports:

@@ -24,7 +24,7 @@ def may_blame_cells(snapshot: ClusterSnapshot, process_guid: str) -> bool:
     return len(rows) == 1 or any(is_well)
 
 
-def wishes_to_leave(row: ActualLrp) -> tuple[tuple[str, int], ...]:
+def avoidance_preferences(row: ActualLrp) -> tuple[tuple[str, int], ...]:
     """Return preferences against the cells that the instance crashed on.
 
     A later crash weighs more, so once all cells have been tried, they are retried in turn.

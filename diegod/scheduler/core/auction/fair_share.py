@@ -66,7 +66,7 @@ class FairShareQueue:
         """
         heads = self._heads[priority]
         while True:
-            of_class, share, turn, work_item, line = heads[0]
+            rank, share, turn, work_item, line = heads[0]
             if (now := self._use.share(work_item)) == share:
                 return heads[0]
-            heapreplace(heads, (of_class, now, turn, work_item, line))
+            heapreplace(heads, (rank, now, turn, work_item, line))

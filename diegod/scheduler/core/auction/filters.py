@@ -156,7 +156,7 @@ class ConstraintsFilter(_YesOrNo):
     def admits(self, cells: CellColumns, work: Work) -> Mask:
         admitted = np.ones(len(cells), dtype=np.bool_)
         for text in work.constraints:
-            admitted &= fulfilling(cells, text)
+            admitted &= matching_cells(cells, text)
         return admitted
 
     def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:
@@ -184,7 +184,7 @@ class CrowdingFilter(_YesOrNo):
     workloads.
     """
 
-    def alike_for(self, work: Work) -> Hashable:
+    def equivalence_key(self, work: Work) -> Hashable:
         return work.guid if work.max_per_cell or work.max_per_zone else ""
 
     def admits(self, cells: CellColumns, work: Work) -> Mask:
@@ -211,7 +211,7 @@ class CrowdingFilter(_YesOrNo):
 class HostPortsFilter(_YesOrNo):
     """No other workload on the cell may use the same host port."""
 
-    def alike_for(self, work: Work) -> Hashable:
+    def equivalence_key(self, work: Work) -> Hashable:
         return work.host_ports, work.published_ports
 
     def admits(self, cells: CellColumns, work: Work) -> Mask:
@@ -233,7 +233,7 @@ class HostPortsFilter(_YesOrNo):
         return first_overlap((*fixed_claims(work.host_ports), *work.published_ports), taken)
 
 
-def fulfilling(cells: CellColumns, constraint: str) -> Mask:
+def matching_cells(cells: CellColumns, constraint: str) -> Mask:
     """Return the mask of the cells that meet the constraint."""
     holds = parsed(constraint).holds
     return _mask([holds(attributes) for attributes in cells.attributes])
@@ -264,7 +264,7 @@ class HostFoldersFilter(_YesOrNo):
 
 
 class FeaturesFilter(_YesOrNo):
-    """The cell's version of diegod must support every feature that the work uses."""
+    """The cell's version of diegod must support every feature that the workload uses."""
 
     def fixed_for(self, work: Work) -> Hashable:
         return work.features
@@ -354,7 +354,7 @@ class VolumesFilter(_YesOrNo):
         return "its volumes"
 
 
-class RoomFilter:
+class CapacityFilter:
     """The cell must have enough of one resource free."""
 
     def __init__(self, resource: str) -> None:
@@ -412,16 +412,16 @@ BUILTIN: dict[str, PlacementFilter] = {
     "volumes": VolumesFilter(),
     "crowding": CrowdingFilter(),
     "host-ports": HostPortsFilter(),
-    "memory": RoomFilter("memory_mb"),
-    "disk": RoomFilter("disk_mb"),
-    "containers": RoomFilter("containers"),
-    "cpu": RoomFilter("cpu_percent"),
-    "pids": RoomFilter("pids"),
+    "memory": CapacityFilter("memory_mb"),
+    "disk": CapacityFilter("disk_mb"),
+    "containers": CapacityFilter("containers"),
+    "cpu": CapacityFilter("cpu_percent"),
+    "pids": CapacityFilter("pids"),
 }
 
 
 #: The filters that read only the cells' rows, so their results can be cached across auctions.
-OF_CELLS = frozenset(
+CELL_ONLY_FILTERS = frozenset(
     {
         *("cell", "health", "cordon", "rootfs", "placement-tags", "constraints", "host-folders"),
         *("features", "host-access"),

@@ -18,14 +18,14 @@ class _SettingsFilter(ABC):
     def admits(self, cells: CellColumns, work: Work) -> Mask:
         if work.grants is None:
             return np.ones(len(cells), dtype=np.bool_)
-        admitted = [not self._refusal(cells, row, work) for row in range(len(cells))]
+        admitted = [not self._rejection(cells, row, work) for row in range(len(cells))]
         return np.array(admitted, dtype=np.bool_)
 
     def shortage(self, cells: CellColumns, row: int, work: Work) -> float:
         return 1.0
 
     @abstractmethod
-    def _refusal(self, cells: CellColumns, row: int, work: Work) -> str:
+    def _rejection(self, cells: CellColumns, row: int, work: Work) -> str:
         """Return why the cell is excluded, or "" if it is not."""
 
 
@@ -34,17 +34,17 @@ class GrantsFilter(_SettingsFilter):
 
     def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:
         row = int(np.argmax(refused))
-        return f"without a grant ({cells.cell_ids[row]} {self._refusal(cells, row, work)})"
+        return f"without a grant ({cells.cell_ids[row]} {self._rejection(cells, row, work)})"
 
     def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
-        why, needed, cell = self._refusal(cells, row, work), work.grants, cells.records[row]
+        why, needed, cell = self._rejection(cells, row, work), work.grants, cells.records[row]
         if needed is None:
             return why
         missing = missing_grants(cell, cells.settings.granted(needed.domain, cell.cell_id), needed)
         command = set_command(GRANTS, needed.domain, [cell.cell_id], missing)
         return f"{why}. An admin can run: {command}" if missing else why
 
-    def _refusal(self, cells: CellColumns, row: int, work: Work) -> str:
+    def _rejection(self, cells: CellColumns, row: int, work: Work) -> str:
         return cells.settings.grant_refusal(cells.records[row], work.grants) if work.grants else ""
 
 
@@ -55,13 +55,13 @@ class PathLocationsFilter(_SettingsFilter):
     """
 
     def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:
-        return f"without {self._refusal(cells, int(np.argmax(refused)), work)}"
+        return f"without {self._rejection(cells, int(np.argmax(refused)), work)}"
 
     def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
-        what = self._refusal(cells, row, work)
+        what = self._rejection(cells, row, work)
         return f"does not have {what}. To move it, see: diegod config set --help"
 
-    def _refusal(self, cells: CellColumns, row: int, work: Work) -> str:
+    def _rejection(self, cells: CellColumns, row: int, work: Work) -> str:
         if work.grants is None or work.cell_id:
             return ""
         return cells.settings.location_refusal(cells.cell_ids[row], work.grants)

@@ -20,13 +20,13 @@ Score = Callable[[CellColumns, Work], Floats]
 #: much worse.
 SIBLING_WEIGHT_MIN = 10.0
 #: The forecast covers this multiple of a zone's share. Workloads left over get a new forecast.
-_SHARE_FORESEEN = 1.1
+_FORECAST_FACTOR = 1.1
 #: Sorts before all turns. Marks the end of a forecast that may have omitted the next cell.
 _UNKNOWN = -1
 _NO_ROW = -1
 
 
-def place_alike(
+def place_many(
     works: Sequence[Work], cells: CellTable, columns: CellColumns, admitted: Mask, score: Score
 ) -> tuple[list[int], list[int]]:
     """Book the leading workloads whose cells can be forecast.
@@ -35,16 +35,16 @@ def place_alike(
     number of cells that were eligible for it.
     """
     work = works[0]
-    lots = _lots_that_fit(cells, columns, work, admitted)
-    turns = _foreseen(cells, columns, work, score, lots, len(works))
+    fitting = _count_fitting(cells, columns, work, admitted)
+    turns = _forecast(cells, columns, work, score, fitting, len(works))
     if turns is None:
         return [], []
     if work.kind == TASK:
         taken = turns.row_of[: min(turns.known, len(works))]
     else:
-        taken = _taken(works, cells, turns)
-    cells.book_alike(taken, work)
-    return taken, _possible(taken, lots)
+        taken = _choose_rows(works, cells, turns)
+    cells.book_many(taken, work)
+    return taken, _possible(taken, fitting)
 
 
 @dataclass(frozen=True)
@@ -56,7 +56,7 @@ class _Turns:
     lines: list[list[int]]  # the turns of each zone, with the next one last
     known: int  # this many leading turns are certain
 
-    def take_beside(self, siblings: Siblings) -> int:
+    def take_avoiding(self, siblings: Siblings) -> int:
         """Take a row for an instance whose next cells have siblings, or whose best zones are full.
 
         Return `_NO_ROW` if the forecast cannot decide.
@@ -86,7 +86,7 @@ class _Turns:
         return _NO_ROW
 
 
-def _taken(works: Sequence[Work], cells: CellTable, turns: _Turns) -> list[int]:
+def _choose_rows(works: Sequence[Work], cells: CellTable, turns: _Turns) -> list[int]:
     """Return a row for each instance.
 
     It is the next cell in the zones with the fewest siblings, unless that cell has a sibling.
@@ -97,9 +97,12 @@ def _taken(works: Sequence[Work], cells: CellTable, turns: _Turns) -> list[int]:
     other_zones = tuple(range(1, len(lines)))
     taken: list[int] = []
     # Separate short loops let the CPU overlap its cache misses.
-    of_each = cells.siblings_of([work.guid for work in works])
-    in_zones, on_cells = [each.in_zone for each in of_each], [each.on_cell for each in of_each]
-    for siblings, in_zone, on_cell in zip(of_each, in_zones, on_cells, strict=True):
+    all_siblings = cells.siblings_of([work.guid for work in works])
+    in_zones, on_cells = (
+        [each.in_zone for each in all_siblings],
+        [each.on_cell for each in all_siblings],
+    )
+    for siblings, in_zone, on_cell in zip(all_siblings, in_zones, on_cells, strict=True):
         # Inlined, because `min` over pairs would allocate a tuple per zone and workload.
         fewest, turn = in_zone[0], heads[0]
         for zone in other_zones:
@@ -108,7 +111,7 @@ def _taken(works: Sequence[Work], cells: CellTable, turns: _Turns) -> list[int]:
                 fewest, turn = count, heads[zone]
         row = row_of[turn]
         if row == _NO_ROW or row in on_cell or row in siblings.outdated:
-            row = turns.take_beside(siblings)
+            row = turns.take_avoiding(siblings)
             if row == _NO_ROW:
                 break
             zone = zone_of[row]
@@ -122,9 +125,9 @@ def _taken(works: Sequence[Work], cells: CellTable, turns: _Turns) -> list[int]:
     return taken
 
 
-def _lots_that_fit(cells: CellTable, columns: CellColumns, work: Work, admitted: Mask) -> Ints:
+def _count_fitting(cells: CellTable, columns: CellColumns, work: Work, admitted: Mask) -> Ints:
     """Return how many such workloads fit on each cell."""
-    lots = np.where(admitted, np.iinfo(np.int64).max, 0)
+    fitting = np.where(admitted, np.iinfo(np.int64).max, 0)
     for free, needed in (
         (columns.memory_mb_free, work.memory_mb),
         (columns.disk_mb_free, work.disk_mb),
@@ -132,15 +135,15 @@ def _lots_that_fit(cells: CellTable, columns: CellColumns, work: Work, admitted:
         *cells.extras.free_and_needed(work),
     ):
         if needed:
-            lots = np.minimum(lots, free // needed)
-    return lots.clip(min=0)
+            fitting = np.minimum(fitting, free // needed)
+    return fitting.clip(min=0)
 
 
-def _possible(taken: list[int], lots: Ints) -> list[int]:
+def _possible(taken: list[int], fitting: Ints) -> list[int]:
     """Return the number of cells that still had capacity before each booking."""
-    count = int(np.count_nonzero(lots))
-    times = np.bincount(np.array(taken, dtype=np.int64), minlength=len(lots))
-    full = set(np.flatnonzero((times == lots) & (lots > 0)).tolist())
+    count = int(np.count_nonzero(fitting))
+    times = np.bincount(np.array(taken, dtype=np.int64), minlength=len(fitting))
+    full = set(np.flatnonzero((times == fitting) & (fitting > 0)).tolist())
     if not full:
         return [count] * len(taken)
     possible = [0] * len(taken)
@@ -153,13 +156,13 @@ def _possible(taken: list[int], lots: Ints) -> list[int]:
     return possible
 
 
-def _foreseen(
-    cells: CellTable, columns: CellColumns, work: Work, score: Score, lots: Ints, count: int
+def _forecast(
+    cells: CellTable, columns: CellColumns, work: Work, score: Score, fitting: Ints, count: int
 ) -> _Turns | None:
     """Forecast the turns that each zone needs for its share of `count` workloads."""
-    rows = np.flatnonzero(lots)
-    most, zones = lots[rows], cells.facts.zone_numbers[rows]
-    now, then = _later(
+    rows = np.flatnonzero(fitting)
+    most, zones = fitting[rows], cells.facts.zone_numbers[rows]
+    now, then = _future_scores(
         columns, work, score, np.tile(rows, 2), np.repeat(np.arange(2), len(rows))
     ).reshape(2, -1)
     step = then - now
@@ -169,12 +172,12 @@ def _foreseen(
     for zone in range(cells.zone_count):
         if (there := zones == zone).any():
             share = max(np.count_nonzero(there) / len(rows), 1 / cells.zone_count)
-            its_count = count * min(1.0, share * _SHARE_FORESEEN)
-            level[zone] = _level(now[there], step[there], its_count)
+            zone_workloads = count * min(1.0, share * _FORECAST_FACTOR)
+            level[zone] = _level(now[there], step[there], zone_workloads)
     times = np.minimum(((level[zones] - now) / step).clip(min=0).astype(np.int64) + 2, most)
     cell = np.repeat(np.arange(len(rows)), times)
     nth = np.arange(len(cell)) - np.repeat(np.cumsum(times) - times, times)
-    scores = _later(columns, work, score, rows[cell], nth)
+    scores = _future_scores(columns, work, score, rows[cell], nth)
     # If a cell has capacity beyond the forecast, its last turn is used only for comparison.
     is_open_end = (nth == times[cell] - 1) & (times < most)[cell]
     order = np.argsort(scores, kind="stable")
@@ -198,9 +201,11 @@ def _level(now: Floats, step: Floats, count: float) -> float:
     return float(levels[int(np.argmax(reached)) if reached.any() else -1])
 
 
-def _later(columns: CellColumns, work: Work, score: Score, rows: Ints, times: Ints) -> Floats:
+def _future_scores(
+    columns: CellColumns, work: Work, score: Score, rows: Ints, times: Ints
+) -> Floats:
     """Return the scores of `rows` after `times` bookings each, ignoring siblings."""
-    nobody = np.zeros_like(rows)
+    no_siblings = np.zeros_like(rows)
     is_task = work.kind == TASK
     later = replace(
         columns,
@@ -213,8 +218,8 @@ def _later(columns: CellColumns, work: Work, score: Score, rows: Ints, times: In
         starting=columns.starting[rows] + times,
         tasks=columns.tasks[rows] + (times if is_task else 0),
         index_in_zone=columns.index_in_zone[rows],
-        same_process=nobody,
-        same_process_in_zone=nobody,
-        same_process_outdated=nobody,
+        same_process=no_siblings,
+        same_process_in_zone=no_siblings,
+        same_process_outdated=no_siblings,
     )
     return score(later, work)

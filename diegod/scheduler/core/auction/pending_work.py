@@ -21,9 +21,9 @@ from diegod.models.timestamps import seconds
 from diegod.models.validation.defaults import value_of
 from diegod.scheduler.core.auction.domain_use import DomainUse
 from diegod.scheduler.core.auction.failing_cells import (
+    avoidance_preferences,
     keeps_failing,
     may_blame_cells,
-    wishes_to_leave,
 )
 from diegod.scheduler.core.auction.fair_share import FairShareQueue
 from diegod.scheduler.core.auction.shared_networks import near_guests, on_owners_cell
@@ -59,13 +59,13 @@ def pending_work(
         (
             work_item
             for work_item in chain(tasks, instances)
-            if is_up(snapshot, work_item, now, hold_replacements=hold_replacements)
+            if is_placeable(snapshot, work_item, now, hold_replacements=hold_replacements)
         ),
         DomainUse(snapshot),
     )
 
 
-def is_up(
+def is_placeable(
     snapshot: ClusterSnapshot, work_item: PendingWork, now: float, *, hold_replacements: bool
 ) -> bool:
     """Return whether the row still waits in the same version, and should be placed now."""
@@ -92,12 +92,12 @@ def ordered(pending: Iterable[PendingWork], use: DomainUse | None = None) -> lis
     turns, found = FairShareQueue(use or DomainUse()), []
     for key, line in lines.items():
         turns.add(turn(line[0]), line[0], key)
-    while (its := turns.next()) is not None:
-        line = lines[its]  # type: ignore[index]
+    while (line_key := turns.next()) is not None:
+        line = lines[line_key]  # type: ignore[index]
         found.append(line.popleft())
         turns.placed(found[-1])
         if line:
-            turns.add(turn(line[0]), line[0], its)
+            turns.add(turn(line[0]), line[0], line_key)
     return found
 
 
@@ -135,8 +135,8 @@ def pending_instances(snapshot: ClusterSnapshot, process_guid: str) -> list[Pend
     """Return the waiting instances of one process. They all have the same dependencies."""
     desired = snapshot.desired.get(process_guid)
     waits_for = instances_wait_for(snapshot, desired)
-    making_way = snapshot.making_way.values()
-    leaving = [(row.index, row.cell_id) for row in making_way if row.process_guid == process_guid]
+    preempted = snapshot.preempted.values()
+    leaving = [(row.index, row.cell_id) for row in preempted if row.process_guid == process_guid]
     rows = snapshot.unclaimed_of(process_guid)
     blames = any(map(keeps_failing, rows)) and may_blame_cells(snapshot, process_guid)
     work_items = [
@@ -162,7 +162,7 @@ def pending_instance(
     if others := tuple(f"cell != {cell_id}" for cell_id in leaving):
         work = replace(work, constraints=work.constraints + others)
     if blames_cells and keeps_failing(row):
-        work = replace(work, preferences=work.preferences + wishes_to_leave(row))
+        work = replace(work, preferences=work.preferences + avoidance_preferences(row))
     return PendingWork(
         work,
         row.instance_guid,

@@ -15,7 +15,7 @@ from diegod.scheduler.core.decision import Decision
 from diegod.scheduler.core.snapshot import TASK
 from diegod.v1.record_pb2 import PlacementObstacle
 
-_OF_ALL_ALIKE = (
+_SHARED_OBSTACLES = (
     PlacementObstacle.NO_ROOM,
     PlacementObstacle.NO_SUITABLE_CELL,
     PlacementObstacle.OVER_QUOTA,
@@ -75,26 +75,26 @@ class PluginFault:
 
 
 @dataclass(frozen=True)
-class PlacementRefusal:
+class PlacementRejection:
     work_item: PendingWork
     text: str  # "0/2 cells available: 1 short of memory (…), 1 unhealthy (…)"
     obstacle: PlacementObstacle.ValueType
     fault: PluginFault | None = None
 
     @property
-    def is_of_cells(self) -> bool:
+    def applies_to_equivalents(self) -> bool:
         """Whether the cells or the domain's quota rejected it, as they would any equal workload."""
-        return self.obstacle in _OF_ALL_ALIKE
+        return self.obstacle in _SHARED_OBSTACLES
 
     @property
-    def is_news(self) -> bool:
+    def text_changed(self) -> bool:
         """Whether the text differs from the row's current placement error."""
         return self.text != self.work_item.placement_error
 
     @property
-    def is_news_in_kind(self) -> bool:
-        """Like `is_news`, but ignoring numbers, which change with every placement."""
-        return _without_figures(self.text) != _without_figures(self.work_item.placement_error)
+    def reason_changed(self) -> bool:
+        """Like `text_changed`, but ignoring numbers, which change with every placement."""
+        return _without_digits(self.text) != _without_digits(self.work_item.placement_error)
 
     def decision(self) -> Decision:
         work_item = self.work_item
@@ -140,7 +140,7 @@ class Placements(Sequence[Placement]):
         return len(self._rows)
 
     def __iter__(self) -> Iterator[Placement]:
-        return map(self._made, self._work_items, self._rows, self._possible)
+        return map(self._build, self._work_items, self._rows, self._possible)
 
     @overload
     def __getitem__(self, at: int) -> Placement: ...
@@ -151,14 +151,14 @@ class Placements(Sequence[Placement]):
     def __getitem__(self, at: int | slice) -> Placement | Sequence[Placement]:
         if isinstance(at, slice):
             return tuple(self)[at]
-        return self._made(self._work_items[at], self._rows[at], self._possible[at])
+        return self._build(self._work_items[at], self._rows[at], self._possible[at])
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Sequence) and tuple(self) == tuple(other)
 
     __hash__ = None  # type: ignore[assignment]  # mutable
 
-    def _made(self, work_item: PendingWork, row: int, possible: int) -> Placement:
+    def _build(self, work_item: PendingWork, row: int, possible: int) -> Placement:
         facts, name = self._facts, work_item.strategy or self._default_strategy
         return Placement(work_item, facts.cell_ids[row], facts.incarnations[row], name, possible)
 
@@ -166,8 +166,8 @@ class Placements(Sequence[Placement]):
 @dataclass(frozen=True)
 class PlacementPlan:
     placements: Sequence[Placement]
-    refusals: tuple[PlacementRefusal, ...]
+    refusals: tuple[PlacementRejection, ...]
 
 
-def _without_figures(text: str) -> str:
+def _without_digits(text: str) -> str:
     return "".join(c for c in text if not c.isdigit())

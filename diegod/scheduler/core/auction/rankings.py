@@ -18,20 +18,20 @@ from diegod.contracts.strategy import CellColumns, Floats, Ints, Mask, Placement
 from diegod.scheduler.core.auction.cell_table import CellRows, CellTable, Siblings
 from diegod.scheduler.core.auction.filters import (
     BUILTIN,
+    CapacityFilter,
     CrowdingFilter,
     FixedFilter,
     HostPortsFilter,
-    RoomFilter,
 )
-from diegod.scheduler.core.auction.next_cells import place_alike
+from diegod.scheduler.core.auction.next_cells import place_many
 from diegod.scheduler.core.snapshot import TASK
 
 #: A cell's score, its row, and its number of bookings when the score was computed.
 _Entry: TypeAlias = tuple[float, int, int]
-#: Forecasting pays off from `_MANY` workloads, plus one for every `_CELLS_A_LOT` cells.
-_MANY, _CELLS_A_LOT = 40, 25
+#: Forecasting pays off from `_MANY` workloads, plus one for every `_CELLS_PER_WORKLOAD` cells.
+_MANY, _CELLS_PER_WORKLOAD = 40, 25
 #: All cells are ranked again once new bookings exceed both this and a quarter of the cells.
-_RANKED_ANEW_AFTER = 200
+_RERANK_AFTER = 200
 #: A process that has to skip more than this many cells for one placement gets its own ranking.
 _PASSED_OVER_MAX = 30
 
@@ -69,7 +69,7 @@ class _Ranking:
         self.possible = 0
         self.heaps: list[list[_Entry]] = []
         self.seen = 0  # the number of bookings processed
-        self.seen_full = 0  # the number of `bookings_to_the_brim` processed
+        self.seen_full = 0  # the number of `filling_bookings` processed
         self.pushed = 0  # since the last full ranking
         self.siblings: Siblings | None = None  # set if the scores include their weight
         self._cells = cells
@@ -122,23 +122,23 @@ class Rankings:
         self._cells = cells
         self._strategy = strategy
         self._admitted = admitted
-        self._likeness = likeness(filters, cells.facts.bounded_extras)
+        self._key_of = ranking_key_function(filters, cells.facts.bounded_extras)
         #: None marks a kind of workload that was seen only once, and is not worth ranking yet.
         self._rankings: dict[Hashable, _Ranking | None] = {}
         self._crowded: set[str] = set()  # processes that have rankings of their own
-        self._minds_siblings = strategy.sibling_weight(1, 0) > 0
+        self._weighs_siblings = strategy.sibling_weight(1, 0) > 0
 
-    def place_alike(self, works: Sequence[Work]) -> tuple[list[int], list[int]]:
+    def place_many(self, works: Sequence[Work]) -> tuple[list[int], list[int]]:
         """Book as many as possible of these equivalent workloads, in order.
 
         Return the row of each booked one, and the number of cells that were eligible for it.
         """
-        many = _MANY + len(self._cells.cells) // _CELLS_A_LOT
+        many = _MANY + len(self._cells.cells) // _CELLS_PER_WORKLOAD
         if len(works) >= many and self._strategy.only_grows:
             work, cells = works[0], self._cells
-            columns = cells.columns(nobody(work))
+            columns = cells.columns(without_siblings(work))
             admitted = self._admitted(columns, work)
-            rows, possible = place_alike(works, cells, columns, admitted, self._strategy.score)
+            rows, possible = place_many(works, cells, columns, admitted, self._strategy.score)
             if rows:
                 return rows, possible
         rows, possible = [], []
@@ -185,7 +185,7 @@ class Rankings:
 
     def _ranking(self, work: Work, *, is_one_of_many: bool = False) -> _Ranking | None:
         """Return the workload's ranking, or None if it is the first of its kind."""
-        key = self._likeness(work)
+        key = self._key_of(work)
         if work.guid in self._crowded:
             key = (work.guid, key)
         ranking = self._rankings.get(key)
@@ -208,7 +208,7 @@ class Rankings:
             top: _Entry | None = heap[0]
             row = heap[0][1]
             if booked[row] != heap[0][2] or row in on_cell or row in outdated:
-                top = self._top_beside(ranking, heap, siblings, guid)
+                top = self._top_with_siblings(ranking, heap, siblings, guid)
             if top is not None and (best is None or top < best):
                 best = top
         if best is None:
@@ -216,11 +216,11 @@ class Rankings:
             return self._best(ranking, siblings, min(more), guid) if more else None
         return best
 
-    def _top_beside(
+    def _top_with_siblings(
         self, ranking: _Ranking, heap: list[_Entry], siblings: Siblings, guid: str
     ) -> _Entry | None:
         """Return the best entry of the heap, with the weight of siblings included."""
-        if not self._minds_siblings or ranking.siblings is not None:
+        if not self._weighs_siblings or ranking.siblings is not None:
             return ranking.top(heap)
         passed_over: list[_Entry] = []
         while (top := ranking.top(heap)) is not None:
@@ -239,12 +239,12 @@ class Rankings:
         """Apply the bookings, of any workload, that were made since the ranking was last used."""
         cells, is_open = self._cells, ranking.is_open
         new, ranking.seen = len(cells.bookings) - ranking.seen, len(cells.bookings)
-        if new > max(_RANKED_ANEW_AFTER, len(is_open) // 4):
+        if new > max(_RERANK_AFTER, len(is_open) // 4):
             self._rank(ranking)
             return
         if ranking.only_grows:  # `top` updates the scores lazily
-            filled = cells.bookings_to_the_brim[ranking.seen_full :]
-            ranking.seen_full = len(cells.bookings_to_the_brim)
+            filled = cells.filling_bookings[ranking.seen_full :]
+            ranking.seen_full = len(cells.filling_bookings)
             for row in filled:
                 if is_open[row] and not ranking.fits(row):
                     ranking.close(row)
@@ -273,7 +273,7 @@ class Rankings:
     def _rank(self, ranking: _Ranking) -> None:
         """Rebuild the ranking by scoring all cells at once."""
         cells, work = self._cells, ranking.work
-        alone = nobody(work)
+        alone = without_siblings(work)
         admitted = self._admitted(cells.columns(work), work)
         scores = self._strategy.score(cells.columns(alone), alone)
         if (siblings := ranking.siblings) is not None:
@@ -286,7 +286,7 @@ class Rankings:
             for zone in range(cells.zone_count)
         ]
         ranking.seen, ranking.pushed = len(cells.bookings), 0
-        ranking.seen_full = len(cells.bookings_to_the_brim)
+        ranking.seen_full = len(cells.filling_bookings)
 
     def _entries(self, scores: Floats, rows: Ints) -> list[_Entry]:
         booked, numbers = self._cells.booked, rows.tolist()
@@ -302,18 +302,18 @@ class Rankings:
         )
 
 
-def nobody(work: Work) -> Work:
+def without_siblings(work: Work) -> Work:
     """Return a copy of the workload that has no siblings."""
     return replace(work, guid="")
 
 
 def can_rank(filters: Mapping[str, PlacementFilter]) -> bool:
     """Return whether the filters' results change only as cells fill up."""
-    known = FixedFilter | RoomFilter | CrowdingFilter | HostPortsFilter
+    known = FixedFilter | CapacityFilter | CrowdingFilter | HostPortsFilter
     return all(isinstance(each, known) for each in filters.values())
 
 
-def is_alone(work: Work) -> bool:
+def needs_general_path(work: Work) -> bool:
     """Return whether the workload needs the general path, which evaluates all cells each time.
 
     Its choices depend on its siblings, on the ports of others, or on the load of its preferred
@@ -323,7 +323,7 @@ def is_alone(work: Work) -> bool:
     return bool(work.max_per_cell or work.max_per_zone or work.preferences or has_ports)
 
 
-def likeness(
+def ranking_key_function(
     filters: Mapping[str, PlacementFilter], bounded_extras: Sequence[str]
 ) -> Callable[[Work], Hashable]:
     """Return a key function that covers everything a ranking depends on, other than the cells."""
@@ -335,11 +335,11 @@ def likeness(
     if bounded_extras:
         more.append(attrgetter(*bounded_extras))
     if not more:
-        return _looked_at
-    return lambda work: (_looked_at(work), *[each(work) for each in more])
+        return _builtin_key
+    return lambda work: (_builtin_key(work), *[each(work) for each in more])
 
 
-def _looked_at(work: Work) -> Hashable:
+def _builtin_key(work: Work) -> Hashable:
     """Return the fields that built-in filters and strategies read. `attrgetter` would be slower."""
     return (
         work.kind,

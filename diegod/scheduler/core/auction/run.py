@@ -23,16 +23,16 @@ from diegod.scheduler.core.auction.cell_table import CellTable
 from diegod.scheduler.core.auction.eligibility import eligible_cells
 from diegod.scheduler.core.auction.filters import (
     BUILTIN,
-    OF_CELLS,
+    CELL_ONLY_FILTERS,
+    CapacityFilter,
     FixedFilter,
     HostPortsFilter,
-    RoomFilter,
-    fulfilling,
+    matching_cells,
 )
 from diegod.scheduler.core.auction.placement_plan import (
     Placement,
     PlacementPlan,
-    PlacementRefusal,
+    PlacementRejection,
     Placements,
     PluginFault,
 )
@@ -40,8 +40,8 @@ from diegod.scheduler.core.auction.rankings import (
     Rankings,
     RankingStrategy,
     can_rank,
-    is_alone,
-    likeness,
+    needs_general_path,
+    ranking_key_function,
 )
 from diegod.scheduler.core.auction.work_item import PendingWork
 from diegod.scheduler.core.steps import Steps
@@ -82,13 +82,13 @@ def run_auction(
     """Place the batch in order, and book the placements in `cells`."""
     auction = Auction(cells, rules)
     placements = Placements(cells.facts, rules.default_strategy)
-    refusals: list[PlacementRefusal] = []
+    refusals: list[PlacementRejection] = []
     at = 0
     for works in _runs(batch, cells, rules):
         begin = at
         while at < begin + len(works):
             alike = works[at - begin :]
-            rows, possible = auction.place_alike(batch[at], alike) if len(alike) > 1 else ((), ())
+            rows, possible = auction.place_many(batch[at], alike) if len(alike) > 1 else ((), ())
             placements.extend(batch[at : at + len(rows)], rows, possible)
             at += len(rows)
             if not rows:
@@ -108,17 +108,17 @@ def _runs(
     if not rules.ranking:
         yield from ([each.work] for each in batch)
         return
-    key_of = likeness(rules.filters, cells.facts.bounded_extras)
+    key_of = ranking_key_function(rules.filters, cells.facts.bounded_extras)
     run: list[Work] = []
     key: Hashable = None
     strategy = waits_for = ""
     for each in batch:
         work = each.work
-        its = key_of(work)
-        is_alike = its == key and each.strategy == strategy and each.waits_for == waits_for
+        work_key = key_of(work)
+        is_alike = work_key == key and each.strategy == strategy and each.waits_for == waits_for
         if not is_alike or len(run) == _AT_ONCE:
             yield run
-            run, key, strategy, waits_for = [], its, each.strategy, each.waits_for
+            run, key, strategy, waits_for = [], work_key, each.strategy, each.waits_for
         run.append(work)
     yield run
 
@@ -145,19 +145,19 @@ class Auction:
 
     cells: CellTable
     rules: PlacementRules
-    _kept: dict[tuple[str, Hashable], Mask] = field(default_factory=dict)
-    _asked: str = ""  # the filter or strategy being called, which is named if it raises
+    _cached_masks: dict[tuple[str, Hashable], Mask] = field(default_factory=dict)
+    _current_plugin: str = ""  # the filter or strategy being called, which is named if it raises
     #: By strategy name. None if the strategy must evaluate all cells each time.
     _rankings: dict[str, Rankings | None] = field(default_factory=dict)
 
-    def place_alike(
+    def place_many(
         self, first: PendingWork, works: Sequence[Work]
     ) -> tuple[Sequence[int], Sequence[int]]:
         """Place as many of `works`, which are equivalent to `first`, as the fast path can.
 
         Return the row of each placed one, and the number of cells that were eligible for it.
         """
-        if first.waits_for or self.rules.starting_max or is_alone(first.work):
+        if first.waits_for or self.rules.starting_max or needs_general_path(first.work):
             return (), ()
         first_uses = self.cells.first_uses
         if first.work.volumes and first_uses is not None and first_uses.has_first_use(first.work):
@@ -165,9 +165,9 @@ class Auction:
         if first.work.grants and first_uses is not None and first_uses.has_unused_path(first.work):
             return (), ()
         rankings = self._rankings_of(first.strategy or self.rules.default_strategy)
-        return ((), ()) if rankings is None else rankings.place_alike(works)
+        return ((), ()) if rankings is None else rankings.place_many(works)
 
-    def place(self, work_item: PendingWork) -> Placement | PlacementRefusal:
+    def place(self, work_item: PendingWork) -> Placement | PlacementRejection:
         work, first_uses = work_item.work, self.cells.first_uses
         if not (work.volumes or work.grants) or first_uses is None or work_item.waits_for:
             return self._place_as_given(work_item)
@@ -178,27 +178,27 @@ class Auction:
             return result._replace(work_item=work_item)
         return replace(result, work_item=work_item, text=f"{result.text}; {only.reason}")
 
-    def _place_as_given(self, work_item: PendingWork) -> Placement | PlacementRefusal:
+    def _place_as_given(self, work_item: PendingWork) -> Placement | PlacementRejection:
         if work_item.waits_for:
-            return PlacementRefusal(
+            return PlacementRejection(
                 work_item, work_item.waits_for, PlacementObstacle.WAITS_FOR_DEPENDENCY
             )
         if not self.cells.cells:
-            return PlacementRefusal(
+            return PlacementRejection(
                 work_item, "no cells are available", PlacementObstacle.NO_SUITABLE_CELL
             )
         name = work_item.strategy or self.rules.default_strategy
         if (strategy := self.rules.strategies.get(name)) is None:
             known = ", ".join(self.rules.strategies) or "none"
             text = f'unknown placement strategy "{name}" (available on the brain: {known})'
-            return PlacementRefusal(work_item, text, PlacementObstacle.NO_STRATEGY)
+            return PlacementRejection(work_item, text, PlacementObstacle.NO_STRATEGY)
         if 0 < self.rules.starting_max <= self.cells.starting_count:
             text = (
                 f"too many containers are starting: {self.cells.starting_count} "
                 "(see [brain] starting_max)"
             )
-            return PlacementRefusal(work_item, text, PlacementObstacle.NO_ROOM)
-        rankings = None if is_alone(work_item.work) else self._rankings_of(name)
+            return PlacementRejection(work_item, text, PlacementObstacle.NO_ROOM)
+        rankings = None if needs_general_path(work_item.work) else self._rankings_of(name)
         if rankings is not None and (choice := rankings.place(work_item.work)):
             row, possible = choice
             return self._placement(work_item, row, name, possible)
@@ -206,22 +206,22 @@ class Auction:
         try:
             return self._place(work_item, columns, name, strategy)
         except Exception as error:  # a failing plugin must affect only this workload
-            text = f"{self._asked} failed: {words_of(error)}"
-            fault = PluginFault(self._asked, error)
-            return PlacementRefusal(work_item, text, PlacementObstacle.NO_STRATEGY, fault)
+            text = f"{self._current_plugin} failed: {format_error(error)}"
+            fault = PluginFault(self._current_plugin, error)
+            return PlacementRejection(work_item, text, PlacementObstacle.NO_STRATEGY, fault)
 
     def _place(
         self, work_item: PendingWork, columns: CellColumns, name: str, strategy: PlacementStrategy
-    ) -> Placement | PlacementRefusal:
-        admitted, refused_by = self._filtered(work_item, columns)
+    ) -> Placement | PlacementRejection:
+        admitted, refused_by = self._apply_filters(work_item, columns)
         if not admitted.any():
             text = self._explanation(work_item, columns, refused_by)
-            return PlacementRefusal(work_item, text, self._obstacle(refused_by))
-        self._asked = f'strategy "{name}"'
+            return PlacementRejection(work_item, text, self._obstacle(refused_by))
+        self._current_plugin = f'strategy "{name}"'
         scores = strategy.score(columns, work_item.work)
         if scores.shape != admitted.shape or not np.isfinite(scores).all():
             text = f'strategy "{name}" did not return a finite score for every cell'
-            return PlacementRefusal(work_item, text, PlacementObstacle.NO_STRATEGY)
+            return PlacementRejection(work_item, text, PlacementObstacle.NO_STRATEGY)
         wanted = _preferred(columns, work_item.work, admitted)
         row = int(np.argmin(np.where(wanted, scores, np.inf)))
         self.cells.book(row, work_item.work)
@@ -245,20 +245,20 @@ class Auction:
         admitted = np.ones(len(columns), dtype=np.bool_)
         try:
             for name, each in self.rules.filters.items():
-                admitted &= self._answer(name, each, work, columns)
+                admitted &= self._filter_mask(name, each, work, columns)
         except Exception:  # with no cell left, the general path runs and names the plugin
             admitted[:] = False
         return admitted
 
-    def _filtered(
+    def _apply_filters(
         self, work_item: PendingWork, columns: CellColumns
     ) -> tuple[Mask, dict[str, Mask]]:
         """Return the cells that pass, and for each filter the cells that it was first to reject."""
         admitted = np.ones(len(columns), dtype=np.bool_)
         refused_by: dict[str, Mask] = {}
         for name, placement_filter in self.rules.filters.items():
-            self._asked = f'filter "{name}"'
-            answer = self._answer(name, placement_filter, work_item.work, columns)
+            self._current_plugin = f'filter "{name}"'
+            answer = self._filter_mask(name, placement_filter, work_item.work, columns)
             refused_by[name] = admitted & ~answer
             admitted = admitted & answer
         return admitted, refused_by
@@ -267,13 +267,15 @@ class Auction:
         """Return NO_ROOM if any cell was rejected only for capacity or ports, else
         NO_SUITABLE_CELL.
         """
-        of_room = RoomFilter | HostPortsFilter
-        for_room = [n for n, each in self.rules.filters.items() if isinstance(each, of_room)]
-        if any(refused_by[name].any() for name in for_room):
+        capacity_types = CapacityFilter | HostPortsFilter
+        capacity_filters = [
+            n for n, each in self.rules.filters.items() if isinstance(each, capacity_types)
+        ]
+        if any(refused_by[name].any() for name in capacity_filters):
             return PlacementObstacle.NO_ROOM
         return PlacementObstacle.NO_SUITABLE_CELL
 
-    def _answer(
+    def _filter_mask(
         self,
         name: str,
         placement_filter: PlacementFilter,
@@ -283,15 +285,17 @@ class Auction:
         if (fixed := self.rules.fixed.get(name)) is None:
             return placement_filter.admits(columns, work)
         key = (name, fixed.fixed_for(work))
-        if (kept := self._kept.get(key)) is None:
-            facts = self.cells.facts if name in OF_CELLS and BUILTIN[name] is fixed else None
-            kept = facts.answer(key) if facts is not None else None
-            if kept is None:
-                kept = placement_filter.admits(columns, work)
+        if (cached := self._cached_masks.get(key)) is None:
+            facts = (
+                self.cells.facts if name in CELL_ONLY_FILTERS and BUILTIN[name] is fixed else None
+            )
+            cached = facts.answer(key) if facts is not None else None
+            if cached is None:
+                cached = placement_filter.admits(columns, work)
                 if facts is not None:
-                    facts.keep(key, kept)
-            self._kept[key] = kept
-        return kept
+                    facts.cache_mask(key, cached)
+            self._cached_masks[key] = cached
+        return cached
 
     def _explanation(
         self, work_item: PendingWork, columns: CellColumns, refused_by: Mapping[str, Mask]
@@ -307,11 +311,11 @@ class Auction:
     def _filter_text(
         self, name: str, work_item: PendingWork, columns: CellColumns, refused: Mask
     ) -> str:
-        self._asked = f'filter "{name}"'
+        self._current_plugin = f'filter "{name}"'
         return self.rules.filters[name].explain(columns, work_item.work, refused)
 
 
-def words_of(error: Exception) -> str:
+def format_error(error: Exception) -> str:
     """Format a plugin's exception as one bounded line that can be stored in a row."""
     try:
         return in_one_line(repr(error), _ERROR_CHARS_MAX)
@@ -325,6 +329,6 @@ def _preferred(columns: CellColumns, work: Work, admitted: Mask) -> Mask:
         return admitted
     fulfilled = np.zeros(len(columns), dtype=np.int64)
     for text, weight in work.preferences:
-        fulfilled += fulfilling(columns, text) * weight
+        fulfilled += matching_cells(columns, text) * weight
     preferred: Mask = admitted & (fulfilled == fulfilled[admitted].max(initial=0))
     return preferred

@@ -22,13 +22,15 @@ class _Held:
     containers: int
 
 
-class HeldRoom:
+class WithheldCapacity:
     def __init__(self) -> None:
         self._held: dict[str, list[_Held]] = {}  # by cell, in order of expiry
 
     def hold(self, cell_id: str, needs: PlacementNeeds, now: float) -> None:
-        room = needs.resources
-        held = _Held(now + HELD_S, room.memory_mb, room.disk_mb, room.containers or 1)
+        resources = needs.resources
+        held = _Held(
+            now + HELD_S, resources.memory_mb, resources.disk_mb, resources.containers or 1
+        )
         self._held[cell_id] = [*self._on(cell_id, now), held]
 
     def forget(self, cell_id: str) -> None:

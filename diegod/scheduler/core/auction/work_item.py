@@ -33,8 +33,8 @@ class PendingWork:
 
     @property
     def key(self) -> Key:
-        of_task = self.work.kind == TASK
-        return task_key(self.work.guid) if of_task else process_key(self.work.guid)
+        is_task = self.work.kind == TASK
+        return task_key(self.work.guid) if is_task else process_key(self.work.guid)
 
     @property
     def title(self) -> str:

@@ -14,30 +14,39 @@ from diegod.contracts.strategy import PlacementFilter, Work
 from diegod.scheduler.core.auction.domain_use import DomainUse
 from diegod.scheduler.core.auction.fair_share import FairShareQueue
 from diegod.scheduler.core.auction.filters import (
+    CapacityFilter,
     CrowdingFilter,
     FixedFilter,
     HostPortsFilter,
-    RoomFilter,
 )
-from diegod.scheduler.core.auction.pending_work import is_up, pending_instances, pending_task, turn
-from diegod.scheduler.core.auction.placement_plan import Placement, PlacementPlan, PlacementRefusal
+from diegod.scheduler.core.auction.pending_work import (
+    is_placeable,
+    pending_instances,
+    pending_task,
+    turn,
+)
+from diegod.scheduler.core.auction.placement_plan import (
+    Placement,
+    PlacementPlan,
+    PlacementRejection,
+)
 from diegod.scheduler.core.auction.run import Auction
 from diegod.scheduler.core.auction.work_item import PendingWork, Turn
 from diegod.scheduler.core.rebalancing.preemption import place_claimant
 from diegod.scheduler.core.snapshot import PROCESS, TASK, ClusterSnapshot, Key
-from diegod.scheduler.core.steps import Steps, in_portions
+from diegod.scheduler.core.steps import Steps, in_chunks
 from diegod.v1.record_pb2 import PlacementObstacle
 
 #: This many items at the front of a line get a placement error, and as many that join it later. The
 #: others wait without one.
-_TOLD_MAX = 50
+_REPORTED_MAX = 50
 
 
 @dataclass
 class _Line:
     waiting: list[tuple[Turn, PendingWork]] = field(default_factory=list)  # a heap
-    refusal: PlacementRefusal | None = None  # set while the line is closed
-    told: int = 0  # items given a placement error since the last full pass
+    rejection: PlacementRejection | None = None  # set while the line is closed
+    reported: int = 0  # items given a placement error since the last full pass
     newcomers: int = 0  # later arrivals given one since the last full pass
 
 
@@ -55,7 +64,7 @@ class AuctionView:
 
 class WorkQueue:
     def __init__(self, filters: Mapping[str, PlacementFilter]) -> None:
-        self._likenesses = tuple(map(_likeness_to, filters.values()))
+        self._key_functions = tuple(map(_filter_key_function, filters.values()))
         self._lines: dict[Hashable, _Line] = {}
         #: The queued version of each row. Entries with another version are stale.
         self._versions: dict[str, int] = {}
@@ -64,40 +73,40 @@ class WorkQueue:
         self._aside: list[PendingWork] = []
         #: Placement errors that still have to be written, for items that the auction does not
         #: reach.
-        self._untold: dict[str, PlacementRefusal] = {}
+        self._unreported: dict[str, PlacementRejection] = {}
         self._passed_over = 0  # `FairShareQueue.passed_over`, kept between auctions
 
-    def reviewing(self, snapshot: ClusterSnapshot, keys: Iterable[Key]) -> Steps[None]:
+    def review(self, snapshot: ClusterSnapshot, keys: Iterable[Key]) -> Steps[None]:
         """Queue the waiting workloads of these changed tasks and processes."""
-        for portion in in_portions(keys):
+        for chunk in in_chunks(keys):
             yield
-            for key in portion:
+            for key in chunk:
                 for work_item in _waiting(snapshot, key):
-                    self._add(work_item, with_figures=False)
+                    self._add(work_item, with_numbers=False)
 
-    def beginning_anew(self, snapshot: ClusterSnapshot) -> Steps[None]:
+    def rebuild(self, snapshot: ClusterSnapshot) -> Steps[None]:
         """Rebuild the queue, to catch missed items and refresh the numbers in errors."""
         self._lines, self._versions = {}, {}
-        self._aside, self._untold = [], {}
+        self._aside, self._unreported = [], {}
         tasks = (Key(TASK, guid) for guid in snapshot.pending)
         processes = (Key(PROCESS, guid) for guid in snapshot.with_unclaimed())
-        for portion in in_portions(chain(tasks, processes)):
+        for chunk in in_chunks(chain(tasks, processes)):
             yield
-            for key in portion:
+            for key in chunk:
                 for work_item in _waiting(snapshot, key):
-                    self._add(work_item, with_figures=True)
+                    self._add(work_item, with_numbers=True)
 
     def reopen(self) -> None:
         """Reopen all lines, because a cell may have more free capacity."""
         for line in self._lines.values():
-            line.refusal = None
+            line.rejection = None
         aside, self._aside = self._aside, []
         for work_item in aside:
             self._push(work_item)
 
-    def has_turns(self) -> bool:
+    def has_work(self) -> bool:
         """Return whether an auction would have anything to place or report."""
-        return bool(self._untold) or any(self._open_lines())
+        return bool(self._unreported) or any(self._open_lines())
 
     def backlog(self) -> int:
         """Return about how many workloads the next auctions can place."""
@@ -108,7 +117,7 @@ class WorkQueue:
     ) -> Steps[PlacementPlan]:
         """Run an auction until it has `at_most` results, or every line is empty or closed."""
         placements: list[Placement] = []
-        refusals = self._take_untold(view, at_most)
+        refusals = self._take_unreported(view, at_most)
         turns = FairShareQueue(view.use, self._passed_over)
         for key, line in self._open_lines():
             turns.add(*line.waiting[0], key)
@@ -116,18 +125,18 @@ class WorkQueue:
             yield
             line = self._lines[key]
             if (work_item := self._pop(line, view)) is not None:
-                result = over_quota(work_item, view.use) or _placed(auction, work_item, view)
+                result = over_quota(work_item, view.use) or _place(auction, work_item, view)
                 if isinstance(result, Placement):
                     placements.append(result)
                     turns.placed(work_item)
-                elif result.is_of_cells:
+                elif result.applies_to_equivalents:
                     self._push(work_item)
-                    line.refusal = result
-                    refusals += self._told(line, view)
+                    line.rejection = result
+                    refusals += self._reject_first_items(line, view)
                 else:
                     self._aside.append(work_item)
                     refusals.append(result)
-            if line.waiting and line.refusal is None:
+            if line.waiting and line.rejection is None:
                 turns.add(*line.waiting[0], key)
         self._passed_over = turns.passed_over
         return PlacementPlan(tuple(placements), tuple(refusals))
@@ -136,28 +145,28 @@ class WorkQueue:
         return (
             (key, line)
             for key, line in self._lines.items()
-            if line.waiting and line.refusal is None
+            if line.waiting and line.rejection is None
         )
 
-    def _add(self, work_item: PendingWork, *, with_figures: bool) -> None:
+    def _add(self, work_item: PendingWork, *, with_numbers: bool) -> None:
         guid = work_item.row_guid
-        self._untold.pop(guid, None)
+        self._unreported.pop(guid, None)
         if work_item.waits_for:
             self._versions.pop(guid, None)
-            refusal = _waits(work_item)
-            if refusal.is_news if with_figures else refusal.is_news_in_kind:
-                self._untold[guid] = refusal
+            rejection = _waits(work_item)
+            if rejection.text_changed if with_numbers else rejection.reason_changed:
+                self._unreported[guid] = rejection
         elif self._versions.get(guid) != work_item.row_revision:
-            self._tell_newcomer(self._push(work_item), work_item)
+            self._report_to_newcomer(self._push(work_item), work_item)
 
-    def _tell_newcomer(self, line: _Line, work_item: PendingWork) -> None:
+    def _report_to_newcomer(self, line: _Line, work_item: PendingWork) -> None:
         """Give an item that joins a closed line the line's error, so its user sees why."""
-        if line.refusal is None or line.newcomers == _TOLD_MAX:
+        if line.rejection is None or line.newcomers == _REPORTED_MAX:
             return
-        refusal = PlacementRefusal(work_item, line.refusal.text, line.refusal.obstacle)
-        if refusal.is_news_in_kind:
+        rejection = PlacementRejection(work_item, line.rejection.text, line.rejection.obstacle)
+        if rejection.reason_changed:
             line.newcomers += 1
-            self._untold[work_item.row_guid] = refusal
+            self._unreported[work_item.row_guid] = rejection
 
     def _push(self, work_item: PendingWork) -> _Line:
         self._versions[work_item.row_guid] = work_item.row_revision
@@ -175,53 +184,53 @@ class WorkQueue:
                 continue
             del self._versions[guid]
             hold = view.hold_replacements
-            if guid not in view.busy and is_up(
+            if guid not in view.busy and is_placeable(
                 view.snapshot, work_item, view.now, hold_replacements=hold
             ):
                 return work_item
         return None
 
-    def _told(self, line: _Line, view: AuctionView) -> list[PlacementRefusal]:
+    def _reject_first_items(self, line: _Line, view: AuctionView) -> list[PlacementRejection]:
         """Return the rejections for the first items of a line that was just closed."""
-        assert line.refusal is not None
+        assert line.rejection is not None
         first: list[PendingWork] = []
-        while line.told < _TOLD_MAX and (work_item := self._pop(line, view)) is not None:
+        while line.reported < _REPORTED_MAX and (work_item := self._pop(line, view)) is not None:
             first.append(work_item)
-            line.told += 1
+            line.reported += 1
         for work_item in first:
             self._push(work_item)
-        refusal = line.refusal
-        told = [PlacementRefusal(each, refusal.text, refusal.obstacle) for each in first]
-        return told or [refusal]
+        rejection = line.rejection
+        reported = [PlacementRejection(each, rejection.text, rejection.obstacle) for each in first]
+        return reported or [rejection]
 
-    def _take_untold(self, view: AuctionView, at_most: int) -> list[PlacementRefusal]:
-        guids = list(islice(self._untold, at_most))
-        refusals = [self._untold.pop(guid) for guid in guids]
+    def _take_unreported(self, view: AuctionView, at_most: int) -> list[PlacementRejection]:
+        guids = list(islice(self._unreported, at_most))
+        refusals = [self._unreported.pop(guid) for guid in guids]
         return [each for each in refusals if each.work_item.row_guid not in view.busy]
 
     def _line_of(self, work_item: PendingWork) -> Hashable:
-        who = work_item.priority, work_item.domain, work_item.strategy
-        return *who, *(likeness(work_item.work) for likeness in self._likenesses)
+        group = work_item.priority, work_item.domain, work_item.strategy
+        return *group, *(key_of(work_item.work) for key_of in self._key_functions)
 
 
-def _placed(
+def _place(
     auction: Auction, work_item: PendingWork, view: AuctionView
-) -> Placement | PlacementRefusal:
+) -> Placement | PlacementRejection:
     claimed = view.claims.get(work_item.row_guid)
     if claimed is None:
         return auction.place(work_item)
     return place_claimant(auction, work_item, claimed)
 
 
-def over_quota(work_item: PendingWork, use: DomainUse) -> PlacementRefusal | None:
+def over_quota(work_item: PendingWork, use: DomainUse) -> PlacementRejection | None:
     if not (why := use.waits(work_item)):
         return None
-    return PlacementRefusal(work_item, why, PlacementObstacle.OVER_QUOTA)
+    return PlacementRejection(work_item, why, PlacementObstacle.OVER_QUOTA)
 
 
-def _waits(work_item: PendingWork) -> PlacementRefusal:
+def _waits(work_item: PendingWork) -> PlacementRejection:
     obstacle = PlacementObstacle.WAITS_FOR_DEPENDENCY
-    return PlacementRefusal(work_item, work_item.waits_for, obstacle)
+    return PlacementRejection(work_item, work_item.waits_for, obstacle)
 
 
 def _waiting(snapshot: ClusterSnapshot, key: Key) -> list[PendingWork]:
@@ -231,15 +240,15 @@ def _waiting(snapshot: ClusterSnapshot, key: Key) -> list[PendingWork]:
     return [pending_task(snapshot, task)] if task is not None else []
 
 
-def _likeness_to(each: PlacementFilter) -> Callable[[Work], Hashable]:
+def _filter_key_function(each: PlacementFilter) -> Callable[[Work], Hashable]:
     """Return a key function for the workload properties that this filter's result depends on.
 
     The inputs of a third-party filter are unknown, so each workload then gets its own key.
     """
-    if isinstance(each, RoomFilter):
+    if isinstance(each, CapacityFilter):
         return each.needed_by
     if isinstance(each, CrowdingFilter | HostPortsFilter):
-        return each.alike_for
+        return each.equivalence_key
     if isinstance(each, FixedFilter):
         return each.fixed_for
     return lambda work: (work.kind, work.guid, work.index)

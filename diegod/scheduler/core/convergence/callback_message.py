@@ -23,7 +23,7 @@ class CallbackResponse:
     give_up: bool = False  # no retry can succeed, from any brain
 
     @property
-    def is_heard(self) -> bool:
+    def is_delivered(self) -> bool:
         """Whether it was delivered. A 4xx counts, because a retry would be rejected too."""
         return not self.error and (200 <= self.status < 300 or 400 <= self.status < 500)
 
@@ -57,15 +57,15 @@ def idempotency_key(task: Task) -> str:
 
 def finish(claimed: Task, answer: CallbackResponse) -> Decision:
     """Return the decision that reports an attempt to the BBS, on the row version of the claim."""
-    error = answer.error or ("" if answer.is_heard else f"status {answer.status}")
+    error = answer.error or ("" if answer.is_delivered else f"status {answer.status}")
     action = FinishCallback(
         task_guid=claimed.task_guid,
         row_revision=claimed.provenance.revision,
-        delivered=answer.is_heard,
+        delivered=answer.is_delivered,
         http_status=answer.status,
         error=error[:_ERROR_CHARS_MAX],
         give_up=answer.give_up,
     )
-    heard = f"its callback returned status {answer.status}"
-    reason = heard if answer.is_heard else f"its callback failed: {action.error}"
+    delivered_reason = f"its callback returned status {answer.status}"
+    reason = delivered_reason if answer.is_delivered else f"its callback failed: {action.error}"
     return Decision(action, reason, task_key(claimed.task_guid))

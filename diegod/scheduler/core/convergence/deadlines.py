@@ -6,7 +6,7 @@ from heapq import heapify, heappop, heappush
 from diegod.scheduler.core.convergence.repairs import Deadline
 from diegod.scheduler.core.snapshot import Key
 
-_VOID_MAX = 64  # stale heap entries allowed, in addition to one per key
+_STALE_MAX = 64  # stale heap entries allowed, in addition to one per key
 
 
 class DeadlineQueue:
@@ -20,7 +20,7 @@ class DeadlineQueue:
         for deadline in deadlines:
             self._note(deadline, in_heap_at=before.get(deadline.key))
         # distant stale entries are never popped
-        if len(self._heap) > 2 * len(self._at) + _VOID_MAX:
+        if len(self._heap) > 2 * len(self._at) + _STALE_MAX:
             self._heap = [(at, key) for key, at in self._at.items()]
             heapify(self._heap)
 
@@ -35,7 +35,7 @@ class DeadlineQueue:
                 heappush(self._heap, (deadline.at, deadline.key))
 
     def next_at(self) -> float | None:
-        self._drop_void()
+        self._drop_stale()
         return self._heap[0][0] if self._heap else None
 
     def take_due(self, now: float) -> list[Key]:
@@ -46,6 +46,6 @@ class DeadlineQueue:
             due.append(key)
         return due
 
-    def _drop_void(self) -> None:
+    def _drop_stale(self) -> None:
         while self._heap and self._at.get(self._heap[0][1]) != self._heap[0][0]:
             heappop(self._heap)

@@ -2,7 +2,7 @@
 
 Does not belong here: the rules (`models.lifecycle.dependencies`), and acting on the result
 (`task_repairs` fails a task whose dependency failed, `auction.pending_work` excludes waiting
-workloads from the auction, and `lrps.waiting_version` releases a new version).
+workloads from the auction, and `lrps.process_repairs` releases a new version).
 """
 
 from collections.abc import Iterable
@@ -77,7 +77,9 @@ def met_at(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domain
     return max((_met_at(snapshot, each, domain) for each in dependencies), default=0.0)
 
 
-def in_vain(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domain: str) -> str:
+def dependency_failure(
+    snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domain: str
+) -> str:
     """Return why one of them can never be met, or "" if each still can."""
     for each in dependencies:
         task = _task(snapshot, each, domain)
@@ -86,7 +88,7 @@ def in_vain(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domai
     return ""
 
 
-def vanished(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domain: str) -> str:
+def missing_task(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domain: str) -> str:
     """Return the first required task that does not exist, or ""."""
     for each in dependencies:
         if each.task and _status(snapshot, each, domain).state is DependencyState.ABSENT:

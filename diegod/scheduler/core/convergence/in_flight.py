@@ -24,7 +24,7 @@ from diegod.scheduler.core.decision import (
     RowVersion,
 )
 from diegod.scheduler.core.snapshot import ClusterSnapshot, Key
-from diegod.scheduler.core.steps import Steps, in_one_go, in_portions
+from diegod.scheduler.core.steps import Steps, in_chunks, run_to_completion
 from diegod.v1.record_pb2 import ActualLrp, App, DesiredLrp, Task, TaskSchedule, Volume
 
 _BOOKED_AT_ONCE = 10
@@ -40,8 +40,8 @@ class _Flight:
 
 
 class InFlight:
-    def __init__(self, patience_s: float = 10.0, retry_s: float = 1.0) -> None:
-        self._patience_s = patience_s  # how long to wait for a change, which may never come
+    def __init__(self, timeout_s: float = 10.0, retry_s: float = 1.0) -> None:
+        self._timeout_s = timeout_s  # how long to wait for a change, which may never come
         self._retry_s = retry_s  # the delay after a decision was rejected or certainly not applied
         self._flights: dict[RowVersion, _Flight] = {}
 
@@ -64,13 +64,13 @@ class InFlight:
         return frozenset(about.guid for about in self._flights)
 
     def sent(self, decision: Decision, placement: Placement | None, now: float) -> None:
-        self._flights[decision.about] = _Flight(decision, placement, now + self._patience_s)
+        self._flights[decision.about] = _Flight(decision, placement, now + self._timeout_s)
 
     def release(self, decision: Decision) -> bool:
         """Forget a decision that was not sent yet. Return whether it was still current."""
         return self._flights.pop(decision.about, None) is not None
 
-    def answered(self, decision: Decision, outcome: Outcome, now: float) -> None:
+    def note_outcome(self, decision: Decision, outcome: Outcome, now: float) -> None:
         """Record the BBS's response to a decision.
 
         An accepted decision stays until the watch shows its revision. A rejected one was based on a
@@ -84,24 +84,24 @@ class InFlight:
         else:
             flight.revision = outcome.revision
 
-    def not_made(self, decision: Decision, now: float) -> None:
+    def note_not_applied(self, decision: Decision, now: float) -> None:
         """Record that the decision was certainly not applied, so that it is retried soon."""
         if flight := self._flights.get(decision.about):
             self._give_up(flight, now)
 
-    def land(self, snapshot: ClusterSnapshot, now: float) -> list[Key]:
+    def prune(self, snapshot: ClusterSnapshot, now: float) -> list[Key]:
         """Remove the decisions that the snapshot shows, and those that have timed out.
 
         Return the keys of those that timed out, because no change will trigger their review.
         """
-        return in_one_go(self.landing(snapshot, now))
+        return run_to_completion(self.prune_in_steps(snapshot, now))
 
-    def landing(self, snapshot: ClusterSnapshot, now: float) -> Steps[list[Key]]:
-        """Like `land`, but interruptible."""
+    def prune_in_steps(self, snapshot: ClusterSnapshot, now: float) -> Steps[list[Key]]:
+        """Like `prune`, but interruptible."""
         overdue: dict[Key, None] = {}
-        for portion in in_portions(list(self._flights.items())):
+        for chunk in in_chunks(list(self._flights.items())):
             yield
-            for about, flight in portion:
+            for about, flight in chunk:
                 if _is_seen(snapshot, flight):
                     del self._flights[about]
                 elif now >= flight.until:
@@ -114,18 +114,18 @@ class InFlight:
 
     def book_into(self, cells: CellTable) -> None:
         """Reserve the capacity of the in-flight placements in `cells`."""
-        in_one_go(self.booking_into(cells))
+        run_to_completion(self.book_in_steps(cells))
 
-    def booking_into(self, cells: CellTable) -> Steps[None]:
+    def book_in_steps(self, cells: CellTable) -> Steps[None]:
         """Like `book_into`, but interruptible, because booking an LRP reads all its instances."""
         placements = [each.placement for each in self._flights.values() if each.placement]
-        for portion in in_portions(placements, _BOOKED_AT_ONCE):
+        for chunk in in_chunks(placements, _BOOKED_AT_ONCE):
             yield
-            for placement in portion:
+            for placement in chunk:
                 if (row := cells.row_of.get(placement.cell_id)) is not None:
                     cells.book(row, placement.work_item.work)
 
-    def counting_in(self, use: DomainUse) -> None:
+    def book_quotas(self, use: DomainUse) -> None:
         """Count the in-flight placements against their domains' quotas."""
         for flight in self._flights.values():
             if flight.placement is not None:

@@ -10,10 +10,10 @@ from diegod.scheduler.core.snapshot import Key, Occupant
 from diegod.status.images import fetching
 
 #: The wait for a busy cell is extended by at most this multiple of the normal timeout.
-_PATIENCE = 5
+_BUSY_TIMEOUT_FACTOR = 5
 
 
-def not_taken_up(planner: RepairPlanner, key: Key, row: Occupant) -> str:
+def withdrawal_reason(planner: RepairPlanner, key: Key, row: Occupant) -> str:
     """Return why the placement must be withdrawn now, or "" if it stays."""
     cell_id, placed_at = row.placed_cell_id, seconds(row.placed_at)
     cell = planner.snapshot.cells.get(cell_id)
@@ -27,16 +27,18 @@ def not_taken_up(planner: RepairPlanner, key: Key, row: Occupant) -> str:
         return f"its assigned cell {cell_id} has registered again since the placement"
     if fetching(cell, row):  # the cell is still downloading its image or files
         planner.is_due(key, planner.now + planner.limits.take_up_s)  # check again later
-    elif planner.is_due(key, _taken_up_by(planner, cell_id, placed_at)):
+    elif planner.is_due(key, _claim_deadline(planner, cell_id, placed_at)):
         return f"cell {cell_id} did not claim it within {planner.limits.take_up_s:g} s"
     return ""
 
 
-def _taken_up_by(planner: RepairPlanner, cell_id: str, placed_at: float) -> float:
+def _claim_deadline(planner: RepairPlanner, cell_id: str, placed_at: float) -> float:
     """Return the deadline for the claim.
 
     A busy cell claims its workloads one by one, so each of its claims extends the deadline.
     """
     take_up_s = planner.limits.take_up_s
-    busy_until = min(planner.snapshot.took_up_at(cell_id), placed_at + _PATIENCE * take_up_s)
+    busy_until = min(
+        planner.snapshot.last_claim_at(cell_id), placed_at + _BUSY_TIMEOUT_FACTOR * take_up_s
+    )
     return planner.deadline(max(placed_at, busy_until), take_up_s)

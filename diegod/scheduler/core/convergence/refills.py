@@ -34,19 +34,21 @@ def assign_refills(planner: RepairPlanner) -> Steps[None]:
         return
     snapshot = planner.snapshot
     targets = _RefillTargets(snapshot, planner.now)
-    for volume, folder in _awaiting(snapshot):
-        refill = folder.refill
+    for volume, directory in _awaiting(snapshot):
+        refill = directory.refill
         if refill.replace or snapshot.is_present(refill.cell_id):
             continue
         yield
-        cell_id, problem = targets.choose(volume, folder)
+        cell_id, problem = targets.choose(volume, directory)
         if problem:
-            problem += f". Add a cell, or run: {recover_command(volume, folder.index)} --cell CELL"
+            problem += (
+                f". Add a cell, or run: {recover_command(volume, directory.index)} --cell CELL"
+            )
         if (cell_id, problem) != (refill.cell_id, refill.problem):
             action = AssignRefill(
                 name=volume.name,
                 row_revision=volume.provenance.revision,
-                index=folder.index,
+                index=directory.index,
                 target_cell_id=cell_id,
                 problem=problem,
             )
@@ -58,8 +60,8 @@ def awaited_refill(snapshot: ClusterSnapshot, schedule: TaskSchedule) -> str:
     """Return why a backup schedule must skip its runs, or "" if it need not."""
     for need in _backed_up_by(schedule):
         if need.volume in snapshot.refilling:
-            folder = directory_of(snapshot.volumes[need.volume], need.index)
-            if folder is not None and folder.HasField("refill"):
+            directory = directory_of(snapshot.volumes[need.volume], need.index)
+            if directory is not None and directory.HasField("refill"):
                 return f"backups are paused until volume {need.volume} is refilled"
     return ""
 
@@ -89,11 +91,11 @@ class _RefillTargets:
         self._first_uses = FirstUses(snapshot)
         self._eligible: dict[bytes, Sequence[str]] = {}
 
-    def choose(self, volume: Volume, folder: VolumeFolder) -> tuple[str, str]:
+    def choose(self, volume: Volume, directory: VolumeFolder) -> tuple[str, str]:
         """Return a cell, or why there is none."""
-        if folder.refill.cell_id:  # the next pass sees the directory without a cell
+        if directory.refill.cell_id:  # the next pass sees the directory without a cell
             return "", ""
-        snapshot, need = self._snapshot, VolumeNeed(volume.name, folder.index, volume.domain)
+        snapshot, need = self._snapshot, VolumeNeed(volume.name, directory.index, volume.domain)
         group = self._first_uses.group_of([need])
         cells = {each for each in snapshot.steady if self._can_refill(each, volume)}
         if not cells:
@@ -103,7 +105,7 @@ class _RefillTargets:
         if anchor := next((cell_id for _, cell_id in group.anchors if cell_id in cells), ""):
             return anchor, ""
         needs = list(group.needs.values())
-        if folder.refill.task_guid:
+        if directory.refill.task_guid:
             schedules = snapshot.schedules.values()
             needs += [each.task.needs for each in schedules if need in _backed_up_by(each)]
         siblings = Counter(
@@ -117,7 +119,7 @@ class _RefillTargets:
             return "", "no cell meets the placement rules of its workloads"
         memory_mb = max((each.resources.memory_mb for each in needs), default=0)
         ranked = [
-            (self._lacks_restic(each), each != folder.cell_id, siblings[each], -free_mb, each)
+            (self._lacks_restic(each), each != directory.cell_id, siblings[each], -free_mb, each)
             for each in cells
             if (free_mb := self._free_mb(each)) >= memory_mb
         ]
@@ -147,10 +149,10 @@ class _RefillTargets:
     def _booked_mb(self) -> Counter[str]:
         """By cell, the memory of the instances that will start there after a refill."""
         instances = {
-            (guid, folder.index): folder.refill.cell_id
-            for volume, folder in _awaiting(self._snapshot)
+            (guid, directory.index): directory.refill.cell_id
+            for volume, directory in _awaiting(self._snapshot)
             for is_task, guid in self._snapshot.volume_users.of(volume.name)
-            if folder.refill.cell_id and not is_task
+            if directory.refill.cell_id and not is_task
         }
         booked: Counter[str] = Counter()
         for (guid, _), cell_id in instances.items():

@@ -31,7 +31,7 @@ class Repairs:
     deadlines: tuple[Deadline, ...]
     reviewed: tuple[Key, ...]
     mass_loss: MassLoss | None
-    troubles: tuple[str, ...] = ()  # problems to log, which would otherwise go unnoticed
+    problems: tuple[str, ...] = ()  # problems to log, which would otherwise go unnoticed
 
     @property
     def next_deadline(self) -> float | None:
@@ -46,12 +46,12 @@ class RepairPlanner:
     now: float
     limits: ConvergenceLimits
     mass_loss: MassLoss | None
-    tended_since: float = 0.0  # when this brain took over; there may have been none before
+    active_since: float = 0.0  # when this brain took over; there may have been none before
     sent: Collection[RowVersion] = ()  # earlier decisions that the snapshot does not show yet
     queued_until: Mapping[str, float] = field(default_factory=dict)  # see `new_lrps`
     decisions: list[Decision] = field(default_factory=list)
     deadlines: list[Deadline] = field(default_factory=list)
-    troubles: list[str] = field(default_factory=list)
+    problems: list[str] = field(default_factory=list)
     array_elements: int = 0  # how many elements of task arrays the decisions change
 
     def decide(self, key: Key, action: Action, reason: str) -> None:

@@ -7,7 +7,7 @@ from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.definitions.volume_places import VolumeNeed, volume_needs
 from diegod.models.lifecycle.standbys import is_ready_or_standby
 from diegod.scheduler.core.auction.eligibility import eligible_cells
-from diegod.scheduler.core.lrps.process import takes_more
+from diegod.scheduler.core.lrps.process import accepts_workloads
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.v1.record_pb2 import DesiredLrp, Volume, VolumeFolder, VolumeReplica
 
@@ -16,25 +16,25 @@ class ReplicaCells:
     """Valid for one pass, during which the snapshot does not change."""
 
     def __init__(
-        self, snapshot: ClusterSnapshot, volume: Volume, folder: VolumeFolder, now: float
+        self, snapshot: ClusterSnapshot, volume: Volume, directory: VolumeFolder, now: float
     ) -> None:
         self._snapshot = snapshot
         self._volume = volume
-        self._folder = folder
+        self._directory = directory
         self._now = now
-        self._need = VolumeNeed(volume.name, folder.index, volume.domain)
+        self._need = VolumeNeed(volume.name, directory.index, volume.domain)
 
     @cached_property
     def working(self) -> list[str]:
         """The cells of the replicas that need no replacement."""
-        replicas = self._folder.replication.replicas
+        replicas = self._directory.replication.replicas
         return [each.cell_id for each in replicas if self._suits(each.cell_id) and not each.problem]
 
     def new_replica(self) -> str:
         """Return the best cell without a copy, or "". Other zones are preferred."""
-        snapshot, folder = self._snapshot, self._folder
-        used = {folder.cell_id, *(each.cell_id for each in folder.replication.replicas)}
-        zones = Counter(snapshot.cells[each].zone for each in (folder.cell_id, *self.working))
+        snapshot, directory = self._snapshot, self._directory
+        used = {directory.cell_id, *(each.cell_id for each in directory.replication.replicas)}
+        zones = Counter(snapshot.cells[each].zone for each in (directory.cell_id, *self.working))
         ranked = [
             (not self._fits(each), zones[snapshot.cells[each].zone], self._disk_share(each), each)
             for each in snapshot.steady
@@ -44,13 +44,13 @@ class ReplicaCells:
 
     def move_target(self) -> str:
         """Return a cell on which the workloads can start now, or "". Replicas are preferred."""
-        states = {each.cell_id: each.state for each in self._folder.replication.replicas}
+        states = {each.cell_id: each.state for each in self._directory.replication.replicas}
         replicas = sorted(self.working, key=lambda each: states[each] != VolumeReplica.CURRENT)
         return next(filter(self._fits, filter(None, (*replicas, self.new_replica()))), "")
 
     def obstacle(self, cell_id: str) -> str:
         """Return why the directory's LRPs could not start on a present cell now, or ""."""
-        if not takes_more(self._snapshot, cell_id):
+        if not accepts_workloads(self._snapshot, cell_id):
             cordoned = self._snapshot.cells[cell_id].cordoned
             return "is cordoned" if cordoned else "accepts no new workloads"
         for lrp, cells in zip(self._lrps, self._eligible, strict=True):
@@ -83,13 +83,13 @@ class ReplicaCells:
         return True
 
     def _suits(self, cell_id: str) -> bool:
-        if not takes_more(self._snapshot, cell_id):
+        if not accepts_workloads(self._snapshot, cell_id):
             return False
         is_eligible = all(cell_id in cells for cells in self._eligible)
         return is_eligible and REPLICATED_VOLUMES in self._snapshot.cells[cell_id].features
 
     def _fits(self, cell_id: str) -> bool:
-        others = (each for each in self._volume.folders if each.index != self._folder.index)
+        others = (each for each in self._volume.folders if each.index != self._directory.index)
         siblings = sum(each.cell_id == cell_id for each in others)
         if any(0 < lrp.needs.max_per_cell <= siblings for lrp in self._lrps):
             return False
@@ -109,7 +109,7 @@ class ReplicaCells:
     def _lrps(self) -> list[DesiredLrp]:
         users = self._snapshot.volume_users.of(self._volume.name)
         lrps = (self._snapshot.desired[guid] for is_task, guid in users if not is_task)
-        return [lrp for lrp in lrps if self._need in volume_needs(lrp.needs, self._folder.index)]
+        return [lrp for lrp in lrps if self._need in volume_needs(lrp.needs, self._directory.index)]
 
     @cached_property
     def _memory_mb(self) -> int:
@@ -124,10 +124,10 @@ class ReplicaCells:
     def _stored_mb(self) -> Counter[str]:
         stored: Counter[str] = Counter()
         for volume in (self._snapshot.volumes[name] for name in self._snapshot.replicated):
-            for folder in volume.folders:
-                stored[folder.cell_id] += volume.size_mb
+            for directory in volume.folders:
+                stored[directory.cell_id] += volume.size_mb
                 stored.update(
-                    {each.cell_id: volume.size_mb for each in folder.replication.replicas}
+                    {each.cell_id: volume.size_mb for each in directory.replication.replicas}
                 )
         return stored
 
@@ -137,9 +137,9 @@ def replica_obstacles(
 ) -> dict[tuple[str, str], str]:
     """Return `ReplicaCells.obstacle` for each replica that has one, by directory id and cell."""
     found = {}
-    for folder in volume.folders:
-        cells = ReplicaCells(snapshot, volume, folder, now)
-        for name in (each.cell_id for each in folder.replication.replicas):
+    for directory in volume.folders:
+        cells = ReplicaCells(snapshot, volume, directory, now)
+        for name in (each.cell_id for each in directory.replication.replicas):
             if snapshot.is_present(name) and (why := cells.obstacle(name)):
-                found[folder.folder_id, name] = why
+                found[directory.folder_id, name] = why
     return found

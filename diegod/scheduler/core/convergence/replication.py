@@ -37,21 +37,23 @@ def repair_volume(planner: RepairPlanner, key: Key) -> None:
         return
     if any(each.replication.quiescing for each in volume.folders):
         _stop_instances(planner, volume)
-    for folder in volume.folders:
-        found = (_next_step if folder.replication.active else _plain_step)(planner, volume, folder)
+    for directory in volume.folders:
+        found = (_next_step if directory.replication.active else _plain_step)(
+            planner, volume, directory
+        )
         if found is None:
             continue
         action = PlanReplication(
             name=volume.name,
             row_revision=volume.provenance.revision,
-            index=folder.index,
+            index=directory.index,
             step=found.step,
             target_cell_id=found.cell_id,
         )
         if found.step != PlanReplication.START_FAILOVER:
             planner.decide(key, action, found.reason)
             return
-        if planner.decide_unless_held(key, [(action, found.reason)], folder.cell_id):
+        if planner.decide_unless_held(key, [(action, found.reason)], directory.cell_id):
             return
 
 
@@ -65,53 +67,57 @@ def _stop_instances(planner: RepairPlanner, volume: Volume) -> None:
 
 
 def _plain_step(
-    planner: RepairPlanner, volume: Volume, folder: VolumeFolder
+    planner: RepairPlanner, volume: Volume, directory: VolumeFolder
 ) -> _ReplicationStep | None:
     """Cancel a move whose target is lost, so that the instances start again."""
-    target = folder.moving_to
-    if not (target and folder.replication.quiescing) or planner.snapshot.is_present(target):
+    target = directory.moving_to
+    if not (target and directory.replication.quiescing) or planner.snapshot.is_present(target):
         return None
     cell, key = planner.snapshot.cells.get(target), Key(VOLUME, volume.name)
     if cell is not None and not planner.is_due(key, seconds(cell.since) + _TARGET_WAIT_S):
         return None
     reason = f"the move was cancelled: cell {target} is missing"
-    return _ReplicationStep(PlanReplication.MOVE, folder.cell_id, reason)
+    return _ReplicationStep(PlanReplication.MOVE, directory.cell_id, reason)
 
 
 def _next_step(
-    planner: RepairPlanner, volume: Volume, folder: VolumeFolder
+    planner: RepairPlanner, volume: Volume, directory: VolumeFolder
 ) -> _ReplicationStep | None:
-    if folder.replication.unconfirmed:  # no brain is active until the cells have had time to report
+    if (
+        directory.replication.unconfirmed
+    ):  # no brain is active until the cells have had time to report
         return _ReplicationStep(PlanReplication.CONFIRM, "", "no cell has a later generation")
-    if folder.HasField("refill"):
+    if directory.HasField("refill"):
         return None
-    if is_failing_over(folder):
-        return _promotion(planner, volume, folder)
-    if folder.lost or not planner.snapshot.is_present(folder.cell_id):
-        if not has_complete_replica(folder):
+    if is_failing_over(directory):
+        return _promotion(planner, volume, directory)
+    if directory.lost or not planner.snapshot.is_present(directory.cell_id):
+        if not has_complete_replica(directory):
             return None
-        why = "has lost the data" if folder.lost else "is missing"
-        return _ReplicationStep(PlanReplication.START_FAILOVER, "", f"cell {folder.cell_id} {why}")
-    cells = ReplicaCells(planner.snapshot, volume, folder, planner.now)
-    return _move(planner, folder, cells) or _replica_change(planner, volume, folder, cells)
+        why = "has lost the data" if directory.lost else "is missing"
+        return _ReplicationStep(
+            PlanReplication.START_FAILOVER, "", f"cell {directory.cell_id} {why}"
+        )
+    cells = ReplicaCells(planner.snapshot, volume, directory, planner.now)
+    return _move(planner, directory, cells) or _replica_change(planner, volume, directory, cells)
 
 
 def _promotion(
-    planner: RepairPlanner, volume: Volume, folder: VolumeFolder
+    planner: RepairPlanner, volume: Volume, directory: VolumeFolder
 ) -> _ReplicationStep | None:
-    stage, replica = judge_promotion(volume, folder, planner.snapshot.is_present, planner.now)
+    stage, replica = judge_promotion(volume, directory, planner.snapshot.is_present, planner.now)
     if stage is not FailoverStage.READY or replica is None:
-        planner.is_due(Key(VOLUME, volume.name), offers_deadline(folder))
+        planner.is_due(Key(VOLUME, volume.name), offers_deadline(directory))
         return None
-    what = f"failed over from {folder.cell_id} to {replica.cell_id}"
+    what = f"failed over from {directory.cell_id} to {replica.cell_id}"
     reason = f"{what}: {survival_text(replica.offer)}"
     return _ReplicationStep(PlanReplication.PROMOTE, replica.cell_id, reason)
 
 
 def _move(
-    planner: RepairPlanner, folder: VolumeFolder, cells: ReplicaCells
+    planner: RepairPlanner, directory: VolumeFolder, cells: ReplicaCells
 ) -> _ReplicationStep | None:
-    snapshot, source, target = planner.snapshot, folder.cell_id, folder.moving_to
+    snapshot, source, target = planner.snapshot, directory.cell_id, directory.moving_to
     is_drained = source not in snapshot.steady
     if not target:
         if is_drained and cells.can_stop_now() and (target := cells.move_target()):
@@ -121,9 +127,9 @@ def _move(
         return None
     if not snapshot.is_present(target):
         reason = f"the move was cancelled: cell {target} is missing"
-    elif folder.replication.is_drain_move and not is_drained:
+    elif directory.replication.is_drain_move and not is_drained:
         reason = f"the drain of cell {source} was cancelled"
-    elif folder.replication.is_drain_move and target not in cells.working:
+    elif directory.replication.is_drain_move and target not in cells.working:
         reason = f"the move was cancelled: cell {target} cannot accept the volume"
     else:
         return None
@@ -131,11 +137,11 @@ def _move(
 
 
 def _replica_change(
-    planner: RepairPlanner, volume: Volume, folder: VolumeFolder, cells: ReplicaCells
+    planner: RepairPlanner, volume: Volume, directory: VolumeFolder, cells: ReplicaCells
 ) -> _ReplicationStep | None:
     """A replica is removed only when enough others are current, or to make space in the list."""
-    replicas, wanted = folder.replication.replicas, max(0, volume.replicas - 1)
-    others = [each for each in replicas if each.cell_id != folder.moving_to]
+    replicas, wanted = directory.replication.replicas, max(0, volume.replicas - 1)
+    others = [each for each in replicas if each.cell_id != directory.moving_to]
     if len(cells.working) < wanted and (cell_id := cells.new_replica()):
         if len(replicas) < wanted + _SPARE_REPLICAS_MAX:
             reason = f"it has {len(cells.working) + 1} of {volume.replicas} working copies"

@@ -28,7 +28,7 @@ from diegod.scheduler.core.snapshot import (
     ClusterSnapshot,
     Key,
 )
-from diegod.scheduler.core.steps import Steps, in_one_go
+from diegod.scheduler.core.steps import Steps, run_to_completion
 
 _DEFAULTS = ConvergenceLimits()
 
@@ -38,15 +38,15 @@ def converge(
     keys: Iterable[Key],
     now: float,
     limits: ConvergenceLimits = _DEFAULTS,
-    tended_since: float = 0.0,
+    active_since: float = 0.0,
     sent: Collection[RowVersion] = (),
 ) -> Repairs:
     """Return the repairs for these keys. A cell's key stands for the workloads on that cell.
 
-    `tended_since` is when the calling brain took over. `sent` holds its earlier decisions that the
+    `active_since` is when the calling brain took over. `sent` holds its earlier decisions that the
     snapshot does not show yet.
     """
-    return in_one_go(converge_in_steps(snapshot, keys, now, limits, tended_since, sent))
+    return run_to_completion(converge_in_steps(snapshot, keys, now, limits, active_since, sent))
 
 
 def converge_in_steps(
@@ -54,14 +54,14 @@ def converge_in_steps(
     keys: Iterable[Key],
     now: float,
     limits: ConvergenceLimits = _DEFAULTS,
-    tended_since: float = 0.0,
+    active_since: float = 0.0,
     sent: Collection[RowVersion] = (),
     queued_until: Mapping[str, float] | None = None,
 ) -> Steps[Repairs]:
     """Like `converge`, but interruptible: even one LRP can take too long for a single step."""
     loss = mass_loss(snapshot.missing, snapshot.present_count, now, limits, snapshot.standstills)
-    planner = RepairPlanner(snapshot, now, limits, loss, tended_since, sent, queued_until or {})
-    reviewed = tuple(sorted(dict.fromkeys(opened(snapshot, keys))))
+    planner = RepairPlanner(snapshot, now, limits, loss, active_since, sent, queued_until or {})
+    reviewed = tuple(sorted(dict.fromkeys(expand_keys(snapshot, keys))))
     for key in reviewed:
         yield
         if key.kind == PROCESS:
@@ -77,7 +77,7 @@ def converge_in_steps(
         elif key == REFILLS:
             yield from assign_refills(planner)
     decisions, deadlines = tuple(planner.decisions), tuple(planner.deadlines)
-    return Repairs(decisions, deadlines, reviewed, planner.mass_loss, tuple(planner.troubles))
+    return Repairs(decisions, deadlines, reviewed, planner.mass_loss, tuple(planner.problems))
 
 
 def all_keys(snapshot: ClusterSnapshot) -> Iterator[Key]:
@@ -108,7 +108,7 @@ def sliced(
     part: list[Key] = []
     weight, limit = 0, rows()
     seen: set[Key] = set()
-    for key in opened(snapshot, keys):
+    for key in expand_keys(snapshot, keys):
         if key in seen:
             continue
         seen.add(key)
@@ -121,7 +121,7 @@ def sliced(
         yield part
 
 
-def opened(snapshot: ClusterSnapshot, keys: Iterable[Key]) -> Iterator[Key]:
+def expand_keys(snapshot: ClusterSnapshot, keys: Iterable[Key]) -> Iterator[Key]:
     """Expand the keys of cells and domains. A key can be yielded more than once.
 
     A cell expands to its workloads, the GLOBAL LRPs and the replicated volumes. A domain expands to
@@ -133,6 +133,6 @@ def opened(snapshot: ClusterSnapshot, keys: Iterable[Key]) -> Iterator[Key]:
             yield from (Key(PROCESS, guid) for guid in list(snapshot.everywhere))
             yield from (Key(VOLUME, name) for name in list(snapshot.replicated))
         elif key.kind == DOMAIN:
-            yield from snapshot.unsure_in(key.guid)
+            yield from snapshot.awaiting_freshness(key.guid)
         else:
             yield key

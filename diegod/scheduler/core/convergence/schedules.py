@@ -39,14 +39,14 @@ def repair_schedule(planner: RepairPlanner, name: str) -> None:
     if schedule is None or schedule.paused or not schedule.cron:
         return
     if why := unreadable(schedule.cron, schedule.time_zone):
-        planner.troubles.append(f"schedule {name} cannot run: {why}")
+        planner.problems.append(f"schedule {name} cannot run: {why}")
         return
     slot = next_slot(schedule)
     if slot is None or slot > planner.now:
         if slot is not None:
             planner.deadlines.append(Deadline(slot, schedule_key(name)))
         if schedule.retries_left:
-            retry_if_due(planner, schedule, _too_many(planner.snapshot, schedule))
+            retry_if_due(planner, schedule, _concurrency_obstacle(planner.snapshot, schedule))
         return
     # A due slot supersedes a retry, because it does the same work.
     due = due_slots(schedule, planner.now)
@@ -71,23 +71,23 @@ def due_slots(schedule: TaskSchedule, now: float) -> DueSlots:
 def _skip_missed(planner: RepairPlanner, schedule: TaskSchedule, due: DueSlots) -> None:
     at_least = "at least " if due.missed == MISSED_COUNTED_MAX else ""
     slots = "run was" if due.missed == 1 else "runs were"
-    reason = f"{at_least}{due.missed} {slots} missed, the last at {_said(due.last_missed)}"
+    reason = f"{at_least}{due.missed} {slots} missed, the last at {_format_slot(due.last_missed)}"
     _skip(planner, schedule, due.last_missed, due.missed, reason, missed=True)
 
 
 def _fire_or_skip(planner: RepairPlanner, schedule: TaskSchedule, slot: float) -> None:
     snapshot = planner.snapshot
-    if reason := awaited_refill(snapshot, schedule) or _too_many(snapshot, schedule):
+    if reason := awaited_refill(snapshot, schedule) or _concurrency_obstacle(snapshot, schedule):
         _skip(planner, schedule, slot, 1, reason, missed=False)
         return
     action = FireSchedule(
         name=schedule.name, row_revision=schedule.provenance.revision, slot_ns=_ns(slot)
     )
-    reason = f"schedule {schedule.name} is due at {_said(slot)}"
+    reason = f"schedule {schedule.name} is due at {_format_slot(slot)}"
     planner.decide(schedule_key(schedule.name), action, reason)
 
 
-def _too_many(snapshot: ClusterSnapshot, schedule: TaskSchedule) -> str:
+def _concurrency_obstacle(snapshot: ClusterSnapshot, schedule: TaskSchedule) -> str:
     """Return why the unfinished runs prevent another one, or "" if they do not."""
     unfinished = snapshot.unfinished_of(schedule.name)
     slots_running = {snapshot.tasks[guid].slot.seconds for guid in unfinished}
@@ -123,5 +123,5 @@ def _ns(slot: float) -> int:
     return round(slot) * NS_PER_S
 
 
-def _said(slot: float) -> str:
+def _format_slot(slot: float) -> str:
     return datetime.fromtimestamp(slot, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

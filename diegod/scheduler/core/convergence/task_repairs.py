@@ -15,8 +15,13 @@ from diegod.internal.v1.command_pb2 import (
 from diegod.models.cluster.outages import deadline
 from diegod.models.timestamps import seconds
 from diegod.scheduler.core.convergence.arrays import repair_array
-from diegod.scheduler.core.convergence.dependencies import in_vain, met_at, task_waits_for, vanished
-from diegod.scheduler.core.convergence.placements import not_taken_up
+from diegod.scheduler.core.convergence.dependencies import (
+    dependency_failure,
+    met_at,
+    missing_task,
+    task_waits_for,
+)
+from diegod.scheduler.core.convergence.placements import withdrawal_reason
 from diegod.scheduler.core.convergence.repairs import RepairPlanner
 from diegod.scheduler.core.decision import Action, task_key
 from diegod.scheduler.core.snapshot import ClusterSnapshot, Key
@@ -40,13 +45,13 @@ def repair_task(planner: RepairPlanner, task: Task) -> None:
         if not _fail_if_cell_is_gone(planner, key, task):
             _fail_if_drained(planner, key, task)
     elif task.state == Task.RESOLVING:
-        _reopen_if_left_alone(planner, key, task)
+        _reopen_if_abandoned(planner, key, task)
     elif task.state == Task.COMPLETED:
-        is_told = not callback_is_due_sometime(task)
+        is_callback_done = not has_pending_callback(task)
         # A callback without its own time limit is retried until the task expires, so it must not
         # delay the expiry.
-        expires = is_told or not task.callback.give_up_after_ms
-        if not (expires and _expire_if_old(planner, key, task)) and not is_told:
+        expires = is_callback_done or not task.callback.give_up_after_ms
+        if not (expires and _expire_if_old(planner, key, task)) and not is_callback_done:
             _claim_if_due(planner, key, task)
 
 
@@ -61,7 +66,7 @@ def start_deadline(snapshot: ClusterSnapshot, task: Task) -> float:
     return deadline(since, task.start_deadline_ms / 1000, snapshot.standstills)
 
 
-def callback_is_due_sometime(task: Task) -> bool:
+def has_pending_callback(task: Task) -> bool:
     """Return whether the task has a callback that is neither delivered nor abandoned."""
     callback = task.callback
     return task.HasField("callback") and not callback.delivered and not callback.given_up
@@ -77,9 +82,9 @@ def _repair_pending(planner: RepairPlanner, key: Key, task: Task) -> None:
     if _fail_if_late(planner, key, task):
         return
     if task.placed_cell_id:
-        _withdraw_if_not_taken_up(planner, key, task)
+        _withdraw_if_unclaimed(planner, key, task)
     elif task.depends_on:
-        _fail_if_it_waits_in_vain(planner, key, task)
+        _fail_if_dependency_failed(planner, key, task)
 
 
 def _fail_if_late(planner: RepairPlanner, key: Key, task: Task) -> bool:
@@ -92,15 +97,15 @@ def _fail_if_late(planner: RepairPlanner, key: Key, task: Task) -> bool:
     return True
 
 
-def _withdraw_if_not_taken_up(planner: RepairPlanner, key: Key, task: Task) -> None:
-    if why := not_taken_up(planner, key, task):
+def _withdraw_if_unclaimed(planner: RepairPlanner, key: Key, task: Task) -> None:
+    if why := withdrawal_reason(planner, key, task):
         action = WithdrawTask(task_guid=task.task_guid, row_revision=task.provenance.revision)
         planner.decide(key, action, why)
 
 
-def _fail_if_it_waits_in_vain(planner: RepairPlanner, key: Key, task: Task) -> None:
-    why = in_vain(planner.snapshot, task.depends_on, task.domain)
-    if not why and (guid := vanished(planner.snapshot, task.depends_on, task.domain)):
+def _fail_if_dependency_failed(planner: RepairPlanner, key: Key, task: Task) -> None:
+    why = dependency_failure(planner.snapshot, task.depends_on, task.domain)
+    if not why and (guid := missing_task(planner.snapshot, task.depends_on, task.domain)):
         if not planner.is_due(key, planner.deadline(seconds(task.created_at), DEPENDENCY_GRACE_S)):
             return
         why = f"it depends on task {guid}, which does not exist"
@@ -136,7 +141,7 @@ def _fail_if_drained(planner: RepairPlanner, key: Key, task: Task) -> None:
         planner.decide(key, _failure(task, Task.DRAINED, why), why)
 
 
-def _reopen_if_left_alone(planner: RepairPlanner, key: Key, task: Task) -> None:
+def _reopen_if_abandoned(planner: RepairPlanner, key: Key, task: Task) -> None:
     if planner.is_due(key, planner.deadline(seconds(task.since), RESOLVING_S)):
         action = ReopenTask(task_guid=task.task_guid, row_revision=task.provenance.revision)
         planner.decide(key, action, f"it has been RESOLVING for {RESOLVING_S:g} s without progress")
@@ -145,7 +150,9 @@ def _reopen_if_left_alone(planner: RepairPlanner, key: Key, task: Task) -> None:
 def _claim_if_due(planner: RepairPlanner, key: Key, task: Task) -> None:
     if planner.is_due(key, callback_due_at(task)):
         action = ClaimCallback(task_guid=task.task_guid, row_revision=task.provenance.revision)
-        planner.decide(key, action, f"sending its completion callback, {_try(task.callback)}")
+        planner.decide(
+            key, action, f"sending its completion callback, {_attempt_text(task.callback)}"
+        )
 
 
 def _expire_if_old(planner: RepairPlanner, key: Key, task: Task) -> bool:
@@ -169,5 +176,5 @@ def _failure(
     )
 
 
-def _try(callback: Callback) -> str:
+def _attempt_text(callback: Callback) -> str:
     return f"attempt {callback.tries + 1}"

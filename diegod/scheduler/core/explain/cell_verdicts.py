@@ -13,7 +13,7 @@ from diegod.contracts.strategy import CellColumns, Floats, Mask, PlacementFilter
 from diegod.models.settings.table import SettingsTable
 from diegod.scheduler.core.auction.cell_table import CellTable
 from diegod.scheduler.core.auction.filters import DetailedFilter
-from diegod.scheduler.core.auction.run import PlacementRules, run_auction, words_of
+from diegod.scheduler.core.auction.run import PlacementRules, format_error, run_auction
 from diegod.scheduler.core.auction.work_item import PendingWork
 from diegod.scheduler.core.snapshot import CellLoad, InstancesByCell, without_ports
 from diegod.v1.record_pb2 import Cell, Volume
@@ -98,7 +98,7 @@ def view(
     )
     name = strategy or rules.default_strategy
     columns = table.columns(work)
-    rules, refused_by = _asked(columns, work, rules)
+    rules, refused_by = _apply_filters(columns, work, rules)
     verdicts = _verdicts(present, columns, work, rules, refused_by, name)
     counts = _counts(absent, columns, work, rules, refused_by)
     choice, refusal = _outcome(table, work, rules, name)  # must be last, because it books
@@ -121,10 +121,10 @@ class _Failed:
         return np.zeros(len(cells), dtype=np.bool_)
 
     def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:
-        return f"failed: {words_of(self.error)}"
+        return f"failed: {format_error(self.error)}"
 
 
-def _asked(
+def _apply_filters(
     columns: CellColumns, work: Work, rules: PlacementRules
 ) -> tuple[PlacementRules, dict[str, Mask]]:
     """Apply each filter, and return the rules and the cells that each filter rejects.

@@ -26,7 +26,7 @@ from diegod.scheduler.core.convergence.dependencies import (
     version_waits_for,
 )
 from diegod.scheduler.core.convergence.run import converge
-from diegod.scheduler.core.convergence.task_repairs import callback_is_due_sometime
+from diegod.scheduler.core.convergence.task_repairs import has_pending_callback
 from diegod.scheduler.core.decision import process_key, task_key
 from diegod.scheduler.core.explain.cell_verdicts import PlacementView, view, without
 from diegod.scheduler.core.limits import ConvergenceLimits
@@ -53,7 +53,7 @@ class Explanation:
 def snapshot_of(rows: Iterable[Row], now: float = 0.0) -> ClusterSnapshot:
     """Build a snapshot that holds only these rows."""
     snapshot = ClusterSnapshot()
-    snapshot.apply_changes(_created(row) for row in rows)
+    snapshot.apply_changes(_as_change(row) for row in rows)
     snapshot.at = now
     return snapshot
 
@@ -68,7 +68,7 @@ def explain_task(
     task = snapshot.tasks.get(task_guid)
     if task is None:
         return Explanation(task_guid, "", f"task {task_guid} does not exist")
-    due, deadline = _next(snapshot, task_key(task_guid), now, limits)
+    due, deadline = _next_actions(snapshot, task_key(task_guid), now, limits)
     placement, waits_for = None, task_waits_for(snapshot, task)
     if task.state in (Task.PENDING, Task.RUNNING) and not task.HasField("array"):
         work_item = pending_task(snapshot, task)
@@ -77,7 +77,7 @@ def explain_task(
             waits_for or work_item.waits_for or DomainUse(snapshot, rules.quota).waits(work_item)
         )
         deadline = _earliest(deadline, _times_out_at(task))
-    reason = _of_task(snapshot, task, waits_for, placement)
+    reason = _task_reason(snapshot, task, waits_for, placement)
     state = Task.State.Name(task.state)
     return Explanation(task_guid, state, reason, _cell_of(task), due, deadline, placement)
 
@@ -92,7 +92,7 @@ def explain_instance(
 ) -> Explanation:
     """Explain the instance at this index. If there are several, explain the ordinary one."""
     title = f"{process_guid}/{index}"
-    due, deadline = _next(snapshot, process_key(process_guid), now, limits)
+    due, deadline = _next_actions(snapshot, process_key(process_guid), now, limits)
     desired = snapshot.desired.get(process_guid)
     rows = [row for row in snapshot.instances_of(process_guid) if row.index == index]
     if not rows:
@@ -107,7 +107,12 @@ def explain_instance(
     elif desired is not None and not row.finished:
         restarts = restart(desired.crash_policy, row.crash_count, seconds(row.since), now)
         deadline = _earliest(deadline, restarts.at if isinstance(restarts, RestartAt) else None)
-    reason = "; ".join([_of_instance(snapshot, row, waits_for, placement), *map(_beside, rows[1:])])
+    reason = "; ".join(
+        [
+            _instance_reason(snapshot, row, waits_for, placement),
+            *map(_other_instance_text, rows[1:]),
+        ]
+    )
     return Explanation(title, _state(row), reason, _cell_of(row), due, deadline, placement)
 
 
@@ -121,13 +126,13 @@ def explain_process(
     desired = snapshot.desired.get(process_guid)
     if desired is None:
         return Explanation(process_guid, "", f"LRP {process_guid} does not exist")
-    due, deadline = _next(snapshot, process_key(process_guid), now, limits)
+    due, deadline = _next_actions(snapshot, process_key(process_guid), now, limits)
     state = Rollout.State.Name(desired.rollout.state)
     waits_for = version_waits_for(snapshot, desired) or instances_wait_for(snapshot, desired)
     return Explanation(process_guid, state, waits_for, "", due, deadline)
 
 
-def _created(row: Row) -> Change:
+def _as_change(row: Row) -> Change:
     change = Change(verb=Change.CREATED, revision=row.provenance.revision)
     if isinstance(row, Task):
         change.task.CopyFrom(row)
@@ -142,7 +147,7 @@ def _created(row: Row) -> Change:
     return change
 
 
-def _next(
+def _next_actions(
     snapshot: ClusterSnapshot, key: Key, now: float, limits: ConvergenceLimits
 ) -> tuple[tuple[str, ...], float | None]:
     """Return the reasons of the repairs that are due now, and the time of the next deadline."""
@@ -163,20 +168,20 @@ def _placement(
         work = only.apply(work)
     cells = list(snapshot.cells.values())
     loads = {each.cell_id: snapshot.load_at(each.cell_id, now) for each in cells}
-    whereabouts = snapshot.instances_by_cell(work.guid)  # empty for a task
-    instances = dict(whereabouts.staying)
+    locations = snapshot.instances_by_cell(work.guid)  # empty for a task
+    instances = dict(locations.staying)
     if cell_id:
         load = loads.get(cell_id) or CellLoad()
         loads[cell_id] = without(load, work, is_starting=is_starting(row))
         if isinstance(row, ActualLrp) and row.presence == ActualLrp.ORDINARY:
             instances[cell_id] = max(instances.get(cell_id, 0) - 1, 0)
-    seen = whereabouts._replace(staying=instances)
+    seen = locations._replace(staying=instances)
     return view(
         cells, loads, work, rules, work_item.strategy, seen, snapshot.volumes, snapshot.settings
     )
 
 
-def _of_task(
+def _task_reason(
     snapshot: ClusterSnapshot, task: Task, waits_for: str, placement: PlacementView | None
 ) -> str:
     if task.HasField("array") and task.state in (Task.PENDING, Task.RUNNING):
@@ -195,14 +200,14 @@ def _of_task(
     if task.state == Task.RESOLVING:
         return "a client is processing its result, or its callback is being sent"
     ended = f"it failed: {task.failure_reason}" if task.failed else "it succeeded"
-    return f"{ended}; {_of_callback(task)}" if task.HasField("callback") else ended
+    return f"{ended}; {_callback_reason(task)}" if task.HasField("callback") else ended
 
 
-def _of_callback(task: Task) -> str:
+def _callback_reason(task: Task) -> str:
     callback = task.callback
     if callback.delivered:
         return f"its callback returned status {callback.http_status}"
-    if not callback_is_due_sometime(task):
+    if not has_pending_callback(task):
         return f"its callback was abandoned after {callback.tries} attempts: {callback.last_error}"
     if callback.tries:
         return f"its callback has failed {_times(callback.tries)}: {callback.last_error}"
@@ -226,14 +231,14 @@ def _why_waiting(
 
 def _movers_for(snapshot: ClusterSnapshot, row: Occupant) -> list[ActualLrp]:
     guid = row.task_guid if isinstance(row, Task) else row.instance_guid
-    return [each for each in snapshot.making_way.values() if each.makes_way_for == guid]
+    return [each for each in snapshot.preempted.values() if each.makes_way_for == guid]
 
 
 def _listed(rows: Sequence[ActualLrp]) -> str:
     return ", ".join(f"{row.process_guid}/{row.index}" for row in rows)
 
 
-def _of_instance(
+def _instance_reason(
     snapshot: ClusterSnapshot, row: ActualLrp, waits_for: str, placement: PlacementView | None
 ) -> str:
     if row.state == ActualLrp.UNCLAIMED:
@@ -260,7 +265,7 @@ def _of_instance(
     return f"it is running on {row.cell_id}" + ("" if row.routable else " and is not routable")
 
 
-def _beside(row: ActualLrp) -> str:
+def _other_instance_text(row: ActualLrp) -> str:
     return f"another instance with this index is {_state(row)} on {_cell_of(row) or 'no cell'}"
 
 

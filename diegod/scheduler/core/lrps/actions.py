@@ -41,13 +41,13 @@ def withdrawal(row: ActualLrp, reason: str) -> Step:
     ), reason
 
 
-def restart_of(row: ActualLrp) -> Step:
+def restart_step(row: ActualLrp) -> Step:
     return UnclaimInstance(
         instance_guid=row.instance_guid, row_revision=row.provenance.revision
     ), f"restart after crash {row.crash_count}"
 
 
-def return_of(row: ActualLrp) -> Step:
+def restore_step(row: ActualLrp) -> Step:
     """Return the step that makes a suspect or evacuating instance the ordinary one again."""
     guid, revision = row.instance_guid, row.provenance.revision
     if row.presence == ActualLrp.SUSPECT:

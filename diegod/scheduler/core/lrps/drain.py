@@ -11,27 +11,27 @@ from diegod.models.lifecycle.standbys import is_ready_or_standby
 from diegod.models.settings.needed_grants import needed_grants
 from diegod.scheduler.core.lrps.evacuation import moving_count
 from diegod.scheduler.core.lrps.process import ProcessInstances, Slot
-from diegod.scheduler.core.steps import Steps, in_portions
+from diegod.scheduler.core.steps import Steps, in_chunks
 from diegod.v1.record_pb2 import ActualLrp
 
 
-def move_away(process: ProcessInstances) -> Steps[None]:
+def drain_instances(process: ProcessInstances) -> Steps[None]:
     slots: list[Slot] = []
-    for portion in in_portions(process.slots.values()):
+    for chunk in in_chunks(process.slots.values()):
         yield
-        slots += (slot for slot in portion if _has_to_move(process, slot))
+        slots += (slot for slot in chunk if _has_to_move(process, slot))
     if not slots:
         return
     if process.desired.update.allow_standbys:
         slots.sort(key=_is_ready)
     moving = yield from moving_count(process)
-    for portion in in_portions(slots):
+    for chunk in in_chunks(slots):
         yield
-        for slot in portion:
-            _move_away(process, slot, moving)
+        for slot in chunk:
+            _drain_slot(process, slot, moving)
 
 
-def _move_away(process: ProcessInstances, slot: Slot, moving: int) -> None:
+def _drain_slot(process: ProcessInstances, slot: Slot, moving: int) -> None:
     row = slot.ordinary
     assert row is not None
     why = f"cell {row.cell_id} is being drained"
@@ -40,10 +40,13 @@ def _move_away(process: ProcessInstances, slot: Slot, moving: int) -> None:
     elif process.is_past_deadline(row):
         process.end(row, f"the drain deadline of cell {row.cell_id} has passed")
     elif not process.rules.starts_first:
-        if not is_ready_or_standby(row, process.desired) or not process.unserved_beside(slot):
+        if not is_ready_or_standby(row, process.desired) or not process.unserved_elsewhere(slot):
             process.end(row, why)
-    elif moving + process.begun < process.rules.max_in_flight and process.stands_alone(slot):
-        process.begin_moving(slot, row, why)
+    elif (
+        moving + process.new_evacuations < process.rules.max_in_flight
+        and process.has_only_ordinary(slot)
+    ):
+        process.start_evacuation(slot, row, why)
 
 
 def _is_ready(slot: Slot) -> bool:

@@ -5,7 +5,7 @@ replacement has crashed. Here it keeps serving, because the update may fail and 
 """
 
 from diegod.scheduler.core.lrps.process import ProcessInstances, Slot
-from diegod.scheduler.core.steps import Steps, in_portions
+from diegod.scheduler.core.steps import Steps, in_chunks
 from diegod.v1.record_pb2 import ActualLrp
 
 
@@ -15,7 +15,7 @@ def drop_evacuating_on_lost_cells(process: ProcessInstances, slot: Slot) -> None
             process.end(row, f"cell {row.cell_id} is missing")
 
 
-def end_replaced(process: ProcessInstances, slot: Slot) -> None:
+def retire_replaced(process: ProcessInstances, slot: Slot) -> None:
     """Stop evacuating instances whose replacements have been healthy long enough, or are not
     awaited.
     """
@@ -34,9 +34,9 @@ def why_ended(process: ProcessInstances, slot: Slot, row: ActualLrp) -> str:
 def moving_count(process: ProcessInstances) -> Steps[int]:
     """Count the places where an instance keeps serving until its replacement is healthy."""
     count = 0
-    for portion in in_portions(process.slots.values()):
+    for chunk in in_chunks(process.slots.values()):
         yield
-        count += sum(_is_moving(process, slot) for slot in portion)
+        count += sum(_is_moving(process, slot) for slot in chunk)
     return count
 
 

@@ -9,9 +9,15 @@ from collections.abc import Collection, Iterator
 
 from diegod.scheduler.core.auction.eligibility import eligible_cells
 from diegod.scheduler.core.convergence.repairs import RepairPlanner
-from diegod.scheduler.core.lrps.process import Place, ProcessInstances, Slot, is_settled, takes_more
+from diegod.scheduler.core.lrps.process import (
+    Place,
+    ProcessInstances,
+    Slot,
+    accepts_workloads,
+    is_settled,
+)
 from diegod.scheduler.core.snapshot import ClusterSnapshot
-from diegod.scheduler.core.steps import Steps, in_portions
+from diegod.scheduler.core.steps import Steps, in_chunks
 from diegod.v1.record_pb2 import ActualLrp, Cell, DesiredLrp
 
 
@@ -19,16 +25,16 @@ def global_process(
     planner: RepairPlanner, desired: DesiredLrp, rows: Collection[ActualLrp]
 ) -> Steps[ProcessInstances]:
     snapshot = planner.snapshot
-    able = dict.fromkeys(eligible_cells(snapshot, desired.needs, is_global=True))
+    eligible = dict.fromkeys(eligible_cells(snapshot, desired.needs, is_global=True))
     yield
     home: dict[str, list[ActualLrp]] = {}
     extra: list[ActualLrp] = []
-    for portion in in_portions(sorted(rows, key=_best_first)):
+    for chunk in in_chunks(sorted(rows, key=_best_first)):
         yield
-        for row in portion:
+        for row in chunk:
             cell_id = _home_of(row)
-            is_able = cell_id in able
-            may_stay = cell_id in snapshot.steady if is_able else _is_awaited(snapshot, cell_id)
+            is_eligible = cell_id in eligible
+            may_stay = cell_id in snapshot.steady if is_eligible else _is_awaited(snapshot, cell_id)
             # keep it, or it would rerun after a drain
             if row.finished and cell_id in snapshot.cells:
                 may_stay = may_stay or row.definition_revision == desired.definition_revision
@@ -38,13 +44,13 @@ def global_process(
             else:
                 extra.append(row)
     yield
-    settled, slots = _sorted_out(snapshot, home)
+    settled, slots = _classify(snapshot, home)
     yield
-    _add_missing(snapshot, able, settled, slots, _free_indexes(rows))
+    _add_missing(snapshot, eligible, settled, slots, _free_indexes(rows))
     return ProcessInstances(planner, desired, settled, slots, extra)
 
 
-def _sorted_out(
+def _classify(
     snapshot: ClusterSnapshot, home: dict[str, list[ActualLrp]]
 ) -> tuple[dict[Place, ActualLrp], dict[Place, Slot]]:
     settled: dict[Place, ActualLrp] = {}
@@ -63,13 +69,13 @@ def _sorted_out(
 
 def _add_missing(
     snapshot: ClusterSnapshot,
-    able: dict[str, None],
+    eligible: dict[str, None],
     settled: dict[Place, ActualLrp],
     slots: dict[Place, Slot],
     indexes: Iterator[int],
 ) -> None:
-    for cell_id in able:
-        if cell_id in settled or cell_id in slots or not takes_more(snapshot, cell_id):
+    for cell_id in eligible:
+        if cell_id in settled or cell_id in slots or not accepts_workloads(snapshot, cell_id):
             continue
         slots[cell_id] = Slot(next(indexes), cell_id)
 

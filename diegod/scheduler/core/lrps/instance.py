@@ -6,9 +6,9 @@ These are steps 3, 5 and 8 of Diego's convergence.
 from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.lifecycle.restart import RestartAt, RestartNow, restart
 from diegod.models.timestamps import seconds
-from diegod.scheduler.core.convergence.placements import not_taken_up
+from diegod.scheduler.core.convergence.placements import withdrawal_reason
 from diegod.scheduler.core.convergence.repairs import Deadline
-from diegod.scheduler.core.lrps.actions import restart_of, withdrawal
+from diegod.scheduler.core.lrps.actions import restart_step, withdrawal
 from diegod.scheduler.core.lrps.process import ProcessInstances, Slot, is_unhealthy
 from diegod.v1.record_pb2 import ActualLrp
 
@@ -20,7 +20,7 @@ def withdraw_placements(process: ProcessInstances, slot: Slot) -> None:
         return
     if not row.placed_cell_id or process.is_old(row):
         return
-    if why := not_taken_up(process.planner, process.key, row):
+    if why := withdrawal_reason(process.planner, process.key, row):
         process.planner.decide(process.key, *withdrawal(row, why))
 
 
@@ -37,7 +37,7 @@ def create_missing(process: ProcessInstances, slot: Slot) -> None:
         process.planner.decide(process.key, *step)
 
 
-def end_unhealthy(process: ProcessInstances, slot: Slot) -> None:
+def retire_unhealthy(process: ProcessInstances, slot: Slot) -> None:
     """Stop an unhealthy instance, which counts as a crash.
 
     Only as many stop at a time as the LRP can spare, because a shared dependency may be at fault,
@@ -54,6 +54,6 @@ def restart_crashed(process: ProcessInstances, slot: Slot) -> None:
         return
     match restart(policy, row.crash_count, seconds(row.since), now):
         case RestartNow():
-            process.planner.decide(process.key, *restart_of(row))
+            process.planner.decide(process.key, *restart_step(row))
         case RestartAt(at):
             process.planner.deadlines.append(Deadline(at, process.key))

@@ -6,15 +6,17 @@ from diegod.scheduler.core.convergence.repairs import RepairPlanner
 from diegod.scheduler.core.lrps.global_places import global_process
 from diegod.scheduler.core.lrps.process import Place, ProcessInstances, Slot
 from diegod.scheduler.core.snapshot import ClusterSnapshot
-from diegod.scheduler.core.steps import Steps, in_portions
+from diegod.scheduler.core.steps import Steps, in_chunks
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Rollout
 
 #: The number of rows between two yields, if only a few fields of each are read.
-_LOOKED_AT = 1_000
+_SCAN_CHUNK_SIZE = 1_000
 
 
-def is_at_rest(snapshot: ClusterSnapshot, desired: DesiredLrp, rows: Collection[ActualLrp]) -> bool:
+def needs_no_repair(
+    snapshot: ClusterSnapshot, desired: DesiredLrp, rows: Collection[ActualLrp]
+) -> bool:
     """Return whether the LRP needs no repair. This is a fast check for the common case.
 
     Every index must have an ordinary instance of the current definition that runs on a cell where
@@ -38,7 +40,7 @@ def is_at_rest(snapshot: ClusterSnapshot, desired: DesiredLrp, rows: Collection[
     return True
 
 
-def placed_out(
+def assign_places(
     planner: RepairPlanner, desired: DesiredLrp, rows: Collection[ActualLrp]
 ) -> Steps[ProcessInstances]:
     """Assign each row to its place. An LRP that is stopped or being removed has no places."""
@@ -57,9 +59,9 @@ def _replicated(
     unsettled: list[ActualLrp] = []
     extra: list[ActualLrp] = []
     running, ordinary = ActualLrp.RUNNING, ActualLrp.ORDINARY
-    for portion in in_portions(rows, _LOOKED_AT):
+    for chunk in in_chunks(rows, _SCAN_CHUNK_SIZE):
         yield
-        for row in portion:  # `is_settled` is inlined: there may be thousands of rows
+        for row in chunk:  # `is_settled` is inlined: there may be thousands of rows
             index = row.index
             if index >= count:
                 extra.append(row)
@@ -71,12 +73,12 @@ def _replicated(
                 unsettled.append(row)
     yield
     slots: dict[Place, Slot] = {}
-    for indexes in in_portions(sorted({row.index for row in unsettled} | _missing(settled, count))):
+    for indexes in in_chunks(sorted({row.index for row in unsettled} | _missing(settled, count))):
         yield
         slots.update((index, Slot(index, ordinary=settled.get(index))) for index in indexes)
-    for portion in in_portions(unsettled):
+    for chunk in in_chunks(unsettled):
         yield
-        for row in portion:
+        for row in chunk:
             slots[row.index].add(row)
     yield
     return ProcessInstances(planner, desired, settled, slots, _by_index(extra))

@@ -21,7 +21,7 @@ from diegod.scheduler.core.decision import RowVersion, process_key
 from diegod.scheduler.core.lrps.actions import Step, evacuation, retirement
 from diegod.scheduler.core.lrps.update_rules import UpdateRules
 from diegod.scheduler.core.snapshot import ClusterSnapshot
-from diegod.scheduler.core.steps import Steps, in_portions
+from diegod.scheduler.core.steps import Steps, in_chunks
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Cell, DesiredLrp, Rollout
 
@@ -74,8 +74,8 @@ class ProcessInstances:
     - `slots`: the places that need a check. Some have a settled instance too.
     - `extra`: the instances that belong to no place.
 
-    A place with only a settled instance gets no slot, so most rows are cheap. Call `look_at_all`
-    before any rule, and `count_up` before reading `tally`.
+    A place with only a settled instance gets no slot, so most rows are cheap. Call `prepare`
+    before any rule, and `compute_tally` before reading `tally`.
     """
 
     def __init__(
@@ -96,18 +96,18 @@ class ProcessInstances:
         self.slots = slots
         self.extra = extra
         #: The number of evacuations that have just been decided and are not in the snapshot yet.
-        self.begun = 0
+        self.new_evacuations = 0
         self._tally: InstanceCounts | None = None
         self._ended: set[str] = set()
         self._returned: set[str] = set()
         self._unserved: set[Place] = set()
         self._place_of: dict[str, Place] = {}  # by instance; to update `_unserved` when one stops
 
-    def look_at_all(self) -> Steps[None]:
-        for portion in in_portions(self.rows()) if self.planner.sent else ():
+    def prepare(self) -> Steps[None]:
+        for chunk in in_chunks(self.rows()) if self.planner.sent else ():
             yield
-            self.begun += sum(self._is_sent("EvacuateInstance", row) for row in portion)
-        for slots in in_portions(self.slots.values()):
+            self.new_evacuations += sum(self._is_sent("EvacuateInstance", row) for row in chunk)
+        for slots in in_chunks(self.slots.values()):
             yield
             for slot in slots:
                 slot.evacuating.sort(key=_guid)
@@ -116,7 +116,7 @@ class ProcessInstances:
         if not self.rules.starts_first or any(map(is_unhealthy, self.slots.values())):
             yield from self._count_unserved()
 
-    def count_up(self) -> Steps[None]:
+    def compute_tally(self) -> Steps[None]:
         """Compute `tally`, unless that is already done."""
         if self._tally is not None:
             return
@@ -124,7 +124,7 @@ class ProcessInstances:
         rows = [
             row
             for place, row in self.settled.items()
-            if place not in self.slots and self._takes(row.cell_id)
+            if place not in self.slots and self._accepts_instance(row.cell_id)
         ]
         yield
         old = [row for row in rows if row.definition_revision != wanted]
@@ -133,9 +133,9 @@ class ProcessInstances:
             self._tally = InstanceCounts(len(rows), old, rows)  # their health is not needed
             return
         healthy: list[ActualLrp] = []
-        for portion in in_portions(rows):
+        for chunk in in_chunks(rows):
             yield
-            new = (row for row in portion if row.definition_revision == wanted)
+            new = (row for row in chunk if row.definition_revision == wanted)
             healthy += (row for row in new if self.is_healthy(row))
         self._tally = InstanceCounts(len(rows), old, healthy)
 
@@ -148,7 +148,7 @@ class ProcessInstances:
     def is_lost(self, row: ActualLrp) -> bool:
         return is_on_cell(row) and not self.snapshot.is_present(row.cell_id)
 
-    def goes_at_once(self, row: ActualLrp) -> bool:
+    def is_removable_now(self, row: ActualLrp) -> bool:
         """Return whether retiring it removes the row at once, without waiting for its cell."""
         return not is_on_cell(row) or self.is_lost(row)
 
@@ -188,14 +188,14 @@ class ProcessInstances:
         Instances that are about to stop or return are treated as if they already had. If only time
         must pass, set a deadline. `but` is an instance that does not count as a replacement.
         """
-        beside = [
+        neighbours = [
             other
-            for other in self._beside(row)
+            for other in self._rows_at_same_place(row)
             if other is not but and (other is row or not self._is_about_to_end(other))
         ]
-        now_ns, unserved = int(self.planner.now * NS_PER_S), self._unserved_beside(row)
+        now_ns, unserved = int(self.planner.now * NS_PER_S), self._unserved_except_row(row)
         cells = self.snapshot.cells
-        found = may_end(row, self.desired, beside, cells.get, now_ns, unserved)
+        found = may_end(row, self.desired, neighbours, cells.get, now_ns, unserved)
         if found.at_ns and not found.granted:
             self.planner.is_due(self.key, found.at_ns / NS_PER_S)
         return found
@@ -227,7 +227,7 @@ class ProcessInstances:
     def waits_for_old(self) -> bool:
         """Whether the LRP's versions must not run concurrently, and an old instance remains."""
         return self.rules.recreates and any(
-            self.is_old(row) and not self.goes_at_once(row)
+            self.is_old(row) and not self.is_removable_now(row)
             for row in chain(self.rows(), self.extra)
         )
 
@@ -245,9 +245,9 @@ class ProcessInstances:
     def may_create(self, slot: Slot) -> bool:
         if self.rules.starts_first:
             return True
-        if not self._takes(slot.cell_id):
+        if not self._accepts_instance(slot.cell_id):
             return False
-        if any(not self.goes_at_once(row) for row in slot.evacuating):
+        if any(not self.is_removable_now(row) for row in slot.evacuating):
             return False
         return not self.waits_for_old
 
@@ -267,18 +267,18 @@ class ProcessInstances:
 
     def open_slots(self) -> Iterator[Slot]:
         """Return the slots whose places can accept a new instance now."""
-        return (slot for slot in self.slots.values() if self._takes(slot.cell_id))
+        return (slot for slot in self.slots.values() if self._accepts_instance(slot.cell_id))
 
-    def _beside(self, row: ActualLrp) -> Iterable[ActualLrp]:
+    def _rows_at_same_place(self, row: ActualLrp) -> Iterable[ActualLrp]:
         """Return all instances at this row's place, including the row."""
         slot = self.slots.get(self._place_of.get(row.instance_guid, row.index))
         return slot.rows() if slot is not None else (row,)
 
-    def _unserved_beside(self, row: ActualLrp) -> int:
+    def _unserved_except_row(self, row: ActualLrp) -> int:
         place = self._place_of.get(row.instance_guid, row.index)
         return len(self._unserved) - (place in self._unserved)
 
-    def unserved_beside(self, slot: Slot) -> int:
+    def unserved_elsewhere(self, slot: Slot) -> int:
         """Count the other places where no instance is available. Only for LRPs that stop first."""
         place: Place = slot.cell_id if self.is_global else slot.index
         return len(self._unserved) - (place in self._unserved)
@@ -301,7 +301,7 @@ class ProcessInstances:
         """
         if row.instance_guid in self._ended or row.instance_guid in self._returned:
             return False
-        if row.stopping and not self.goes_at_once(row):
+        if row.stopping and not self.is_removable_now(row):
             return False
         if not self.may_end(row).granted:
             return False
@@ -312,24 +312,24 @@ class ProcessInstances:
             self._note_whether_served(place)
         return True
 
-    def stands_alone(self, slot: Slot) -> bool:
+    def has_only_ordinary(self, slot: Slot) -> bool:
         """Return whether the slot has no evacuating or suspect instance left after this pass."""
         return all(
-            row.instance_guid in self._ended and self.goes_at_once(row)
+            row.instance_guid in self._ended and self.is_removable_now(row)
             for row in slot.evacuating + slot.suspects
         )
 
-    def begin_moving(self, slot: Slot, row: ActualLrp, why: str) -> bool:
+    def start_evacuation(self, slot: Slot, row: ActualLrp, why: str) -> bool:
         """Evacuate the instance and create its replacement. It keeps serving meanwhile."""
         if row.instance_guid in self._returned:
             return False
         if not self.unless_held(row, evacuation(row, why), self.creation(slot, why)):
             return False
-        self.begun += 1
+        self.new_evacuations += 1
         slot.evacuating.append(row)
         return True
 
-    def has_returned(self, slot: Slot) -> None:
+    def mark_returned(self, slot: Slot) -> None:
         """Make later rules see the returning instance as the ordinary one.
 
         No further step on it is allowed in this pass, because that needs the row's next version.
@@ -347,7 +347,7 @@ class ProcessInstances:
 
     def _count_unserved(self) -> Steps[None]:
         """Find the places with no available instance. `end` then updates only its own place."""
-        for places in in_portions(list(dict.fromkeys(chain(self.settled, self.slots)))):
+        for places in in_chunks(list(dict.fromkeys(chain(self.settled, self.slots)))):
             yield
             for place in places:
                 for row in self._rows_at(place):
@@ -356,7 +356,7 @@ class ProcessInstances:
 
     def _note_whether_served(self, place: Place) -> None:
         slot = self.slots.get(place)
-        takes = self._takes(slot.cell_id if slot else self.settled[place].cell_id)
+        takes = self._accepts_instance(slot.cell_id if slot else self.settled[place].cell_id)
         rows = self._rows_at(place)
         if takes and not any(row.finished or self.is_available(row) for row in rows):
             self._unserved.add(place)
@@ -379,9 +379,9 @@ class ProcessInstances:
         sent = self.planner.sent
         return bool(sent) and RowVersion(action, row.instance_guid, row.provenance.revision) in sent
 
-    def _takes(self, cell_id: str) -> bool:
+    def _accepts_instance(self, cell_id: str) -> bool:
         """Return whether the cell accepts a new instance now. Matters only for GLOBAL LRPs."""
-        return not self.is_global or takes_more(self.snapshot, cell_id)
+        return not self.is_global or accepts_workloads(self.snapshot, cell_id)
 
     def _returning(self, slot: Slot) -> ActualLrp | None:
         ordinary = slot.ordinary
@@ -436,7 +436,7 @@ def is_unhealthy(slot: Slot) -> bool:
     return row is not None and row.unhealthy_reason != "" and not row.stopping
 
 
-def takes_more(snapshot: ClusterSnapshot, cell_id: str) -> bool:
+def accepts_workloads(snapshot: ClusterSnapshot, cell_id: str) -> bool:
     """Return whether the cell accepts new workloads, regardless of its free capacity."""
     if cell_id not in snapshot.steady:
         return False

@@ -10,17 +10,17 @@ from heapq import nlargest
 
 from diegod.scheduler.core.lrps.actions import retirement
 from diegod.scheduler.core.lrps.process import ProcessInstances, Slot
-from diegod.scheduler.core.steps import Steps, in_portions
+from diegod.scheduler.core.steps import Steps, in_chunks
 from diegod.v1.record_pb2 import ActualLrp, Rollout
 
 _REPLACED = "its definition has been replaced"
 
 
-def replace_what_serves_nobody(process: ProcessInstances, slot: Slot) -> None:
+def replace_idle_outdated(process: ProcessInstances, slot: Slot) -> None:
     row = slot.ordinary
     if row is None or slot.returning or not process.is_old(row) or process.is_lost(row):
         return
-    if process.goes_at_once(row):
+    if process.is_removable_now(row):
         steps = [retirement(row, "its definition was replaced before it ran")]
         if process.may_create(slot):
             steps.append(process.creation(slot, _REPLACED))
@@ -31,7 +31,7 @@ def replace_what_serves_nobody(process: ProcessInstances, slot: Slot) -> None:
         process.end(row, "its definition was replaced before it was healthy")
 
 
-def begin_replacing(process: ProcessInstances) -> Steps[None]:
+def start_replacements(process: ProcessInstances) -> Steps[None]:
     """Start replacing as many old instances as the update policy allows.
 
     Unavailable instances go first, because they serve no traffic. The rest go from the highest
@@ -42,28 +42,32 @@ def begin_replacing(process: ProcessInstances) -> Steps[None]:
     if process.rules.recreates:
         yield from _end_all_old(process)
         return
-    yield from process.count_up()
-    old = yield from _old_that_serve(process)
+    yield from process.compute_tally()
+    old = yield from _serving_old(process)
     if not old:
         return
-    room = min((yield from _room(process)), _canaries_left(process, len(old)))
-    if room <= 0:
+    allowance = min((yield from _free_in_flight(process)), _canaries_left(process, len(old)))
+    if allowance <= 0:
         return
     if process.desired.update.allow_standbys:
         old = yield from _standbys_first(process, old)
-    spare = yield from _spare(process)
+    spare = yield from _unavailable_budget(process)
     turns: list[tuple[bool, int, int]] = []
-    for numbered in in_portions(enumerate(old)):
+    for numbered in in_chunks(enumerate(old)):
         yield
         turns += ((not process.is_available(row), row.index, -at) for at, row in numbered)
-    first = nlargest(room + len(process.slots), turns)
-    for portion in in_portions(old[-at] for _, _, at in first):
+    first = nlargest(allowance + len(process.slots), turns)
+    for chunk in in_chunks(old[-at] for _, _, at in first):
         yield
-        for row in portion:
-            is_missed = process.is_available(row) and not process.rules.starts_first
-            if room > 0 and not (is_missed and spare <= 0) and _replace(process, row):
-                room -= 1
-                spare -= is_missed
+        for row in chunk:
+            reduces_availability = process.is_available(row) and not process.rules.starts_first
+            if (
+                allowance > 0
+                and not (reduces_availability and spare <= 0)
+                and _replace(process, row)
+            ):
+                allowance -= 1
+                spare -= reduces_availability
 
 
 def is_canary_phase(process: ProcessInstances) -> bool:
@@ -79,7 +83,7 @@ def _replace(process: ProcessInstances, row: ActualLrp) -> bool:
     if not process.rules.starts_first:
         return process.end(row, _REPLACED)
     slot = process.slots.get(row.index) or Slot(row.index, ordinary=row)
-    return process.begin_moving(slot, row, _REPLACED)
+    return process.start_evacuation(slot, row, _REPLACED)
 
 
 def _end_all_old(process: ProcessInstances) -> Steps[None]:
@@ -89,25 +93,25 @@ def _end_all_old(process: ProcessInstances) -> Steps[None]:
     returns.
     """
     in_order = sorted(process.rows(), key=lambda row: (row.index, row.instance_guid))
-    for portion in in_portions(in_order):
+    for chunk in in_chunks(in_order):
         yield
-        for row in portion:
-            if row.presence == ActualLrp.SUSPECT or process.goes_at_once(row):
+        for row in chunk:
+            if row.presence == ActualLrp.SUSPECT or process.is_removable_now(row):
                 continue
             if process.is_old(row):
                 process.end(row, f"{_REPLACED}, and all old instances stop before new ones start")
 
 
-def _old_that_serve(process: ProcessInstances) -> Steps[list[ActualLrp]]:
+def _serving_old(process: ProcessInstances) -> Steps[list[ActualLrp]]:
     """Return the serving old instances at places where no replacement is in progress."""
     old: list[ActualLrp] = []
-    for slots in in_portions(process.open_slots()):
+    for slots in in_chunks(process.open_slots()):
         yield
         old += (
             slot.ordinary
             for slot in slots
             if slot.ordinary is not None
-            and process.stands_alone(slot)
+            and process.has_only_ordinary(slot)
             and process.is_old(slot.ordinary)
             and process.serves(slot.ordinary)
         )
@@ -121,30 +125,30 @@ def _standbys_first(process: ProcessInstances, old: list[ActualLrp]) -> Steps[li
     more. So a healthy standby of the new version can take over, and one failover is enough.
     """
     unready: list[ActualLrp] = []
-    for rows in in_portions(old):
+    for rows in in_chunks(old):
         yield
         unready += (row for row in rows if not row.routable)
     if unready:
         return unready
-    for slots in in_portions(process.open_slots()):
+    for slots in in_chunks(process.open_slots()):
         yield
         waiting = (slot.ordinary for slot in slots)
         if any(row and process.is_old(row) and not row.routable for row in waiting):
             return []  # a standby that waits until the instance that it replaced is gone
-    is_idle = (yield from _room(process)) == process.rules.max_in_flight
+    is_idle = (yield from _free_in_flight(process)) == process.rules.max_in_flight
     return old if is_idle else []
 
 
-def _room(process: ProcessInstances) -> Steps[int]:
+def _free_in_flight(process: ProcessInstances) -> Steps[int]:
     """Return how many more replacements can start within `max_in_flight`."""
     unfinished = process.tally.unfinished
-    for rows in in_portions(process.tally.old):
+    for rows in in_chunks(process.tally.old):
         yield
         unfinished += sum(not process.serves(row) for row in rows)
-    for slots in in_portions(process.open_slots()):
+    for slots in in_chunks(process.open_slots()):
         yield
         unfinished += sum(not _is_done(process, slot.ordinary) for slot in slots)
-    return process.rules.max_in_flight - unfinished - process.begun
+    return process.rules.max_in_flight - unfinished - process.new_evacuations
 
 
 def _is_done(process: ProcessInstances, row: ActualLrp | None) -> bool:
@@ -153,26 +157,26 @@ def _is_done(process: ProcessInstances, row: ActualLrp | None) -> bool:
     return process.is_healthy(row)
 
 
-def _spare(process: ProcessInstances) -> Steps[int]:
+def _unavailable_budget(process: ProcessInstances) -> Steps[int]:
     """Return how many available instances may stop before their replacements run.
 
     A new instance counts as available once it is healthy, and an old one while it gets traffic.
     """
     unavailable = process.tally.unfinished
-    for rows in in_portions(process.tally.old):
+    for rows in in_chunks(process.tally.old):
         yield
         unavailable += sum(not process.is_available(row) for row in rows)
-    for slots in in_portions(process.open_slots()):
+    for slots in in_chunks(process.open_slots()):
         yield
-        unavailable += sum(_is_missed_at(process, slot) for slot in slots)
-    return process.rules.max_unavailable - unavailable - process.begun
+        unavailable += sum(_is_slot_unavailable(process, slot) for slot in slots)
+    return process.rules.max_unavailable - unavailable - process.new_evacuations
 
 
-def _is_missed_at(process: ProcessInstances, slot: Slot) -> bool:
+def _is_slot_unavailable(process: ProcessInstances, slot: Slot) -> bool:
     row = slot.ordinary
     is_old = row is not None and process.is_old(row)
     is_there = process.is_available(row) if is_old else process.is_healthy(row)
-    return not is_there and not _has_a_stand_in(process, slot)
+    return not is_there and not _has_available_predecessor(process, slot)
 
 
 def _canaries_left(process: ProcessInstances, old_count: int) -> int:
@@ -182,12 +186,12 @@ def _canaries_left(process: ProcessInstances, old_count: int) -> int:
     return process.rules.canaries - (places - old_count)
 
 
-def _has_a_stand_in(process: ProcessInstances, slot: Slot) -> bool:
+def _has_available_predecessor(process: ProcessInstances, slot: Slot) -> bool:
     return any(process.is_available(row) for row in slot.evacuating)
 
 
 def _is_dispensable(process: ProcessInstances, slot: Slot, row: ActualLrp) -> bool:
     """Return whether the instance that `row` was to replace still serves at least as well."""
-    if _has_a_stand_in(process, slot):
+    if _has_available_predecessor(process, slot):
         return True
     return not process.is_available(row) and any(map(process.serves, slot.evacuating))

@@ -3,7 +3,7 @@
 See steps 4 and 7 of Diego's convergence, and its tables of suspect cells.
 """
 
-from diegod.scheduler.core.lrps.actions import retirement, return_of, suspicion
+from diegod.scheduler.core.lrps.actions import restore_step, retirement, suspicion
 from diegod.scheduler.core.lrps.process import ProcessInstances, Slot
 from diegod.v1.record_pb2 import ActualLrp
 
@@ -18,7 +18,9 @@ def replace_lost(process: ProcessInstances, slot: Slot) -> None:
     if row is None or slot.returning or not process.is_lost(row):
         return
     lost = f"cell {row.cell_id} is missing"
-    first = retirement(row, lost) if _is_no_loss(process, slot, row) else suspicion(row, lost)
+    first = (
+        retirement(row, lost) if _skips_suspect_state(process, slot, row) else suspicion(row, lost)
+    )
     steps = [first]
     if process.may_create(slot):
         steps.append(process.creation(slot, lost))
@@ -28,17 +30,17 @@ def replace_lost(process: ProcessInstances, slot: Slot) -> None:
 def settle_suspects(process: ProcessInstances, slot: Slot) -> None:
     """Retire the suspects whose replacements run, or whose cells will never return."""
     for row in slot.suspects:
-        if row is not slot.returning and (why := why_settled(process, row)):
+        if row is not slot.returning and (why := suspect_stop_reason(process, row)):
             process.end(row, why)
 
 
-def why_settled(process: ProcessInstances, row: ActualLrp) -> str:
+def suspect_stop_reason(process: ProcessInstances, row: ActualLrp) -> str:
     """Return why a suspect is retired now, or "" if it stays routable."""
     found = process.may_end(row)
     return found.why if found.granted else ""
 
 
-def take_back(process: ProcessInstances, slot: Slot) -> None:
+def restore_returning(process: ProcessInstances, slot: Slot) -> None:
     """Make the slot's returning instance the ordinary one again.
 
     It is either a suspect whose cell returned before its replacement ran, or an instance whose
@@ -47,19 +49,19 @@ def take_back(process: ProcessInstances, slot: Slot) -> None:
     """
     if slot.returning is None:
         return
-    step = return_of(slot.returning)
+    step = restore_step(slot.returning)
     if slot.ordinary is None:
         process.planner.decide(process.key, *step)
-        process.has_returned(slot)
-    elif process.goes_at_once(slot.ordinary):
+        process.mark_returned(slot)
+    elif process.is_removable_now(slot.ordinary):
         end = retirement(slot.ordinary, f"not needed: {step[1]}")
         if process.unless_held(slot.ordinary, end, step):
-            process.has_returned(slot)
+            process.mark_returned(slot)
     else:
         process.end(slot.ordinary, f"not needed: {step[1]}")
 
 
-def _is_no_loss(process: ProcessInstances, slot: Slot, row: ActualLrp) -> bool:
+def _skips_suspect_state(process: ProcessInstances, slot: Slot, row: ActualLrp) -> bool:
     if row.stopping or slot.suspects or row.cell_id not in process.snapshot.cells:
         return True
     if any(process.serves(each) for each in slot.evacuating):

@@ -14,37 +14,37 @@ from diegod.scheduler.core.convergence.repairs import RepairPlanner
 from diegod.scheduler.core.decision import process_key
 from diegod.scheduler.core.lrps.actions import retirement
 from diegod.scheduler.core.lrps.process import ProcessInstances, is_on_cell
-from diegod.scheduler.core.steps import Steps, in_portions
+from diegod.scheduler.core.steps import Steps, in_chunks
 from diegod.v1.record_pb2 import ActualLrp
 
 
-def end_unwanted(planner: RepairPlanner, rows: Collection[ActualLrp]) -> Steps[None]:
+def retire_unwanted(planner: RepairPlanner, rows: Collection[ActualLrp]) -> Steps[None]:
     """Stop the instances of an LRP that does not exist, if their domain is fresh."""
     in_order = sorted(rows, key=lambda row: (row.index, row.presence, row.instance_guid))
-    for portion in in_portions(in_order):
+    for chunk in in_chunks(in_order):
         yield
-        for row in portion:
+        for row in chunk:
             if _is_domain_fresh(planner, row):
                 _end(planner, row, "its LRP no longer exists")
 
 
 def retire_extra(process: ProcessInstances) -> Steps[None]:
     planner, desired = process.planner, process.desired
-    for portion in in_portions(process.extra):
+    for chunk in in_chunks(process.extra):
         yield
-        for row in portion:
+        for row in chunk:
             if not waits_for_freshness(row, desired) or _is_domain_fresh(planner, row):
                 _end(planner, row, _why_extra(process))
 
 
-def forget(process: ProcessInstances) -> Steps[None]:
+def forget_removed_lrp(process: ProcessInstances) -> Steps[None]:
     """Delete the row of an LRP that is being removed, together with its last instance."""
     desired = process.desired
     if not desired.removing:
         return
-    for portion in in_portions(process.extra):
+    for chunk in in_chunks(process.extra):
         yield
-        if any(not _is_ended_now(process, row) for row in portion):
+        if any(not _is_ended_now(process, row) for row in chunk):
             return
     action = ForgetLrp(process_guid=desired.process_guid, row_revision=desired.provenance.revision)
     process.planner.decide(process.key, action, "it was removed, and has no instances left")
@@ -72,7 +72,7 @@ def _is_ended_now(process: ProcessInstances, row: ActualLrp) -> bool:
     is_kept = waits_for_freshness(row, process.desired)
     if is_kept and not _is_domain_fresh(process.planner, row):
         return False
-    return process.goes_at_once(row) and not _is_held(process.planner, row)
+    return process.is_removable_now(row) and not _is_held(process.planner, row)
 
 
 def _is_lost(planner: RepairPlanner, row: ActualLrp) -> bool:

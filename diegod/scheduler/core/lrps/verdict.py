@@ -14,7 +14,7 @@ from diegod.models.timestamps import seconds
 from diegod.scheduler.core.convergence.dependencies import instances_wait_for, met_at
 from diegod.scheduler.core.lrps.process import ProcessInstances
 from diegod.scheduler.core.lrps.rollout import is_canary_phase
-from diegod.scheduler.core.steps import Steps, in_portions
+from diegod.scheduler.core.steps import Steps, in_chunks
 from diegod.status.images import fetching
 from diegod.v1.record_pb2 import ActualLrp, Rollout
 
@@ -45,7 +45,7 @@ def verdict(process: ProcessInstances) -> Steps[Verdict]:
     desired, state = process.desired, process.desired.rollout.state
     if desired.stopped or desired.removing or state == Rollout.PAUSED:
         return None
-    if failed := _found_out(process):
+    if failed := _failed_after_healthy(process):
         return failed
     if state == Rollout.DONE:
         return None
@@ -55,22 +55,22 @@ def verdict(process: ProcessInstances) -> Steps[Verdict]:
         return unhealthy
     if state != Rollout.ROLLING:
         return None
-    yield from process.count_up()
+    yield from process.compute_tally()
     tally, healthy = process.tally, list[ActualLrp]()
     places = [slot.ordinary for slot in process.open_slots()]
-    for portion in in_portions(places):
+    for chunk in in_chunks(places):
         yield
-        new = (row for row in portion if row and not process.is_old(row))
+        new = (row for row in chunk if row and not process.is_old(row))
         healthy += (row for row in new if process.is_healthy(row))
     healthy += tally.healthy
     if len(healthy) == tally.count + len(places):
         if process.desired.update.allow_standbys and are_all_standbys(healthy):
-            return _too_slow(process, healthy, lacks_ready=True)
+            return _check_progress_deadline(process, healthy, lacks_ready=True)
         return Done()
     old_count = len(tally.old) + sum(1 for row in places if row and process.is_old(row))
     if old_count and is_canary_phase(process) and len(healthy) >= process.rules.canaries:
         return CanariesHealthy(len(healthy))
-    return _too_slow(process, healthy)
+    return _check_progress_deadline(process, healthy)
 
 
 def apply_verdict(process: ProcessInstances, found: Verdict) -> None:
@@ -104,7 +104,7 @@ def _still_serving(process: ProcessInstances) -> int:
     return next((row.definition_revision for row in old), 0)
 
 
-def _found_out(process: ProcessInstances) -> Failed | None:
+def _failed_after_healthy(process: ProcessInstances) -> Failed | None:
     """Fail if a new instance that had been healthy has crashed or fails its checks.
 
     One such instance is enough, provided that a rollback is possible. This also applies for a while
@@ -147,9 +147,9 @@ def _crashed_too_often(process: ProcessInstances) -> Failed | None:
 
 def _fails_status_check(process: ProcessInstances) -> Steps[Failed | None]:
     """Fail if a new instance is unhealthy although an old one is healthy."""
-    for portion in in_portions(process.rows()):
+    for chunk in in_chunks(process.rows()):
         yield
-        for row in portion:
+        for row in chunk:
             if row.health != ActualLrp.UNHEALTHY or process.is_old(row):
                 continue
             if process.serves(row) and process.has_healthy_old:
@@ -168,7 +168,7 @@ def _waits_for_files(process: ProcessInstances) -> bool:
     return False
 
 
-def _too_slow(
+def _check_progress_deadline(
     process: ProcessInstances, healthy: list[ActualLrp], *, lacks_ready: bool = False
 ) -> Failed | None:
     """Fail if no new instance became healthy within the progress deadline. The time does not run
@@ -178,7 +178,7 @@ def _too_slow(
         return None
     latest = max([seconds(row.since) + rules.min_healthy_s for row in healthy], default=0.0)
     ready_at = met_at(process.snapshot, first_gates(process.desired), process.desired.domain)
-    since = max(seconds(rollout.began_at), ready_at, latest, process.planner.tended_since)
+    since = max(seconds(rollout.began_at), ready_at, latest, process.planner.active_since)
     since = max(since, process.planner.queued_until.get(process.key.guid, 0.0))
     if not process.planner.is_due(
         process.key, process.planner.deadline(since, rules.progress_deadline_s)

@@ -34,7 +34,7 @@ class JoinedCells:
         self._moves: deque[InstanceMove] = deque()
         self._moving = ""  # the instance that must be gone before the next move
 
-    def notice(self, snapshot: ClusterSnapshot, keys: Iterable[Key], now: float) -> None:
+    def detect(self, snapshot: ClusterSnapshot, keys: Iterable[Key], now: float) -> None:
         """Detect new cells among the changed `keys`. The first call checks all cells."""
         if not self._moves_max:
             return
@@ -59,7 +59,9 @@ class JoinedCells:
     def has_moves(self) -> bool:
         return bool(self._moves)
 
-    def planning(self, snapshot: ClusterSnapshot, rules: PlacementRules, now: float) -> Steps[int]:
+    def plan_moves(
+        self, snapshot: ClusterSnapshot, rules: PlacementRules, now: float
+    ) -> Steps[int]:
         """Plan the moves, and return their number."""
         self._due_at = None
         plan = yield from rebalancing_in_steps(snapshot, rules, now, moves_max=self._moves_max)

@@ -20,7 +20,7 @@ from diegod.scheduler.core.auction.pending_work import pending_instance
 from diegod.scheduler.core.auction.run import PlacementRules, run_auction
 from diegod.scheduler.core.rebalancing.volume_moves import sole_users
 from diegod.scheduler.core.snapshot import ClusterSnapshot
-from diegod.scheduler.core.steps import Steps, in_one_go, in_portions
+from diegod.scheduler.core.steps import Steps, in_chunks, run_to_completion
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Rollout
 
 #: The maximum number of a cell's instances that are tried for one move.
@@ -58,7 +58,7 @@ def rebalancing(
     moves_max: int = 100,
 ) -> RebalancePlan:
     """Plan the moves. A cell's used memory fraction may exceed its zone's by `tolerance`."""
-    return in_one_go(
+    return run_to_completion(
         rebalancing_in_steps(snapshot, rules, now, tolerance, moves_max, with_volumes=True)
     )
 
@@ -107,10 +107,10 @@ class _Planner:
             self._open_in.setdefault(self._cells.zone_of[row], []).append(row)
         self._tolerance = tolerance
         self._most_mb = self._levels()
-        self._of_process: dict[str, list[ActualLrp]] = {}
+        self._by_process: dict[str, list[ActualLrp]] = {}
         for rows in self._movable.values():
             for instance in rows:
-                self._of_process.setdefault(instance.process_guid, []).append(instance)
+                self._by_process.setdefault(instance.process_guid, []).append(instance)
 
     def plan(self, moves_max: int) -> Steps[RebalancePlan]:
         before, crowded = self._imbalance(), (yield from self._crowded())
@@ -118,27 +118,28 @@ class _Planner:
             sum(self._least_moves(row) for row in self._open),
             sum(self._least_moves_apart(guid) for guid in crowded),
         )
-        self._most_mb = self._levels(of_all_zones=True)
-        least_of_all_zones = sum(self._least_moves(row) for row in self._open)
+        self._most_mb = self._levels(cluster_wide=True)
+        least_cluster_wide = sum(self._least_moves(row) for row in self._open)
         moves: list[InstanceMove] = []
         for guid in crowded:
             while len(moves) < moves_max and (move := self._move_apart(guid)) is not None:
                 yield
                 moves.append(move)
-        if across := (yield from self._levelling(moves_max - len(moves), across_zones=True)):
-            least = max(least, least_of_all_zones)
+        if across := (yield from self._balance_load(moves_max - len(moves), across_zones=True)):
+            least = max(least, least_cluster_wide)
         moves += across
-        moves += yield from self._levelling(moves_max - len(moves), across_zones=False)
+        moves += yield from self._balance_load(moves_max - len(moves), across_zones=False)
         after, still_crowded = self._imbalance(), (yield from self._crowded())
         return RebalancePlan(tuple(moves), least, len(crowded), len(still_crowded), before, after)
 
-    def _levelling(self, moves_max: int, *, across_zones: bool) -> Steps[list[InstanceMove]]:
-        self._most_mb = self._levels(of_all_zones=across_zones)
+    def _balance_load(self, moves_max: int, *, across_zones: bool) -> Steps[list[InstanceMove]]:
+        self._most_mb = self._levels(cluster_wide=across_zones)
         zone_of = self._cells.zone_of
         rows = sorted(self._open, key=self._excess_mb, reverse=True)
         if across_zones:  # move only out of zones that are overloaded as a whole
             excess_mb = {
-                zone: sum(map(self._excess_mb, its)) for zone, its in self._open_in.items()
+                zone: sum(map(self._excess_mb, zone_rows))
+                for zone, zone_rows in self._open_in.items()
             }
             rows = [row for row in rows if excess_mb[zone_of[row]] > 0]
         moves: list[InstanceMove] = []
@@ -152,9 +153,9 @@ class _Planner:
 
     def _crowded(self) -> Steps[list[str]]:
         found: list[str] = []
-        for portion in in_portions(sorted(self._of_process)):
+        for chunk in in_chunks(sorted(self._by_process)):
             yield
-            found += [guid for guid in portion if self._fullest(guid) is not None]
+            found += [guid for guid in chunk if self._fullest(guid) is not None]
         return found
 
     def _fullest(self, guid: str) -> int | None:
@@ -193,8 +194,8 @@ class _Planner:
                 return in_zone[cells.zone_of[to]] < in_zone[zone] - 1
             return on_cell.get(to, 0) < on_cell[row] - 1
 
-        there = [each for each in self._of_process[guid] if each.cell_id == cells.cell_ids[row]]
-        return self._moved(row, there[-1], is_better) if there else None
+        there = [each for each in self._by_process[guid] if each.cell_id == cells.cell_ids[row]]
+        return self._try_move(row, there[-1], is_better) if there else None
 
     def _least_moves_apart(self, guid: str) -> int:
         """Return a lower bound on the moves out of zones that have more than their share."""
@@ -216,7 +217,7 @@ class _Planner:
         rest = [each for each in candidates if each.needs.resources.memory_mb < excess]
         ordered = sorted([*enough, *reversed(rest)], key=lambda r: r.instance_guid in self._volumes)
         for instance in ordered[:_TRIED_MAX]:
-            if move := self._moved(row, instance, is_better):
+            if move := self._try_move(row, instance, is_better):
                 return move
         return None
 
@@ -225,14 +226,14 @@ class _Planner:
         in_zone = self._cells.siblings(instance.process_guid).in_zone
         return any(in_zone[other] < in_zone[zone] for other in self._open_in)
 
-    def _moved(
+    def _try_move(
         self, row: int, instance: ActualLrp, is_better: Callable[[int], bool]
     ) -> InstanceMove | None:
         to = self._choice(row, instance, is_better)
         if to is None:
             return None
         self._movable[instance.cell_id].remove(instance)
-        self._of_process[instance.process_guid].remove(instance)
+        self._by_process[instance.process_guid].remove(instance)
         need = self._volumes.get(instance.instance_guid, VolumeNeed("", 0, ""))
         return InstanceMove(
             instance.process_guid,
@@ -275,14 +276,14 @@ class _Planner:
         siblings.on_cell[row] = siblings.on_cell.get(row, 0) + more
         siblings.in_zone[self._cells.zone_of[row]] += more
 
-    def _levels(self, *, of_all_zones: bool = False) -> list[float]:
+    def _levels(self, *, cluster_wide: bool = False) -> list[float]:
         """Return each cell's memory limit: the zone's or cluster's usage plus the tolerance."""
         used, total = [0.0] * self._cells.zone_count, [0.0] * self._cells.zone_count
         for row in self._open:
             zone = self._cells.zone_of[row]
             used[zone] += self._used_mb(row)
             total[zone] += self._total_mb(row)
-        if of_all_zones:
+        if cluster_wide:
             used, total = [sum(used)] * len(used), [sum(total)] * len(total)
         return [
             self._total_mb(row) * (used[zone] / total[zone] + self._tolerance)
@@ -326,9 +327,9 @@ def _movable(
     routable.
     """
     found: dict[str, list[ActualLrp]] = {}
-    for portion in in_portions(snapshot.desired):
+    for chunk in in_chunks(snapshot.desired):
         yield
-        for guid in portion:
+        for guid in chunk:
             for row in movable_rows(snapshot, guid):
                 found.setdefault(row.cell_id, []).append(row)
     for row in stateful:
@@ -346,7 +347,7 @@ def movable_rows(snapshot: ClusterSnapshot, process_guid: str) -> Collection[Act
     if is_tied_to_host(snapshot, desired):
         return ()
     rows = snapshot.rows_of(process_guid)
-    return rows if all(map(is_at_rest, rows)) else ()
+    return rows if all(map(is_serving, rows)) else ()
 
 
 def may_move(desired: DesiredLrp) -> bool:
@@ -366,17 +367,17 @@ def _may_follow_volume(snapshot: ClusterSnapshot, desired: DesiredLrp) -> bool:
         or is_tied_to_host(snapshot, desired)
     ):
         return False
-    return all(map(is_at_rest, snapshot.rows_of(guid)))
+    return all(map(is_serving, snapshot.rows_of(guid)))
 
 
 def is_tied_to_host(snapshot: ClusterSnapshot, desired: DesiredLrp) -> bool:
-    """Whether its instances use host paths whose data no other cell has."""
+    """Return whether its instances use host paths whose data no other cell has."""
     if (needed := needed_grants(desired.needs)) is None:
         return False
     cells = (snapshot.cells.get(row.cell_id) for row in snapshot.rows_of(desired.process_guid))
     return any(cell is not None and snapshot.settings.is_tied(cell, needed) for cell in cells)
 
 
-def is_at_rest(row: ActualLrp) -> bool:
+def is_serving(row: ActualLrp) -> bool:
     is_ordinary = row.presence == ActualLrp.ORDINARY and not row.stopping
     return is_ordinary and row.state == ActualLrp.RUNNING and row.routable

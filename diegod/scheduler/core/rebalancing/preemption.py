@@ -16,13 +16,13 @@ from diegod.contracts.strategy import Work
 from diegod.internal.v1.command_pb2 import CreateInstance, EvacuateInstance
 from diegod.models.validation.defaults import value_of
 from diegod.scheduler.core.auction.cell_table import CellTable
-from diegod.scheduler.core.auction.filters import RoomFilter
+from diegod.scheduler.core.auction.filters import CapacityFilter
 from diegod.scheduler.core.auction.pending_work import pending_instance, pending_task
-from diegod.scheduler.core.auction.placement_plan import Placement, PlacementRefusal
+from diegod.scheduler.core.auction.placement_plan import Placement, PlacementRejection
 from diegod.scheduler.core.auction.run import Auction, PlacementRules, run_auction
 from diegod.scheduler.core.auction.work_item import PendingWork
 from diegod.scheduler.core.decision import Decision, process_key
-from diegod.scheduler.core.rebalancing.moves import is_at_rest, is_tied_to_host, may_move
+from diegod.scheduler.core.rebalancing.moves import is_serving, is_tied_to_host, may_move
 from diegod.scheduler.core.snapshot import PROCESS, ClusterSnapshot, pids_of
 from diegod.v1.record_pb2 import ActualLrp, PlacementObstacle
 
@@ -36,7 +36,7 @@ Cells: TypeAlias = Callable[[], CellTable]
 
 def preemption(
     snapshot: ClusterSnapshot,
-    refusals: Iterable[PlacementRefusal],
+    refusals: Iterable[PlacementRejection],
     rules: PlacementRules,
     cells: Cells,
 ) -> list[Decision]:
@@ -44,19 +44,19 @@ def preemption(
 
     The other workloads are handled in later auctions.
     """
-    waited_for = {row.makes_way_for for row in snapshot.making_way.values()}
-    in_vain: set[tuple[int, Work]] = set()
-    for refusal in refusals:
-        work_item = refusal.work_item
-        if not work_item.preempt or refusal.obstacle != PlacementObstacle.NO_ROOM:
+    waited_for = {row.makes_way_for for row in snapshot.preempted.values()}
+    failed_kinds: set[tuple[int, Work]] = set()
+    for rejection in refusals:
+        work_item = rejection.work_item
+        if not work_item.preempt or rejection.obstacle != PlacementObstacle.NO_ROOM:
             continue
-        kind = work_item.priority, _likeness(work_item.work)
-        if work_item.row_guid in waited_for or kind in in_vain:
+        kind = work_item.priority, _equivalence_key(work_item.work)
+        if work_item.row_guid in waited_for or kind in failed_kinds:
             continue
         if movers := _movers(snapshot, work_item, rules, cells):
             return [step for row in movers for step in _steps(snapshot, row, work_item)]
-        in_vain.add(kind)
-        if len(in_vain) == _KINDS_TRIED:
+        failed_kinds.add(kind)
+        if len(failed_kinds) == _KINDS_TRIED:
             break
     return []
 
@@ -67,7 +67,7 @@ def claims(snapshot: ClusterSnapshot, cells: CellTable) -> dict[str, int]:
     Return the row of the cell that is being cleared for each, by guid.
     """
     found: dict[str, int] = {}
-    for mover in snapshot.making_way.values():
+    for mover in snapshot.preempted.values():
         guid, row = mover.makes_way_for, cells.row_of.get(mover.cell_id)
         if row is not None and snapshot.is_waiting(guid) and guid not in found:
             found[guid] = row
@@ -81,12 +81,12 @@ def claims(snapshot: ClusterSnapshot, cells: CellTable) -> dict[str, int]:
 
 def place_claimant(
     auction: Auction, work_item: PendingWork, row: int
-) -> Placement | PlacementRefusal:
+) -> Placement | PlacementRejection:
     """Place a preempting workload, using the capacity that is withheld for it on `row`."""
     cells = auction.cells
     cells.free(row, work_item.work)
     result = Auction(cells, auction.rules).place(work_item)
-    if isinstance(result, PlacementRefusal):
+    if isinstance(result, PlacementRejection):
         cells.hold(row, work_item.work)
     return result
 
@@ -100,13 +100,13 @@ class _Lack:
     pids: int
 
     def without(self, row: ActualLrp) -> "_Lack":
-        room = row.needs.resources
+        resources = row.needs.resources
         return _Lack(
-            self.memory_mb - room.memory_mb,
-            self.disk_mb - room.disk_mb,
-            self.containers - (room.containers or 1),
-            self.cpu_percent - room.cpu_percent,
-            self.pids - pids_of(room),
+            self.memory_mb - resources.memory_mb,
+            self.disk_mb - resources.disk_mb,
+            self.containers - (resources.containers or 1),
+            self.cpu_percent - resources.cpu_percent,
+            self.pids - pids_of(resources),
         )
 
     @property
@@ -114,7 +114,7 @@ class _Lack:
         return max(self.memory_mb, self.disk_mb, self.containers, self.cpu_percent, self.pids) > 0
 
 
-def _likeness(work: Work) -> Work:
+def _equivalence_key(work: Work) -> Work:
     """Return a key for equivalent workloads. The guid matters only with per-cell or zone limits."""
     has_limit = work.max_per_cell or work.max_per_zone
     return replace(work, guid=work.guid if has_limit else "", index=0)
@@ -129,7 +129,7 @@ def _movers(
     possible = np.ones(len(columns), dtype=np.bool_)
     try:
         for each in rules.filters.values():
-            if not isinstance(each, RoomFilter):
+            if not isinstance(each, CapacityFilter):
                 possible &= each.admits(columns, work)
     except Exception:  # a failing filter rejects all cells; the next auction reports it
         return []
@@ -138,20 +138,22 @@ def _movers(
     sets = [
         found
         for row in nearest[:_CELLS_TRIED]
-        if (found := _enough(snapshot, table.cell_ids[row], lacks[row], work_item.priority))
+        if (found := _choose_movers(snapshot, table.cell_ids[row], lacks[row], work_item.priority))
     ]
     for movers in sorted(sets, key=len):
-        if _have_places(movers, rules, cells):
+        if _fit_elsewhere(movers, rules, cells):
             return movers
     return ()
 
 
-def _enough(snapshot: ClusterSnapshot, cell_id: str, lack: _Lack, priority: int) -> list[ActualLrp]:
+def _choose_movers(
+    snapshot: ClusterSnapshot, cell_id: str, lack: _Lack, priority: int
+) -> list[ActualLrp]:
     """Choose instances that cover the shortfall, or none if that is impossible.
 
     Take the smallest one that is enough. If none is, take the largest and repeat.
     """
-    left = sorted(_below(snapshot, cell_id, priority), key=_size)
+    left = sorted(_preemptible(snapshot, cell_id, priority), key=_size)
     taken: list[ActualLrp] = []
     while lack.is_left and left:
         enough = (at for at, row in enumerate(left) if not lack.without(row).is_left)
@@ -160,7 +162,7 @@ def _enough(snapshot: ClusterSnapshot, cell_id: str, lack: _Lack, priority: int)
     return [] if lack.is_left else taken
 
 
-def _below(snapshot: ClusterSnapshot, cell_id: str, priority: int) -> Iterator[ActualLrp]:
+def _preemptible(snapshot: ClusterSnapshot, cell_id: str, priority: int) -> Iterator[ActualLrp]:
     """Yield the cell's instances that a workload of this priority can preempt."""
     for key in snapshot.keys_on(cell_id):
         desired = snapshot.desired.get(key.guid) if key.kind == PROCESS else None
@@ -169,11 +171,11 @@ def _below(snapshot: ClusterSnapshot, cell_id: str, priority: int) -> Iterator[A
         if is_tied_to_host(snapshot, desired):
             continue
         rows = snapshot.rows_of(key.guid)
-        if value_of(desired.needs, "priority") < priority and all(map(is_at_rest, rows)):
+        if value_of(desired.needs, "priority") < priority and all(map(is_serving, rows)):
             yield from (row for row in rows if row.cell_id == cell_id)
 
 
-def _have_places(movers: Sequence[ActualLrp], rules: PlacementRules, cells: Cells) -> bool:
+def _fit_elsewhere(movers: Sequence[ActualLrp], rules: PlacementRules, cells: Cells) -> bool:
     batch = [pending_instance(row, leaving=[row.cell_id]) for row in movers]
     return not run_auction(batch, cells(), rules).refusals
 

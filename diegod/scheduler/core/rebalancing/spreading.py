@@ -88,10 +88,10 @@ def _may_be_apart(desired: DesiredLrp) -> bool:
 
 
 def _zones(snapshot: ClusterSnapshot) -> _Zones:
-    zones = snapshot.of_cells.get(__name__)
+    zones = snapshot.cell_cache.get(__name__)
     if not isinstance(zones, _Zones):
         of_cell = {cell.cell_id: cell.zone for cell in snapshot.present_cells()}
-        zones = snapshot.of_cells[__name__] = _Zones(of_cell, len(set(of_cell.values())))
+        zones = snapshot.cell_cache[__name__] = _Zones(of_cell, len(set(of_cell.values())))
     return zones
 
 

@@ -21,12 +21,16 @@ def sole_users(snapshot: ClusterSnapshot) -> Iterator[tuple[ActualLrp, VolumeNee
         needs = [need for row in rows for need in volume_needs(row.needs, row.index)]
         if len({each for each in needs if each.volume == name}) == len(needs) == len(rows):
             for row, need in zip(rows, needs, strict=True):
-                folder = directory_of(volume, need.index)
-                if folder is not None and folder.replication.active and not folder.moving_to:
-                    yield _untied(row), need
+                directory = directory_of(volume, need.index)
+                if (
+                    directory is not None
+                    and directory.replication.active
+                    and not directory.moving_to
+                ):
+                    yield _without_volumes(row), need
 
 
-def _untied(row: ActualLrp) -> ActualLrp:
+def _without_volumes(row: ActualLrp) -> ActualLrp:
     copy = ActualLrp()
     copy.CopyFrom(row)
     del copy.needs.volumes[:]

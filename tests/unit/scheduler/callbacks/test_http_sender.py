@@ -16,8 +16,8 @@ import pytest_asyncio
 from diegod.http.async_client import Streams
 from diegod.scheduler.callbacks.http_sender import (
     HttpCallbackSender,
-    dialled,
-    resolved,
+    open_stream,
+    resolve_host,
 )
 from diegod.scheduler.core.convergence.callback_message import CallbackResponse
 from diegod.testing.backend_bench import free_port
@@ -56,7 +56,7 @@ class Site:
         return f"http://127.0.0.1:{self.port}{path}"
 
     @property
-    def asked(self) -> list[str]:
+    def requests(self) -> list[str]:
         """The path and host of each request, in the form "/path of host"."""
         return [
             f"{head.split()[1]} of {head.split('Host: ')[1].splitlines()[0]}" for head in self.heads
@@ -82,13 +82,13 @@ class Outside:
     async def resolve(self, host: str, port: int) -> Sequence[str]:
         if host in self.names:
             return self.names[host]
-        return [OUTSIDE] if host.endswith(".example") else await resolved(host, port)
+        return [OUTSIDE] if host.endswith(".example") else await resolve_host(host, port)
 
     async def dial(self, address: str, port: int, tls: ssl.SSLContext | None, host: str) -> Streams:
         self.dialled.append(address)
         if address == OUTSIDE:
             address, port = "127.0.0.1", self.port
-        return await dialled(address, port, tls, host)
+        return await open_stream(address, port, tls, host)
 
     def sender(self, tls: ssl.SSLContext | None = None) -> HttpCallbackSender:
         return HttpCallbackSender(tls, self.resolve, self.dial)
@@ -140,7 +140,7 @@ class TestOneRequest:
         )
 
     @pytest.mark.parametrize(
-        ("said", "error"),
+        ("response", "error"),
         [
             (b"SSH-2.0-OpenSSH_9.2\r\n\r\n", "is not a status line"),
             (b"HTTP/1.1 2", "is not a status line"),
@@ -151,9 +151,9 @@ class TestOneRequest:
         ],
     )
     async def test_invalid_http_response_is_an_error(
-        self, site: Site, said: bytes, error: str
+        self, site: Site, response: bytes, error: str
     ) -> None:
-        site.answers = [said]
+        site.answers = [response]
         answer = await post(site.url())
         assert answer.status == 0
         assert error in answer.error
@@ -209,7 +209,7 @@ class TestAddresses:
         outside.names["two.example"] = ["169.254.169.254", OUTSIDE]
         assert await post("http://two.example/", outside.sender()) == CallbackResponse(200)
         assert outside.dialled == [OUTSIDE]
-        assert site.asked == ["/ of two.example"]
+        assert site.requests == ["/ of two.example"]
 
     async def test_loopback_address_in_hex_notation_is_allowed(self, site: Site) -> None:
         """A task's own callback URL may point to loopback."""
@@ -224,7 +224,11 @@ class TestRedirects:
             OK,
         ]
         assert await post(site.url("/a"), Outside(site.port).sender()) == CallbackResponse(200)
-        assert site.asked == [f"/a of 127.0.0.1:{site.port}", "/b of b.example", "/c of b.example"]
+        assert site.requests == [
+            f"/a of 127.0.0.1:{site.port}",
+            "/b of b.example",
+            "/c of b.example",
+        ]
         assert site.bodies == [b'{"a": 1}'] * 3
 
     @pytest.mark.parametrize("code", [301, 302, 303])

@@ -24,10 +24,10 @@ class Receiver:
     def __init__(self, *answers: CallbackResponse | Exception, takes_s: float = 0.1) -> None:
         self.answers = list(answers) or [CallbackResponse(200)]
         self.takes_s = takes_s
-        self.heard: list[dict[str, object]] = []
+        self.received: list[dict[str, object]] = []
         self.keys: list[str] = []
         self.at: list[float] = []
-        self.under_way = 0
+        self.in_progress = 0
         self.most_at_once = 0
 
     async def post(
@@ -39,15 +39,15 @@ class Receiver:
         domain_egress: object = (),
     ) -> CallbackResponse:
         assert url == URL
-        self.heard.append(json.loads(body))
+        self.received.append(json.loads(body))
         self.keys.append(idempotency_key)
         self.at.append(asyncio.get_running_loop().time())
-        self.under_way += 1
-        self.most_at_once = max(self.most_at_once, self.under_way)
+        self.in_progress += 1
+        self.most_at_once = max(self.most_at_once, self.in_progress)
         try:
             await asyncio.sleep(self.takes_s)
         finally:
-            self.under_way -= 1
+            self.in_progress -= 1
         answer = self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
         if isinstance(answer, Exception):
             raise answer
@@ -100,11 +100,11 @@ class TestThroughABrain:
             await asyncio.sleep(120)
 
         cluster = play(scenario)
-        (heard,) = receiver.heard
+        (received,) = receiver.received
         task = cluster.board.task("t")
-        assert heard["task_guid"] == "t"
-        assert heard["annotation"] == "mine"
-        assert heard["attempt"] == task.attempt
+        assert received["task_guid"] == "t"
+        assert received["annotation"] == "mine"
+        assert received["attempt"] == task.attempt
         assert receiver.keys == [f"t/{task.attempt}"]
         assert states(cluster) == ["PENDING", "RUNNING", "COMPLETED", "RESOLVING", "COMPLETED"]
 
@@ -123,8 +123,8 @@ class TestThroughABrain:
         play(scenario)
         pauses = [b - a for a, b in zip(receiver.at, receiver.at[1:], strict=False)]
         assert [int(pause) for pause in pauses] == [1, 2, 4, 4, 4]
-        assert len({json.dumps(h["attempt"]) for h in receiver.heard}) == 1
-        assert len({h["revision"] for h in receiver.heard}) == 6
+        assert len({json.dumps(h["attempt"]) for h in receiver.received}) == 1
+        assert len({h["revision"] for h in receiver.received}) == 6
 
     @pytest.mark.parametrize(
         ("answer", "last_error"),
@@ -157,9 +157,9 @@ class TestThroughABrain:
             stage.start(receiver)
             await stage.end_a_task(give_up_after_ms=10_000)
             await cluster.until(lambda: stage.callback().given_up, 20)
-            asked = len(receiver.heard)
+            asked = len(receiver.received)
             await asyncio.sleep(120)
-            assert len(receiver.heard) == asked
+            assert len(receiver.received) == asked
 
         play(scenario)
 
@@ -190,7 +190,7 @@ class TestThroughABrain:
 
         play(scenario)
         assert receiver.most_at_once == module.POSTS_MAX
-        assert sorted(str(h["task_guid"]) for h in receiver.heard) == sorted(
+        assert sorted(str(h["task_guid"]) for h in receiver.received) == sorted(
             f"t{n}" for n in range(90)
         )
 
@@ -213,15 +213,15 @@ class TestBrainsThatFail:
             stage = Stage(cluster)
             stage.start(first)
             await stage.end_a_task()
-            await cluster.until(lambda: first.under_way, 2)
+            await cluster.until(lambda: first.in_progress, 2)
             cluster.kill("brain-1")
             await asyncio.sleep(0.1)
-            assert first.under_way == 0
+            assert first.in_progress == 0
             cluster.expire_lock()
             stage.start(second, "brain-2")
             await asyncio.sleep(20)
             assert cluster.board.task("t").state == Task.RESOLVING
-            assert second.heard == []
+            assert second.received == []
             await stage.delivered(within_s=15)
 
         play(scenario)
@@ -242,23 +242,23 @@ class TestBrainsThatFail:
             await stage.delivered(within_s=35)
 
         play(scenario)
-        assert len(receiver.heard) == 1
+        assert len(receiver.received) == 1
 
-    def test_result_is_resubmitted_until_the_bbs_accepts_it(self) -> None:
+    def test_callback_result_is_resubmitted_until_accepted(self) -> None:
         receiver = Receiver(takes_s=1)
 
         async def scenario(cluster: Cluster) -> None:
             stage = Stage(cluster)
             stage.start(receiver)
             await stage.end_a_task()
-            await cluster.until(lambda: receiver.under_way, 2)
+            await cluster.until(lambda: receiver.in_progress, 2)
             cluster.bbs["brain-1"].submit_fails = Reason.UNAVAILABLE
             await asyncio.sleep(8)
             cluster.bbs["brain-1"].submit_fails = None
             await stage.delivered(within_s=3)
 
         play(scenario)
-        assert len(receiver.heard) == 1
+        assert len(receiver.received) == 1
 
     def test_lagging_watch_causes_no_duplicate_commands(self) -> None:
         receiver = Receiver()
@@ -271,7 +271,7 @@ class TestBrainsThatFail:
             await asyncio.sleep(30)
 
         cluster = play(scenario)
-        assert len(receiver.heard) == 1
+        assert len(receiver.received) == 1
         done = cluster.bbs["brain-1"].actions()
         assert (done.count("claim_callback"), done.count("finish_callback")) == (1, 1)
 
@@ -312,14 +312,16 @@ class TestTheMessage:
         assert json.loads(body(a_task("t", Task.COMPLETED)))["exit_status"] is None
 
     @pytest.mark.parametrize(
-        ("statuses", "is_heard"),
+        ("statuses", "is_delivered"),
         [((200, 201, 204, 299, 400, 404, 429, 499), True), ((0, 199, 300, 307, 500, 503), False)],
     )
-    def test_2xx_and_4xx_count_as_delivered(self, statuses: Sequence[int], is_heard: bool) -> None:
+    def test_2xx_and_4xx_count_as_delivered(
+        self, statuses: Sequence[int], is_delivered: bool
+    ) -> None:
         for status in statuses:
             action = finish(a_task("t", Task.RESOLVING), CallbackResponse(status)).action
-            assert (action.delivered, action.http_status) == (is_heard, status)
-            assert bool(action.error) != is_heard
+            assert (action.delivered, action.http_status) == (is_delivered, status)
+            assert bool(action.error) != is_delivered
 
     def test_status_with_an_error_is_not_delivered(self) -> None:
         action = finish(a_task("t", Task.RESOLVING), CallbackResponse(302, "redirected")).action

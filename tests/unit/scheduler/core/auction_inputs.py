@@ -40,14 +40,14 @@ def a_table(
 
 
 def instance(guid: str, index: int = 0, memory_mb: int = 128, **fields: object) -> PendingWork:
-    return a_lot("lrp", guid, index, memory_mb, **fields)
+    return a_work_item("lrp", guid, index, memory_mb, **fields)
 
 
 def task(guid: str, memory_mb: int = 128, **fields: object) -> PendingWork:
-    return a_lot("task", guid, 0, memory_mb, **fields)
+    return a_work_item("task", guid, 0, memory_mb, **fields)
 
 
-def a_lot(kind: str, guid: str, index: int, memory_mb: int, **fields: object) -> PendingWork:
+def a_work_item(kind: str, guid: str, index: int, memory_mb: int, **fields: object) -> PendingWork:
     lot_fields = {k: fields.pop(k) for k in ("strategy", "placement_error") if k in fields}
     fields = {"disk_mb": 100, "containers": 1, "rootfs_provider": "preloaded:busybox"} | fields
     work = Work(kind=kind, guid=guid, index=index, memory_mb=memory_mb, **fields)

@@ -45,8 +45,8 @@ def test_preferences_outrank_the_strategy_but_not_the_filters() -> None:
         a_cell("b1", "b", 300),
         a_cell("c1", "c"),
     ]
-    lots = [task(f"t{n}", preferences=weighted) for n in range(4)]
-    assert cells_of(run(*lots, cells=small)) == ["b1", "b1", "a2", "a2"]
+    tasks = [task(f"t{n}", preferences=weighted) for n in range(4)]
+    assert cells_of(run(*tasks, cells=small)) == ["b1", "b1", "a2", "a2"]
 
 
 def test_max_per_cell_and_max_per_zone_are_enforced() -> None:

@@ -82,7 +82,7 @@ def test_mass_loss_percent_is_configurable() -> None:
     assert in_force(world, ConvergenceLimits(mass_loss_percent=49)) is not None
 
 
-class TestWhileItHolds:
+class TestDuringMassLoss:
     def lost(self) -> BrainWorld:
         world = a_world(3)
         world.people.lrp("web", 3)

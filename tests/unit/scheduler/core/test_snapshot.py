@@ -34,7 +34,7 @@ def test_task_uses_capacity_from_placement_until_completion() -> None:
 def test_only_a_completion_reports_freed_capacity() -> None:
     snapshot = ClusterSnapshot()
     grew = [
-        snapshot.apply_changes([change]).room_grew
+        snapshot.apply_changes([change]).capacity_grew
         for change in [
             task_change(1, Task.PENDING),
             task_change(2, Task.PENDING, placed="cell-1"),
@@ -70,7 +70,7 @@ def test_keys_on_returns_the_workloads_of_a_cell() -> None:
     assert keys == [Key(TASK, "backup")]
 
 
-def test_stopping_containers_use_capacity_until_the_cell_frees_it() -> None:
+def test_stopping_containers_count_against_cell_capacity() -> None:
     world = BrainWorld()
     world.people.cell("cell-1", memory_mb=500, leaving=Resources(memory_mb=300, containers=2))
     world.people.task("big", memory_mb=300)
@@ -121,7 +121,7 @@ def visible(snapshot: ClusterSnapshot) -> tuple[object, ...]:
         snapshot.missing,
         (snapshot.present_count, snapshot.missing_count),
         (sorted(snapshot.steady), sorted(snapshot.everywhere)),
-        sorted(snapshot.unsure_in("default")),
+        sorted(snapshot.awaiting_freshness("default")),
         [snapshot.instance_count(p) for p in snapshot.processes()],
         [[row.instance_guid for row in snapshot.instances_of(p)] for p in snapshot.processes()],
     )
@@ -143,19 +143,19 @@ def _step(world: BrainWorld, step: str, number: int) -> None:
             world.converge()
             world.auction()
         case "o":
-            world.people.obey()
+            world.people.run_cells()
         case "w":
             world.wait(20)
         case "d" if world.board.cell(f"cell-{number}"):
-            world.people.cell_is("DRAIN", f"cell-{number}")
+            world.people.control_cell("DRAIN", f"cell-{number}")
         case "u" if world.board.cell(f"cell-{number}"):
-            world.people.cell_is("UNCORDON", f"cell-{number}")
+            world.people.control_cell("UNCORDON", f"cell-{number}")
         case "a" if not world.snapshot().is_present(f"cell-{number}"):
             if world.board.cell(f"cell-{number}"):
-                world.people.cell_is("ACCEPT_LOSS", f"cell-{number}")
+                world.people.control_cell("ACCEPT_LOSS", f"cell-{number}")
         case "m" if not world.snapshot().is_present(f"cell-{number}"):
             if world.board.cell(f"cell-{number}"):
-                world.people.cell_is("REMOVE", f"cell-{number}")
+                world.people.control_cell("REMOVE", f"cell-{number}")
         case "g":
             world.people.lrp("agent", mode=LrpDefinition.GLOBAL)
 

@@ -15,9 +15,9 @@ from diegod.scheduler.core.convergence.repairs import RepairPlanner
 from diegod.scheduler.core.convergence.run import all_keys, converge, converge_in_steps
 from diegod.scheduler.core.decision import RowVersion
 from diegod.scheduler.core.limits import ConvergenceLimits
-from diegod.scheduler.core.lrps.places import placed_out
+from diegod.scheduler.core.lrps.places import assign_places
 from diegod.scheduler.core.snapshot import ClusterSnapshot
-from diegod.scheduler.core.steps import ROWS, Steps, in_one_go, in_portions
+from diegod.scheduler.core.steps import ROWS, Steps, in_chunks, run_to_completion
 from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
 from diegod.v1.record_pb2 import ActualLrp, Cell, DesiredLrp, Rollout
 from tests.unit.scheduler.core.auction_inputs import RULES
@@ -42,8 +42,8 @@ UPDATES = [
 
 
 def test_chunks_keep_all_items_in_order() -> None:
-    assert list(in_portions(range(7), 3)) == [[0, 1, 2], [3, 4, 5], [6]]
-    assert list(in_portions(iter(()), 3)) == []
+    assert list(in_chunks(range(7), 3)) == [[0, 1, 2], [3, 4, 5], [6]]
+    assert list(in_chunks(iter(()), 3)) == []
 
 
 def test_running_steps_to_completion_returns_their_result() -> None:
@@ -52,7 +52,7 @@ def test_running_steps_to_completion_returns_their_result() -> None:
         yield
         return "done"
 
-    assert in_one_go(work()) == "done"
+    assert run_to_completion(work()) == "done"
 
 
 class RandomRows:
@@ -76,18 +76,18 @@ class RandomRows:
         return cell
 
     def _process(self, guid: str) -> None:
-        chance, count = self.random.random, self.random.choice([0, 1, 12, 150])
-        is_global = chance() < 0.25
+        rng, count = self.random.random, self.random.choice([0, 1, 12, 150])
+        is_global = rng() < 0.25
         lrp = an_lrp(
             guid,
             count,
             update=self.random.choice(UPDATES),
             mode=LrpDefinition.GLOBAL if is_global else LrpDefinition.REPLICATED,
             rollout=Rollout(state=self.random.choice([Rollout.ROLLING, Rollout.DONE])),
-            stopped=chance() < 0.1,
-            removing=chance() < 0.1,
+            stopped=rng() < 0.1,
+            removing=rng() < 0.1,
         )
-        if chance() < 0.9:
+        if rng() < 0.9:
             self.rows.append(lrp)
         for index in range(count + self.random.choice([0, 2])):
             self.rows += self._instances(guid, index, is_global)
@@ -152,22 +152,22 @@ def test_unserved_count_stays_correct_as_instances_stop(seed: int) -> None:
     for guid, desired in rows.snapshot.desired.items():
         desired.update.CopyFrom(STOP_FIRST)
         planner = RepairPlanner(rows.snapshot, NOW, ConvergenceLimits(), None, sent=rows.sent)
-        process = in_one_go(placed_out(planner, desired, rows.snapshot.rows_of(guid)))
-        in_one_go(process.look_at_all())
+        process = run_to_completion(assign_places(planner, desired, rows.snapshot.rows_of(guid)))
+        run_to_completion(process.prepare())
         for slot in list(process.slots.values())[:20]:
-            assert process.unserved_beside(slot) == unserved(process, slot), guid
+            assert process.unserved_elsewhere(slot) == unserved(process, slot), guid
             for row in list(slot.rows())[:1]:
                 process.end(row, "the test says so")
 
 
-def unserved(process, beside) -> int:  # type: ignore[no-untyped-def]
+def unserved(process, excluded) -> int:  # type: ignore[no-untyped-def]
     """Naively count the other places that accept an instance and have no available one."""
     alone = [
         [row]
         for place, row in process.settled.items()
-        if place not in process.slots and process._takes(row.cell_id)
+        if place not in process.slots and process._accepts_instance(row.cell_id)
     ]
-    slots = [list(slot.rows()) for slot in process.open_slots() if slot is not beside]
+    slots = [list(slot.rows()) for slot in process.open_slots() if slot is not excluded]
     return sum(not any(map(process.is_available, rows)) for rows in alone + slots)
 
 
@@ -218,7 +218,7 @@ def test_large_lrp_is_converged_in_bounded_steps(title: str) -> None:
     steps, most = 0, 0
     for _ in sheet_steps:
         steps += 1
-        most, counted.asked = max(most, counted.asked), 0
+        most, counted.lookups = max(most, counted.lookups), 0
     assert steps >= BIG / ROWS
     assert most <= 4 * ROWS
 
@@ -226,7 +226,7 @@ def test_large_lrp_is_converged_in_bounded_steps(title: str) -> None:
 class Counted(set[RowVersion]):
     """A set of in-flight decisions that counts its lookups. A pass makes them for each row."""
 
-    asked = 0
+    lookups = 0
 
     def __bool__(self) -> bool:
         return True
@@ -235,7 +235,7 @@ class Counted(set[RowVersion]):
         return 1
 
     def __contains__(self, about: object) -> bool:
-        self.asked += 1
+        self.lookups += 1
         return False
 
 
@@ -270,7 +270,7 @@ class TestAnAuction:
         steps = run_auction_in_steps(pending, CellTable.of(snapshot), RULES)
         for _ in pending:
             next(steps)
-        assert in_one_go(steps) == undivided
+        assert run_to_completion(steps) == undivided
         assert undivided.placements
         assert undivided.refusals
 

@@ -30,13 +30,13 @@ class BrainWorld:
         self.token = self.board.do(BRAIN, acquire_lock=c.AcquireLock(name=LOCK)).lock.token
         self._snapshot = ClusterSnapshot()
         self._seen = 0
-        self.tended_since = 0.0  # when the brain took over
+        self.active_since = 0.0  # when the brain took over
         self.sent: set[RowVersion] = set()  # decisions that the snapshot does not show yet
 
     def wait(self, seconds: float) -> None:
         self.board.now += seconds
 
-    def stand_still(self, seconds: float) -> None:
+    def simulate_outage(self, seconds: float) -> None:
         """Simulate an outage of the cluster, as after a loss of quorum."""
         began_at = self.board.now
         self.wait(seconds)
@@ -56,7 +56,7 @@ class BrainWorld:
         snapshot = self.snapshot()
         if keys is None:
             keys = all_keys(snapshot)
-        now, since = self.board.now, self.tended_since
+        now, since = self.board.now, self.active_since
         return converge(snapshot, keys, now, limits, since, self.sent)
 
     def converge(self, limits: ConvergenceLimits = LIMITS) -> list[str]:
@@ -68,7 +68,7 @@ class BrainWorld:
         pending = pending_work(snapshot, self.board.now)
         plan = run_auction(pending, CellTable.of(snapshot), RULES)
         self.carry_out([placement.decision() for placement in plan.placements])
-        self.carry_out([refusal.decision() for refusal in plan.refusals if refusal.is_news])
+        self.carry_out([refusal.decision() for refusal in plan.refusals if refusal.text_changed])
         return plan
 
     def carry_out(self, decisions: Iterable[Decision]) -> list[str]:
@@ -87,7 +87,7 @@ class BrainWorld:
             revision = self.board.revision
             self.converge()
             self.auction()
-            self.people.obey()
+            self.people.run_cells()
             if self.board.revision == revision:
                 return
         raise AssertionError("brain and cells never came to rest")

@@ -20,18 +20,18 @@ def bounded(cell_id, **capacity):
 
 
 @pytest.mark.parametrize(
-    ("name", "said"),
+    ("name", "error"),
     [
         ("cpu_percent", "0/2 cells available: 2 short of cpu (nearest: a lacks 50 %)"),
         ("pids", "0/2 cells available: 2 short of pids (nearest: a lacks 50)"),
     ],
 )
-def test_cell_with_a_cpu_or_pid_limit_is_not_overcommitted(name, said):
+def test_cell_with_a_cpu_or_pid_limit_is_not_overcommitted(name, error):
     cells = [bounded("a", **{name: 250}), bounded("b", **{name: 300})]
     table = a_table(cells, {"b": CellLoad(**{name: 200})})
     plan = run_auction([task(f"t{n}", 1, **{name: 100}) for n in range(4)], table, RULES)
     assert Counter(each.cell_id for each in plan.placements) == {"a": 2, "b": 1}
-    assert [(r.text, r.obstacle) for r in plan.refusals] == [(said, PlacementObstacle.NO_ROOM)]
+    assert [(r.text, r.obstacle) for r in plan.refusals] == [(error, PlacementObstacle.NO_ROOM)]
 
 
 def test_cell_without_a_cpu_limit_accepts_any_request():

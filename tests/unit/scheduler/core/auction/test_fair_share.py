@@ -72,8 +72,8 @@ def test_exhausted_memory_quota_blocks_only_its_own_domain() -> None:
         f"in use, and the task needs {memory_mb} MB"
     )
     raised = brain.snapshot.apply_changes([a_change(quota("a", 0), 99)])
-    assert raised.room_grew
-    assert placed(brain.round(room_grew=True)) == ["a2"]
+    assert raised.capacity_grew
+    assert placed(brain.round(capacity_grew=True)) == ["a2"]
 
 
 def test_desired_lrps_count_against_the_quota_before_they_run() -> None:
@@ -101,7 +101,7 @@ def test_queue_prevents_starvation_across_rounds() -> None:
     brain = Brain(a_snapshot(small_cell(1), *rows, a_waiting_task("low", "", 1, 0)))
     got = placed(brain.round(everything=True))
     for _ in range(14):
-        got += placed(brain.round(room_grew=True))
+        got += placed(brain.round(capacity_grew=True))
     assert got.index("low") == 9
 
 

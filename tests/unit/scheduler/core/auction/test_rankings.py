@@ -17,11 +17,11 @@ from diegod.scheduler.core.auction.placement_plan import PlacementPlan
 from diegod.scheduler.core.auction.run import PlacementRules, run_auction, run_auction_in_steps
 from diegod.scheduler.core.auction.work_item import PendingWork
 from diegod.scheduler.core.snapshot import CellLoad, InstancesByCell
-from diegod.scheduler.core.steps import in_one_go
+from diegod.scheduler.core.steps import run_to_completion
 from diegod.scheduler.strategies.binpack import Binpack
 from diegod.scheduler.strategies.spread import Spread
 from diegod.v1.record_pb2 import Cell
-from tests.unit.scheduler.core.auction_inputs import a_cell, a_lot, instance
+from tests.unit.scheduler.core.auction_inputs import a_cell, a_work_item, instance
 
 pytestmark = pytest.mark.long
 
@@ -91,9 +91,9 @@ def _some(counts: dict[str, int]) -> dict[str, int]:
     return {cell_id: count for cell_id, count in counts.items() if count}
 
 
-def lots(batch: list[tuple[str, int, int, int, frozenset[str]]]) -> list[PendingWork]:
+def work_items(batch: list[tuple[str, int, int, int, frozenset[str]]]) -> list[PendingWork]:
     return ordered(
-        a_lot(kind, f"{kind}-{guid}", index, memory_mb, placement_tags=tags)
+        a_work_item(kind, f"{kind}-{guid}", index, memory_mb, placement_tags=tags)
         for kind, processes, count, memory_mb, tags in batch
         for guid in range(processes)
         for index in range(count if kind == "lrp" else 1)
@@ -114,7 +114,7 @@ def test_fast_paths_match_the_general_path(
     batch: list[tuple[str, int, int, int, frozenset[str]]],
     name: str,
 ) -> None:
-    strategy, pending = STRATEGIES[name], lots(batch)
+    strategy, pending = STRATEGIES[name], work_items(batch)
     quick = PlacementRules({"s": strategy}, BUILTIN, "s")
     general = PlacementRules({"s": General(strategy)}, BUILTIN, "s")
     expected = summary(run_auction(pending, table(cluster), general))
@@ -139,7 +139,7 @@ def test_fast_paths_match_the_general_path_with_cpu_and_pid_limits(cluster, batc
         cell.capacity.cpu_percent, cell.capacity.pids = cpu_percent, pids
     loads = [CellLoad(cpu_percent=used) for _, _, used in cluster]
     pending = [
-        a_lot(kind, f"{kind}-{number}-{guid}", 0, 1, cpu_percent=cpu_percent, pids=pids)
+        a_work_item(kind, f"{kind}-{number}-{guid}", 0, 1, cpu_percent=cpu_percent, pids=pids)
         for number, (kind, count, (cpu_percent, pids)) in enumerate(batch * 2)
         for guid in range(count)
     ]
@@ -202,7 +202,7 @@ class ByName:
 
 
 def one_by_one(batch, cells, rules):
-    return in_one_go(run_auction_in_steps(batch, cells, rules))
+    return run_to_completion(run_auction_in_steps(batch, cells, rules))
 
 
 def by_name(auction, letters, count):

@@ -12,13 +12,20 @@ from hypothesis import strategies as st
 from diegod.contracts.strategy import CellColumns, Floats, Mask, ScalarStrategy, Work
 from diegod.scheduler.core.auction.filters import BUILTIN
 from diegod.scheduler.core.auction.pending_work import ordered
-from diegod.scheduler.core.auction.placement_plan import PlacementPlan, PlacementRefusal
+from diegod.scheduler.core.auction.placement_plan import PlacementPlan, PlacementRejection
 from diegod.scheduler.core.auction.run import PlacementRules, run_auction
 from diegod.scheduler.core.auction.work_item import PendingWork
 from diegod.scheduler.core.snapshot import CellLoad
 from diegod.scheduler.strategies.spread import Spread
 from diegod.v1.record_pb2 import Cell, Drain, PlacementObstacle
-from tests.unit.scheduler.core.auction_inputs import RULES, a_cell, a_lot, a_table, instance, task
+from tests.unit.scheduler.core.auction_inputs import (
+    RULES,
+    a_cell,
+    a_table,
+    a_work_item,
+    instance,
+    task,
+)
 
 NO_ROOM = PlacementObstacle.NO_ROOM
 
@@ -174,18 +181,18 @@ class TestRefusals:
 
     def test_error_counts_as_changed_only_if_its_text_differs(self) -> None:
         text = "0/1 cells available: 1 short of memory (nearest: c lacks 976 MB)"
-        assert not PlacementRefusal(task("t", placement_error=text), text, NO_ROOM).is_news
+        assert not PlacementRejection(task("t", placement_error=text), text, NO_ROOM).text_changed
         older = text.replace("976", "10")
-        refusal = PlacementRefusal(task("t", placement_error=older), text, NO_ROOM)
-        assert refusal.is_news
-        assert not refusal.is_news_in_kind
-        assert PlacementRefusal(task("t"), text, NO_ROOM).is_news_in_kind
+        refusal = PlacementRejection(task("t", placement_error=older), text, NO_ROOM)
+        assert refusal.text_changed
+        assert not refusal.reason_changed
+        assert PlacementRejection(task("t"), text, NO_ROOM).reason_changed
 
     def test_placement_error_is_written_to_the_workloads_row(self) -> None:
-        on_task = PlacementRefusal(task("t"), "no room", NO_ROOM).decision().action
+        on_task = PlacementRejection(task("t"), "no room", NO_ROOM).decision().action
         assert (on_task.task_guid, on_task.placement_error) == ("task-t-0", "no room")
         assert on_task.obstacle == NO_ROOM
-        on_instance = PlacementRefusal(instance("web"), "no room", NO_ROOM).decision().action
+        on_instance = PlacementRejection(instance("web"), "no room", NO_ROOM).decision().action
         assert (on_instance.instance_guid, on_instance.row_revision) == ("lrp-web-0", 42)
 
     @pytest.mark.parametrize(
@@ -266,7 +273,7 @@ clusters = st.lists(
 )
 batches = st.lists(
     st.builds(
-        lambda kind, guid, index, memory_mb, tags, cell_id: a_lot(
+        lambda kind, guid, index, memory_mb, tags, cell_id: a_work_item(
             kind,
             f"{kind}-{guid}",
             index if kind == "lrp" else 0,

@@ -13,7 +13,7 @@ from diegod.scheduler.core.auction.run import PlacementRules
 from diegod.scheduler.core.convergence.in_flight import InFlight
 from diegod.scheduler.core.decision import task_key
 from diegod.scheduler.core.snapshot import ClusterSnapshot, Key
-from diegod.scheduler.core.steps import in_one_go
+from diegod.scheduler.core.steps import run_to_completion
 from diegod.scheduler.strategies.spread import Spread
 from diegod.v1.definition_pb2 import Dependency
 from diegod.v1.record_pb2 import Resources
@@ -29,19 +29,19 @@ class Brain:
         self.auctioneer = Auctioneer(rules)
 
     def round(
-        self, *keys: Key, everything: bool = False, room_grew: bool = False
+        self, *keys: Key, everything: bool = False, capacity_grew: bool = False
     ) -> list[PlacementPlan]:
-        in_one_go(
-            self.auctioneer.reviewing(
-                self.snapshot, keys, everything=everything, room_grew=room_grew
+        run_to_completion(
+            self.auctioneer.review(
+                self.snapshot, keys, everything=everything, capacity_grew=capacity_grew
             )
         )
         plans = []
-        while self.auctioneer.has_turns():
+        while self.auctioneer.has_work():
             auction = self.auctioneer.run_in_steps(
                 self.snapshot, InFlight(), NOW, hold_replacements=False
             )
-            plans.append(in_one_go(auction))
+            plans.append(run_to_completion(auction))
         return plans
 
 
@@ -72,7 +72,7 @@ def test_round_does_not_scan_all_waiting_tasks() -> None:
     brain.snapshot.pending = NeverWalked(brain.snapshot.pending)
     assert brain.round() == []
     assert brain.round(task_key("t00500"), task_key("gone")) == []
-    (plan,) = brain.round(room_grew=True)  # the snapshot has no placements, so two more fit
+    (plan,) = brain.round(capacity_grew=True)  # the snapshot has no placements, so two more fit
     assert [each.work_item.title for each in plan.placements] == ["t00002", "t00003"]
     assert len(plan.refusals) <= 50
 
@@ -103,7 +103,7 @@ def test_unmet_dependency_is_reported_once_and_not_auctioned() -> None:
     brain = Brain(a_snapshot(small_cell(2), later))
     (plan,) = brain.round(everything=True)
     assert [each.text for each in plan.refusals] == ["waits for task seed: it does not exist"]
-    assert brain.round(room_grew=True) == []
+    assert brain.round(capacity_grew=True) == []
 
 
 class OnlyOdd:

@@ -6,7 +6,7 @@ from diegod.internal.v1.ring_pb2 import ReadLoadReply, ReadLoadRequest
 from diegod.models.cluster.mass_loss import MassLossLimits
 from diegod.scheduler.core.autoscaling.autoscaler import Autoscaler, load_request
 from diegod.scheduler.core.snapshot import ClusterSnapshot
-from diegod.scheduler.core.steps import in_one_go
+from diegod.scheduler.core.steps import run_to_completion
 from diegod.v1.brain_pb2 import AutoscaleStatus as Status
 from diegod.v1.definition_pb2 import AutoscalePolicy, DomainQuota
 from diegod.v1.record_pb2 import ActualLrp, Cell, Change, DesiredLrp, Rollout
@@ -44,12 +44,14 @@ class Web:
         for _ in range(seconds // 5):
             self.now += 5
             load = ReadLoadReply(requests_per_second={"web": rps}, missing_requests=missing)
-            for guid in in_one_go(load_request(self.snapshot)).cells["c1"].instance_guids:
+            for guid in run_to_completion(load_request(self.snapshot)).cells["c1"].instance_guids:
                 self.cpu_ns[guid] = self.cpu_ns.get(guid, 0) + int(5e7 * cpu)
                 if guid not in silent:
                     counter = load.cpu_counters[guid]
                     counter.cpu_ns, counter.at_ns = self.cpu_ns[guid], int(self.now * 1e9)
-            if found := in_one_go(self.autoscaler.decide(self.snapshot, load, self.now, self.now)):
+            if found := run_to_completion(
+                self.autoscaler.decide(self.snapshot, load, self.now, self.now)
+            ):
                 return found[0].action.instances
         return None
 
@@ -190,4 +192,4 @@ def test_a_mass_loss_prevents_scaling_down():
 def test_an_lrp_without_a_policy_needs_no_metrics():
     web = Web(4)
     web.snapshot.apply_changes([Change(desired_lrp=DesiredLrp(process_guid="web", instances=4))])
-    assert in_one_go(load_request(web.snapshot)) == ReadLoadRequest()
+    assert run_to_completion(load_request(web.snapshot)) == ReadLoadRequest()

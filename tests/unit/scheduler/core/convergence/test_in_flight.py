@@ -14,20 +14,20 @@ from tests.unit.scheduler.core.worlds import BrainWorld
 def a_creation() -> tuple[BrainWorld, InFlight]:
     world = BrainWorld()
     world.people.lrp("web", 1)
-    in_flight = InFlight(patience_s=10, retry_s=1)
+    in_flight = InFlight(timeout_s=10, retry_s=1)
     (decision,) = world.repairs().decisions
     in_flight.sent(decision, None, now=0)
     return world, in_flight
 
 
-def test_sent_decision_stays_in_flight_until_the_watch_shows_it() -> None:
+def test_sent_decision_stays_in_flight_until_seen_in_the_snapshot() -> None:
     world, in_flight = a_creation()
     (decision,) = world.repairs().decisions
     assert in_flight.new([decision]) == []
     world.carry_out([decision])
-    in_flight.answered(decision, Outcome(revision=world.board.revision), now=0)
+    in_flight.note_outcome(decision, Outcome(revision=world.board.revision), now=0)
     assert len(in_flight) == 1  # done, but the snapshot does not show it yet
-    assert in_flight.land(world.snapshot(), now=0) == []
+    assert in_flight.prune(world.snapshot(), now=0) == []
     assert len(in_flight) == 0
     assert world.repairs().decisions == ()
 
@@ -42,25 +42,25 @@ def test_watch_can_show_a_change_before_its_response_arrives() -> None:
     in_flight = InFlight()
     in_flight.sent(decision, None, now=0)
     world.carry_out([decision])
-    assert in_flight.land(world.snapshot(), now=0) == []
-    in_flight.answered(decision, Outcome(revision=world.board.revision), now=0)
+    assert in_flight.prune(world.snapshot(), now=0) == []
+    in_flight.note_outcome(decision, Outcome(revision=world.board.revision), now=0)
     assert len(in_flight) == 0
 
 
 def test_rejected_decision_is_retried_after_a_delay() -> None:
     world, in_flight = a_creation()
     (decision,) = world.repairs().decisions
-    in_flight.answered(decision, Outcome(reason="ResourceConflict"), now=5)
-    assert in_flight.land(world.snapshot(), now=5.9) == []
+    in_flight.note_outcome(decision, Outcome(reason="ResourceConflict"), now=5)
+    assert in_flight.prune(world.snapshot(), now=5.9) == []
     assert in_flight.next_at() == 6
-    assert in_flight.land(world.snapshot(), now=6) == [Key(PROCESS, "web")]
+    assert in_flight.prune(world.snapshot(), now=6) == [Key(PROCESS, "web")]
     assert in_flight.new([decision]) == [decision]
 
 
 def test_decision_with_unknown_outcome_is_retried_after_a_timeout() -> None:
     world, in_flight = a_creation()
-    assert in_flight.land(world.snapshot(), now=9.9) == []
-    assert in_flight.land(world.snapshot(), now=10) == [Key(PROCESS, "web")]
+    assert in_flight.prune(world.snapshot(), now=9.9) == []
+    assert in_flight.prune(world.snapshot(), now=10) == [Key(PROCESS, "web")]
 
 
 def test_placement_reserves_capacity_until_known_to_have_failed() -> None:
@@ -79,7 +79,7 @@ def test_placement_reserves_capacity_until_known_to_have_failed() -> None:
         return bool(run_auction([other], cells, RULES).refusals)
 
     assert refused()
-    in_flight.not_made(decision, now=0)
+    in_flight.note_not_applied(decision, now=0)
     assert not refused()
 
 
@@ -106,17 +106,17 @@ def test_lrp_decision_stays_in_flight_until_its_row_changes() -> None:
     world.people.lrp("web", 1)
     world.converge()
     world.auction()
-    world.people.obey()
+    world.people.run_cells()
     (decision,) = world.repairs().decisions
     assert decision.about.action == "FinishRollout"
     assert decision.about.guid == "web"
     in_flight = InFlight()
     in_flight.sent(decision, None, now=0)
     assert in_flight.new(world.repairs().decisions) == []
-    in_flight.land(world.snapshot(), now=0)
+    in_flight.prune(world.snapshot(), now=0)
     assert len(in_flight) == 1
     world.people.scale("web", 2)  # a user's change makes the decision obsolete
-    in_flight.land(world.snapshot(), now=0)
+    in_flight.prune(world.snapshot(), now=0)
     assert len(in_flight) == 0
 
 
@@ -125,7 +125,7 @@ def test_membership_excludes_decisions_that_were_not_applied() -> None:
     (decision,) = world.repairs().decisions
     assert decision.about in in_flight
     assert list(in_flight) == [decision.about]
-    in_flight.not_made(decision, now=0)
+    in_flight.note_not_applied(decision, now=0)
     assert decision.about not in in_flight
     assert list(in_flight) == []
     assert in_flight.new([decision]) == []  # but it is not retried immediately

@@ -47,7 +47,7 @@ def test_slices_contain_each_task_and_process_once() -> None:
     assert sorted(keys) == sorted(expected)
 
 
-def test_slice_ends_when_it_reaches_the_row_limit() -> None:
+def test_slice_ends_at_the_row_limit() -> None:
     snapshot = a_busy_world().snapshot()
     for part in slices(snapshot, 5)[:-1]:
         weights = [1 + snapshot.instance_count(k.guid) * (k.kind == PROCESS) for k in part]

@@ -267,8 +267,8 @@ def test_unknown_time_zone_is_reported_and_affects_no_other_schedule() -> None:
     good.name = "other"
     repairs = repaired(odd, good, now=after(hours=1).timestamp())
     assert [each.key.guid for each in repairs.decisions] == ["other"]
-    (trouble,) = repairs.troubles
-    assert trouble.startswith("schedule report cannot run: time_zone: ")
+    (problem,) = repairs.problems
+    assert problem.startswith("schedule report cannot run: time_zone: ")
 
 
 def test_missed_slots_are_counted_correctly_across_a_dst_change() -> None:

@@ -19,13 +19,13 @@ def retried(**fields: object) -> TaskSchedule:
     return a_schedule(HOURLY, last_task_guids=["report-1"], **fields)
 
 
-def of_slot(guid: str, state: int = Task.COMPLETED, slot: float = 1.0, **fields: object) -> Task:
+def slot_task(guid: str, state: int = Task.COMPLETED, slot: float = 1.0, **fields: object) -> Task:
     fields = {"failed": state == Task.COMPLETED, "completed_at": at(ENDED)} | fields
     fields |= {"slot": at(slot), "retention_ms": 10**9}
     return a_task(guid, state, schedule_name="report", **fields)
 
 
-FAILED = of_slot("report-1")
+FAILED = slot_task("report-1")
 
 
 def decided(*rows: TaskSchedule | Task, now: float = DUE) -> list[object]:
@@ -57,7 +57,7 @@ def test_no_retry_if_exhausted_paused_or_still_backing_off(
 
 
 def test_late_retry_runs_unless_a_new_slot_is_due() -> None:
-    """This happens after an outage. The new slot does the same work as the retry."""
+    """A retry can be late after an outage. A due slot supersedes it."""
     assert len(decided(retried(), FAILED, now=NOON.timestamp() + 3599)) == 1
     (action,) = decided(retried(), FAILED, now=NOON.timestamp() + 3600)
     assert isinstance(action, FireSchedule)
@@ -70,7 +70,7 @@ def test_retry_still_runs_after_missed_slots() -> None:
 
 
 def test_retry_respects_the_concurrency_limit() -> None:
-    other = of_slot("report-0", Task.RUNNING, slot=0.5, cell_id="cell-1")
+    other = slot_task("report-0", Task.RUNNING, slot=0.5, cell_id="cell-1")
     for fields, count in (
         ({}, 0),
         ({"allow_overlap": True}, 1),

@@ -42,13 +42,13 @@ def test_a_task_not_started_within_its_limit_fails_and_was_never_run() -> None:
 def test_outage_does_not_count_against_the_start_deadline() -> None:
     world = a_world_with(cells=0, start_deadline_ms=60_000)
     world.wait(50)
-    world.stand_still(8 * 3600.0)
+    world.simulate_outage(8 * 3600.0)
     assert world.converge() == []
     world.people.cell("cell-1")
     assert len(world.auction().placements) == 1
     world = a_world_with(cells=0, start_deadline_ms=60_000)
     world.wait(50)
-    world.stand_still(8 * 3600.0)
+    world.simulate_outage(8 * 3600.0)
     world.wait(10)
     assert world.converge() == ["FailTask backup"]
 

@@ -14,7 +14,7 @@ from diegod.scheduler.core.snapshot import CellLoad, InstancesByCell
 from diegod.scheduler.strategies.spread import Spread
 from diegod.v1.cell_pb2 import CellStatus
 from diegod.v1.record_pb2 import Cell, Drain, Resources
-from tests.unit.scheduler.core.auction_inputs import RULES, a_cell, a_lot, a_table
+from tests.unit.scheduler.core.auction_inputs import RULES, a_cell, a_table, a_work_item
 
 CLUSTERS = 500
 TAGS = ("gold", "gpu", "eu")
@@ -26,7 +26,7 @@ def a_status(cell: Cell, memory_mb: int = 0, disk_mb: int = 0, containers: int =
 
 
 def a_work(**fields: object) -> Work:
-    return a_lot("lrp", "web", 0, fields.pop("memory_mb", 128), **fields).work
+    return a_work_item("lrp", "web", 0, fields.pop("memory_mb", 128), **fields).work
 
 
 def explain(
@@ -53,19 +53,19 @@ class Case:
     """A random cluster and a random workload."""
 
     def __init__(self, seed: int) -> None:
-        self._chance = random.Random(seed)
-        self.cells = [self._cell(number) for number in range(self._chance.randint(0, 12))]
-        self._chance.shuffle(self.cells)
+        self._rng = random.Random(seed)
+        self.cells = [self._cell(number) for number in range(self._rng.randint(0, 12))]
+        self._rng.shuffle(self.cells)
         self.work = a_work(
-            memory_mb=self._chance.choice([0, 64, 512, 2000]),
-            disk_mb=self._chance.choice([0, 100, 9_999]),
-            containers=self._chance.choice([1, 1, 4]),
+            memory_mb=self._rng.choice([0, 64, 512, 2000]),
+            disk_mb=self._rng.choice([0, 100, 9_999]),
+            containers=self._rng.choice([1, 1, 4]),
             placement_tags=self._tags(),
-            cell_id=self._chance.choice(["", "", "", "cell-3", "cell-99"]),
+            cell_id=self._rng.choice(["", "", "", "cell-3", "cell-99"]),
         )
 
     def _cell(self, number: int) -> CellStatus:
-        pick = self._chance.choice
+        pick = self._rng.choice
         cell = a_cell(
             f"cell-{number}",
             pick("abc"),
@@ -81,7 +81,7 @@ class Case:
         return a_status(cell, pick([0, 128, 500]), pick([0, 50, 9_000]), pick([0, 3, 9]))
 
     def _tags(self) -> frozenset[str]:
-        return frozenset(self._chance.sample(TAGS, self._chance.choice([0, 0, 0, 1, 2])))
+        return frozenset(self._rng.sample(TAGS, self._rng.choice([0, 0, 0, 1, 2])))
 
 
 def is_short(name: str) -> Callable[[CellStatus, Work], bool]:
@@ -158,7 +158,7 @@ def test_choice_and_error_match_the_auction() -> None:
             for each in present
         }
         table = a_table([each.cell for each in present], loads)
-        work_item = a_lot("lrp", "web", 0, 0)
+        work_item = a_work_item("lrp", "web", 0, 0)
         plan = run_auction([type(work_item)(case.work, "web-0", 1)], table, RULES)
         view = explain(case.cells, case.work, RULES)
         if plan.placements:

@@ -49,26 +49,29 @@ DRAINING = a_cell(cordoned=True, drain=Drain(began_at=at(NOW), deadline_at=at(NO
 
 class TestTasks:
     def test_unplaceable_task_reports_the_placement_error(self) -> None:
-        said = task(a_task(needs=BIG), a_cell())
+        explanation = task(a_task(needs=BIG), a_cell())
         text = "0/1 cells available: 1 short of memory (nearest: cell-1 lacks 904 MB)"
-        assert (said.state, said.reason) == ("PENDING", f"it cannot be placed: {text}")
-        assert said.deadline == NOW - 100 + 1800
-        assert said.placement.nearest_miss.reasons == ("lacks 904 MB of memory",)
+        assert (explanation.state, explanation.reason) == (
+            "PENDING",
+            f"it cannot be placed: {text}",
+        )
+        assert explanation.deadline == NOW - 100 + 1800
+        assert explanation.placement.nearest_miss.reasons == ("lacks 904 MB of memory",)
 
     def test_pending_task_reports_the_chosen_cell(self) -> None:
-        said = task(a_task(), a_cell())
-        assert said.reason == "it is about to be placed"
-        assert said.placement.choice == "cell-1"
+        explanation = task(a_task(), a_cell())
+        assert explanation.reason == "it is about to be placed"
+        assert explanation.placement.choice == "cell-1"
 
     def test_task_reports_its_unmet_dependency(self) -> None:
-        said = task(a_task(depends_on=[on_lrp("db")]), a_cell(), an_lrp("db"))
-        assert said.reason == "it waits for lrp db: 0 of 1 healthy"
+        explanation = task(a_task(depends_on=[on_lrp("db")]), a_cell(), an_lrp("db"))
+        assert explanation.reason == "it waits for lrp db: 0 of 1 healthy"
 
     def test_placed_task_reports_its_cell_and_claim_deadline(self) -> None:
         row = a_task(placed_cell_id="cell-1", placed_at=at(NOW - 1))
-        said = task(row, a_cell(since=at(NOW - 5)))
-        assert said.reason == "it is placed on cell-1, which has not claimed it yet"
-        assert (said.cell_id, said.deadline) == ("cell-1", NOW + 9)
+        explanation = task(row, a_cell(since=at(NOW - 5)))
+        assert explanation.reason == "it is placed on cell-1, which has not claimed it yet"
+        assert (explanation.cell_id, explanation.deadline) == ("cell-1", NOW + 9)
 
     def test_running_task_does_not_count_against_its_own_cell(self) -> None:
         needs = PlacementNeeds(
@@ -83,21 +86,21 @@ class TestTasks:
             started_at=at(NOW - 1),
             execution_timeout_ms=5000,
         )
-        said = task(row, a_cell())
-        assert (said.reason, said.deadline) == ("it is running on cell-1", NOW + 4)
-        assert [each.cell_id for each in said.placement.possible] == ["cell-1"]
-        assert said.placement.possible[0].score < 1
+        explanation = task(row, a_cell())
+        assert (explanation.reason, explanation.deadline) == ("it is running on cell-1", NOW + 4)
+        assert [each.cell_id for each in explanation.placement.possible] == ["cell-1"]
+        assert explanation.placement.possible[0].score < 1
 
     def test_task_on_a_draining_cell_reports_the_drain_deadline(self) -> None:
-        said = task(a_task("t", Task.RUNNING, cell_id="cell-1"), DRAINING)
-        assert said.reason == "it is running on cell-1, which is being drained"
-        assert said.deadline == NOW + 600
+        explanation = task(a_task("t", Task.RUNNING, cell_id="cell-1"), DRAINING)
+        assert explanation.reason == "it is running on cell-1, which is being drained"
+        assert explanation.deadline == NOW + 600
 
     def test_task_on_a_missing_cell_reports_the_due_repair(self) -> None:
         row = a_task("t", Task.RUNNING, cell_id="cell-1")
-        said = task(row, a_cell(state=Cell.MISSING, since=at(NOW)))
-        assert said.reason == "it was started on cell-1, which is missing"
-        assert said.due == ("cell cell-1 disappeared before completion",)
+        explanation = task(row, a_cell(state=Cell.MISSING, since=at(NOW)))
+        assert explanation.reason == "it was started on cell-1, which is missing"
+        assert explanation.due == ("cell cell-1 disappeared before completion",)
 
     @pytest.mark.parametrize(
         ("fields", "callback", "reason"),
@@ -128,17 +131,17 @@ class TestTasks:
         row = a_task("t", Task.COMPLETED, completed_at=at(NOW), retention_ms=60_000, **fields)
         if callback is not None:
             row.callback.CopyFrom(callback)
-        said = task(row, a_cell())
-        assert (said.reason, said.placement) == (reason, None)
-        assert said.deadline is not None or said.due
+        explanation = task(row, a_cell())
+        assert (explanation.reason, explanation.placement) == (reason, None)
+        assert explanation.deadline is not None or explanation.due
 
-    def test_resolving_task_reports_when_it_is_reopened(self) -> None:
-        said = task(a_task("t", Task.RESOLVING, since=at(NOW)))
-        assert said.deadline == NOW + 30
+    def test_resolving_task_reports_its_reopen_deadline(self) -> None:
+        explanation = task(a_task("t", Task.RESOLVING, since=at(NOW)))
+        assert explanation.deadline == NOW + 30
 
     def test_unknown_task_is_reported_as_not_existing(self) -> None:
-        said = explain_task(snapshot_of([]), "t", RULES, NOW)
-        assert (said.state, said.reason) == ("", "task t does not exist")
+        explanation = explain_task(snapshot_of([]), "t", RULES, NOW)
+        assert (explanation.state, explanation.reason) == ("", "task t does not exist")
 
 
 class TestInstances:
@@ -179,8 +182,12 @@ class TestInstances:
     def test_each_instance_state_has_a_reason(
         self, row: ActualLrp, state: str, reason: str
     ) -> None:
-        said = instance(an_lrp("web"), row, a_cell())
-        assert (said.title, said.state, said.reason) == ("web/0", state, reason)
+        explanation = instance(an_lrp("web"), row, a_cell())
+        assert (explanation.title, explanation.state, explanation.reason) == (
+            "web/0",
+            state,
+            reason,
+        )
 
     def test_task_reports_its_unmet_dependency(self) -> None:
         rows = an_lrp("web", depends_on=[on_lrp("db")]), an_instance("web", 0, ActualLrp.UNCLAIMED)
@@ -194,17 +201,21 @@ class TestInstances:
             crash_reason="exit status 1",
             since=at(NOW - 10),
         )
-        said = instance(an_lrp("web"), row)
-        assert said.reason == "it crashed 3 times: exit status 1"
-        assert (said.deadline, said.placement, said.cell_id) == (NOW + 20, None, "")
+        explanation = instance(an_lrp("web"), row)
+        assert explanation.reason == "it crashed 3 times: exit status 1"
+        assert (explanation.deadline, explanation.placement, explanation.cell_id) == (
+            NOW + 20,
+            None,
+            "",
+        )
 
     def test_replacement_mentions_the_suspect_at_its_index(self) -> None:
         suspect = an_instance(
             "web", presence=ActualLrp.SUSPECT, cell_id="cell-2", instance_guid="old"
         )
         rows = an_instance("web", state=ActualLrp.CLAIMED), suspect
-        said = instance(an_lrp("web"), *rows, a_cell(), a_cell("cell-2", Cell.MISSING))
-        assert said.reason == (
+        explanation = instance(an_lrp("web"), *rows, a_cell(), a_cell("cell-2", Cell.MISSING))
+        assert explanation.reason == (
             "cell-1 is starting it; another instance with this index is RUNNING SUSPECT on cell-2"
         )
 
@@ -218,14 +229,12 @@ class TestInstances:
             ([an_lrp("web", 0, mode=LrpDefinition.GLOBAL)], 1, "it is about to be created"),
         ],
     )
-    def test_absent_instance_reports_why_it_does_not_exist(
-        self, rows: list[Row], index: int, reason: str
-    ) -> None:
-        said = instance(*rows, index=index)
-        assert (said.state, said.reason) == ("", reason)
+    def test_absent_instance_is_explained(self, rows: list[Row], index: int, reason: str) -> None:
+        explanation = instance(*rows, index=index)
+        assert (explanation.state, explanation.reason) == ("", reason)
 
     def test_instance_does_not_count_against_its_own_cell(self) -> None:
         cells = [a_cell(), a_cell("cell-2")]
-        said = instance(an_lrp("web"), an_instance("web"), *cells)
-        scores = {each.cell_id: each.score for each in said.placement.cells}
+        explanation = instance(an_lrp("web"), an_instance("web"), *cells)
+        scores = {each.cell_id: each.score for each in explanation.placement.cells}
         assert scores["cell-1"] == scores["cell-2"]

@@ -31,7 +31,7 @@ def test_drain_waits_while_another_instance_is_unroutable() -> None:
     world = _a_world()
     other = world.instance("web", 1)
     world.people.run_again(other, routable=False)
-    world.people.cell_is("DRAIN", world.instance("web", 0).cell_id)
+    world.people.control_cell("DRAIN", world.instance("web", 0).cell_id)
     assert world.converge() == []
     world.people.run_again(world.instance("web", 1), routable=True)
     assert world.converge() == ["RetireInstance web"]
@@ -41,7 +41,7 @@ def test_unroutable_instance_leaves_a_draining_cell_at_once() -> None:
     world = _a_world()
     row = world.instance("web", 0)
     world.people.run_again(row, routable=False)
-    world.people.cell_is("DRAIN", row.cell_id)
+    world.people.control_cell("DRAIN", row.cell_id)
     assert world.converge() == ["RetireInstance web"]
 
 
@@ -88,7 +88,7 @@ def test_instance_with_a_retirement_in_flight_is_not_reinstated() -> None:
     world.people.lrp("web", 2, definition="v2", update=update)
     world.converge()
     world.auction()
-    world.people.obey()
+    world.people.run_cells()
     ending = world.evacuating("web", 1)
     world.sent = {RowVersion("RetireInstance", ending.instance_guid, ending.provenance.revision)}
     world.people.control("web", "ROLLBACK")

@@ -15,7 +15,7 @@ DRAINED_S = 600
 def drained(instances: int = 1, cells: int = 2, **lrp: object) -> BrainWorld:
     """Return a world in which all instances ran, and cell-1 is now being drained."""
     world = a_world(cells=cells, instances=instances, **lrp)
-    world.people.cell_is("DRAIN", "cell-1", DRAINED_S)
+    world.people.control_cell("DRAIN", "cell-1", DRAINED_S)
     return world
 
 
@@ -40,7 +40,7 @@ class TestTheTable:
 
     def test_evacuating_instance_serves_while_its_replacement_cannot_fit(self) -> None:
         world = a_world(cells=1, instances=1)
-        world.people.cell_is("DRAIN", "cell-1", DRAINED_S)
+        world.people.control_cell("DRAIN", "cell-1", DRAINED_S)
         world.settle()
         assert world.instance("web", 0).placement_error
         self.nothing_is_done(world)
@@ -67,7 +67,7 @@ class TestTheTable:
         assert world.repairs().next_deadline == began + 5
         world.wait(0.1)
         assert world.converge() == ["RetireInstance web"]
-        world.people.obey()
+        world.people.run_cells()
         assert world.states("web") == ["0 RUNNING cell-2"]
 
     def test_evacuating_instance_serves_while_its_replacement_is_crashed(self) -> None:
@@ -112,7 +112,7 @@ class TestTheTable:
         world = evacuated()
         world.people.scale("web", 0)
         assert world.converge() == ["RetireInstance web"] * 2
-        world.people.obey()
+        world.people.run_cells()
         assert world.states("web") == []
 
     def claim(self, world: BrainWorld) -> None:
@@ -135,7 +135,7 @@ class TestADrain:
         world.converge()
         world.auction()
         world.people.claim(world.instance("web", 0))
-        world.people.cell_is("DRAIN", "cell-1")
+        world.people.control_cell("DRAIN", "cell-1")
         assert world.converge() == ["WithdrawInstance web", "RetireInstance web"]
 
     @pytest.mark.parametrize("max_in_flight", [1, 2, 3])
@@ -143,7 +143,7 @@ class TestADrain:
         update = UpdatePolicy(max_in_flight=max_in_flight, min_healthy_ms=0)
         world = a_world(cells=1, instances=3, update=update)
         world.people.cell("cell-2")
-        world.people.cell_is("DRAIN", "cell-1")
+        world.people.control_cell("DRAIN", "cell-1")
         assert world.converge().count("EvacuateInstance web") == max_in_flight
         assert world.converge() == []
         world.settle()
@@ -160,34 +160,34 @@ class TestADrain:
     def test_stop_first_instances_are_drained_one_at_a_time(self, update: UpdatePolicy) -> None:
         world = a_world(cells=1, instances=2, update=update)
         world.people.cell("cell-2")
-        world.people.cell_is("DRAIN", "cell-1")
+        world.people.control_cell("DRAIN", "cell-1")
         for _ in range(2):
             assert world.converge() == ["RetireInstance web"]
             assert world.converge() == []  # the other one stays while this one stops
-            world.people.obey()
+            world.people.run_cells()
             assert world.converge() == ["CreateInstance web"]
             world.auction()
             assert world.converge() == []
-            world.people.obey()
+            world.people.run_cells()
         assert world.converge() == []
         assert [state[2:] for state in world.states("web")] == ["RUNNING cell-2"] * 2
 
     def test_remaining_instances_stop_at_the_drain_deadline(self) -> None:
         world = a_world(cells=1, instances=2)
-        world.people.cell_is("DRAIN", "cell-1", DRAINED_S)
+        world.people.control_cell("DRAIN", "cell-1", DRAINED_S)
         world.settle()
         assert world.repairs().next_deadline == world.board.now + DRAINED_S
         world.wait(DRAINED_S - 0.1)
         assert world.converge() == []
         world.wait(0.1)
         assert world.converge() == ["RetireInstance web"] * 2
-        world.people.obey()
+        world.people.run_cells()
         assert not [row for row in world.board.instances("web") if row.cell_id]
 
     def test_cancelled_drain_reinstates_the_evacuating_instance(self) -> None:
         world = drained(instances=2)
         world.converge()
-        world.people.cell_is("UNCORDON", "cell-1")
+        world.people.control_cell("UNCORDON", "cell-1")
         assert world.converge() == ["RetireInstance web", "ReinstateInstance web"]
         assert world.states("web") == ["0 RUNNING cell-1", "1 RUNNING cell-2"]
         assert world.converge() == []
@@ -197,44 +197,44 @@ class TestADrain:
         world.converge()
         world.auction()
         world.people.claim(world.instance("web", 0))
-        world.people.cell_is("UNCORDON", "cell-1")
+        world.people.control_cell("UNCORDON", "cell-1")
         assert world.converge() == ["RetireInstance web"]
         assert world.converge() == []
-        world.people.obey()
+        world.people.run_cells()
         assert world.converge() == ["ReinstateInstance web"]
 
     def test_suspect_on_a_returned_draining_cell_serves_until_replaced(self) -> None:
         world = a_world(cells=2, instances=1)
         world.people.lose("cell-1")
         world.converge()
-        world.people.cell_is("DRAIN", "cell-1")
+        world.people.control_cell("DRAIN", "cell-1")
         world.people.cell("cell-1")
         assert world.converge() == []
         world.auction()
-        world.people.obey()
+        world.people.run_cells()
         assert world.converge() == ["RetireInstance web"]
 
     def test_mass_loss_pauses_a_drain(self) -> None:
         world = a_world(cells=5, instances=5)
-        world.people.cell_is("DRAIN", "cell-1")
+        world.people.control_cell("DRAIN", "cell-1")
         world.people.lose("cell-2", "cell-3", "cell-4")
         assert world.converge() == []
 
 
-class TestAnInstanceThatAPersonRetires:
+class TestManualRetirement:
     def test_retired_instance_stops_after_its_replacement_runs(self) -> None:
         world = a_world(cells=2, instances=1)
         world.people.retire("web", 0)
         assert world.converge() == ["CreateInstance web"]
         world.auction()
         assert world.converge() == []
-        world.people.obey()
+        world.people.run_cells()
         assert world.converge() == ["RetireInstance web"]
 
     def test_instance_retired_by_a_user_is_not_reinstated(self) -> None:
         world = a_world(cells=2, instances=1)
         world.people.retire("web", 0)
         world.converge()
-        world.people.cell_is("CORDON", "cell-1")
-        world.people.cell_is("UNCORDON", "cell-1")
+        world.people.control_cell("CORDON", "cell-1")
+        world.people.control_cell("UNCORDON", "cell-1")
         assert world.converge() == []

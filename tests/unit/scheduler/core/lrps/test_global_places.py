@@ -51,7 +51,7 @@ def test_converging_only_the_new_cell_creates_its_instance() -> None:
 def test_new_instance_gets_the_lowest_free_index() -> None:
     world = everywhere(3)
     world.people.lose("cell-2")
-    world.people.cell_is("REMOVE", "cell-2")
+    world.people.control_cell("REMOVE", "cell-2")
     world.settle()
     world.people.cell("cell-9")
     world.settle()
@@ -77,7 +77,7 @@ def test_instances_run_only_on_eligible_cells() -> None:
 def test_cordoned_or_unhealthy_cell_keeps_its_instance_but_gets_no_new_one() -> None:
     world = everywhere(2)
     world.people.cell("cell-3", unhealthy_reason="disk full")
-    world.people.cell_is("CORDON", "cell-1")
+    world.people.control_cell("CORDON", "cell-1")
     world.settle()
     assert where(world) == ["cell-1", "cell-2"]
     world.people.lrp("agent", definition="v2", mode=LrpDefinition.GLOBAL)
@@ -85,7 +85,7 @@ def test_cordoned_or_unhealthy_cell_keeps_its_instance_but_gets_no_new_one() -> 
     # The instance on the cordoned cell cannot be recreated, so the update skips it.
     assert where(world) == ["cell-1", "cell-2"]
     assert world.rollout("agent") == "DONE"
-    world.people.cell_is("UNCORDON", "cell-1")
+    world.people.control_cell("UNCORDON", "cell-1")
     world.settle()
     wanted = world.board.desired_lrp("agent").definition_revision
     assert {row.definition_revision for row in world.board.instances("agent")} == {wanted}
@@ -105,18 +105,18 @@ def test_instance_on_a_removed_cell_is_retired() -> None:
     world = everywhere(4)
     world.people.lose("cell-1")
     world.converge()
-    world.people.cell_is("REMOVE", "cell-1")
+    world.people.control_cell("REMOVE", "cell-1")
     assert world.converge() == ["RetireInstance agent"]
     assert where(world) == ["cell-2", "cell-3", "cell-4"]
 
 
-def test_drain_stops_the_instance_and_uncordon_recreates_it() -> None:
+def test_instance_stops_on_drain_and_is_recreated_on_uncordon() -> None:
     world = everywhere(2)
-    world.people.cell_is("DRAIN", "cell-1")
+    world.people.control_cell("DRAIN", "cell-1")
     assert world.converge() == ["RetireInstance agent"]
     world.settle()
     assert where(world) == ["cell-2"]
-    world.people.cell_is("UNCORDON", "cell-1")
+    world.people.control_cell("UNCORDON", "cell-1")
     world.settle()
     assert where(world) == ["cell-1", "cell-2"]
 
@@ -135,11 +135,11 @@ def test_update_proceeds_cell_by_cell_and_stops_first() -> None:
     for _ in range(3):
         assert world.converge() == ["RetireInstance agent"]
         assert world.converge() == []
-        world.people.obey()
+        world.people.run_cells()
         assert world.converge() == ["CreateInstance agent"]
         world.auction()
         assert world.converge() == []
-        world.people.obey()
+        world.people.run_cells()
     assert world.converge() == ["FinishRollout agent"]
     assert where(world) == ["cell-1", "cell-2", "cell-3"]
 
@@ -200,7 +200,7 @@ def test_random_events_converge_to_one_instance_per_cell(
     for number in range(1, CELLS + 1):
         if not world.snapshot().is_present(f"cell-{number}"):
             world.people.cell(f"cell-{number}")
-        world.people.cell_is("UNCORDON", f"cell-{number}")
+        world.people.control_cell("UNCORDON", f"cell-{number}")
     world.settle_in_time()
     assert where(world) == [f"cell-{number}" for number in range(1, CELLS + 1)]
     wanted = world.board.desired_lrp("agent").definition_revision
@@ -216,11 +216,11 @@ def _apply_event(world: BrainWorld, event: str, cell_id: str) -> None:
         case "lose" if is_present:
             people.lose(cell_id)
         case "remove" if is_known and not is_present:
-            people.cell_is("REMOVE", cell_id)
+            people.control_cell("REMOVE", cell_id)
         case "return":
             people.cell(cell_id)
         case "drain" | "uncordon" | "cordon" if is_known:
-            people.cell_is(event.upper(), cell_id)
+            people.control_cell(event.upper(), cell_id)
         case "crash" if rows and is_present:
             people.crash(rows[0])
         case "retire" if is_present and [r for r in rows if r.presence == ActualLrp.ORDINARY]:
@@ -235,6 +235,6 @@ def _apply_event(world: BrainWorld, event: str, cell_id: str) -> None:
                 crash_policy=CrashPolicy(immediate_restarts=100),
             )
         case "obey":
-            people.obey()
+            people.run_cells()
         case "wait":
             world.wait(10)

@@ -45,7 +45,7 @@ class TestScaling:
         world.converge()
         world.people.scale("web", 2)
         assert world.converge() == []
-        world.people.obey()
+        world.people.run_cells()
         assert world.converge() == ["CreateInstance web"]
 
     def test_stopping_instance_is_removed_when_its_cell_is_lost(self) -> None:

@@ -62,7 +62,7 @@ class Story:
             cell = self.world.board.cell(f"cell-{number}")
             if cell is None or cell.state != Cell.PRESENT:
                 self.people.cell(f"cell-{number}", zone=f"z{number % 2}")
-            self.people.cell_is("UNCORDON", f"cell-{number}")
+            self.people.control_cell("UNCORDON", f"cell-{number}")
         self._desire("the last one", 3)
         self.world.settle_in_time()
         if self.desired.rollout.state == Rollout.CANARIES:
@@ -167,13 +167,13 @@ class Story:
                 self.came_back |= {r.instance_guid for r in rows if r.cell_id == cell_id}
                 self.people.cell(cell_id, zone=f"z{number % 2}")
             case "remove-cell" if is_missing:
-                self.people.cell_is("REMOVE", cell_id)
+                self.people.control_cell("REMOVE", cell_id)
             case "accept-loss" if is_missing:
-                self.people.cell_is("ACCEPT_LOSS", cell_id)
+                self.people.control_cell("ACCEPT_LOSS", cell_id)
             case "drain" if cell is not None:
-                self.people.cell_is("DRAIN", cell_id, deadline_s=20.0 * (number + 1))
+                self.people.control_cell("DRAIN", cell_id, deadline_s=20.0 * (number + 1))
             case "uncordon" | "cordon" if cell is not None:
-                self.people.cell_is(event.upper(), cell_id)
+                self.people.control_cell(event.upper(), cell_id)
             case "scale":
                 self.people.scale("web", 1 + number % INSTANCES_MAX)
             case "update":
@@ -195,7 +195,7 @@ class Story:
             case "wait":
                 self.world.wait(number * 3)
             case "obey":
-                self.people.obey()
+                self.people.run_cells()
             case "start-some":
                 self._claim(range(number))
             case "unroutable" if running:

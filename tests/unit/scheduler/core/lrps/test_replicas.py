@@ -6,7 +6,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.definitions.features import CELL_FEATURES, REPLICATED_VOLUMES
 from diegod.scheduler.core.convergence.replica_cells import replica_obstacles
 from diegod.scheduler.core.rebalancing.moves import rebalancing, rebalancing_in_steps
-from diegod.scheduler.core.steps import in_one_go
+from diegod.scheduler.core.steps import run_to_completion
 from diegod.v1.record_pb2 import Cell, PlacementNeeds, Volume, VolumeUse
 from tests.unit.scheduler.core.worlds import RULES, BrainWorld
 
@@ -198,7 +198,9 @@ def test_only_a_manual_rebalance_moves_a_volume(world):
     join(world, "b")
     [move] = rebalancing(world.snapshot(), RULES, world.board.now).moves
     assert (move.volume, move.to_cell_id) == (move.process_guid, "b")
-    assert not in_one_go(rebalancing_in_steps(world.snapshot(), RULES, world.board.now)).moves
+    assert not run_to_completion(
+        rebalancing_in_steps(world.snapshot(), RULES, world.board.now)
+    ).moves
 
 
 def test_a_rebalance_prefers_instances_without_data(world):

@@ -132,7 +132,7 @@ class TestStopFirst:
             assert world.converge() == ["RetireInstance web"]
             assert world.instance("web", index).stopping
             assert world.converge() == []
-            world.people.obey()
+            world.people.run_cells()
             assert world.converge() == ["CreateInstance web"]
             assert world.converge() == []
             start_new(world, index)
@@ -164,7 +164,7 @@ class TestStopFirst:
         world = a_world(instances=1, update=update)
         world.people.retire("web", 0)
         assert world.converge() == []
-        world.people.obey()
+        world.people.run_cells()
         assert world.converge() == ["CreateInstance web"]
 
 
@@ -174,7 +174,7 @@ class TestRecreate:
         assert world.converge() == ["RetireInstance web"] * 2
         world.people.remove_row(world.instance("web", 0))
         assert world.converge() == []
-        world.people.obey()
+        world.people.run_cells()
         assert world.converge() == ["CreateInstance web"] * 2
         world.settle()
         assert world.rollout("web") == "DONE"
@@ -307,16 +307,16 @@ class TestAFailure:
     def test_time_without_a_brain_does_not_count_against_the_deadline(self) -> None:
         world = updated(instances=2, progress_deadline_ms=60_000)
         world.wait(300)
-        world.tended_since = world.board.now
+        world.active_since = world.board.now
         assert "FailRollout web" not in world.converge()
-        assert world.repairs().next_deadline == world.tended_since + 60
+        assert world.repairs().next_deadline == world.active_since + 60
         world.wait(60)
         assert world.converge() == ["FailRollout web"]
 
     def test_outage_does_not_count_against_the_progress_deadline(self) -> None:
         world = updated(instances=2, progress_deadline_ms=60_000)
         world.wait(50)
-        world.stand_still(300)
+        world.simulate_outage(300)
         assert "FailRollout web" not in world.converge()
         world.wait(10)
         assert world.converge() == ["FailRollout web"]

@@ -63,17 +63,17 @@ def test_instance_waits_if_no_cell_has_a_working_driver(world: BrainWorld) -> No
 
 def test_drain_stops_the_old_instance_before_starting_the_new_one(world: BrainWorld) -> None:
     before = world.instance("db", 0).cell_id
-    world.people.cell_is("DRAIN", before, 600)
+    world.people.control_cell("DRAIN", before, 600)
     for _ in range(20):
         world.converge()
         world.auction()
         assert len(world.states("db")) <= 1, "never two of one index"
-        world.people.obey()
+        world.people.run_cells()
         world.wait(1)
     assert world.instance("db", 0).cell_id not in ("", before)
 
 
-def test_volume_is_tied_to_one_cell_until_it_is_created(world: BrainWorld) -> None:
+def test_volume_is_tied_to_one_cell_during_creation(world: BrainWorld) -> None:
     """Any other cell would be rejected, and tasks have few placement attempts."""
     world.people.lrp("more", 3, volumes=[VolumeUse(volume="new", domain="default")])
     volume = Volume(name="new", domain="default", size_mb=9, driver="nfs", shared=True)

@@ -125,7 +125,7 @@ def test_unhealthy_instance_does_not_count_as_a_standby() -> None:
 def test_a_drain_moves_the_standby_first_and_one_instance_at_a_time(order: str) -> None:
     db = Database(2, cells=1, order=order)
     db.world.people.cell("spare")
-    db.world.people.cell_is("DRAIN", "cell-0")
+    db.world.people.control_cell("DRAIN", "cell-0")
     db.settle()
     assert [row.cell_id for row in db.running()] == ["spare", "spare"]
     assert (db.stopped, db.failovers) == ([1, 0], 1)

@@ -48,7 +48,7 @@ class TestALostCell:
         world.people.cell("cell-1")
         assert world.converge() == ["RetireInstance web"]
         assert world.converge() == []
-        world.people.obey()
+        world.people.run_cells()
         assert world.converge() == ["UnsuspectInstance web"]
         assert world.states("web") == ["0 RUNNING cell-1"]
 
@@ -56,7 +56,7 @@ class TestALostCell:
         world = self.lost()
         world.converge()
         world.auction()
-        world.people.obey()
+        world.people.run_cells()
         world.people.cell("cell-1")
         assert world.converge() == ["RetireInstance web"]
         world.settle()
@@ -71,14 +71,14 @@ class TestALostCell:
         world.converge()
         world.people.run(world.instance("web", 0))
         assert world.converge() == []
-        world.people.obey()
+        world.people.run_cells()
         assert world.converge() == ["UnsuspectInstance web"]
 
     def test_stopping_suspect_is_not_restored(self) -> None:
         world = self.lost()
         world.converge()
         world.auction()
-        world.people.obey()
+        world.people.run_cells()
         world.people.cell("cell-1")
         world.converge()
         world.people.crash(world.instance("web", 0))
@@ -157,11 +157,11 @@ class TestALostCell:
         assert world.suspect("web", 0).cell_id == "cell-1"
 
 
-class TestALossThatIsKnown:
+class TestAcceptedLoss:
     def test_instance_on_a_removed_cell_is_replaced_without_being_suspect(self) -> None:
         world = a_world(cells=2, instances=1)
         world.people.lose("cell-1")
-        world.people.cell_is("REMOVE", "cell-1")
+        world.people.control_cell("REMOVE", "cell-1")
         assert world.converge() == ["RetireInstance web", "CreateInstance web"]
         assert world.states("web") == ["0 UNCLAIMED"]
 
@@ -169,7 +169,7 @@ class TestALossThatIsKnown:
         world = a_world(cells=2, instances=1)
         world.people.lose("cell-1")
         world.converge()
-        world.people.cell_is("REMOVE", "cell-1")
+        world.people.control_cell("REMOVE", "cell-1")
         assert world.converge() == ["RetireInstance web"]
         assert world.states("web") == ["0 UNCLAIMED"]
 
@@ -177,7 +177,7 @@ class TestALossThatIsKnown:
         world = a_world(cells=4, instances=4)
         world.people.lose("cell-1", "cell-2", "cell-3", "cell-4")
         assert world.converge() == []
-        world.people.cell_is("ACCEPT_LOSS", "cell-1")
+        world.people.control_cell("ACCEPT_LOSS", "cell-1")
         assert world.converge() == ["SuspectInstance web", "CreateInstance web"]
         assert world.repairs().mass_loss is not None
 
@@ -186,5 +186,5 @@ class TestALossThatIsKnown:
         world.people.lose("cell-1", "cell-2", "cell-3")
         assert world.repairs().mass_loss is not None
         for number in (1, 2):
-            world.people.cell_is("ACCEPT_LOSS", f"cell-{number}")
+            world.people.control_cell("ACCEPT_LOSS", f"cell-{number}")
         assert world.repairs().mass_loss is None

@@ -18,7 +18,7 @@ def serving(world: BrainWorld) -> int:
     return sum(row.routable and not row.stopping for row in world.board.instances("web"))
 
 
-class TestWhoIsRestarted:
+class TestRestarts:
     @pytest.mark.parametrize(("max_unavailable", "at_a_time"), [(0, 1), (1, 1), (2, 2)])
     def test_restarts_are_limited_by_max_unavailable(
         self, max_unavailable: int, at_a_time: int
@@ -40,7 +40,7 @@ class TestWhoIsRestarted:
         assert world.converge() == ["UnclaimInstance web"]
         world.auction()
         assert world.converge() == []
-        world.people.obey()
+        world.people.run_cells()
         assert world.converge() == ["RetireInstance web"]
 
     def test_recovered_instance_is_not_restarted(self) -> None:
@@ -61,7 +61,7 @@ class TestWhoIsRestarted:
         assert row.crash_reason == "became unhealthy: no answer within 1 s"
 
 
-class TestAVersionIsWatched:
+class TestNewVersionMonitoring:
     def updated(self) -> BrainWorld:
         """Return a world in which the first new instance runs, and no other was replaced."""
         world = a_world(instances=3, cells=3, update=PROVEN)

@@ -50,7 +50,7 @@ class TestRemoved:
         world.people.remove_lrp("web")
         assert world.converge() == ["RetireInstance web"] * 2
         assert world.converge() == []
-        world.people.obey()
+        world.people.run_cells()
         assert world.converge() == ["ForgetLrp web"]
         assert world.board.desired_lrp("web") is None
 
@@ -66,7 +66,7 @@ class TestRemoved:
         world.people.lose("cell-1", "cell-2")
         world.people.remove_lrp("web")
         assert world.converge() == ["RetireInstance web"]
-        world.people.obey()
+        world.people.run_cells()
         assert world.converge() == []
         assert len(world.states("web")) == 2
 

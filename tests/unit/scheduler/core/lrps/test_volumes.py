@@ -48,7 +48,7 @@ def test_instance_waits_until_its_removed_volume_is_recreated(world: BrainWorld)
     world.people.lose(before.cell_id, world.instance("db", 1).cell_id)
     world.board.do("user/alice", remove_volume=c.RemoveVolume(name="data", accept_loss=True))
     for cell_id in (before.cell_id, world.instance("db", 1).cell_id):
-        world.people.cell_is("ACCEPT_LOSS", cell_id)
+        world.people.control_cell("ACCEPT_LOSS", cell_id)
     world.settle()
     assert (
         "it does not exist; create it with diegod volume create"
@@ -67,7 +67,7 @@ def test_update_stops_the_old_instance_first_and_stays_on_its_cell(world: BrainW
         world.converge()
         world.auction()
         assert len(world.states("db")) <= 2, "never two of one index"
-        world.people.obey()
+        world.people.run_cells()
         world.wait(10)
     rows = [world.instance("db", index) for index in (0, 1)]
     assert rows[0].cell_id == where
@@ -76,7 +76,7 @@ def test_update_stops_the_old_instance_first_and_stays_on_its_cell(world: BrainW
 
 def test_drain_leaves_an_instance_with_data_until_the_deadline(world: BrainWorld) -> None:
     cell_id = world.instance("db", 0).cell_id
-    world.people.cell_is("DRAIN", cell_id, DRAINED_S)
+    world.people.control_cell("DRAIN", cell_id, DRAINED_S)
     world.settle()
     assert world.instance("db", 0).cell_id == cell_id
     world.wait(DRAINED_S + 1)
@@ -93,13 +93,13 @@ def test_an_lrp_that_only_reads_its_volume_is_updated(world: BrainWorld) -> None
     for _ in range(10):
         world.converge()
         world.auction()
-        world.people.obey()
+        world.people.run_cells()
         world.wait(10)
     assert len(world.states("site")) == 1
     assert world.instance("site", 0).definition_revision > before.definition_revision
 
 
-def test_a_new_instance_does_not_take_the_place_of_one_that_restarts() -> None:
+def test_new_instance_does_not_take_the_cell_of_a_restarting_instance() -> None:
     """With `max_per_cell`, the instance whose data is on that cell could never start again."""
     world = a_world(cells=1, instances=0)
     volume = Volume(name="data", domain="default", size_mb=9)

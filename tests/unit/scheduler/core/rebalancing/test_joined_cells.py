@@ -2,7 +2,7 @@
 
 from diegod.scheduler.core.rebalancing.joined_cells import SETTLED_S, JoinedCells
 from diegod.scheduler.core.snapshot import CELL, Key
-from diegod.scheduler.core.steps import in_one_go
+from diegod.scheduler.core.steps import run_to_completion
 from diegod.v1.record_pb2 import ActualLrp
 from tests.unit.scheduler.core.worlds import RULES, BrainWorld
 
@@ -19,18 +19,20 @@ class Sharing:
             self.world.people.lrp(f"app-{number}", 2)
         self.world.settle_in_time()
         self.world.wait(3600)
-        self.look()
+        self.observe()
 
-    def look(self, *cell_ids: str) -> None:
+    def observe(self, *cell_ids: str) -> None:
         keys = [Key(CELL, cell_id) for cell_id in cell_ids]
-        self.joined.notice(self.world.snapshot(), keys, self.world.board.now)
+        self.joined.detect(self.world.snapshot(), keys, self.world.board.now)
 
     def join(self, cell_id: str) -> None:
         self.world.people.cell(cell_id)
-        self.look(cell_id)
+        self.observe(cell_id)
 
     def plan(self) -> int:
-        return in_one_go(self.joined.planning(self.world.snapshot(), RULES, self.world.board.now))
+        return run_to_completion(
+            self.joined.plan_moves(self.world.snapshot(), RULES, self.world.board.now)
+        )
 
     def moves(self) -> list[str]:
         """Make all planned moves in sequence, and return their reasons."""
@@ -85,7 +87,7 @@ def test_instances_changed_since_the_plan_are_not_moved() -> None:
 
 def test_update_of_a_known_cell_does_not_count_as_a_join() -> None:
     sharing = Sharing(moves_max=100)
-    sharing.look("cell-0")
+    sharing.observe("cell-0")
     assert sharing.joined.next_at is None
 
 
@@ -93,5 +95,5 @@ def test_next_brain_handles_a_cell_that_joined_recently() -> None:
     sharing = Sharing(moves_max=100)
     sharing.join("cell-2")
     sharing.joined = JoinedCells(100)
-    sharing.look()
+    sharing.observe()
     assert sharing.joined.next_at is not None

@@ -6,7 +6,7 @@ from typing import Any
 from diegod.internal.v1.command_pb2 import EvacuateInstance
 from diegod.scheduler.core.auction.cell_table import CellTable
 from diegod.scheduler.core.auction.pending_work import pending_instances
-from diegod.scheduler.core.auction.placement_plan import PlacementRefusal
+from diegod.scheduler.core.auction.placement_plan import PlacementRejection
 from diegod.scheduler.core.rebalancing.preemption import preemption
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.v1.record_pb2 import ActualLrp, PlacementObstacle, Resources, Rollout, Task
@@ -97,7 +97,7 @@ def test_freed_capacity_is_reserved_for_the_preempting_task() -> None:
     gone = a_change(leaving, 99)
     gone.verb = gone.REMOVED
     snapshot.apply_changes([gone])
-    assert placed(brain.round(room_grew=True))[0] == "urgent"
+    assert placed(brain.round(capacity_grew=True))[0] == "urgent"
 
 
 def test_no_instance_moves_if_a_filter_fails_after_the_auction() -> None:
@@ -133,7 +133,7 @@ def test_lrp_blocked_by_max_per_cell_does_not_block_an_equal_sized_one() -> None
     waiting[0].needs.CopyFrom(waiting[1].needs)
     snapshot = a_snapshot(cell("c1"), cell("c2"), *rows, *waiting)
     refusals = [
-        PlacementRefusal(replace(each, work=work), "", PlacementObstacle.NO_ROOM)
+        PlacementRejection(replace(each, work=work), "", PlacementObstacle.NO_ROOM)
         for each in pending_instances(snapshot, "full")
         for guid in ("full", "other")
         for work in [replace(each.work, guid=guid, max_per_cell=1)]

@@ -26,9 +26,9 @@ def counts(world: BrainWorld) -> list[int]:
 def moved_together(instances: int, update: UpdatePolicy = POLICIES[0]) -> BrainWorld:
     """Return a world in which a cancelled drain has left all instances on one cell."""
     world = a_world(2, instances, update=update)
-    world.people.cell_is("DRAIN", "cell-2")
+    world.people.control_cell("DRAIN", "cell-2")
     world.settle_in_time()
-    world.people.cell_is("UNCORDON", "cell-2")
+    world.people.control_cell("UNCORDON", "cell-2")
     world.settle_in_time()
     assert counts(world) == [instances]
     return world
@@ -58,19 +58,19 @@ def test_crowding_is_reported_with_a_fix_that_works() -> None:
 
 def test_no_crowding_is_reported_without_another_eligible_cell() -> None:
     world = moved_together(2)
-    world.people.cell_is("CORDON", "cell-2")
+    world.people.control_cell("CORDON", "cell-2")
     assert crowding(world.snapshot(), RULES, "web") is None
 
 
 @pytest.mark.parametrize("seed", range(25))
 def test_random_events_leave_instances_spread_or_report_crowding(seed: int) -> None:
-    chance = Random(seed)
-    world = a_world(3, 3, update=chance.choice(POLICIES))
+    rng = Random(seed)
+    world = a_world(3, 3, update=rng.choice(POLICIES))
     for _ in range(6):
-        apply_random_event(world, chance)
+        apply_random_event(world, rng)
         world.settle_in_time()
     for cell in ("cell-1", "cell-2", "cell-3"):
-        world.people.cell_is("UNCORDON", cell)
+        world.people.control_cell("UNCORDON", cell)
     world.settle_in_time()
     for _ in range(10):
         if (found := crowding(world.snapshot(), RULES, "web")) is None:
@@ -83,21 +83,21 @@ def test_random_events_leave_instances_spread_or_report_crowding(seed: int) -> N
     assert is_even(world)
 
 
-def apply_random_event(world: BrainWorld, chance: Random) -> None:
-    cell_id = f"cell-{chance.randint(1, 3)}"
-    match chance.choice(["drain", "back", "scale", "restart", "crash", "new"]):
+def apply_random_event(world: BrainWorld, rng: Random) -> None:
+    cell_id = f"cell-{rng.randint(1, 3)}"
+    match rng.choice(["drain", "back", "scale", "restart", "crash", "new"]):
         case "drain" if cell_id != "cell-1":
-            world.people.cell_is("DRAIN", cell_id)
+            world.people.control_cell("DRAIN", cell_id)
         case "back":
-            world.people.cell_is("UNCORDON", cell_id)
+            world.people.control_cell("UNCORDON", cell_id)
         case "scale":
-            world.people.scale("web", chance.randint(1, 7))
+            world.people.scale("web", rng.randint(1, 7))
         case "restart":
             world.people.control("web", "RESTART")
         case "crash":
-            world.people.crash(chance.choice(world.board.instances("web")))
+            world.people.crash(rng.choice(world.board.instances("web")))
         case "new":
-            world.people.lrp("web", chance.randint(1, 7), definition=f"v{chance.random()}")
+            world.people.lrp("web", rng.randint(1, 7), definition=f"v{rng.random()}")
 
 
 def is_even(world: BrainWorld) -> bool:
