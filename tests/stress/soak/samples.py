@@ -1,27 +1,32 @@
-"""What each process of diegod has, as the kernel counts it, and what each member has on disk."""
+"""Samples the memory, files, connections and threads of each process, and each member's store."""
 
 import json
 import time
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 import lmdb
 
 from benchmarks.bbs.processes import cpu_s, rss_anon_mb
-from diegod.raftbbs.store.environment import STORE_FOLDER
+from diegod.raftbbs.store.environment import STORE_DIRECTORY
 from tests.stress.soak.site import Site
 
 MEMORY, FILES, THREADS, STORE = "memory_mb", "files", "threads", "store_mb"
-CONTAINERS = "containers"  # folders of them: of one that is gone there is none
-#: Tables that are to grow for a day or longer: who did what, and guids that are not taken again.
+CONTAINERS = "containers"  # their directories on a cell
+#: Established TCP connections, which FILES excludes. Clients move theirs from one member to
+#: another, so the members' connections are judged as a sum, under the part MEMBERS.
+CONNECTIONS, MEMBERS = "connections", "members"
+_MEMBER_CONNECTIONS = "member_connections"
+#: Tables that retain their rows for a day or longer.
 _KEPT_BY_PROMISE = ("tombstone", "tombstone_by_end", "story", "audit")
 _MIB = 1024.0 * 1024.0
 
 
 @dataclass(frozen=True)
 class Sample:
-    at_s: float  # since the beginning
+    at_s: float  # since the start of the run
     part: str
     pid: int
     cpu_s: float
@@ -31,18 +36,31 @@ class Sample:
         return json.dumps(self.__dict__)
 
 
-def sampled(site: Site, began: float) -> Iterator[Sample]:
-    """Whoever is away just now is left out."""
+def sampled(site: Site, began: float) -> list[Sample]:
+    samples = list(_sample_processes(site, began))
+    members = [each for each in samples if _MEMBER_CONNECTIONS in each.figures]
+    if len(members) == len(site.layout.bbs_addresses):
+        total = {CONNECTIONS: sum(each.figures[_MEMBER_CONNECTIONS] for each in members)}
+        cpu = sum(each.cpu_s for each in members)
+        samples.append(Sample(members[0].at_s, MEMBERS, 0, cpu, total))
+    return samples
+
+
+def _sample_processes(site: Site, began: float) -> Iterator[Sample]:
+    """Skip a process that is not running."""
     for part, pid in site.pids().items():
         at_s = round(time.monotonic() - began, 1)
         try:
+            files, connections = count_descriptors(pid)
+            is_member = part.startswith("bbs-")
             figures = {
                 MEMORY: round(rss_anon_mb(pid), 2),
-                FILES: float(len(list(Path(f"/proc/{pid}/fd").iterdir()))),
+                FILES: files,
+                _MEMBER_CONNECTIONS if is_member else CONNECTIONS: connections,
                 THREADS: float(len(list(Path(f"/proc/{pid}/task").iterdir()))),
             }
             data = site.layout.directory / "parts" / part / "data"
-            if part.startswith("bbs-"):
+            if is_member:
                 figures |= _stored(data)
             if part.startswith("cell-"):
                 figures[CONTAINERS] = float(len(list((data / "containers").iterdir())))
@@ -51,9 +69,24 @@ def sampled(site: Site, began: float) -> Iterator[Sample]:
             continue
 
 
+def count_descriptors(pid: int) -> tuple[int, int]:
+    """Return the numbers of files and of connections. A half-closed socket counts as a file."""
+    tables = (Path(f"/proc/{pid}/net/{name}") for name in ("tcp", "tcp6"))
+    rows = [
+        row.split() for each in tables if each.exists() for row in each.read_text().splitlines()
+    ]
+    established = {f"socket:[{row[9]}]" for row in rows if row[3] == "01"}
+    targets = []
+    for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+        with suppress(FileNotFoundError):
+            targets.append(str(descriptor.readlink()))
+    connections = sum(target in established for target in targets)
+    return len(targets) - connections, connections
+
+
 def _stored(data: Path) -> dict[str, float]:
     """Pages in use, by table: the file itself never becomes smaller."""
-    environment = lmdb.open(str(data / STORE_FOLDER), readonly=True, max_dbs=64)
+    environment = lmdb.open(str(data / STORE_DIRECTORY), readonly=True, max_dbs=64)
     try:
         sizes = {}
         with environment.begin() as transaction:

@@ -1,12 +1,14 @@
 """The judge of a soak: it must see a slow leak among bursts, and must not take noise for one."""
 
+import os
 import random
+import socket
 from collections.abc import Callable
 
 import pytest
 
 from tests.stress.soak import verdict
-from tests.stress.soak.samples import FILES, MEMORY, Sample
+from tests.stress.soak.samples import FILES, MEMORY, Sample, count_descriptors
 
 HOURS = 1.5
 EVERY_S = 20.0
@@ -46,3 +48,13 @@ def test_a_part_that_went_away_for_good_is_not_flat() -> None:
     goes_on = [Sample(at, "cell-1", 1, 0.0, {FILES: 20.0}) for at in (0.0, 20.0, 500.0, 1000.0)]
     gone, present = verdict.trends([*there, *goes_on])
     assert (gone.is_flat, present.is_flat) == (False, True)
+
+
+def test_a_connection_counts_as_a_file_once_its_peer_has_closed_it() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        files, connections = count_descriptors(os.getpid())
+        with socket.create_connection(server.getsockname()) as client:
+            with server.accept()[0]:
+                assert count_descriptors(os.getpid()) == (files, connections + 2)
+            assert client.recv(1) == b""
+            assert count_descriptors(os.getpid()) == (files + 1, connections)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from itertools import combinations
 from statistics import median
 
-from tests.stress.soak.samples import CONTAINERS, FILES, MEMORY, STORE, THREADS, Sample
+from tests.stress.soak.samples import CONNECTIONS, CONTAINERS, FILES, MEMORY, STORE, THREADS, Sample
 
 WARM_UP_SHARE = 0.4
 _BINS = 48
@@ -28,6 +28,7 @@ class Limit:
 LIMITS = {
     MEMORY: Limit(1.0, 0.02),
     FILES: Limit(1.5, 0.0),
+    CONNECTIONS: Limit(1.5, 0.0),
     THREADS: Limit(1.5, 0.0),
     STORE: Limit(0.25, 0.02),
     CONTAINERS: Limit(1.5, 0.0),
@@ -50,7 +51,7 @@ class Trend:
     def __str__(self) -> str:
         verdict = "flat" if self.is_flat else "GROWS"
         return (
-            f"{self.part:<10} {self.figure:<10} {self.level:9.2f} {self.growth:+8.2f} "
+            f"{self.part:<10} {self.figure:<11} {self.level:9.2f} {self.growth:+8.2f} "
             f"({self.an_hour:+.2f} an hour; allowed {self.allowed:.2f})  {verdict}"
         )
 
