@@ -191,8 +191,8 @@ async def test_veths_are_removed_with_their_containers(bench: Bench, run_dir: Pa
         await bench.start(agent, spec)
     for spec in specs:
         await agent.destroy(spec.handle)
-    spares_and_bridge = 4 + 1
-    await bench.until(lambda: len(links(names)) <= spares_and_bridge, "cables are removed")
+    spares_and_bridge = 1 + 1
+    await bench.until(lambda: len(links(names)) <= spares_and_bridge, "the veths are removed")
 
 
 async def test_two_cells_have_independent_bridges_and_addresses(

@@ -90,8 +90,8 @@ def test_bind_error_reports_a_nonlocal_address() -> None:
 
 
 def test_bind_error_shows_an_unresolvable_host_name() -> None:
-    message = unusable("no-such-host.invalid", 1801).message
-    assert message.startswith("cannot listen on no-such-host.invalid:1801 (")
+    message = unusable("no such host", 1801).message  # the spaces prevent a DNS query
+    assert message.startswith("cannot listen on no such host:1801 (")
 
 
 @pytest.mark.parametrize("has_sock_diag", [True, False])
@@ -107,5 +107,5 @@ def test_listening_ports_include_ipv4_and_ipv6(
         six.listen()
         listening = {four.getsockname()[1], six.getsockname()[1]}
         mine = {*listening, bound.getsockname()[1]}
-        found = ports.listened_to(range(1, 65_536))
+        found = ports.listening_ports_in(range(1, 65_536))
     assert found & mine == listening

@@ -53,10 +53,13 @@ def test_suggested_command_does_not_overwrite_a_key_file(tmp_path: Path) -> None
     path = key_file(tmp_path / "key", "short")
     with pytest.raises(SecurityError, match="Restore the file from your copy") as raised:
         read_key(path)
-    command = raised.value.message.rpartition("anew: ")[2].replace("FILE", str(path))
+    command = raised.value.message.rpartition(": ")[2].replace("FILE", str(path))
     result = subprocess.run(["sh", "-c", command], capture_output=True, check=False)
     assert result.returncode != 0
     assert path.read_text() == "short"
+    path.unlink()
+    subprocess.run(["sh", "-c", command], check=True)
+    assert len(read_key(path)) == 32
 
 
 @pytest.mark.parametrize(

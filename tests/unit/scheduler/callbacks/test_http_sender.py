@@ -5,9 +5,11 @@ local server when the sender connects to that address.
 """
 
 import asyncio
+import socket
 import ssl
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
+from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
@@ -82,12 +84,17 @@ class Outside:
     async def resolve(self, host: str, port: int) -> Sequence[str]:
         if host in self.names:
             return self.names[host]
-        return [OUTSIDE] if host.endswith(".example") else await resolve_host(host, port)
+        if host.endswith(".example"):
+            return [OUTSIDE]
+        if host != "localhost":  # raises for a name, so that no DNS server is queried
+            socket.getaddrinfo(host, port, flags=socket.AI_NUMERICHOST)
+        return await resolve_host(host, port)
 
     async def dial(self, address: str, port: int, tls: ssl.SSLContext | None, host: str) -> Streams:
         self.dialled.append(address)
         if address == OUTSIDE:
             address, port = "127.0.0.1", self.port
+        assert ip_address(address).is_loopback, f"the sender dialled {address}"
         return await open_stream(address, port, tls, host)
 
     def sender(self, tls: ssl.SSLContext | None = None) -> HttpCallbackSender:
@@ -97,12 +104,12 @@ class Outside:
 async def post(
     url: str, sender: HttpCallbackSender | None = None, timeout_s: float = 10
 ) -> CallbackResponse:
-    return await (sender or HttpCallbackSender()).post(url, b'{"a": 1}', timeout_s, "t/42")
+    return await (sender or Outside(0).sender()).post(url, b'{"a": 1}', timeout_s, "t/42")
 
 
 class TestOneRequest:
     async def test_request_is_a_plain_json_post_without_credentials(self, site: Site) -> None:
-        assert await post(site.url("/done?x=1")) == CallbackResponse(200)
+        assert await post(site.url("/done?x=1"), HttpCallbackSender()) == CallbackResponse(200)
         (head,) = site.heads
         lines = head.split("\r\n")
         assert lines[0] == "POST /done?x=1 HTTP/1.1"
@@ -129,8 +136,8 @@ class TestOneRequest:
         assert not answer.give_up
 
     async def test_unresolvable_host_is_a_retryable_error(self) -> None:
-        answer = await post("http://nobody.example/")
-        assert answer.error.startswith("cannot resolve nobody.example")
+        answer = await post("http://nobody.test/")
+        assert answer.error.startswith("cannot resolve nobody.test")
         assert not answer.give_up
 
     async def test_unsupported_url_scheme_is_a_final_error(self) -> None:
