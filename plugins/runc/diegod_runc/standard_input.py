@@ -22,7 +22,7 @@ from diegod.contracts.exec import StandardStreams
 
 from diegod_runc.conmon import Conmon, Files
 from diegod_runc.procfs import Process, readable
-from diegod_runc.signalling import signal_number
+from diegod_runc.signalling import send, signal_number
 
 _FILE = "input"
 _CONMON_READS_S = 0.1
@@ -98,7 +98,7 @@ class Attached:
         return await asyncio.shield(self._exit_task)
 
     async def signal(self, signal: str) -> None:
-        self._process.signal(signal_number(signal))
+        await send(self._process, self._bundle, signal_number(signal))
 
     async def resized(self) -> None:
         if self._exit_task is not None and not self._exit_task.done():
