@@ -1,9 +1,9 @@
 """Convergence alone, in process: 250,000 instances on 1,000 cells, as a brain holds them.
 
 Of the instances, 1 in 1,000 is not as it should be, one LRP has 10,000 of them, and one is in the
-middle of an update. Slices are taken as a term takes them (`Pace`, `sliced`); nothing is carried
-out. Beside it stands a bare loop over the rows, which reads three fields of each. Memory is what
-the process has grown by.
+middle of an update. Slices are taken as in a brain (`Pace`, `slice_keys`), and no decision is
+applied. The baseline is a bare loop over the rows, which reads three fields of each. Memory
+is the growth of the process.
 """
 
 import gc
@@ -15,7 +15,7 @@ from pathlib import Path
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from benchmarks.report import percentile, ratio, row
-from diegod.scheduler.core.convergence.run import all_keys, converge, converge_in_steps, sliced
+from diegod.scheduler.core.convergence.run import all_keys, converge, converge_in_steps, slice_keys
 from diegod.scheduler.core.snapshot import CELL, ClusterSnapshot, Key
 from diegod.scheduler.pace import HELD_S, Pace
 from diegod.v1.definition_pb2 import UpdatePolicy
@@ -82,7 +82,7 @@ def _pass_over(
     of a slice is part of it."""
     pace, taken = Pace(), []
     began = clock()
-    for part in sliced(snapshot, keys, pace.rows):
+    for part in slice_keys(snapshot, keys, pace.rows):
         slice_began = clock()
         for _ in converge_in_steps(snapshot, part, NOW):
             if (now := clock()) - began >= HELD_S:

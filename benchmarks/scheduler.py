@@ -59,7 +59,7 @@ def _of(title: str, cells: Sequence[Cell], batch: Sequence[PendingWork], runs: i
         plan = run_auction(batch, _table(cells), _RULES)
         taken.append(time.process_time() - began)
 
-        assert len(plan.placements) == len(batch), plan.refusals[0].text
+        assert len(plan.placements) == len(batch), plan.rejections[0].text
         del plan
     return row(title, taken, 1.0, "s ")
 
@@ -69,12 +69,12 @@ def _one_more() -> str:
     on; what is on them is not."""
     cells, taken = _cells(10_000), []
     loads = [CellLoad(100 * 256, 100 * 256, 100, 0, 0)] * len(cells)
-    facts = _table(cells, loads).facts
+    cell_index = _table(cells, loads).cell_index
     run_auction(
-        [_instance("first", 0, 256)], CellTable(cells, loads, _nowhere, None, facts), _RULES
+        [_instance("first", 0, 256)], CellTable(cells, loads, _nowhere, None, cell_index), _RULES
     )
     for number in range(20):
-        table = CellTable(cells, loads, _nowhere, None, facts)
+        table = CellTable(cells, loads, _nowhere, None, cell_index)
         work = _instance(f"new-{number}", 0, 256)
         began = time.process_time()
         assert run_auction([work], table, _RULES).placements

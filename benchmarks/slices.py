@@ -25,7 +25,7 @@ from diegod.v1 import record_pb2 as r
 from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
 from diegod.world import RandomIds, SystemClock
-from tests.unit.scheduler.in_memory_bbs import BrainTestBbs, BrainTestClient, People
+from tests.unit.scheduler.in_memory_bbs import BrainTestBbs, BrainTestClient, ClusterActors
 
 _CELLS, _USUAL, _PROCESSES = 1_000, 25, 10_000
 _REPLY_CHANGES = 2_000  # a reply of the watch is a megabyte at most
@@ -86,7 +86,7 @@ class BeyondBbs(BrainTestClient):
         outcomes = [self.board.submit(_sent(each), self.name) for each in commands]
         for command, outcome in zip(commands, outcomes, strict=True):
             if command.HasField("place_instance") and not outcome.reason:
-                People(self.board).claim(outcome.actual_lrp)  # the brain waits for claims
+                ClusterActors(self.board).claim(outcome.actual_lrp)  # the brain waits for claims
         self.board.worked_s += time.thread_time() - began
         await asyncio.sleep(self.lag_s)
         return outcomes
@@ -159,7 +159,7 @@ class Scene:
     """The brain and its board, and what was measured of them."""
 
     def __init__(self, board: IndexedBoard) -> None:
-        self.board, self.people, self.witness = board, People(board), Witness(board)
+        self.board, self.actors, self.witness = board, ClusterActors(board), Witness(board)
         self.lines: list[str] = []
 
     async def measured(self, title: str, *acts: Callable[[], object]) -> None:
@@ -187,7 +187,7 @@ class Scene:
         """Cells run the instances that they have claimed."""
         for each in self.board.instances(guid):
             if each.state == r.ActualLrp.CLAIMED:
-                self.people.run_again(each, routable=True)
+                self.actors.run_again(each, routable=True)
 
 
 async def run() -> Iterator[str]:
@@ -207,7 +207,7 @@ async def run() -> Iterator[str]:
     )
     tasks = [asyncio.create_task(brain.run()), asyncio.create_task(scene.witness.watch())]
     await scene.measured("the brain begins")
-    lost = [lambda number=number: scene.people.lose(cell_name(number)) for number in range(_LOST)]
+    lost = [lambda number=number: scene.actors.lose(cell_name(number)) for number in range(_LOST)]
     await scene.measured(f"a cell with 250 of 250 LRPs is lost, {_LOST} times", *lost)
     for count in (1_000, 10_000):
         await _grown_and_updated(scene, f"an LRP of {count}", f"big-{count}", count)
@@ -231,20 +231,20 @@ async def _grown_and_updated(scene: Scene, title: str, guid: str, count: int) ->
     await scene.measured(
         f"{title}: one is changed", *[lambda: _unroutable(scene, guid) for _ in range(3)]
     )
-    await scene.measured(f"{title}: stopped", lambda: scene.people.control(guid, "STOP"))
+    await scene.measured(f"{title}: stopped", lambda: scene.actors.control(guid, "STOP"))
 
 
 async def _everywhere(scene: Scene) -> None:
     mode = LrpDefinition.GLOBAL
     await scene.measured("a GLOBAL LRP: desired", lambda: scene.desire("all", 1, b"1", mode=mode))
     await scene.measured("a GLOBAL LRP: all run", lambda: scene.start("all"))
-    lose = lambda: scene.people.lose(cell_name(_LOST))  # noqa: E731
+    lose = lambda: scene.actors.lose(cell_name(_LOST))  # noqa: E731
     await scene.measured("a cell with 250 of 250 LRPs and it is lost", lose)
 
 
 def _unroutable(scene: Scene, guid: str) -> None:
     row = next(each for each in scene.board.instances(guid) if each.routable)
-    scene.people.run_again(row, routable=False)
+    scene.actors.run_again(row, routable=False)
 
 
 def _a_board() -> IndexedBoard:

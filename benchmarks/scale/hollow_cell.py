@@ -18,7 +18,7 @@ from diegod.models.errors import DomainError
 from diegod.node.cell_parts.imported_images import KeptByBbs
 from diegod.node.cell_parts.volumes import VolumesOfBbs
 from diegod.node.settings import follower
-from diegod.process.endpoints import keep_endpoints
+from diegod.process.endpoints import poll_endpoints
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.methods import method
 from diegod.rpc.ring import RingClient
@@ -85,7 +85,7 @@ class HollowCell:
         )
         for loop in (
             agent.run(),
-            keep_endpoints(client, self._directory),
+            poll_endpoints(client, self._directory),
             _follow_settings(self._client()),
             _poll(VolumesOfBbs(client, bbs, int).polled_statuses, copies._CHECK_EVERY_S),
             _poll(KeptByBbs(client, bbs, int).poll, image_copies._CHECK_EVERY_S),

@@ -131,13 +131,13 @@ class SandboxBackend(ExecBackend):
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], timeout_s: float
     ) -> ExecResult:
         """Run a command in a new sandbox over the container's files, and return its result."""
-        return await super().exec(handle, self._inside(handle, argv, env), env, timeout_s)
+        return await super().exec(handle, self._exec_command(handle, argv, env), env, timeout_s)
 
     async def start_exec(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
     ) -> PlainExecProcess:
         """Start an interactive command in a new sandbox over the container's files."""
-        return await super().start_exec(handle, self._inside(handle, argv, env), env, streams)
+        return await super().start_exec(handle, self._exec_command(handle, argv, env), env, streams)
 
     async def read_file(self, handle: str, path: str, bytes_max: int) -> bytes | None:
         """Return the start of a file, resolving links inside the container's root directory."""
@@ -162,7 +162,7 @@ class SandboxBackend(ExecBackend):
         program, *rest = self.sandbox(spec, str(spec.directory.absolute() / _ROOT))
         return [_find_program(program), *map(str, rest)]
 
-    def _inside(self, handle: str, argv: Sequence[str], env: Mapping[str, str]) -> list[str]:
+    def _exec_command(self, handle: str, argv: Sequence[str], env: Mapping[str, str]) -> list[str]:
         launch = self._files(handle).launch
         if launch is None:
             raise BackendError(f"cannot run a command in container {handle}: it does not exist")

@@ -426,10 +426,10 @@ class Agent:
         await self._registration.registered.wait()
         await self._watcher.keep_watching()
 
-    async def _avoid_ports(self, listened_to: Callable[[], frozenset[int]]) -> None:
+    async def _avoid_ports(self, listening_ports_in: Callable[[], frozenset[int]]) -> None:
         busy: frozenset[int] = frozenset()
         while True:
-            before, busy = busy, listened_to()
+            before, busy = busy, listening_ports_in()
             if busy != before:
                 self._emit(e.HostPortsBusy(busy))
             await asyncio.sleep(_CHECK_PORTS_EVERY_S)

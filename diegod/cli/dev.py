@@ -119,7 +119,7 @@ def dev(
 
 def _in_foreground(options: Any) -> int:
     from diegod.dev import foreground
-    from diegod.process.statuses import NOT_CURABLE, StartError
+    from diegod.process.statuses import PERMANENT_FAILURE, StartError
     from diegod.telemetry import logs
     from diegod.world import RandomIds, SystemClock
 
@@ -128,7 +128,9 @@ def _in_foreground(options: Any) -> int:
     try:
         return asyncio.run(foreground.run(options, SystemClock(), RandomIds(), _say))
     except StartError as error:
-        status = FAILED if error.status == NOT_CURABLE else error.status  # no service manager here
+        status = (
+            FAILED if error.status == PERMANENT_FAILURE else error.status
+        )  # no service manager here
         raise CliError(error.message, status) from None
 
 

@@ -21,9 +21,9 @@ from diegod.security.credentials import (
     Identity,
     IdentitySource,
     MemoryIdentity,
-    TlsFolder,
+    RoleTlsFiles,
+    certificate_warnings,
     channel_credentials,
-    endings_of,
     load_from,
 )
 from diegod.security.identity import Role
@@ -95,7 +95,7 @@ def connect(target: ClusterTarget) -> Connection:
         identity = latest()
         if isinstance(identity, MemoryIdentity):
             return expiry_warnings(identity, clock.wall())
-        return endings_of(identity, clock.wall())
+        return certificate_warnings(identity, clock.wall())
 
     first = latest()
     return Connection(
@@ -137,5 +137,5 @@ def _identity_source(
 
 def identity_of(files: TlsFiles, now: float, cluster: str | None = None) -> Identity:
     """Load the user's identity from the TLS files. Raise SecurityError if they are unusable."""
-    folder = TlsFolder(Role.USER, files.ca_cert, files.client_cert, files.client_key)
+    folder = RoleTlsFiles(Role.USER, files.ca_cert, files.client_cert, files.client_key)
     return load_from(folder, now, cluster)

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 from diegod.config import rules
 from diegod.config.rules import HostFolder, PortRange, Rule
 from diegod.models.network.container_ranges import DEFAULT_CONTAINER_RANGES
-from diegod.models.validation.mount_rules import is_folder_name
+from diegod.models.validation.mount_rules import is_directory_name
 
 ROLES = ("bbs", "brain", "cell", "router")
 
@@ -644,7 +644,7 @@ def contradictions(settings: Settings) -> list[tuple[tuple[str, ...], str]]:
         except ValueError as error:
             found.append((("cell", "images", "mirrors", registry), str(error)))
     for name in settings.cell.volumes.host:
-        if not is_folder_name(name):
+        if not is_directory_name(name):
             message = "is not a valid name (A–Z a–z 0–9 . _ -, starting with a letter or digit)"
             found.append((("cell", "volumes", "host", name), message))
     for key, path in (("data_dir", settings.node.data_dir), ("run_dir", settings.node.run_dir)):

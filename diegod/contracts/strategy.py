@@ -12,7 +12,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from diegod.models.definitions.host_access import HostAccess
-from diegod.models.definitions.volume_places import VolumeNeed
+from diegod.models.definitions.volume_locations import VolumeNeed
 from diegod.models.network.published_ports import PortClaim
 from diegod.models.settings.needed_grants import NeededGrants
 from diegod.models.settings.table import SettingsTable

@@ -9,7 +9,7 @@ from typing import Any
 
 from diegod.dashboard.cards import schedule_card
 from diegod.deploy.texts import task_result
-from diegod.models.definitions.volume_places import LOCAL
+from diegod.models.definitions.volume_locations import LOCAL
 from diegod.models.timestamps import seconds
 from diegod.specs.volume_backups import folder_of
 from diegod.status.replicas import used_mb

@@ -7,7 +7,7 @@ from pathlib import Path
 from diegod.config.errors import ConfigError
 from diegod.config.load import load_settings
 from diegod.dev.layout import Layout, Part
-from diegod.process import folder
+from diegod.process import directory_lock
 from diegod.process.statuses import StartError
 from diegod.world.async_programs import run_program_async
 
@@ -31,4 +31,4 @@ def _is_clean(layout: Layout, part: Part) -> bool:
         settings = load_settings(layout.config(part), {}).settings
     except ConfigError:
         return False  # the process says what is wrong
-    return folder.is_clean(Path(settings.node.data_dir))
+    return directory_lock.is_clean(Path(settings.node.data_dir))

@@ -25,11 +25,11 @@ from diegod.dev.cleanup import sweep_cells
 from diegod.dev.cluster import DevCluster, serve_control
 from diegod.dev.layout import HOST, Layout
 from diegod.dev.ports import Reserve, reserving
-from diegod.process import folder
-from diegod.process.folder import FolderInUse, HeldFolder
+from diegod.process import directory_lock
+from diegod.process.directory_lock import DirectoryInUse, LockedDirectory
 from diegod.process.statuses import DONE, WRONG_USAGE, StartError
 from diegod.raftbbs.offline import bootstrap
-from diegod.raftbbs.store.environment import STORE_FOLDER
+from diegod.raftbbs.store.environment import STORE_DIRECTORY
 from diegod.world import Clock, Ids
 
 Say = Callable[[str], None]
@@ -83,10 +83,10 @@ async def _started(cluster: DevCluster) -> bool:
     return True
 
 
-def _hold(options: DevOptions, clock: Clock) -> HeldFolder:
+def _hold(options: DevOptions, clock: Clock) -> LockedDirectory:
     try:
-        return folder.hold(options.directory)
-    except FolderInUse as error:
+        return directory_lock.hold(options.directory)
+    except DirectoryInUse as error:
         minutes = int(max(0.0, clock.wall() - error.since_s) // 60)
         raise StartError(
             f'dev cluster "{options.name}" is already running (pid {error.pid or "unknown"}, for '
@@ -169,7 +169,7 @@ def empty(directory: Path) -> None:
     for each in layouts.made_here(directory):
         if each.is_dir():
             shutil.rmtree(each)
-        elif each.name not in (folder.LOCK_FILE, layouts.BACKGROUND_LOG):
+        elif each.name not in (directory_lock.LOCK_FILE, layouts.BACKGROUND_LOG):
             each.unlink()
 
 
@@ -180,7 +180,7 @@ def give_birth(layout: Layout, ids: Ids) -> None:
     }
     voters = [bootstrap.voter(each) for each in settings.values()]
     for each in settings.values():
-        if (Path(each.node.data_dir) / STORE_FOLDER).exists():
+        if (Path(each.node.data_dir) / STORE_DIRECTORY).exists():
             bootstrap.change_addresses(each, voters)
         else:
             bootstrap.init_store(each, ids, layout.cluster_id, voters)

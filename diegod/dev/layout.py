@@ -14,7 +14,7 @@ import json
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from diegod.process.folder import LOCK_FILE
+from diegod.process.directory_lock import LOCK_FILE
 from diegod.world.atomic_files import write_atomically
 
 HOST = "127.0.0.1"

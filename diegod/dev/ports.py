@@ -16,7 +16,7 @@ from dataclasses import replace
 from typing import Protocol
 
 from diegod.dev.layout import HOST, Layout, Part
-from diegod.process.ports import hold_name, is_free, is_mapped, quiet_ports
+from diegod.process.ports import hold_name, is_free, is_mapped, non_ephemeral_ports
 
 #: For containers: above the ports of outgoing connections; each cluster of a host has a range.
 _HOST_PORTS_A_CLUSTER = 500
@@ -67,7 +67,7 @@ def with_ports(layout: Layout, reserve: Reserve) -> Iterator[Part]:
     # By its folder, so that a new cluster seldom meets the containers of one that was killed.
     digest = hashlib.sha256(os.fsencode(layout.directory)).digest()
     taken = {port for part in layout.parts for port in (part.port, part.raft_port) if port}
-    free = quiet_ports(HOST, _SERVER_BLOCKS[digest[1] % len(_SERVER_BLOCKS)])
+    free = non_ephemeral_ports(HOST, _SERVER_BLOCKS[digest[1] % len(_SERVER_BLOCKS)])
     others = (port for port in free if port not in taken and reserve(port))
 
     def usable(port: int) -> int:

@@ -10,7 +10,7 @@ from diegod.config.errors import ContextError
 from diegod.dev import ingress
 from diegod.dev import layout as layouts
 from diegod.dev.cleanup import sweep_cells
-from diegod.process import folder
+from diegod.process import directory_lock
 from diegod.process.statuses import StartError
 
 _STOP_TIMEOUT_S = 60.0
@@ -22,7 +22,7 @@ async def wait_stopped(directory: Path) -> None:
     async with asyncio.timeout(_STOP_TIMEOUT_S):
         while True:
             try:
-                folder.hold(directory).release()
+                directory_lock.hold(directory).release()
                 return
             except StartError:
                 await asyncio.sleep(_LOOK_AGAIN_S)
@@ -34,7 +34,7 @@ async def remove(name: str, directory: Path) -> None:
         raise StartError(f'dev cluster "{name}" not found ({directory} does not exist).')
     if not layouts.is_of_dev(directory):
         raise StartError(f"{directory} does not contain a dev cluster, so it was not removed.")
-    held = folder.hold(directory)
+    held = directory_lock.hold(directory)
     try:
         layout = layouts.load(directory)
         if layout is not None:

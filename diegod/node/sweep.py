@@ -21,7 +21,7 @@ from diegod.node.cell_parts.description import data_folder, make_backends, owner
 from diegod.node.cell_parts.replication import stop_replication
 from diegod.node.cell_parts.services import remove_services
 from diegod.node.roles import mesh, router
-from diegod.process import folder
+from diegod.process import directory_lock
 from diegod.process.statuses import DONE, FAILED, WRONG_USAGE, StartError
 from diegod.world import RandomIds
 
@@ -35,7 +35,7 @@ async def sweep(config: Path) -> None:
     data = data_folder(settings)
     if not data.exists():
         return  # it never ran
-    held = folder.hold(data)
+    held = directory_lock.hold(data)
     try:
         owner = owner_of(settings, RandomIds())
         await asyncio.to_thread(remove_services, settings, owner)
@@ -48,7 +48,7 @@ async def sweep(config: Path) -> None:
         await stop_replication(settings, data)
         await _record_shutdown(data)
         shutil.rmtree(data / "containers", ignore_errors=True)
-        folder.note_clean(data)
+        directory_lock.mark_clean(data)
     finally:
         held.release()
 

@@ -7,7 +7,7 @@ import asyncio
 from collections.abc import MutableMapping
 
 from diegod.rpc.revocation import CallerRules
-from diegod.security.credentials import IdentitySource, endings_of
+from diegod.security.credentials import IdentitySource, certificate_warnings
 from diegod.security.expiry import ExpiryTracker
 from diegod.world import Clock
 
@@ -15,7 +15,7 @@ _CHECK_EVERY_S = 5.0
 _ALARM_PREFIX = "certificate of "
 
 
-async def keep_alarms(
+async def update_certificate_alarms(
     alarms: MutableMapping[str, str],
     source: IdentitySource,
     callers: ExpiryTracker,
@@ -46,6 +46,6 @@ def _current_alarms(
         # the entry always shows the old one.
         if caller != own.principal and not caller_rules.is_out(caller)
     }
-    for number, line in enumerate(endings_of(own, now)):
+    for number, line in enumerate(certificate_warnings(own, now)):
         found[f"{_ALARM_PREFIX}our own {number}"] = line
     return found

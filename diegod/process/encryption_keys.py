@@ -4,20 +4,20 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from diegod.config.schema import Settings
-from diegod.process.statuses import NOT_CURABLE, StartError
+from diegod.process.statuses import PERMANENT_FAILURE, StartError
 from diegod.security.at_rest import Keyring, KeysUnusable, load_keyring
 
 #: The path of each key by its name, as in `[bbs.encryption.keys]`.
 KeyFiles = Mapping[str, str]
 
 
-def keyring_of(settings: Settings) -> Keyring:
+def load_configured_keyring(settings: Settings) -> Keyring:
     """Load the configured keys. Raise StartError with one line for each unusable key."""
     encryption = settings.bbs.encryption
     try:
         return keyring_from(encryption.keys, encryption.active_key)
     except KeysUnusable as error:
-        raise StartError(error.message, NOT_CURABLE) from None
+        raise StartError(error.message, PERMANENT_FAILURE) from None
 
 
 def keyring_from(files: KeyFiles, active: str = "") -> Keyring:
@@ -25,7 +25,7 @@ def keyring_from(files: KeyFiles, active: str = "") -> Keyring:
     return load_keyring(active, {name: Path(path) for name, path in files.items()})
 
 
-def lacking(needed: Iterable[str], files: KeyFiles) -> str:
+def describe_missing_keys(needed: Iterable[str], files: KeyFiles) -> str:
     """Return a message that lists the keys of a backup that are not configured, or ""."""
     missing = [f'"{name}"' for name in needed if name not in files]
     if not missing:

@@ -11,7 +11,7 @@ from pathlib import Path
 import structlog
 
 from diegod.models.errors import DomainError, Reason
-from diegod.process.statuses import NOT_CURABLE, StartError
+from diegod.process.statuses import PERMANENT_FAILURE, StartError
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.revocation import CallerRules
 from diegod.security.errors import SecurityError
@@ -41,7 +41,7 @@ def forget_endpoints(directory: Path) -> None:
     (directory / _FILE).unlink(missing_ok=True)
 
 
-async def keep_endpoints(
+async def poll_endpoints(
     cluster: ClusterClient, directory: Path, caller_rules: CallerRules | None = None
 ) -> None:
     """Poll for the members until cancelled. Raise StartError if this machine was removed.
@@ -60,7 +60,7 @@ async def keep_endpoints(
                 written = list(reply.endpoints)
         except DomainError as error:  # members of an earlier release do not have this method
             if error.reason is Reason.MACHINE_REMOVED:
-                raise StartError(f"{error.message}.", NOT_CURABLE) from None
+                raise StartError(f"{error.message}.", PERMANENT_FAILURE) from None
             _log.debug("endpoints.unknown", why=error.message)
         except SecurityError as error:
             _log.warning("endpoints.save_failed", why=error.message)

@@ -8,11 +8,11 @@ import grpc
 import structlog
 
 from diegod.config.schema import Settings
-from diegod.process.statuses import HOST_FAULT, NOT_CURABLE, StartError
+from diegod.process.statuses import HOST_FAULT, PERMANENT_FAILURE, StartError
 from diegod.rpc.channel import GrpcDialer
 from diegod.security.credentials import (
     IdentitySource,
-    TlsFolder,
+    RoleTlsFiles,
     channel_credentials,
     finish_replacement,
     load_identity,
@@ -44,18 +44,18 @@ def load(settings: Settings, role: Role, clock: Clock) -> RoleIdentity:
     """Load the role's identity before any port opens. Raise StartError if peers would reject it."""
     directory = Path(settings.tls.dir)
     on_problem: Callable[[str], None] = lambda line: _log.error("certificate.rejected", why=line)  # noqa: E731
-    finish_replacement(TlsFolder.of(directory, role))
+    finish_replacement(RoleTlsFiles.of(directory, role))
     try:
         identity = load_identity(directory, role, clock.wall(), settings.cluster.name)
     except CertificateDateError as error:
         raise StartError(error.message, HOST_FAULT) from None
     except SecurityError as error:
-        raise StartError(error.message, NOT_CURABLE) from None
+        raise StartError(error.message, PERMANENT_FAILURE) from None
     if identity.principal.id != settings.node.id:
         raise StartError(
             f"the certificate {identity.folder.certificate_file} is for {identity.principal}, but "
             f"this node is {settings.node.id}. Correct [node] id, or use this node's certificate.",
-            NOT_CURABLE,
+            PERMANENT_FAILURE,
         )
     on_expiry: Callable[[str], None] = lambda line: _log.warning("certificate.expiring", what=line)  # noqa: E731
     return RoleIdentity(IdentitySource(identity, clock, on_problem, on_expiry))

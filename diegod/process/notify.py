@@ -17,11 +17,11 @@ _OWN_SUFFIX = ".ready"
 _EXTEND_EVERY_S = 10  # a third of the watchdog timeout in the systemd units
 
 
-def tell_ready() -> None:
+def notify_ready() -> None:
     _send(_READY + b"\nSTATUS=ready")
 
 
-def tell_serving() -> None:
+def notify_serving() -> None:
     """Report readiness to systemd only, so that a machine's boot does not wait for the cluster.
 
     The role may not be able to accept workloads yet.
@@ -30,7 +30,7 @@ def tell_serving() -> None:
         _send(_READY + b"\nSTATUS=waits for the cluster")
 
 
-async def ask_for_time() -> None:
+async def extend_start_timeout() -> None:
     """Extend systemd's start timeout until cancelled, so that a role can wait for its cluster.
 
     This runs on the event loop, so each message also shows the watchdog that the loop is

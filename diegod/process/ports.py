@@ -90,7 +90,7 @@ def is_mapped(host: str, port: int) -> bool:
         return not select([listener], [], [], _LOOPBACK_S)[0]
 
 
-def listened_to(ports: range) -> frozenset[int]:
+def listening_ports_in(ports: range) -> frozenset[int]:
     """Return the ports in this range that have a listener, as far as the system reports them."""
     if (known := listening_ports()) is not None:
         return known.intersection(ports)
@@ -103,7 +103,7 @@ def listened_to(ports: range) -> frozenset[int]:
     return frozenset(found)
 
 
-def quiet_ports(host: str, first: int) -> Iterator[int]:
+def non_ephemeral_ports(host: str, first: int) -> Iterator[int]:
     """Yield free ports outside the ephemeral range, starting at `first`."""
     lowest, highest = 10_000, _first_ephemeral() - 1
     if highest - lowest < 1000:  # the ephemeral range covers nearly all ports

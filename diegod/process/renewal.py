@@ -15,7 +15,7 @@ from typing import Any
 import structlog
 
 from diegod.models.errors import DomainError, Reason
-from diegod.process.endpoints import keep_endpoints
+from diegod.process.endpoints import poll_endpoints
 from diegod.process.statuses import StartError
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.revocation import CallerRules
@@ -50,8 +50,8 @@ def renewal_s(identity: Identity, fraction: float) -> float:
 
 
 @asynccontextmanager
-async def kept_in_touch(coroutine: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
-    """Run `coroutine` (normally `keep_in_touch`) in the background during the block.
+async def exit_on_machine_removal(coroutine: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
+    """Run `coroutine` (normally `maintain_cluster_access`) in the background during the block.
 
     If the machine is removed from the cluster, cancel the block and raise StartError.
     """
@@ -77,7 +77,7 @@ async def kept_in_touch(coroutine: Coroutine[Any, Any, None]) -> AsyncIterator[N
         background.cancel()
 
 
-async def keep_in_touch(
+async def maintain_cluster_access(
     source: IdentitySource,
     cluster: ClusterClient,
     clock: Clock,
@@ -87,11 +87,12 @@ async def keep_in_touch(
 ) -> None:
     """Keep the certificate valid and the list of members current, until cancelled."""
     await asyncio.gather(
-        keep_certificate(source, cluster, clock, ids), keep_endpoints(cluster, data, caller_rules)
+        renew_certificate_when_due(source, cluster, clock, ids),
+        poll_endpoints(cluster, data, caller_rules),
     )
 
 
-async def keep_certificate(
+async def renew_certificate_when_due(
     source: IdentitySource, cluster: ClusterClient, clock: Clock, ids: Ids
 ) -> None:
     """Renew the certificate whenever it is due, until cancelled."""
@@ -127,5 +128,5 @@ async def _renew(source: IdentitySource, cluster: ClusterClient) -> bool:
         return False
     if source.current is old:
         return False
-    _log.info("certificate.renewed", ends_in_s=math.floor(source.current.not_after_s))
+    _log.info("certificate.renewed", expires_at_s=math.floor(source.current.not_after_s))
     return True

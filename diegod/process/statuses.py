@@ -6,7 +6,7 @@ WRONG_USAGE = 2  # the settings are invalid
 FATAL = 70  # the store or the Raft log failed; no write of the failed batch was acknowledged
 HOST_FAULT = 71  # the host has a fault, such as a missing program; restart until it is repaired
 REPLACED = 75  # the store or the settings were replaced; restart the role immediately
-NOT_CURABLE = 78  # a restart cannot help, as with another cluster's data or a damaged store
+PERMANENT_FAILURE = 78  # a restart cannot help, as with another cluster's data or a damaged store
 
 
 class StartError(Exception):

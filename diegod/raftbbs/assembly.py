@@ -170,7 +170,7 @@ def assemble(
         replica.apply_entry,
         outside.ids,
         clock.monotonic(),
-        members_of=replica.members_of,
+        read_members=replica.read_members,
         timing=timing,
         limits=limits,
         background=outside.background,

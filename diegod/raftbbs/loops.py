@@ -50,7 +50,7 @@ async def look_at_disk(member: Member) -> None:
     while True:
         await asyncio.sleep(_LOOK_AT_DISK_S)
         member.free_disk_bytes = member.environment.free_disk_bytes()
-        member.store_room_bytes = member.environment.room_bytes()
+        member.store_room_bytes = member.environment.available_bytes()
         if member.is_short_of_disk != was_short:
             was_short = member.is_short_of_disk
             _log.warning("bbs.disk", short=was_short, free_bytes=member.free_disk_bytes)

@@ -74,7 +74,7 @@ class Member:
         self.clock_offsets_s: Mapping[str, float] = {}  # of the voters that speak
         self.clock_alarms: Sequence[str] = ()
         self.free_disk_bytes = environment.free_disk_bytes()
-        self.store_room_bytes = environment.room_bytes()
+        self.store_room_bytes = environment.available_bytes()
         """As of the last look; whoever runs the member looks again now and then."""
         self.send: Callable[[str, RaftFrame], None] = lambda peer, frame: None
         self.refuse: Callable[[str, str], None] = lambda peer, reason: None

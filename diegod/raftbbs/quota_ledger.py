@@ -12,12 +12,12 @@ from collections.abc import Sequence
 from typing import Generic, TypeVar
 
 from diegod.models.cluster.quotas import (
-    NOTHING,
+    NO_USE,
     LrpUse,
-    holding,
-    lrp_refusal,
-    task_refusal,
-    unlimited_refusal,
+    effective_quota,
+    lrp_quota_error,
+    memory_limit_error,
+    task_quota_error,
     use_of,
 )
 from diegod.v1.definition_pb2 import DomainQuota
@@ -127,7 +127,7 @@ class QuotaLedger:
     # Asked.
 
     def quota_of(self, domain: str) -> DomainQuota:
-        return holding(self._quotas.get(domain), self.default)
+        return effective_quota(self._quotas.get(domain), self.default)
 
     def admit_task(self, task: Task, now: float) -> str:
         """Why it is refused; empty: it counts from now on."""
@@ -136,8 +136,8 @@ class QuotaLedger:
         if guid in self._pending or guid in self._expected_tasks:
             return ""  # sent again
         quota = self.quota_of(domain)
-        why = task_refusal(domain, quota, self._pending_in[domain], memory_mb)
-        why = why or unlimited_refusal(domain, quota, task.needs)
+        why = task_quota_error(domain, quota, self._pending_in[domain], memory_mb)
+        why = why or memory_limit_error(domain, quota, task.needs)
         if not why:
             self._pending_in[domain] += 1
             self._expected_tasks.add(guid, domain, now)
@@ -147,13 +147,13 @@ class QuotaLedger:
         """The same, of an LRP as it would be then. What it takes less of is free once it is so."""
         self._forget_overdue(now)
         guid, domain = desired.process_guid, desired.domain
-        _, before = self._lrps.get(guid, (domain, NOTHING))
+        _, before = self._lrps.get(guid, (domain, NO_USE))
         expected = self._expected_lrps.take(guid)
         if expected is not None:
             self._count(*expected, -1)
         more = use_of(desired).plus(before, -1)
-        used = self._used.get(domain, NOTHING)
-        if why := lrp_refusal(domain, self.quota_of(domain), used, more):
+        used = self._used.get(domain, NO_USE)
+        if why := lrp_quota_error(domain, self.quota_of(domain), used, more):
             if expected is not None:
                 self._expected_lrps.add(guid, expected, now)
                 self._count(*expected, 1)
@@ -170,4 +170,4 @@ class QuotaLedger:
             self._count(*expected, -1)
 
     def _count(self, domain: str, use: LrpUse, sign: int) -> None:
-        self._used[domain] = self._used.get(domain, NOTHING).plus(use, sign)
+        self._used[domain] = self._used.get(domain, NO_USE).plus(use, sign)

@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Sequence
 
 from diegod.models.errors import DomainError, Reason
-from diegod.process.statuses import NOT_CURABLE, StartError
+from diegod.process.statuses import PERMANENT_FAILURE, StartError
 from diegod.raftbbs.core.cluster.member_removal import is_removed
 from diegod.raftbbs.member import SILENCE_S, Member
 from diegod.rpc.dialer import Dialer
@@ -36,7 +36,7 @@ async def end_when_removed(member: Member, dialer: Dialer, clock: Clock) -> None
             raise StartError(
                 f"{identity.member_id} (store {identity.store_id}) is no longer a member of this "
                 "cluster. To rejoin, empty its data directory, then run diegod bbs join ADDRESS.",
-                NOT_CURABLE,
+                PERMANENT_FAILURE,
             )
 
 
@@ -58,6 +58,6 @@ async def _ask(dialer: Dialer, address: str) -> GetBbsStatusReply | None:
         )
     except DomainError as error:
         if error.reason is Reason.MACHINE_REMOVED:
-            raise StartError(f"{error.message}.", NOT_CURABLE) from None
+            raise StartError(f"{error.message}.", PERMANENT_FAILURE) from None
         return None
     return reply

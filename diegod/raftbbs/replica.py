@@ -79,7 +79,7 @@ class Replica:
         self._tables = tables
         self._history_changes = history_changes
 
-    def members_of(self, transaction: ReadTransaction) -> Members:
+    def read_members(self, transaction: ReadTransaction) -> Members:
         """The record of members in a state."""
         return members.read(self._tables, transaction)
 
@@ -139,7 +139,7 @@ class Replica:
             provenance.revision, provenance.by, provenance.cause = context.revision, by, cause
             provenance.request_id = command.request_id
             if decision.records:
-                state.keep_records(decision.records, context.revision)
+                state.write_records(decision.records, context.revision)
             for record in decision.forgotten:
                 state.remove_record(record, context.revision)
             changes.extend(state.record(decision.changes, provenance))
@@ -148,7 +148,7 @@ class Replica:
         elif isinstance(decision, NewMembers):
             state.record_members(decision.members)
         elif isinstance(decision, RecordsKept):
-            state.keep_records(decision.records, decision.revision)
+            state.write_records(decision.records, decision.revision)
             for record in decision.forgotten:
                 state.remove_record(record, decision.revision)
         elif isinstance(decision, RecordRemoved):

@@ -26,7 +26,7 @@ from diegod.raftbbs.core.cluster.leases import Key, LeaseTable
 from diegod.raftbbs.core.cluster.membership import promotion
 from diegod.raftbbs.raft.api import (
     AnswerStatus,
-    FrameRefusal,
+    FrameRejection,
     Leadership,
     Proposal,
     ProposalAnswer,
@@ -102,7 +102,7 @@ class TickResult:
     transfers: list[tuple[int, DomainError | None]] = field(default_factory=list)
     members: Members | None = None  # the record to go by, if it is another now
     entries: list[AppliedEntry] = field(default_factory=list)
-    refused: list[FrameRefusal] = field(default_factory=list)
+    refused: list[FrameRejection] = field(default_factory=list)
     notices: list[str] = field(default_factory=list)
     clock_offset_s: float = 0.0  # of this member's wall clock, ahead of replicated time
     clock_offsets_s: Mapping[str, float] = field(default_factory=dict)  # of all that speak

@@ -11,7 +11,7 @@ from tempfile import NamedTemporaryFile
 
 from diegod.contracts.routes import Certificate
 from diegod.security.errors import SecurityError
-from diegod.security.files import as_meant
+from diegod.security.files import normalize_text
 from diegod.security.https_certificates import facts_of
 
 _BEGIN = "-----BEGIN CERTIFICATE-----"
@@ -68,8 +68,8 @@ def problem_of(pem: str) -> str:
 
 
 def _parts(file: Path) -> Iterator[str]:
-    text = as_meant(file.read_bytes()).decode()
+    text = normalize_text(file.read_bytes()).decode()
     yield text.rstrip() + "\n"
     key = file.with_suffix(".key")
     if _KEY not in text and key.exists():
-        yield as_meant(key.read_bytes()).decode().rstrip() + "\n"
+        yield normalize_text(key.read_bytes()).decode().rstrip() + "\n"

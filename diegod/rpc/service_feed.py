@@ -68,18 +68,18 @@ class ServiceFeed:
                 async for reply in self._stream.watch_services(self.directory.revision):
                     if self.directory.take(reply):
                         self.news.set()
-                    if self.directory.is_whole:
+                    if self.directory.has_snapshot:
                         self.whole.set()
                         self._delays.reset()
             except DomainError as error:
                 _log.info("services.watch_ended", why=error.message)
                 if error.reason is Reason.COMPACTED:
                     was_resumed = self.directory.revision != 0
-                    self.directory.forget_place()
+                    self.directory.expect_snapshot()
                     if was_resumed:
                         continue  # a member is available, and the cell's routes are waiting
-            if not self.directory.is_whole:  # the next snapshot must not include these rows
-                self.directory.forget_place()
+            if not self.directory.has_snapshot:  # the next snapshot must not include these rows
+                self.directory.expect_snapshot()
             elif time() - opened_at > _STABLE_S:
                 self._delays.reset()
             await asyncio.sleep(self._delays.next_s())

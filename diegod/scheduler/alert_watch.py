@@ -17,13 +17,13 @@ from diegod.models.errors import DomainError
 from diegod.scheduler.core.alerts.alerting import (
     AlertKey,
     cleared_alerts,
+    find_problems,
     prune_alerts,
-    signs,
     unsent_alerts,
     update_alerts,
 )
 from diegod.scheduler.core.alerts.message import message
-from diegod.scheduler.interfaces import AlertSender, BrainBbs, MembersOfBbs
+from diegod.scheduler.interfaces import AlertSender, BbsMemberReports, BrainBbs
 from diegod.scheduler.lock import LockLease
 from diegod.scheduler.snapshot_watch import SnapshotWatch
 from diegod.v1.record_pb2 import Alert
@@ -51,7 +51,7 @@ class AlertWatch:
         self,
         cluster: str,
         bbs: BrainBbs,
-        members: MembersOfBbs,
+        members: BbsMemberReports,
         sender: AlertSender,
         clock: Clock,
         ids: Ids,
@@ -88,7 +88,7 @@ class AlertWatch:
         members = await self._members.alarms()
         ingress = await self._members.ingress()
         now = watch.now()
-        found = signs(watch.snapshot, now, members, ingress)
+        found = find_problems(watch.snapshot, now, members, ingress)
         cleared = cleared_alerts(self._known, found, members, ingress)
         self._cleared_since = {key: self._cleared_since.get(key, now) for key in cleared}
         alerts = update_alerts(self._known, found, self._cleared_since, now)

@@ -77,6 +77,6 @@ def rejections_to_write(plan: PlacementPlan, *, with_numbers: bool) -> list[Deci
     """
     return [
         rejection.decision()
-        for rejection in plan.refusals
+        for rejection in plan.rejections
         if (rejection.text_changed if with_numbers else rejection.reason_changed)
     ]

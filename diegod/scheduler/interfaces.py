@@ -43,7 +43,7 @@ class AlertSender(Protocol):
         """Send one message. Return "" on success, or else an error that contains no secret."""
 
 
-class MembersOfBbs(Protocol):
+class BbsMemberReports(Protocol):
     async def alarms(self) -> Sequence[MemberReport]:
         """Return the report of each BBS member. Raise DomainError if none responds."""
 

@@ -43,7 +43,7 @@ class PluginAnswerError(Exception):
     """A plugin's result violates its contract."""
 
 
-def strategies_of(plugins: Plugins, clock: Clock) -> dict[str, PlacementStrategy]:
+def load_strategies(plugins: Plugins, clock: Clock) -> dict[str, PlacementStrategy]:
     ours = _built_in(plugins, "strategy")
     return {
         name: record.factory() if name in ours else GuardedStrategy(record, clock)
@@ -51,7 +51,7 @@ def strategies_of(plugins: Plugins, clock: Clock) -> dict[str, PlacementStrategy
     }
 
 
-def filters_of(
+def load_filters(
     plugins: Plugins, clock: Clock, ignored: Collection[str] = ()
 ) -> dict[str, PlacementFilter]:
     """Return the filters, without those in `ignored`. Built-in filters cannot be ignored."""

@@ -10,7 +10,7 @@ from itertools import groupby
 
 import structlog
 
-from diegod.models.cluster.outages import heard
+from diegod.models.cluster.outages import from_messages
 from diegod.models.errors import DomainError, Reason
 from diegod.scheduler.core.snapshot import ClusterSnapshot, Key
 from diegod.scheduler.interfaces import BrainBbs
@@ -127,7 +127,7 @@ class SnapshotWatch:
 
     async def _take(self, reply: WatchReply) -> None:
         # Record outages before the changes that follow them. An empty list means no update.
-        if standstills := heard(reply.standstills):
+        if standstills := from_messages(reply.standstills):
             await self._unfrozen.wait()
             self.snapshot.standstills = self._incoming.standstills = standstills
         if self.is_complete:

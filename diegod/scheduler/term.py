@@ -27,7 +27,7 @@ from diegod.scheduler.core.convergence.in_flight import InFlight
 from diegod.scheduler.core.convergence.new_lrps import NewLrpQueue
 from diegod.scheduler.core.convergence.repair_batch import RepairBatch
 from diegod.scheduler.core.convergence.repairs import Repairs
-from diegod.scheduler.core.convergence.run import all_keys, converge_in_steps, sliced
+from diegod.scheduler.core.convergence.run import all_keys, converge_in_steps, slice_keys
 from diegod.scheduler.core.decision import Decision
 from diegod.scheduler.core.limits import ConvergenceLimits
 from diegod.scheduler.core.rebalancing.joined_cells import JoinedCells
@@ -175,7 +175,7 @@ class Term:
             self._overdue += await self._runner.run(prune_in_steps)
 
     async def _converge(self, keys: Iterable[Key]) -> None:
-        for part in sliced(self._snapshot_watch.snapshot, keys, self._pace.rows):
+        for part in slice_keys(self._snapshot_watch.snapshot, keys, self._pace.rows):
             repairs = await self._repairs(part)
             self._pace.took(self._runner.worked_s)
             self._deadlines.replace(repairs.reviewed, repairs.deadlines)
@@ -262,8 +262,8 @@ class Term:
         self._note_faults(plan)
         placements = () if self._held.hold_if_many(plan.placements) else plan.placements
         planned: list[PlannedDecision] = [(each.decision(), each) for each in placements]
-        refusals = rejections_to_write(plan, with_numbers=self._must_refresh_numbers)
-        reached = await self._carry_out(planned + [(each, None) for each in refusals])
+        rejections = rejections_to_write(plan, with_numbers=self._must_refresh_numbers)
+        reached = await self._carry_out(planned + [(each, None) for each in rejections])
         if reached and (moves := self._preemption(plan)):
             reached = await self._carry_out([(each, None) for each in moves])
         return reached
@@ -276,7 +276,7 @@ class Term:
 
     def _preemption(self, plan: PlacementPlan) -> list[Decision]:
         """Return the preemption moves, counting in-flight placements. A mass loss allows none."""
-        asking = [each for each in plan.refusals if each.work_item.preempt]
+        asking = [each for each in plan.rejections if each.work_item.preempt]
         if not asking or self._is_mass_loss():
             return []
 
@@ -326,7 +326,7 @@ class Term:
 
     def _note_faults(self, plan: PlacementPlan) -> None:
         """Log each distinct plugin failure once, because it repeats for every waiting workload."""
-        for fault in (each.fault for each in plan.refusals if each.fault is not None):
+        for fault in (each.fault for each in plan.rejections if each.fault is not None):
             if fault.place not in self._logged_problems:
                 self._logged_problems.add(fault.place)
                 log.error("placement.plugin_failed", plugin=fault.plugin, exc_info=fault.error)

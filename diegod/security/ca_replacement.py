@@ -13,7 +13,7 @@ from diegod.security.certificate import (
     hosts_of,
     parse_certificate,
 )
-from diegod.security.credentials import TlsFolder, load_from, replace_key_pair
+from diegod.security.credentials import RoleTlsFiles, load_from, replace_key_pair
 from diegod.security.errors import SecurityError
 from diegod.security.files import PUBLIC, SECRET, read_file, write_over
 from diegod.security.identity import SERVER_ROLES, Role, principal_from_certificate
@@ -21,13 +21,13 @@ from diegod.security.request import new_request
 from diegod.security.trust import is_from, trust_also, trust_only
 
 
-def machine_identities(directory: Path) -> list[TlsFolder]:
+def machine_identities(directory: Path) -> list[RoleTlsFiles]:
     """Return the files of each role for which the machine has a certificate."""
-    found = (TlsFolder.of(directory, role) for role in (*SERVER_ROLES, Role.ROUTER))
+    found = (RoleTlsFiles.of(directory, role) for role in (*SERVER_ROLES, Role.ROUTER))
     return [files for files in found if files.certificate_file.exists()]
 
 
-def create_request(files: TlsFolder) -> bytes:
+def create_request(files: RoleTlsFiles) -> bytes:
     """Stage a new key. Return its CSR, which has the names of the current certificate."""
     current = parse_certificate(_read(files.certificate_file))
     hosts = hosts_of(alternative_names(current))
@@ -36,14 +36,14 @@ def create_request(files: TlsFolder) -> bytes:
     return csr
 
 
-def trust_new_ca(files: TlsFolder, ca_pem: bytes, certificate_pem: bytes, now: float) -> None:
+def trust_new_ca(files: RoleTlsFiles, ca_pem: bytes, certificate_pem: bytes, now: float) -> None:
     """Trust the new CA in addition to the others, and stage and validate the new certificate."""
     trust_also(files.ca_file, ca_pem)
     write_over(_staged(files).certificate_file, certificate_pem, PUBLIC)
     load_from(_staged(files), now)
 
 
-def use_new_certificate(files: TlsFolder, ca_pem: bytes, now: float) -> None:
+def use_new_certificate(files: RoleTlsFiles, ca_pem: bytes, now: float) -> None:
     staged = _staged(files)
     _require_issuer(staged, ca_pem)
     identity = load_from(staged, now)
@@ -52,12 +52,12 @@ def use_new_certificate(files: TlsFolder, ca_pem: bytes, now: float) -> None:
     staged.certificate_file.unlink()
 
 
-def revoke_other_cas(files: TlsFolder, ca_pem: bytes) -> None:
+def revoke_other_cas(files: RoleTlsFiles, ca_pem: bytes) -> None:
     _require_issuer(files, ca_pem)
     trust_only(files.ca_file, ca_pem)
 
 
-def _require_issuer(files: TlsFolder, ca_pem: bytes) -> None:
+def _require_issuer(files: RoleTlsFiles, ca_pem: bytes) -> None:
     if not is_from(ca_pem, _read(files.certificate_file)):
         raise SecurityError(
             f"{files.certificate_file} is not from the new CA (a renewal or another rotation has "
@@ -65,7 +65,7 @@ def _require_issuer(files: TlsFolder, ca_pem: bytes) -> None:
         )
 
 
-def _staged(files: TlsFolder) -> TlsFolder:
+def _staged(files: RoleTlsFiles) -> RoleTlsFiles:
     return replace(
         files,
         certificate_file=Path(f"{files.certificate_file}.rotation"),

@@ -51,7 +51,7 @@ _WARN_EVERY_S = 86_400.0
 
 
 @dataclass(frozen=True)
-class TlsFolder:
+class RoleTlsFiles:
     """The paths of a role's three TLS files."""
 
     role: Role
@@ -83,7 +83,7 @@ class Identity:
     """
 
     principal: Principal
-    folder: TlsFolder
+    folder: RoleTlsFiles
     ca_pem: bytes = field(repr=False)
     certificate_pem: bytes = field(repr=False)
     key_pem: bytes = field(repr=False)
@@ -108,10 +108,10 @@ def load_identity(
     directory: Path, role: Role, now: float, expected_cluster: str | None = None
 ) -> Identity:
     """Load a role's identity from a directory. Raise SecurityError if a server would reject it."""
-    return load_from(TlsFolder.of(directory, role), now, expected_cluster)
+    return load_from(RoleTlsFiles.of(directory, role), now, expected_cluster)
 
 
-def load_from(files: TlsFolder, now: float, expected_cluster: str | None = None) -> Identity:
+def load_from(files: RoleTlsFiles, now: float, expected_cluster: str | None = None) -> Identity:
     """Like `load_identity`, but for files with any names."""
     ca_data, certificate_data, key_data = _read(files)
     chain = parse_chain(certificate_data, f"your certificate {files.certificate_file}")
@@ -247,7 +247,7 @@ class IdentitySource:
         if now < self._next_warning_at:
             return
         self._next_warning_at = now + _WARN_EVERY_S
-        for line in endings_of(self._identity, now):
+        for line in certificate_warnings(self._identity, now):
             self._on_ending(line)
 
     def _reload(self) -> bool:
@@ -270,21 +270,21 @@ class IdentitySource:
 
 
 def replace_identity(
-    files: TlsFolder, certificate_pem: bytes, key_pem: bytes, ca_pem: bytes
+    files: RoleTlsFiles, certificate_pem: bytes, key_pem: bytes, ca_pem: bytes
 ) -> None:
     """Replace all three files. After a crash, `finish_replacement` restores a matching key pair."""
     trust(files.ca_file, ca_pem)
     replace_key_pair(files, certificate_pem, key_pem)
 
 
-def replace_key_pair(files: TlsFolder, certificate_pem: bytes, key_pem: bytes) -> None:
+def replace_key_pair(files: RoleTlsFiles, certificate_pem: bytes, key_pem: bytes) -> None:
     staged_key = _staged_key_file(files)
     write_over(staged_key, key_pem, SECRET, owned_as=files.key_file)
     write_over(files.certificate_file, certificate_pem, PUBLIC)
     staged_key.replace(files.key_file)
 
 
-def finish_replacement(files: TlsFolder) -> None:
+def finish_replacement(files: RoleTlsFiles) -> None:
     """Install a staged key if it matches the current certificate. Otherwise delete it."""
     staged_key = _staged_key_file(files)
     if not staged_key.exists():
@@ -301,11 +301,11 @@ def finish_replacement(files: TlsFolder) -> None:
         staged_key.unlink()
 
 
-def _staged_key_file(files: TlsFolder) -> Path:
+def _staged_key_file(files: RoleTlsFiles) -> Path:
     return files.key_file.with_name(f"{files.key_file.name}.next")
 
 
-def endings_of(identity: Identity, now: float) -> list[str]:
+def certificate_warnings(identity: Identity, now: float) -> list[str]:
     """Return a warning for the certificate and one for its CA, if they expire soon."""
     principal = identity.principal
     lines = []
@@ -318,7 +318,7 @@ def endings_of(identity: Identity, now: float) -> list[str]:
     return lines
 
 
-def _fingerprints(files: TlsFolder) -> list[tuple[int, int, int] | None]:
+def _fingerprints(files: RoleTlsFiles) -> list[tuple[int, int, int] | None]:
     """Return values that change when one of the files is replaced or modified."""
     return [_fingerprint(path) for path in (files.ca_file, files.certificate_file, files.key_file)]
 
@@ -337,7 +337,7 @@ def _configuration(identity: Identity) -> grpc.ServerCertificateConfiguration:
     )
 
 
-def _read(files: TlsFolder) -> tuple[bytes, bytes, bytes]:
+def _read(files: RoleTlsFiles) -> tuple[bytes, bytes, bytes]:
     """Return the CA, certificate and key. Read the certificate first, because new users lack it."""
     certificate = read_file(
         files.certificate_file, "your certificate", files.how_to_renew.replace("a new one", "one")
@@ -352,7 +352,7 @@ def _read(files: TlsFolder) -> tuple[bytes, bytes, bytes]:
 
 
 def _check_principal(
-    files: TlsFolder, certificate: x509.Certificate, expected_cluster: str | None
+    files: RoleTlsFiles, certificate: x509.Certificate, expected_cluster: str | None
 ) -> Principal:
     try:
         principal = principal_from_certificate(certificate)
@@ -372,7 +372,7 @@ def _check_principal(
 
 
 def _check_issuer(
-    files: TlsFolder, certificate: x509.Certificate, authorities: Sequence[x509.Certificate]
+    files: RoleTlsFiles, certificate: x509.Certificate, authorities: Sequence[x509.Certificate]
 ) -> None:
     if any(is_issued_by(certificate, authority) for authority in authorities):
         return
@@ -382,7 +382,7 @@ def _check_issuer(
     )
 
 
-def _check_dates(files: TlsFolder, certificate: x509.Certificate, now: float) -> None:
+def _check_dates(files: RoleTlsFiles, certificate: x509.Certificate, now: float) -> None:
     start, end = not_before_s(certificate), not_after_s(certificate)
     if now > end:
         is_sign_in = principal_from_certificate(certificate).credential_id
@@ -397,7 +397,7 @@ def _check_dates(files: TlsFolder, certificate: x509.Certificate, now: float) ->
         )
 
 
-def _check_key(files: TlsFolder, certificate: x509.Certificate, key_data: bytes) -> bytes:
+def _check_key(files: RoleTlsFiles, certificate: x509.Certificate, key_data: bytes) -> bytes:
     """Check that the key matches the certificate, and return it as PEM."""
     try:
         key = load_pem_private_key(key_data, password=None)

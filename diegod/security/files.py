@@ -28,7 +28,7 @@ SECRET = 0o600
 def read_file(path: Path, what: str, what_to_do: str) -> bytes:
     """Read and normalize a file. Errors call it `what`, and add `what_to_do` if it is missing."""
     try:
-        return as_meant(path.read_bytes())
+        return normalize_text(path.read_bytes())
     except FileNotFoundError as error:
         raise SecurityError(f"{what} {path} is missing ({_why(error)}). {what_to_do}") from error
     except OSError as error:
@@ -37,7 +37,7 @@ def read_file(path: Path, what: str, what_to_do: str) -> bytes:
         ) from error
 
 
-def as_meant(data: bytes) -> bytes:
+def normalize_text(data: bytes) -> bytes:
     """Remove the formatting that editors, mail programs and shells add to a text file.
 
     A byte-order mark, UTF-16, Windows line endings, indentation and trailing spaces mean nothing in

@@ -31,7 +31,7 @@ from diegod.security.certificate import (
     pem_of,
     utc_text,
 )
-from diegod.security.credentials import Identity, TlsFolder
+from diegod.security.credentials import Identity, RoleTlsFiles
 from diegod.security.errors import SecurityError
 from diegod.security.identity import Role, parse_role, principal_from_certificate
 from diegod.security.request import PublicKey, private_pem
@@ -61,7 +61,7 @@ class Token:
             raise SecurityError(f"the token expired ({utc_text(end)}). Create a new one: {_CREATE}")
         return Identity(
             principal_from_certificate(self.certificate),
-            TlsFolder.of(Path("token"), Role.JOIN),
+            RoleTlsFiles.of(Path("token"), Role.JOIN),
             pem_of(self.authorities),
             pem_of([self.certificate]),
             private_pem(self.key),

@@ -12,7 +12,7 @@ from cryptography import x509
 
 from diegod.security.certificate import is_issued_by, parse_authorities, parse_certificate, pem_of
 from diegod.security.errors import SecurityError
-from diegod.security.files import PUBLIC, as_meant, write_over
+from diegod.security.files import PUBLIC, normalize_text, write_over
 
 _CLUSTER_CAS = "ca.cluster.crt"
 _REVOKED = "ca.revoked.crt"
@@ -69,6 +69,6 @@ def is_from(ca_pem: bytes, certificate_pem: bytes) -> bool:
 
 def _authorities(file: Path) -> list[x509.Certificate]:
     try:
-        return parse_authorities(as_meant(file.read_bytes()), str(file))
+        return parse_authorities(normalize_text(file.read_bytes()), str(file))
     except (OSError, SecurityError):
         return []

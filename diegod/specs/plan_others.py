@@ -3,7 +3,7 @@
 from diegod.models.definitions.image_reference import is_same_image
 from diegod.models.network.allow_rules import access_change_of, changed_access
 from diegod.models.network.workload_names import name_of
-from diegod.models.validation.former_defaults import as_completed_now
+from diegod.models.validation.former_defaults import with_current_defaults
 from diegod.specs.definition_diff import differences
 from diegod.specs.plan import Action, Plan
 from diegod.v1.definition_pb2 import DomainDefinition, TaskDefinition, TaskScheduleDefinition
@@ -18,7 +18,7 @@ def plan_task(current: Task | None, new: TaskDefinition) -> Plan:
         return Plan(guid, Action.CREATE, 0, changes=changes, kind="task")
     revision = current.provenance.revision
     state = Task.State.Name(current.state)
-    stored = as_completed_now(current.definition, new)
+    stored = with_current_defaults(current.definition, new)
     if is_same_image(stored.rootfs, new.rootfs):  # it has the digest that the name then meant
         stored.rootfs = new.rootfs
     if new.output_image.base and is_same_image(stored.output_image.base, new.output_image.base):

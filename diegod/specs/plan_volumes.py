@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from copy import deepcopy
 
-from diegod.models.definitions.volume_places import LOCAL
+from diegod.models.definitions.volume_locations import LOCAL
 from diegod.models.limits import VOLUME_MAX_LOSS_MS
 from diegod.models.replication.directories import is_replicated
 from diegod.models.validation.defaults import DEFAULT_DOMAIN

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from importlib.resources import files
 
-from diegod.models.definitions.volume_places import RESTIC_ROOTFS
+from diegod.models.definitions.volume_locations import RESTIC_ROOTFS
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.v1.definition_pb2 import SecretReference, TaskDefinition, VolumeMount
 from diegod.v1.record_pb2 import PlacementNeeds, Volume

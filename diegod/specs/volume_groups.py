@@ -7,7 +7,7 @@ stored a moment later, or reject a deployment whose volumes are already on diffe
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 
-from diegod.models.definitions.volume_places import directory_cell
+from diegod.models.definitions.volume_locations import directory_cell
 from diegod.models.network.workload_names import guid_of
 from diegod.models.validation.admission import Work
 from diegod.models.validation.defaults import DEFAULT_DOMAIN

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from diegod.models.definitions.volume_places import generation_of
+from diegod.models.definitions.volume_locations import generation_of
 from diegod.models.timestamps import NS_PER_S, nanoseconds
 from diegod.specs.volume_backups import VOLUME_PATH, name_of
 from diegod.v1.record_pb2 import Volume

@@ -6,7 +6,7 @@ from dataclasses import replace
 from diegod.models.lifecycle.instance_health import EXITED, health_label
 from diegod.models.lifecycle.listening import listening_problem
 from diegod.models.lifecycle.restart import NeverAgain, RestartAt, backoff_s, restart
-from diegod.models.lifecycle.retirement import may_end
+from diegod.models.lifecycle.retirement import may_stop
 from diegod.models.lifecycle.standbys import is_standby
 from diegod.models.timestamps import NS_PER_S, seconds
 from diegod.models.validation.defaults import DEFAULT_DRAIN_TIMEOUT_MS
@@ -130,7 +130,7 @@ def _until_replaced(row: ActualLrp, facts: StatusFacts, reason: str, now: float)
     """Return a status that depends on the progress of the instance's replacement."""
     beside = [other for other in facts.instances or () if other.index == row.index]
     now_ns = int(now * NS_PER_S)
-    found = may_end(row, facts.lrp, beside, facts.cells.get, now_ns)
+    found = may_stop(row, facts.lrp, beside, facts.cells.get, now_ns)
     if found.granted:
         return in_next_pass(
             facts, f"will be stopped: {found.why}" if found.why else reason, now, held=True

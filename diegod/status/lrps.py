@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from diegod.models.lifecycle.rollout_lifecycle import watched_until
+from diegod.models.lifecycle.rollout_lifecycle import rollback_deadline
 from diegod.models.lifecycle.standbys import are_all_standbys, is_ready_or_standby
 from diegod.status.facts import RecordStatus, StatusFacts, at_rest, in_next_pass
 from diegod.status.policy import by_rollout, is_new_and_runs
@@ -74,7 +74,7 @@ def _done(lrp: DesiredLrp, facts: StatusFacts, now: float) -> RecordStatus:
         return at_rest("no instance is ready: it has only standbys, so it receives no traffic")
     if not lrp.version:
         return at_rest("in the desired state")
-    until = watched_until(lrp)
+    until = rollback_deadline(lrp)
     if until is not None and until > now:
         return at_rest(
             f"version {lrp.version} is rolled out, and will be rolled back if it fails", until

@@ -4,7 +4,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from enum import StrEnum
 from types import MappingProxyType
 
-from diegod.models.definitions.volume_places import recover_command, refill_state
+from diegod.models.definitions.volume_locations import recover_command, refill_state
 from diegod.models.replication.directories import is_failing_over
 from diegod.models.replication.promotion import FailoverStage, judge_promotion
 from diegod.models.replication.text import seconds_text

@@ -32,12 +32,12 @@ def rules_of(brain: "BrainSettings") -> "PlacementRules":
     from diegod.node.plugins import load_all_plugins
     from diegod.scheduler.builtin import with_weights
     from diegod.scheduler.core.auction.run import PlacementRules
-    from diegod.scheduler.placement_plugins import filters_of, strategies_of
+    from diegod.scheduler.placement_plugins import load_filters, load_strategies
     from diegod.world import SystemClock
 
     plugins, clock = load_all_plugins(), SystemClock()
-    strategies = strategies_of(plugins, clock)
-    filters = filters_of(plugins, clock, brain.ignored_filters)
+    strategies = load_strategies(plugins, clock)
+    filters = load_filters(plugins, clock, brain.ignored_filters)
     weighted = with_weights(strategies, brain.starting_weight, brain.binpack_weight)
     return PlacementRules(
         weighted, filters, brain.strategy or "spread", brain.starting_max, brain.quota

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from diegod.models.cluster.outages import heard
+from diegod.models.cluster.outages import from_messages
 from diegod.models.quantities import age
 from diegod.models.schedules.slots import next_slot
 from diegod.models.timestamps import seconds
@@ -70,7 +70,7 @@ async def read_cluster_facts(client: "Client", *, domains: bool = False) -> Clus
     facts = replace(
         facts,
         hold_until=seconds(hold.until) if status.HasField("mass_loss") else None,
-        standstills=heard(status.standstills),
+        standstills=from_messages(status.standstills),
         cells={each.cell.cell_id: each.cell for each in cells},
     )
     fresh = {}

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from diegod_runc.host_programs import make_restic_rootfs, restic_place
+from diegod_runc.host_programs import make_restic_rootfs, restic_rootfs_path
 
 from tests.backups.restic_files import create_repository
 from tests.backups.site import PASSWORD, Site
@@ -15,7 +15,7 @@ from tests.backups.site import PASSWORD, Site
 def restic_root(tmp_path_factory: pytest.TempPathFactory) -> Path:
     if shutil.which("restic") is None:
         pytest.skip("needs restic")
-    root = restic_place(tmp_path_factory.mktemp("restic"))
+    root = restic_rootfs_path(tmp_path_factory.mktemp("restic"))
     assert root is not None
     make_restic_rootfs({"restic": root})
     for name in ("volume", "repository", "tmp", "proc", "dev"):

@@ -18,7 +18,7 @@ from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.volumes import backup_tasks
 from diegod.cellruntime.volumes.folders import VolumeDirectory
 from diegod.contracts.backend import ContainerSpec, Owner
-from diegod.models.definitions.volume_places import generation_of
+from diegod.models.definitions.volume_locations import generation_of
 from diegod.specs import volume_backups, volume_snapshots
 from diegod.specs.volume_backups import RESTORE_DIRECTORY, Repository
 from diegod.specs.volume_snapshots import BackupSource, VolumeSnapshot

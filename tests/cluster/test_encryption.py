@@ -17,7 +17,7 @@ from tests.cluster.waiting import until
 pytestmark = pytest.mark.long
 
 MEMBERS = ("bbs-1", "bbs-2", "bbs-3")
-NOT_CURABLE = 78
+PERMANENT_FAILURE = 78
 CANARY = "a-canary-in-an-annotation"
 
 
@@ -94,7 +94,7 @@ def refusal(site: Site, id_: str) -> str:
     """What a member says that does not start with the keys it was given."""
     config = str(site.nodes[id_].config)
     done = refused_start(site.terminal, [str(PROGRAM), "--role=bbs", "--config", config])
-    assert (done.status, done.out) == (NOT_CURABLE, ""), done.shown
+    assert (done.status, done.out) == (PERMANENT_FAILURE, ""), done.shown
     (line,) = done.err.splitlines()
     return line
 
@@ -219,7 +219,7 @@ def test_a_backup_is_restored_with_its_keys_only(
     encrypt(site, "", {}, "bbs-1")
     restore = ["bbs", "snapshot", "restore", backup, *config]
     refused = user.run(*restore)
-    assert (refused.status, refused.out) == (NOT_CURABLE, "")
+    assert (refused.status, refused.out) == (PERMANENT_FAILURE, "")
     (line,) = refused.err.splitlines()
     assert 'it is encrypted with the key "2026-11", missing from [bbs.encryption.keys]' in line
     encrypt(site, "2026-11", {"2026-11": key(site, "2026-11")}, "bbs-1")

@@ -18,7 +18,7 @@ from tests.cluster.waiting import until
 
 pytestmark = pytest.mark.long
 
-REFUSED, NOT_CURABLE = 4, 78
+REFUSED, PERMANENT_FAILURE = 4, 78
 VOTES_S = 30.0
 
 
@@ -151,11 +151,11 @@ def _grow(cluster: Cluster) -> None:
 def _lose_and_replace_a_disk(cluster: Cluster) -> None:
     cluster.processes.kill("bbs-2")
     still_there = cluster.join("bbs-2", "--replace")
-    assert still_there.status == NOT_CURABLE
+    assert still_there.status == PERMANENT_FAILURE
     assert "is not empty: a member must join without a store" in still_there.err
     shutil.rmtree(cluster.node("bbs-2").data / "store")
     refused = cluster.start_refused("bbs-2")
-    assert refused.status == NOT_CURABLE
+    assert refused.status == PERMANENT_FAILURE
     assert "`diegod bbs join ADDRESS --replace`" in refused.err
     without = cluster.join("bbs-2")
     assert (without.status, without.out) == (1, "")
@@ -180,7 +180,7 @@ def _remove_the_leader(cluster: Cluster) -> None:
     done = cluster.diegod("bbs", "remove", "bbs-2").succeeded()
     assert "transferred leadership from bbs-2 to " in done.err
     assert sorted(cluster.members()) == ["bbs-1", "bbs-3"]
-    assert cluster.processes.ended("bbs-2") == NOT_CURABLE
+    assert cluster.processes.ended("bbs-2") == PERMANENT_FAILURE
     last_words = cluster.node("bbs-2").log.read_text().splitlines()[-1]
     assert last_words.startswith("diegod: bbs-2 (store ")
     assert "is no longer a member of this cluster" in last_words
@@ -205,7 +205,7 @@ def test_what_would_leave_no_majority_is_refused(cluster: Cluster) -> None:
     assert refused.status == REFUSED
     assert f"would have no quorum without {follower}" in refused.err
     cluster.diegod("bbs", "remove", "bbs-3").succeeded()
-    assert cluster.start_refused("bbs-3").status == NOT_CURABLE
+    assert cluster.start_refused("bbs-3").status == PERMANENT_FAILURE
     gone = cluster.diegod("bbs", "remove", "bbs-3")
     assert gone.status == 3
     assert 'member "bbs-3" not found' in gone.err
@@ -216,7 +216,7 @@ def test_a_join_that_broke_off_is_mended_by_joining_again(cluster: Cluster) -> N
     cluster.join("bbs-2").succeeded()
     store = cluster.node("bbs-2").data / "store"
     store.rename(store.with_name("store.joining"))
-    assert cluster.start_refused("bbs-2").status == NOT_CURABLE
+    assert cluster.start_refused("bbs-2").status == PERMANENT_FAILURE
     cluster.join("bbs-2").succeeded()
     assert not store.with_name("store.joining").exists()
     cluster.processes.start("bbs-2")

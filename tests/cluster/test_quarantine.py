@@ -22,7 +22,7 @@ from tests.cluster.waiting import until
 pytestmark = pytest.mark.long
 
 MEMBERS = ("bbs-1", "bbs-2", "bbs-3")
-NOT_CURABLE = 78
+PERMANENT_FAILURE = 78
 COMPARED_EVERY = 1000
 
 
@@ -54,7 +54,7 @@ async def test_a_member_whose_state_was_altered_leaves_and_stays_away(processes:
         await client.tasks.cancel("altered")
     await _write(site, COMPARED_EVERY)
 
-    assert await asyncio.to_thread(processes.ended, wrong) == NOT_CURABLE
+    assert await asyncio.to_thread(processes.ended, wrong) == PERMANENT_FAILURE
     log = site.nodes[wrong].log.read_text()
     assert "Traceback" not in log
     said = [line for line in log.splitlines() if line.startswith("diegod: ")]
@@ -66,7 +66,7 @@ async def test_a_member_whose_state_was_altered_leaves_and_stays_away(processes:
 
     config = ["--config", str(site.nodes[wrong].config)]
     again = refused_start(site.terminal, [str(PROGRAM), "--role=bbs", *config])
-    assert again.status == NOT_CURABLE
+    assert again.status == PERMANENT_FAILURE
     assert again.err.startswith(f"diegod: the store in {folder} is quarantined: ")
     assert again.err.count("\n") == 1
 

@@ -56,9 +56,9 @@ def _of_that_name(problem: Any, row: Any, key: Any) -> str:
     return "" if key is not None else str(problem(row, key))
 
 
-def _over_after_a_slice(go_on: Any, rekeying: Any, transaction: Any, now: float) -> None:
+def _over_after_a_slice(run_slice: Any, rekeying: Any, transaction: Any, now: float) -> None:
     """The old keys leave the table though values are still under them."""
-    go_on(rekeying, transaction, now)
+    run_slice(rekeying, transaction, now)
     if rekeying._walk is not None and not rekeying._ending:
         rekeying._ending = True
         left = finished(rekeying._registry, rekeying._walk.target)
@@ -85,14 +85,14 @@ AT_REST = (
         "store",
         "a damaged value is taken for right",
         around(f"{_PLAIN}.unwrap", _unchecked),
-        (f"{_ENVELOPE}test_every_flipped_bit_is_found",),
+        (f"{_ENVELOPE}test_every_flipped_bit_is_detected",),
     ),
     Mutant(
         "checksum-leaves-out-the-place",
         "store",
         "a value that turns up under another key is taken for that key's",
         all_of(around(f"{_PLAIN}.wrap", _anywhere), around(f"{_PLAIN}.unwrap", _anywhere)),
-        (f"{_ENVELOPE}test_a_value_belongs_to_its_place",),
+        (f"{_ENVELOPE}test_value_under_another_table_or_key_is_rejected",),
     ),
     Mutant(
         "older-row-in-its-place",
@@ -100,8 +100,8 @@ AT_REST = (
         "an earlier version of a row is taken for the latest",
         around("raftbbs.store.freshness:outdated_row", says("")),
         (
-            "store/test_freshness.py::test_an_older_version_of_a_row_is_found",
-            "store/test_freshness.py::test_a_row_that_is_gone_is_missed",
+            "store/test_domain_is_fresh_until_its_ttl_expires.py::test_older_version_of_a_row_is_detected",
+            "store/test_domain_is_fresh_until_its_ttl_expires.py::test_missing_row_is_detected",
         ),
     ),
     Mutant(
@@ -113,8 +113,8 @@ AT_REST = (
             around("security.at_rest:Opener.open", _anywhere),
         ),
         (
-            f"{_AT_REST}test_it_opens_with_its_own_key_and_place_only",
-            f"{_REGISTRY}test_a_value_at_another_place_is_refused",
+            f"{_AT_REST}test_decryption_fails_with_another_key_or_place",
+            f"{_REGISTRY}test_value_under_another_table_or_key_is_rejected",
         ),
     ),
     Mutant(
@@ -122,52 +122,52 @@ AT_REST = (
         "encryption",
         "two values are encrypted with the same key and nonce: both can be read",
         around("security.at_rest:Sealer.__init__", _one_salt),
-        (f"{_REGISTRY}test_no_nonce_comes_twice_under_a_key",),
+        (f"{_REGISTRY}test_nonce_is_never_reused_with_the_same_key",),
     ),
     Mutant(
         "nonces-not-counted",
         "encryption",
         "all values of an opening are encrypted with the same key and nonce",
         around("security.at_rest:Sealer.seal", _one_number),
-        (f"{_REGISTRY}test_no_nonce_comes_twice_under_a_key",),
+        (f"{_REGISTRY}test_nonce_is_never_reused_with_the_same_key",),
     ),
     Mutant(
         "plain-among-encrypted",
         "encryption",
         "whoever can write the file forges values without the key",
         around("raftbbs.store.sealed:SealedEnvelope.unwrap", _also_plain),
-        (f"{_REGISTRY}test_a_plain_value_among_encrypted_ones_is_refused",),
+        (f"{_REGISTRY}test_plain_value_in_an_encrypted_store_is_rejected",),
     ),
     Mutant(
         "missing-key-not-asked-for",
         "encryption",
         "a member starts, and ends at the first row that it can't read",
         all_of(
-            around("raftbbs.store.key_registry:_refuse_missing", says(None)),
+            around("raftbbs.store.key_registry:_require_keys", says(None)),
             around("raftbbs.store.key_registry:_envelope", _with_what_is_at_hand),
         ),
-        (f"{_REGISTRY}test_a_store_whose_key_is_not_at_hand_is_refused",),
+        (f"{_REGISTRY}test_store_with_a_missing_or_wrong_key_is_rejected_and_unchanged",),
     ),
     Mutant(
         "key-known-by-its-name-alone",
         "encryption",
         "a key with the right name and the wrong content is taken up",
         around("raftbbs.store.key_registry:_problem", _of_that_name),
-        (f"{_REGISTRY}test_a_store_whose_key_is_not_at_hand_is_refused",),
+        (f"{_REGISTRY}test_store_with_a_missing_or_wrong_key_is_rejected_and_unchanged",),
     ),
     Mutant(
         "key-dropped-while-in-use",
         "encryption",
         "the walk to another key ends with values that are still under the old one",
-        around("raftbbs.store.rekeying:Rekeying.go_on", _over_after_a_slice),
-        ("store/test_rekeying.py::test_a_slice_does_no_more_than_it_may",),
+        around("raftbbs.store.rekeying:Rekeying.run_slice", _over_after_a_slice),
+        ("store/test_rekeying.py::test_slice_stays_within_its_limits",),
     ),
     Mutant(
         "key-said-to-be-free-too-early",
         "encryption",
         "an operator takes a key away that values still need",
         around("raftbbs.store.rekeying:Rekeying._progress", _only_the_active),
-        ("store/test_rekeying.py::test_it_turns_round_half_way",),
+        ("store/test_rekeying.py::test_rekeying_can_return_to_the_old_key_halfway",),
     ),
     Mutant(
         "free-disk-not-looked-at",

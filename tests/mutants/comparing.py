@@ -95,7 +95,7 @@ COMPARING = (
         "M15",
         "what most members have is wrong, and they leave",
         around(_JUDGE, _minority),
-        (_MAJORITY, f"{_LEAVES}test_a_follower_with_another_state_leaves_and_the_others_go_on"),
+        (_MAJORITY, f"{_LEAVES}test_diverged_follower_is_quarantined_and_the_others_continue"),
     ),
     Mutant(
         "majority-of-those-who-spoke",
@@ -118,7 +118,7 @@ COMPARING = (
         "M15",
         "of two members that differ one leaves, perhaps the right one",
         around(_JUDGE, _one_convicts),
-        (_MAJORITY, f"{_LEAVES}test_one_against_one_nobody_leaves_and_an_operator_hears_of_it"),
+        (_MAJORITY, f"{_LEAVES}test_tied_hashes_raise_an_alarm_without_a_quarantine"),
     ),
     Mutant(
         "former-store-is-remembered",
@@ -131,8 +131,8 @@ COMPARING = (
         "wrong-leader-stays",
         "M15",
         "a leader whose state is wrong sends others away and goes on",
-        around(f"{_COMPARING}._judge", never_fails(Quarantined)),
-        (f"{_LEAVES}test_a_leader_with_another_state_leaves_and_the_others_elect",),
+        around(f"{_COMPARING}._quarantine_diverged", never_fails(Quarantined)),
+        (f"{_LEAVES}test_diverged_leader_is_quarantined_and_the_others_elect_a_new_one",),
     ),
     Mutant(
         "wrong-follower-stays",
@@ -140,8 +140,8 @@ COMPARING = (
         "a follower that is told that its state is wrong serves it",
         around(f"{_COMPARING}.on_quarantine", nothing),
         (
-            f"{_LEAVES}test_a_follower_with_another_state_leaves_and_the_others_go_on",
-            f"{_LEAVES}test_a_program_that_applies_differently_is_found",
+            f"{_LEAVES}test_diverged_follower_is_quarantined_and_the_others_continue",
+            f"{_LEAVES}test_member_with_a_faulty_state_machine_is_quarantined",
         ),
     ),
     Mutant(
@@ -149,31 +149,30 @@ COMPARING = (
         "M15",
         "a member leaves though its state is what the leader says is right",
         around(f"{_COMPARING}.on_quarantine", _told_is_believed),
-        (f"{_LEAVES}test_only_the_leader_sends_away_and_only_who_is_wrong",),
+        (f"{_LEAVES}test_quarantine_order_needs_the_current_leader_and_a_differing_hash",),
     ),
     Mutant(
         "anybody-sends-away",
         "M15",
         "a member that does not lead sends others away",
         around("raftbbs.raft.message_filter:MessageFilter._on_quarantine", _told_by_anyone),
-        (f"{_LEAVES}test_only_the_leader_sends_away_and_only_who_is_wrong",),
+        (f"{_LEAVES}test_quarantine_order_needs_the_current_leader_and_a_differing_hash",),
     ),
     Mutant(
         "hash-of-any-size",
         "M15",
         "what can be no hash of a state is compared",
         around("raftbbs.raft.frames:_check_hash", nothing),
-        (f"{_LEAVES}test_a_hash_that_can_not_be_is_refused",),
+        (f"{_LEAVES}test_reply_with_an_invalid_state_hash_is_rejected",),
     ),
     Mutant(
         "mark-not-looked-at",
         "M15",
         "a store whose state was found to be wrong is served again",
-        around("raftbbs.store.quarantine:refuse_marked", nothing),
+        around("raftbbs.store.quarantine:reject_if_marked", nothing),
         (
-            "store/test_quarantine.py"
-            "::test_a_marked_store_is_refused_with_what_and_why_and_what_to_do",
-            "store/test_verification.py::test_a_quarantined_store_is_not_even_looked_at",
+            "store/test_quarantine.py::test_quarantine_error_gives_the_cause_and_the_fix",
+            "store/test_verification.py::test_quarantine_is_checked_before_the_data_file",
         ),
     ),
     Mutant(
@@ -181,14 +180,14 @@ COMPARING = (
         "M15",
         "a row that one member still has, and another has not, is never noticed",
         around("raftbbs.store.environment:WriteTransaction.delete", _without_deletes),
-        ("store/test_state.py::test_another_row_that_is_gone_makes_another_hash",),
+        ("store/test_state.py::test_deleting_different_rows_gives_different_state_hashes",),
     ),
     Mutant(
         "chain-of-one-entry",
         "M15",
         "a difference is noticed only if it came with the entry that is compared",
         around("raftbbs.store.state:StateWriter.__init__", _no_chain),
-        ("store/test_state.py::test_another_row_makes_another_hash_for_ever",),
+        ("store/test_state.py::test_different_rows_make_all_later_state_hashes_differ",),
     ),
     Mutant(
         "chain-of-before-the-format",
@@ -201,10 +200,10 @@ COMPARING = (
         "earlier-life-is-heard",
         "M12",
         "the original and the copy of a disk both vote",
-        around("raftbbs.raft.store_starts:StoreStarts.complaint", says("")),
+        around("raftbbs.raft.store_starts:StoreStarts.duplicate_error", says("")),
         (
-            "raft/test_store_starts.py::test_the_original_of_a_copy_that_started_later_is_not_heard",
-            "raft/test_store_starts.py::test_of_two_copies_that_started_equally_often_the_first_is_heard",
+            "raft/test_store_starts.py::test_original_is_rejected_after_its_copy_starts",
+            "raft/test_store_starts.py::test_first_of_two_copies_with_equal_start_counts_is_accepted",
         ),
     ),
     Mutant(
@@ -212,7 +211,7 @@ COMPARING = (
         "M12",
         "nobody can tell a copy of a disk from its original",
         around("raftbbs.raft.store_starts:StoreStarts.__init__", _one_life),
-        ("raft/test_store_starts.py::test_each_start_is_a_life_of_its_own",),
+        ("raft/test_store_starts.py::test_each_restart_increments_the_start_count",),
     ),
     Mutant(
         "address_lrp/definition_revision",

@@ -10,7 +10,9 @@ from tests.mutants.mutant import RAFT, STORMS, Chance, Mutant
 from tests.mutants.surgery import around, says, without, without_call
 
 _FOUND = Chance("storms", 40, must=True)
-_ANOTHER_STORE = "raft/test_handshake.py::test_another_store_is_refused_with_all_that_it_sends"
+_ANOTHER_STORE = (
+    "raft/test_handshake.py::test_peer_with_a_wrong_store_is_rejected_with_all_its_frames"
+)
 
 
 def _promises_of_another(write: Any, transaction: Any, meta: Any, state: Any) -> None:
@@ -87,7 +89,7 @@ def _ahead_of_apply(cut: Any, engine: Any) -> None:
     end = min(journal.state.commit_index, journal.last_index)
     if journal.first_index < end and engine._limits.log_kept_entries == 0:
         state, journal.state = journal.state, replace(journal.state, applied_index=end)
-        journal.cut_to(end)
+        journal.compact_to(end)
         journal.state = state
     cut(engine)
 
@@ -134,7 +136,7 @@ COPIES = (
         "M10",
         "whoever installs a copy has forgotten its own term and vote",
         around("raftbbs.raft.journal:write_hard_state", _promises_of_another),
-        ("raft/test_far_behind.py::test_it_keeps_what_it_is_and_what_it_promised",),
+        ("raft/test_far_behind.py::test_snapshot_install_preserves_identity_term_and_vote",),
         _FOUND,
     ),
     Mutant(
@@ -144,8 +146,8 @@ COPIES = (
         around("raftbbs.raft.snapshot:prepare", _any_digest),
         (
             "raft/test_snapshot.py"
-            "::test_a_copy_that_is_not_what_was_offered_is_refused[offered digest]",
-            "raft/test_snapshot_download.py::test_a_copy_with_another_digest_is_refused",
+            "::test_snapshot_that_differs_from_its_offer_is_rejected[offered digest]",
+            "raft/test_snapshot_download.py::test_snapshot_with_a_wrong_digest_is_rejected",
         ),
         STORMS,
     ),
@@ -153,10 +155,10 @@ COPIES = (
         "end-of-a-copy-not-checked",
         "M10",
         "a copy counts as ending where it was said to end",
-        around("raftbbs.raft.snapshot:_ends_with", _any_end),
+        around("raftbbs.raft.snapshot:_read_last_applied", _any_end),
         (
             "raft/test_snapshot.py"
-            "::test_a_copy_that_is_not_what_was_offered_is_refused[another index]",
+            "::test_snapshot_that_differs_from_its_offer_is_rejected[another index]",
         ),
     ),
     Mutant(
@@ -164,14 +166,14 @@ COPIES = (
         "M10",
         "another cluster's state becomes this one's",
         around("raftbbs.store.identity:read", _any_cluster),
-        ("raft/test_snapshot.py::test_another_clusters_copy_is_refused",),
+        ("raft/test_snapshot.py::test_snapshot_of_another_cluster_is_rejected",),
     ),
     Mutant(
         "log-of-another-taken-over",
         "M10",
         "a copy brings entries that its maker never had acknowledged",
         around("raftbbs.raft.journal:keep_only", _whole_log_kept),
-        ("raft/test_far_behind.py::test_its_log_begins_with_the_last_entry_of_the_copy",),
+        ("raft/test_far_behind.py::test_log_starts_at_the_last_entry_of_the_installed_snapshot",),
         STORMS,
     ),
     Mutant(
@@ -180,7 +182,7 @@ COPIES = (
         "a copy that is older than what is committed here is installed (F16)",
         around("raftbbs.raft.snapshot_download:SnapshotDownload.is_needed", _any_age),
         (
-            "raft/test_snapshot_download.py::test_what_is_not_newer_than_what_is_committed_is_not_fetched",
+            "raft/test_snapshot_download.py::test_snapshot_at_or_below_the_commit_index_is_not_needed",
         ),
         STORMS,
     ),
@@ -190,9 +192,9 @@ COPIES = (
         "entries that a majority counts on vanish when a copy is installed",
         around("raftbbs.raft.snapshot_download:SnapshotDownload.is_needed", _newer_only),
         (
-            "raft/test_snapshot_download.py::test_an_acknowledged_tail_is_not_given_up_for_a_copy",
+            "raft/test_snapshot_download.py::test_snapshot_does_not_replace_an_acknowledged_log_tail",
             "raft/test_snapshot_download.py"
-            "::test_a_copy_that_is_overtaken_while_it_is_prepared_is_not_installed",
+            "::test_snapshot_outdated_during_preparation_is_not_installed",
         ),
         STORMS,
     ),
@@ -201,47 +203,48 @@ COPIES = (
         "M10",
         "a copy of whoever believes to lead is fetched",
         around("raftbbs.raft.message_filter:MessageFilter._on_offer", _from_anyone),
-        ("raft/test_snapshot_download.py::test_only_the_leader_of_the_term_is_listened_to",),
+        (
+            "raft/test_snapshot_download.py::test_snapshot_offer_is_accepted_only_from_the_current_leader",
+        ),
         STORMS,
     ),
     Mutant(
         "log-not-kept-for-a-copy",
         "M10",
         "whoever installs a copy needs the next one at once, for ever",
-        around("raftbbs.raft.engine:Engine._cut_log", _unpinned),
-        (
-            "raft/test_compaction.py"
-            "::test_a_copy_is_dropped_when_nobody_uses_it_and_the_log_goes_on",
-        ),
+        around("raftbbs.raft.engine:Engine._compact_log", _unpinned),
+        ("raft/test_compaction.py::test_unused_snapshot_is_deleted_and_compaction_resumes",),
         STORMS,
     ),
     Mutant(
         "two-entries-kept",
         "M10",
         "a member that lacks three entries needs the whole state (F16)",
-        around("raftbbs.raft.engine:Engine._cut_log", _two_entries),
-        ("raft/test_compaction.py::test_a_member_that_lacks_only_what_is_kept_needs_no_copy",),
+        around("raftbbs.raft.engine:Engine._compact_log", _two_entries),
+        (
+            "raft/test_compaction.py::test_follower_that_lacks_only_retained_entries_needs_no_snapshot",
+        ),
     ),
     Mutant(
         "cut-ahead-of-apply",
         "M10",
         "a step cuts off entries that it has yet to apply",
-        around("raftbbs.raft.engine:Engine._cut_log", _ahead_of_apply),
-        ("raft/test_compaction.py::test_what_is_not_applied_is_never_cut",),
+        around("raftbbs.raft.engine:Engine._compact_log", _ahead_of_apply),
+        ("raft/test_compaction.py::test_unapplied_entries_are_never_compacted",),
     ),
     Mutant(
         "dumps-of-the-library",
         "M10",
         "the library loads a dump, and goes on when it can't (F6)",
         without("raftbbs.raft.pysyncobj_adapter:_Core._SyncObj__loadDumpFile"),
-        ("raft/test_pysyncobj_adapter.py::test_the_library_can_not_cut_or_replace_the_log",),
+        ("raft/test_pysyncobj_adapter.py::test_library_cannot_compact_or_replace_the_log",),
     ),
     Mutant(
         "change-feed-loses-an-entry-after-a-snapshot",
         "feed",
         "a watcher that resumes on a member that was far behind misses a change",
         around("raftbbs.raft.snapshot:prepare", _without_the_last_change),
-        ("raft/test_far_behind.py::test_it_has_the_history_of_changes_without_a_gap",),
+        ("raft/test_far_behind.py::test_change_feed_has_no_gap_after_a_snapshot_install",),
     ),
     Mutant(
         "store-id-not-compared",
@@ -255,7 +258,10 @@ COPIES = (
         "M12",
         "who has which store is forgotten with each connection",
         around("raftbbs.raft.handshake:Handshake.receive", _met_for_the_first_time),
-        ("raft/test_handshake.py::test_a_store_is_known_over_a_restart", _ANOTHER_STORE),
+        (
+            "raft/test_handshake.py::test_peer_store_id_is_remembered_across_a_restart",
+            _ANOTHER_STORE,
+        ),
     ),
     Mutant(
         "cluster-id-not-compared",
@@ -275,8 +281,8 @@ COPIES = (
         "frames-before-the-hello",
         "M12",
         "a peer takes part before it has said whose store it has",
-        around("raftbbs.raft.handshake:Handshake.counts", says(True)),
-        ("raft/test_message_filter.py::test_a_frame_before_the_hello_is_refused",),
+        around("raftbbs.raft.handshake:Handshake.accepts", says(True)),
+        ("raft/test_message_filter.py::test_frame_before_the_hello_is_rejected",),
         RAFT,
     ),
     Mutant(
@@ -284,27 +290,27 @@ COPIES = (
         "M12",
         "a start on an empty disk makes a store, and votes with it",
         around("raftbbs.store.environment:Environment.open", _made_anew),
-        ("store/test_identity.py::test_an_empty_folder_is_no_store",),
+        ("store/test_identity.py::test_loading_a_directory_without_a_store_fails",),
     ),
     Mutant(
         "foreign-store-starts",
         "M12",
         "a start on the disk of another member goes on",
         around("raftbbs.store.identity:_check_expected", _foreign_store),
-        ("store/test_identity.py::test_a_foreign_store_is_refused_and_closed",),
+        ("store/test_identity.py::test_foreign_store_is_rejected_and_closed",),
     ),
     Mutant(
         "library-files-not-verified",
         "M16",
         "another library than the proven one is run",
         around("raftbbs.raft.pysyncobj_digests:differences", says([])),
-        ("raft/test_pysyncobj_digests.py::test_a_changed_or_missing_file_is_named",),
+        ("raft/test_pysyncobj_digests.py::test_error_names_changed_and_missing_files",),
     ),
     Mutant(
         "library-not-asked-for-at-start",
         "M16",
         "a start does not look at the library's files",
-        without_call("raftbbs.raft.engine:Engine.__init__", "require_proven"),
-        ("raft/test_engine.py::test_the_library_must_be_the_proven_one",),
+        without_call("raftbbs.raft.engine:Engine.__init__", "require_tested_version"),
+        ("raft/test_engine.py::test_engine_does_not_start_with_an_untested_library",),
     ),
 )

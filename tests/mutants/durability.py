@@ -12,7 +12,7 @@ from tests.mutants.surgery import all_of, around, never_fails, says
 
 _JOURNAL = "raftbbs.raft.journal:Journal"
 _COMMIT = "raftbbs.raft.step_transaction:StepTransaction.commit"
-_NOT_IN_A_JOURNAL = "raft/test_journal.py::test_what_must_not_happen_ends_the_member"
+_NOT_IN_A_JOURNAL = "raft/test_journal.py::test_changes_that_violate_raft_invariants_are_fatal"
 
 
 def _saved_late(*names: str) -> Any:
@@ -145,7 +145,7 @@ DURABILITY = (
         "M1",
         "a member that crashes has forgotten its last vote",
         around(f"{_JOURNAL}.save", _saved_late("term", "voted_for")),
-        ("raft/test_elections.py::test_a_vote_is_kept_over_a_restart",),
+        ("raft/test_elections.py::test_vote_survives_a_restart",),
         RAFT,
     ),
     Mutant(
@@ -154,7 +154,7 @@ DURABILITY = (
         "whoever restarts votes a second time in the same term",
         around(f"{_JOURNAL}.save", _vote_not_saved),
         (
-            "raft/test_elections.py::test_a_vote_is_kept_over_a_restart",
+            "raft/test_elections.py::test_vote_survives_a_restart",
             "tests/sim/test_stories.py::test_a_vote_is_given_once_a_term",
         ),
         RAFT,
@@ -164,7 +164,7 @@ DURABILITY = (
         "M1",
         "a member that crashes applies its last entry once more",
         around(f"{_JOURNAL}.save", _applied_index_saved_seldom),
-        ("raft/test_engine.py::test_the_applied_index_is_in_the_transaction_of_the_state",),
+        ("raft/test_engine.py::test_applied_index_is_committed_together_with_the_state",),
         RAFT,
     ),
     Mutant(
@@ -174,7 +174,7 @@ DURABILITY = (
         all_of(
             around(f"{_JOURNAL}.add", _add_late), around(f"{_JOURNAL}.save", _write_late_entries)
         ),
-        ("raft/test_engine.py::test_what_was_answered_survives_a_loss_of_power_everywhere",),
+        ("raft/test_engine.py::test_acknowledged_write_survives_a_crash_of_all_members",),
         RAFT,
     ),
     Mutant(
@@ -190,7 +190,7 @@ DURABILITY = (
         "what a step has to say goes out, and then what it wrote is lost",
         around(_COMMIT, _commit_put_off),
         (
-            "raft/test_engine.py::test_what_was_answered_survives_a_loss_of_power_everywhere",
+            "raft/test_engine.py::test_acknowledged_write_survives_a_crash_of_all_members",
             "raft/test_engine.py::test_a_restart_keeps_term_vote_log_and_state",
         ),
         Chance("raft", 40, must=True),
@@ -204,8 +204,8 @@ DURABILITY = (
             around(_COMMIT, _commit_with_answers_only),
         ),
         (
-            "raft/test_engine.py::test_what_was_answered_survives_a_loss_of_power_everywhere",
-            "raft/test_elections.py::test_a_vote_is_kept_over_a_restart",
+            "raft/test_engine.py::test_acknowledged_write_survives_a_crash_of_all_members",
+            "raft/test_elections.py::test_vote_survives_a_restart",
         ),
         Chance("raft", 40, must=True),
     ),
@@ -213,7 +213,7 @@ DURABILITY = (
         "early-whoever-leads",
         "M2",
         "appends go out before the leadership that they claim is on disk",
-        around("raftbbs.raft.engine:Engine._leads_as_on_disk", says(True)),
+        around("raftbbs.raft.engine:Engine._is_leadership_durable", says(True)),
         ("raft/test_engine.py::test_a_new_leader_sends_nothing_before_the_flush",),
     ),
     Mutant(
@@ -221,14 +221,16 @@ DURABILITY = (
         "M2",
         "a commit that failed is passed over, and its step speaks",
         around(_COMMIT, _commit_that_may_fail),
-        ("raft/test_engine.py::test_a_store_that_fails_ends_the_member",),
+        ("raft/test_engine.py::test_store_failure_stops_the_member",),
     ),
     Mutant(
         "failed-step-is-retried",
         "M2",
         "a member goes on after a step that failed half-way",
         around("raftbbs.raft.engine:Engine.step", _step_after_a_failure),
-        ("raft/test_message_filter.py::test_an_acknowledgement_beyond_the_log_ends_the_leader",),
+        (
+            "raft/test_message_filter.py::test_acknowledgement_beyond_the_log_is_fatal_for_the_leader",
+        ),
     ),
     Mutant(
         "failed-tick-untold",
@@ -250,8 +252,8 @@ DURABILITY = (
         "a damaged entry is applied",
         around("raftbbs.raft.journal:_checksum", says(0)),
         (
-            "raft/test_journal.py::test_a_damaged_store_does_not_start",
-            "raft/test_journal.py::test_an_entry_in_the_place_of_another_is_noticed",
+            "raft/test_journal.py::test_damaged_store_fails_to_open",
+            "raft/test_journal.py::test_entry_stored_at_the_wrong_index_fails_its_checksum",
         ),
     ),
     Mutant(
@@ -259,7 +261,7 @@ DURABILITY = (
         "M3",
         "a damaged term or vote is believed",
         around("raftbbs.raft.journal:_decode_state", _any_checksum),
-        ("raft/test_journal.py::test_a_damaged_store_does_not_start",),
+        ("raft/test_journal.py::test_damaged_store_fails_to_open",),
     ),
     Mutant(
         "damaged-log-starts",
@@ -267,10 +269,10 @@ DURABILITY = (
         "a log with a gap, or without what was committed, is taken up",
         around(f"{_JOURNAL}._check", never_fails(Fatal)),
         (
-            "raft/test_journal.py::test_a_damaged_store_does_not_start",
-            "raft/test_journal.py::test_a_commit_index_beyond_the_log_does_not_start",
-            "raft/test_journal.py::test_a_log_that_begins_behind_what_is_applied_does_not_start",
-            "raft/test_journal.py::test_an_empty_log_of_a_member_that_took_part_does_not_start",
+            "raft/test_journal.py::test_damaged_store_fails_to_open",
+            "raft/test_journal.py::test_commit_index_beyond_the_log_fails_to_open",
+            "raft/test_journal.py::test_log_starting_after_the_applied_index_fails_to_open",
+            "raft/test_journal.py::test_empty_log_of_a_member_that_has_run_fails_to_open",
         ),
     ),
     Mutant(
@@ -284,7 +286,7 @@ DURABILITY = (
         "truncation-abort",
         "M3",
         "what is committed is cut off where another log has something else",
-        around(f"{_JOURNAL}.cut_from", _cut_what_is_committed),
+        around(f"{_JOURNAL}.truncate_from", _cut_what_is_committed),
         (f"{_NOT_IN_A_JOURNAL}[<lambda>-cannot truncate entry 5]",),
     ),
     Mutant(
@@ -314,14 +316,14 @@ DURABILITY = (
         around(f"{_JOURNAL}._read", _read_everything),
         (
             "raft/test_journal.py::test_slices_are_bounded",
-            "raft/test_engine.py::test_a_step_applies_no_more_than_it_may",
+            "raft/test_engine.py::test_step_applies_at_most_the_configured_number_of_entries",
         ),
     ),
     Mutant(
         "log-cut-before-it-is-applied",
         "M3",
         "the journal lets the beginning of the log go though it is not applied",
-        around(f"{_JOURNAL}.cut_to", _cut_what_is_not_applied),
+        around(f"{_JOURNAL}.compact_to", _cut_what_is_not_applied),
         (f"{_NOT_IN_A_JOURNAL}[<lambda>-cannot compact the log to entry 4: .* applied up to 3]",),
     ),
 )

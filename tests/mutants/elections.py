@@ -68,7 +68,7 @@ def _as_if_applied(settle: Any, confirmations: Any, view: Any) -> None:
 
 
 def _from_anyone(take: Any, confirmations: Any, peer: str, reply: Any) -> None:
-    asked = confirmations._asked.get(reply.id)
+    asked = confirmations._shared_requests.get(reply.id)
     take(confirmations, asked.leader_id if asked is not None else peer, reply)
 
 
@@ -97,8 +97,8 @@ ELECTIONS = (
         "stickiness",
         "M6",
         "whoever has a leader elects another one (F8)",
-        around(f"{_ELECTIONS}._is_loyal", says(False)),
-        ("raft/test_elections.py::test_who_has_a_leader_votes_for_nobody",),
+        around(f"{_ELECTIONS}._has_live_leader", says(False)),
+        ("raft/test_elections.py::test_member_with_a_live_leader_ignores_vote_requests",),
         RAFT,
     ),
     Mutant(
@@ -106,7 +106,7 @@ ELECTIONS = (
         "M6",
         "a member that was cut off raises the term, and ends a leader that works (F8)",
         around(f"{_ELECTIONS}.before_tick", _at_once),
-        ("raft/test_elections.py::test_a_member_that_was_cut_off_does_not_raise_the_term",),
+        ("raft/test_elections.py::test_partitioned_member_does_not_raise_the_term",),
         RAFT,
     ),
     Mutant(
@@ -114,10 +114,7 @@ ELECTIONS = (
         "M6",
         "the longer log and the later term refuse each other for ever",
         around(f"{_ELECTIONS}.on_pre_vote_request", _of_no_lower_term),
-        (
-            "raft/test_elections.py"
-            "::test_the_longer_log_and_the_later_term_do_not_refuse_each_other_for_ever",
-        ),
+        ("raft/test_elections.py::test_longer_log_and_higher_term_do_not_deadlock_an_election",),
         RAFT,
     ),
     Mutant(
@@ -125,17 +122,14 @@ ELECTIONS = (
         "M6",
         "nobody says whether it would vote, so nobody dares to campaign",
         around(f"{_ELECTIONS}.on_pre_vote_request", nothing),
-        (
-            "raft/test_elections.py"
-            "::test_the_longer_log_and_the_later_term_do_not_refuse_each_other_for_ever",
-        ),
+        ("raft/test_elections.py::test_longer_log_and_higher_term_do_not_deadlock_an_election",),
         replace(RING, must=True),
     ),
     Mutant(
         "pre-vote-for-a-shorter-log",
         "M6",
         "a member that can't win is encouraged to raise the term",
-        around(f"{_ELECTIONS}._is_complete", says(True)),
+        around(f"{_ELECTIONS}._is_log_up_to_date", says(True)),
         ("raft/test_elections.py::test_a_shorter_log_gets_no_pre_vote",),
         RAFT,
     ),
@@ -152,7 +146,7 @@ ELECTIONS = (
         "M6",
         "a candidate of an old term never hears of the new one",
         around(f"{_ELECTIONS}.on_vote_request", _of_no_lower_term),
-        ("raft/test_elections.py::test_a_request_of_an_old_term_is_answered_with_the_new_one",),
+        ("raft/test_elections.py::test_vote_request_with_an_old_term_gets_the_current_term",),
         RAFT,
     ),
     Mutant(
@@ -160,7 +154,7 @@ ELECTIONS = (
         "M6",
         "a leader of an old term never hears of the new one",
         around("raftbbs.raft.message_filter:MessageFilter._on_append", _append_of_no_lower_term),
-        ("raft/test_message_filter.py::test_a_leader_of_an_old_term_is_told_so",),
+        ("raft/test_message_filter.py::test_append_from_an_old_term_gets_a_stale_term_reply",),
         RAFT,
     ),
     Mutant(
@@ -168,7 +162,7 @@ ELECTIONS = (
         "M6",
         "a leader that hears of a later term leads on",
         around(f"{_ELECTIONS}.on_stale_term", nothing),
-        ("raft/test_elections.py::test_a_leader_of_an_old_term_is_told_and_steps_down",),
+        ("raft/test_elections.py::test_leader_steps_down_on_a_stale_term_reply",),
         RAFT,
     ),
     Mutant(
@@ -177,8 +171,8 @@ ELECTIONS = (
         "a leader that is cut off leads on for half a minute (F8)",
         around("raftbbs.raft.pysyncobj_adapter:_conf", _half_a_minute),
         (
-            "raft/test_elections.py::test_a_leader_that_is_cut_off_steps_down",
-            "raft/test_engine.py::test_two_members_need_each_other",
+            "raft/test_elections.py::test_partitioned_leader_steps_down",
+            "raft/test_engine.py::test_two_member_cluster_cannot_commit_while_partitioned",
         ),
         RAFT,
     ),
@@ -188,8 +182,8 @@ ELECTIONS = (
         "reads are sent to a leader that was not heard for long",
         around(f"{_ELECTIONS}.leader_id", _unheard),
         (
-            "raft/test_elections.py::test_a_leader_that_is_not_heard_is_not_named",
-            "raft/test_confirmations.py::test_without_a_leader_a_read_fails_at_once",
+            "raft/test_elections.py::test_leader_id_is_cleared_without_recent_leader_contact",
+            "raft/test_confirmations.py::test_read_fails_immediately_without_a_leader",
         ),
     ),
     Mutant(
@@ -198,9 +192,8 @@ ELECTIONS = (
         "a leader believes that it leads, and answers reads by itself (F8)",
         around(f"{_CONFIRMATIONS}.confirmed_round", lambda original, self, view: view.round),
         (
-            "raft/test_confirmations.py"
-            "::test_a_read_on_the_leader_waits_for_a_round_that_began_after_it",
-            "raft/test_confirmations.py::test_leadership_that_is_lost_is_not_confirmed",
+            "raft/test_confirmations.py::test_read_on_the_leader_waits_for_a_later_heartbeat_round",
+            "raft/test_confirmations.py::test_confirmation_fails_without_contact_with_a_majority",
         ),
         _FOUND,
     ),
@@ -209,18 +202,15 @@ ELECTIONS = (
         "M8",
         "a new leader reads before it knows what its predecessor committed",
         around(f"{_CONFIRMATIONS}._wait", _without_noop),
-        (
-            "raft/test_confirmations.py"
-            "::test_a_new_leader_reads_nothing_before_its_first_entry_is_applied",
-        ),
+        ("raft/test_confirmations.py::test_read_on_a_new_leader_waits_for_its_noop_entry",),
         _FOUND,
     ),
     Mutant(
         "follower-reads-before-it-has-applied",
         "M8",
         "a follower answers as soon as it knows the index, not when it has it",
-        around(f"{_CONFIRMATIONS}._settle_catching", _as_if_applied),
-        ("raft/test_confirmations.py::test_a_follower_reads_what_it_has_applied_itself",),
+        around(f"{_CONFIRMATIONS}._settle_awaiting_apply", _as_if_applied),
+        ("raft/test_confirmations.py::test_follower_read_waits_until_the_read_index_is_applied",),
         RAFT,
     ),
     Mutant(
@@ -228,7 +218,7 @@ ELECTIONS = (
         "M8",
         "a leader with a backlog answers reads without what is committed in it",
         around("raftbbs.raft.confirmations:_is_applied", says(True)),
-        ("raft/test_confirmations.py::test_a_leader_reads_what_it_has_applied_itself",),
+        ("raft/test_confirmations.py::test_leader_read_waits_until_the_read_index_is_applied",),
         RAFT,
     ),
     Mutant(
@@ -236,13 +226,13 @@ ELECTIONS = (
         "M8",
         "whoever answers is taken for the leader that was asked",
         around(f"{_CONFIRMATIONS}.on_reply", _from_anyone),
-        ("raft/test_confirmations.py::test_an_answer_that_was_not_asked_for_counts_for_nothing",),
+        ("raft/test_confirmations.py::test_unsolicited_read_index_reply_is_ignored",),
     ),
     Mutant(
         "read-over-a-lost-connection",
         "M8",
         "a read whose question was lost waits until its time is up",
-        around(f"{_CONFIRMATIONS}.lost", nothing),
+        around(f"{_CONFIRMATIONS}.on_disconnect", nothing),
         ("raft/test_confirmations.py::test_a_read_fails_when_the_connection_is_lost",),
     ),
     Mutant(

@@ -80,11 +80,11 @@ EPOCHS = (
         "other-epoch-is-heard",
         "epochs",
         "a member with what a restore has taken back votes and replicates it",
-        around("raftbbs.raft.handshake:_other_epoch", says("")),
+        around("raftbbs.raft.handshake:_epoch_error", says("")),
         (
-            "raft/test_epochs.py::test_each_refuses_the_other_and_says_why",
+            "raft/test_epochs.py::test_members_of_different_epochs_reject_each_other_with_a_reason",
             "raft/test_epochs.py::test_nothing_is_replicated_between_epochs",
-            "raft/test_epochs.py::test_one_of_a_later_epoch_gets_no_vote",
+            "raft/test_epochs.py::test_candidate_of_a_later_epoch_gets_no_vote",
         ),
     ),
     Mutant(

@@ -79,11 +79,11 @@ def _all_the_same(set_peers: Any, library: Any, voters: Any, learners: Any, same
     set_peers(library, voters, learners, (*voters, *learners))
 
 
-def _told_at_once(go_on: Any, transfer: Any, now: float) -> None:
-    going = transfer._going
-    if going is not None and not going.told and transfer._library.leads:
-        going.told = transfer._send(going.to, frames.timeout_now(going.term))
-    go_on(transfer, now)
+def _told_at_once(advance: Any, transfer: Any, now: float) -> None:
+    pending = transfer._pending
+    if pending is not None and not pending.timeout_now_sent and transfer._library.leads:
+        pending.timeout_now_sent = transfer._send(pending.to, frames.timeout_now(pending.term))
+    advance(transfer, now)
 
 
 def _asking(transfer: bool) -> Any:
@@ -102,11 +102,11 @@ def _called_by_anyone(on_call: Any, elections: Any, peer: str, message: Any, now
 
 
 def _not_going(refusal: Any, engine: Any, *arguments: Any) -> Any:
-    going, engine._transfer._going = engine._transfer._going, None
+    pending, engine._transfer._pending = engine._transfer._pending, None
     try:
         return refusal(engine, *arguments)
     finally:
-        engine._transfer._going = going
+        engine._transfer._pending = pending
 
 
 def _own_caller(exchange: Any, links: Any, requests: Any, caller: Any) -> Any:
@@ -158,10 +158,10 @@ MEMBERS = (
         "two-changes-on-their-way",
         "M12",
         "a change is proposed before the one before it is applied (F5)",
-        around("raftbbs.raft.membership:Membership.refusal", says("")),
+        around("raftbbs.raft.membership:Membership.rejection_reason", says("")),
         (
-            f"{_MEMBERS}test_a_second_change_is_refused_while_one_is_on_its_way",
-            f"{_MEMBERS}test_a_new_leader_changes_nothing_before_its_first_entry_is_applied",
+            f"{_MEMBERS}test_second_change_is_rejected_while_one_is_in_flight",
+            f"{_MEMBERS}test_new_leader_rejects_changes_until_its_noop_is_applied",
         ),
     ),
     Mutant(
@@ -169,7 +169,7 @@ MEMBERS = (
         "M12",
         "a member that is two changes behind is elected beside another leader",
         around(f"{_ELECTIONS}._may_campaign", _unapplied),
-        (f"{_MEMBERS}test_who_is_two_changes_behind_does_not_campaign",),
+        (f"{_MEMBERS}test_member_two_changes_behind_does_not_campaign",),
     ),
     Mutant(
         "learner-campaigns",
@@ -183,7 +183,7 @@ MEMBERS = (
         "M12",
         "what one voter and a learner have counts as committed",
         around("raftbbs.raft.pysyncobj_adapter:PySyncObjAdapter.set_peers", _learners_vote),
-        (f"{_MEMBERS}test_a_learner_gets_everything_and_is_not_counted",),
+        (f"{_MEMBERS}test_learner_receives_entries_but_does_not_count_for_commits",),
     ),
     Mutant(
         "learners-vote-counts",
@@ -191,11 +191,11 @@ MEMBERS = (
         "a member is elected with the help of a learner",
         all_of(
             around("raftbbs.raft.peers:Peers.is_majority", _all_support),
-            around(f"{_ELECTIONS}._ask", _asks_all),
+            around(f"{_ELECTIONS}._start_pre_vote", _asks_all),
         ),
         (
             f"{_MEMBERS}test_the_vote_of_a_learner_is_not_counted",
-            f"{_MEMBERS}test_a_learner_gets_everything_and_is_not_counted",
+            f"{_MEMBERS}test_learner_receives_entries_but_does_not_count_for_commits",
         ),
     ),
     Mutant(
@@ -203,7 +203,7 @@ MEMBERS = (
         "M12",
         "learners prove leadership",
         around("raftbbs.raft.confirmations:Confirmations.confirmed_round", _echoes_of_all),
-        (f"{_MEMBERS}test_a_round_that_learners_echo_is_not_confirmed",),
+        (f"{_MEMBERS}test_learner_echoes_do_not_confirm_leadership",),
     ),
     Mutant(
         "learner-ready-at-once",
@@ -216,7 +216,7 @@ MEMBERS = (
         "old-store-of-a-replaced-voter-counts",
         "M12",
         "a disk that was given up votes beside the one in its place",
-        around("raftbbs.raft.handshake:Handshake._of_no_member", _of_any_store),
+        around("raftbbs.raft.handshake:Handshake._membership_error", _of_any_store),
         (f"{_MEMBERS}test_the_old_disk_of_a_replaced_voter_does_not_vote",),
     ),
     Mutant(
@@ -224,56 +224,56 @@ MEMBERS = (
         "M12",
         "an empty disk counts as having what the old one had",
         around("raftbbs.raft.pysyncobj_adapter:PySyncObjAdapter.set_peers", _all_the_same),
-        (f"{_MEMBERS}test_what_the_old_disk_acknowledged_is_not_counted_for_the_new_one",),
+        (f"{_MEMBERS}test_match_index_is_reset_when_a_disk_is_replaced",),
     ),
     Mutant(
         "removed-member-is-heard",
         "M12",
         "who is no member any more takes part",
         around("raftbbs.raft.peers:Peers.set", _kept_as_learners),
-        (f"{_MEMBERS}test_a_removed_member_does_not_disturb",),
+        (f"{_MEMBERS}test_removed_member_does_not_disrupt_the_leader",),
     ),
     Mutant(
         "acquaintances-count",
         "M12",
         "the vote of a store that we do not know counts as that of a member we know",
-        around("raftbbs.raft.handshake:Handshake.counts", _acquainted),
-        (f"{_MEMBERS}test_who_has_not_heard_of_a_new_disk_does_not_count_its_votes",),
+        around("raftbbs.raft.handshake:Handshake.accepts", _acquainted),
+        (f"{_MEMBERS}test_outdated_member_does_not_count_votes_from_a_new_disk",),
     ),
     Mutant(
         "transfer-to-one-that-is-behind",
         "M12",
         "a voter that lacks entries is called upon to campaign",
-        around("raftbbs.raft.leadership_transfer:LeadershipTransfer.go_on", _told_at_once),
-        (f"{_MEMBERS}test_who_lacks_an_entry_is_not_called_upon",),
+        around("raftbbs.raft.leadership_transfer:LeadershipTransfer.advance", _told_at_once),
+        (f"{_MEMBERS}test_timeout_now_is_sent_only_after_the_target_catches_up",),
     ),
     Mutant(
         "proposals-during-a-transfer",
         "M12",
         "whoever gets the leadership never catches up",
-        around("raftbbs.raft.engine:Engine._refusal", _not_going),
-        (f"{_MEMBERS}test_while_the_leadership_is_given_away_nothing_is_taken",),
+        around("raftbbs.raft.engine:Engine._rejection_reason", _not_going),
+        (f"{_MEMBERS}test_proposals_are_rejected_during_a_transfer",),
     ),
     Mutant(
         "stickiness-gives-way-to-anyone",
         "M12",
         "a leader that is heard is replaced without having given its leadership away",
         around(f"{_ELECTIONS}.on_vote_request", _asking(transfer=True)),
-        ("raft/test_elections.py::test_who_has_a_leader_votes_for_nobody",),
+        ("raft/test_elections.py::test_member_with_a_live_leader_ignores_vote_requests",),
     ),
     Mutant(
         "stickiness-gives-way-to-nobody",
         "M12",
         "leadership can't be given away, since all hear their leader",
         around(f"{_ELECTIONS}.on_vote_request", _asking(transfer=False)),
-        (f"{_MEMBERS}test_the_leadership_is_given_to_a_voter_though_all_hear_their_leader",),
+        (f"{_MEMBERS}test_transfer_elects_the_target_despite_a_live_leader",),
     ),
     Mutant(
         "called-upon-by-anyone",
         "M12",
         "a call of an earlier leader ends the present one",
         around(f"{_ELECTIONS}.on_timeout_now", _called_by_anyone),
-        (f"{_MEMBERS}test_who_is_called_upon_campaigns_only_in_that_term",),
+        (f"{_MEMBERS}test_timeout_now_from_an_earlier_term_is_ignored",),
     ),
     Mutant(
         "any-caller-is-a-peer",

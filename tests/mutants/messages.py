@@ -5,15 +5,15 @@ from typing import Any
 
 from diegod.internal.v1.raft_pb2 import AppendReply
 from diegod.raftbbs.raft.api import Fatal
-from diegod.raftbbs.raft.append import Retry, Take
+from diegod.raftbbs.raft.append import Accept, Retry
 from diegod.security.identity import Principal
 from tests.mutants.mutant import BBS, RAFT, STORMS, Mutant
 from tests.mutants.surgery import around, nothing, value
 
 _RECONCILE = "raftbbs.raft.append:reconcile"
-_TAKES = "raft/test_append.py::test_a_follower_takes_what_is_proven"
-_KEEPS = "raft/test_append.py::test_a_resent_range_removes_nothing"
-_REFUSED = "raft/test_frames.py::test_what_no_member_sends_is_refused"
+_TAKES = "raft/test_append.py::test_follower_accepts_only_entries_that_the_append_proves"
+_KEEPS = "raft/test_append.py::test_resent_range_does_not_truncate_the_log"
+_REFUSED = "raft/test_frames.py::test_invalid_frames_are_rejected"
 
 
 def _taking(change: Any) -> Any:
@@ -21,16 +21,16 @@ def _taking(change: Any) -> Any:
 
     def reconcile(original: Any, log: Any, commit_index: int, message: Any) -> Any:
         verdict = original(log, commit_index, message)
-        return change(verdict, log, message) if isinstance(verdict, Take) else verdict
+        return change(verdict, log, message) if isinstance(verdict, Accept) else verdict
 
     return reconcile
 
 
-def _uncapped(verdict: Take, log: Any, message: Any) -> Take:
+def _uncapped(verdict: Accept, log: Any, message: Any) -> Accept:
     return replace(verdict, commit_index=message.commit_index)
 
 
-def _unstripped(verdict: Take, log: Any, message: Any) -> Take:
+def _unstripped(verdict: Accept, log: Any, message: Any) -> Accept:
     return replace(
         verdict,
         previous_index=message.previous_index,
@@ -39,14 +39,14 @@ def _unstripped(verdict: Take, log: Any, message: Any) -> Take:
     )
 
 
-def _tail_dropped(verdict: Take, log: Any, message: Any) -> Take:
+def _tail_dropped(verdict: Accept, log: Any, message: Any) -> Accept:
     if verdict.entries or not log.first_index <= verdict.match <= log.last_index:
         return verdict
     term = log.term_at(verdict.match)
     return replace(verdict, previous_index=verdict.match, previous_term=term)
 
 
-def _all_matches(verdict: Take, log: Any, message: Any) -> Take:
+def _all_matches(verdict: Accept, log: Any, message: Any) -> Accept:
     return replace(verdict, match=max(verdict.match, log.last_index))
 
 
@@ -152,14 +152,14 @@ MESSAGES = (
         "M4",
         "a leader that contradicts what is committed is asked to try again",
         around(_RECONCILE, _conflict_passed_over),
-        ("raft/test_append.py::test_a_conflict_with_what_is_committed_ends_the_member",),
+        ("raft/test_append.py::test_conflict_with_a_committed_entry_is_fatal",),
     ),
     Mutant(
         "back-one-entry-a-heartbeat",
         "M4",
         "conflicting logs take a heartbeat for each entry (F12d)",
         around("raftbbs.raft.append:_start_of_term", _back_one_by_one),
-        ("raft/test_append.py::test_a_conflict_is_walked_back_one_term_a_heartbeat",),
+        ("raft/test_append.py::test_conflict_backtracks_one_term_per_heartbeat",),
     ),
     Mutant(
         "append-without-previous",
@@ -219,8 +219,8 @@ MESSAGES = (
         "an acknowledgement of entries that were never sent is taken for as many as there are",
         around("raftbbs.raft.message_filter:MessageFilter._on_append_reply", _within_the_log),
         (
-            "raft/test_message_filter.py::test_an_acknowledgement_beyond_the_log_ends_the_leader",
-            "raft/test_message_filter.py::test_a_reply_that_no_follower_sends_is_refused",
+            "raft/test_message_filter.py::test_acknowledgement_beyond_the_log_is_fatal_for_the_leader",
+            "raft/test_message_filter.py::test_out_of_range_append_reply_is_rejected",
         ),
     ),
     Mutant(
@@ -228,7 +228,7 @@ MESSAGES = (
         "M5",
         "any reply proves leadership, also one to a round before the read",
         around("raftbbs.raft.confirmations:Confirmations.echoed", _of_every_round),
-        ("raft/test_confirmations.py::test_an_echo_of_an_earlier_round_answers_no_read",),
+        ("raft/test_confirmations.py::test_echo_of_an_earlier_round_does_not_confirm_a_read",),
         RAFT,
     ),
     Mutant(
@@ -236,10 +236,12 @@ MESSAGES = (
         "M10",
         "whoever is offered a copy counts as having all of it, and what is behind it (F1, F6)",
         around(
-            "raftbbs.raft.message_filter:MessageFilter._leave_behind",
+            "raftbbs.raft.message_filter:MessageFilter._offer_snapshot",
             lambda *arguments: _believe(*arguments),
         ),
-        ("raft/test_far_behind.py::test_it_counts_for_nothing_until_it_acknowledges",),
+        (
+            "raft/test_far_behind.py::test_snapshot_receiver_is_not_counted_until_it_acknowledges_entries",
+        ),
         replace(STORMS, seeds=40, must=True),
     ),
     Mutant(
@@ -247,7 +249,7 @@ MESSAGES = (
         "M6",
         "frames of a member that is none are taken (F9)",
         around("raftbbs.raft.message_filter:MessageFilter.receive", _anybody),
-        ("raft/test_message_filter.py::test_a_stranger_is_refused",),
+        ("raft/test_message_filter.py::test_hello_from_a_non_member_is_rejected",),
     ),
     Mutant(
         "queue-without-bounds",

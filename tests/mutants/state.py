@@ -114,21 +114,21 @@ STATE = (
         "M9",
         "an entry that could not be applied counts as applied (F4)",
         around("raftbbs.raft.engine:Engine._apply", never_fails(Fatal)),
-        ("raft/test_engine.py::test_an_entry_that_can_not_be_applied_ends_the_member",),
+        ("raft/test_engine.py::test_exception_while_applying_an_entry_is_fatal",),
     ),
     Mutant(
         "pickled-commands",
         "M9",
         "the library's own apply unpickles what is in the log (F15)",
         without(f"{_CORE}._SyncObj__doApplyCommand"),
-        ("raft/test_pysyncobj_adapter.py::test_a_command_is_bytes_and_nothing_else",),
+        ("raft/test_pysyncobj_adapter.py::test_commands_are_never_pickled_or_unpickled",),
     ),
     Mutant(
         "members-change-through-the-library",
         "M9",
         "a pickled change of members in the log is carried out (F5)",
         without(f"{_CORE}._SyncObj__parseChangeClusterRequest"),
-        ("raft/test_pysyncobj_adapter.py::test_members_do_not_change_through_the_library",),
+        ("raft/test_pysyncobj_adapter.py::test_library_membership_changes_are_disabled",),
     ),
     Mutant(
         "illegal-keys-reach-apply",
@@ -164,15 +164,15 @@ STATE = (
         "M9",
         "a member that starts applies its last entry again",
         around("raftbbs.raft.pysyncobj_adapter:PySyncObjAdapter.__init__", _begun_twice),
-        ("raft/test_engine.py::test_nothing_is_applied_again_after_a_restart",),
+        ("raft/test_engine.py::test_entries_are_not_reapplied_after_a_restart",),
         replace(RING, seeds=12, must=True),
     ),
     Mutant(
         "forwarded-proposals",
         "M13",
         "a proposal that a follower passes on is answered by nobody (F7)",
-        around("raftbbs.raft.pysyncobj_adapter:_Port._refuse_forwarding", nothing),
-        ("raft/test_engine.py::test_a_follower_takes_no_proposal",),
+        around("raftbbs.raft.pysyncobj_adapter:_Transport._reject_forwarding", nothing),
+        ("raft/test_engine.py::test_follower_answers_a_proposal_with_not_leader",),
     ),
     Mutant(
         "unknown-is-said-to-be-not-applied",
@@ -194,10 +194,10 @@ STATE = (
         "commands-of-any-size-proposed",
         "M14",
         "a leader proposes what no follower would take",
-        around("raftbbs.raft.engine:Engine._refusal", says("")),
+        around("raftbbs.raft.engine:Engine._rejection_reason", says("")),
         (
-            "raft/test_engine.py::test_a_command_that_is_too_large_is_refused",
-            "raft/test_engine.py::test_a_full_log_refuses_what_comes",
+            "raft/test_engine.py::test_oversized_command_is_rejected",
+            "raft/test_engine.py::test_full_log_rejects_proposals",
         ),
     ),
     Mutant(
@@ -229,8 +229,8 @@ STATE = (
         "the stamp of an entry is taken as it is, also where it is older",
         around(f"{_WRITER}.advance_time", _as_stamped),
         (
-            "store/test_state.py::test_time_never_goes_back",
-            "core/test_rules.py::test_time_never_goes_back",
+            "store/test_state.py::test_replicated_time_never_decreases",
+            "core/test_rules.py::test_replicated_time_never_decreases",
         ),
     ),
     Mutant(
@@ -250,7 +250,7 @@ STATE = (
         "a watcher resumes behind what is no longer kept, and has a gap",
         around(f"{_WRITER}._compact", _mark_not_moved),
         (
-            "store/test_state.py::test_what_is_no_longer_kept_is_said",
+            "store/test_state.py::test_compaction_records_the_last_removed_revision",
             "api/workloads/test_watch.py::test_what_is_no_longer_kept_can_only_be_listed_again",
         ),
     ),

@@ -65,20 +65,22 @@ def _any_other_will_do(settle: Any, process: Any, slot: Any) -> None:
     settle(process, slot)
 
 
-def _made_is_as_good_as_healthy(why_ended: Any, process: Any, slot: Any, row: Any) -> str:
+def _made_is_as_good_as_healthy(
+    evacuation_stop_reason: Any, process: Any, slot: Any, row: Any
+) -> str:
     """An evacuating instance goes as soon as another one was made in its place."""
     if slot.ordinary is not None:
         return "its replacement runs"
-    found: str = why_ended(process, slot, row)
+    found: str = evacuation_stop_reason(process, slot, row)
     return found
 
 
 def _of_presence(presence: int) -> Any:
     """The BBS asks for no other instance before it ends one of this presence."""
 
-    def never_kept(may_end: Any, row: Any, *facts: Any) -> Any:
+    def never_kept(may_stop: Any, row: Any, *facts: Any) -> Any:
         return (
-            Permission(True, "whatever runs") if row.presence == presence else may_end(row, *facts)
+            Permission(True, "whatever runs") if row.presence == presence else may_stop(row, *facts)
         )
 
     return never_kept
@@ -129,11 +131,11 @@ LIVES: tuple[Mutant, ...] = (
         "an instance on a lost cell is given up before another one runs",
         all_of(
             around("scheduler.core.lrps.suspicion:settle_suspects", _any_other_will_do),
-            around("models.lifecycle.retirement:may_end", _of_presence(ActualLrp.SUSPECT)),
+            around("models.lifecycle.retirement:may_stop", _of_presence(ActualLrp.SUSPECT)),
         ),
         (
             f"{_BRAIN}lrps/test_suspicion.py::TestALostCell::"
-            "test_a_suspect_is_never_ended_before_its_replacement_runs",
+            "test_suspect_is_never_retired_before_its_replacement_runs",
         ),
         SYSTEM,
     ),
@@ -142,12 +144,14 @@ LIVES: tuple[Mutant, ...] = (
         "LRPs",
         "an instance ends before the one that replaces it is healthy",
         all_of(
-            around("scheduler.core.lrps.evacuation:why_ended", _made_is_as_good_as_healthy),
-            around("models.lifecycle.retirement:may_end", _of_presence(ActualLrp.EVACUATING)),
+            around(
+                "scheduler.core.lrps.evacuation:evacuation_stop_reason", _made_is_as_good_as_healthy
+            ),
+            around("models.lifecycle.retirement:may_stop", _of_presence(ActualLrp.EVACUATING)),
         ),
         (
-            f"{_BRAIN}lrps/test_evacuation.py::TestTheTable::"
-            "test_while_the_other_one_is_claimed_it_serves",
+            f"{_BRAIN}lrps/test_evacuation.py::TestEvacuationTable::"
+            "test_evacuating_instance_serves_while_its_replacement_is_claimed",
         ),
         SYSTEM,
     ),
@@ -166,7 +170,7 @@ LIVES: tuple[Mutant, ...] = (
         around("models.cluster.outages:deadline", _in_wall_time),
         (
             f"{_BRAIN}convergence/test_task_repairs.py"
-            "::test_no_time_to_start_runs_out_while_the_cluster_stands_still",
+            "::test_outage_does_not_count_against_the_start_deadline",
         ),
         Chance("outages", 6, must=True),
     ),

@@ -83,13 +83,13 @@ class BbsMember(SimMember):
 
     def _count_conflicts(self, log: Engine) -> None:
         journal, counts = log._journal, self.ring.counts
-        cut_from = journal.cut_from
+        truncate_from = journal.truncate_from
 
         def cut_conflict(index: int) -> None:
             counts["conflicts truncated"] += 1
-            cut_from(index)
+            truncate_from(index)
 
-        journal.cut_from = cut_conflict  # type: ignore[method-assign]
+        journal.truncate_from = cut_conflict  # type: ignore[method-assign]
 
     def driver(self, ticking: ObservedTicking) -> "PacedDriver":
         return PacedDriver(ticking, self.machine, self.ring.loop, self.ring.chance("ticks"))

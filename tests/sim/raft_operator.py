@@ -15,8 +15,8 @@ from diegod.raftbbs.core.cluster import membership
 from diegod.raftbbs.core.cluster.member_removal import is_removed
 from diegod.raftbbs.core.decision import NewMembers
 from diegod.raftbbs.core.view import CommandContext
-from diegod.raftbbs.raft.api import FrameRefusal, Proposal
-from diegod.raftbbs.raft.handshake import NO_MEMBER
+from diegod.raftbbs.raft.api import FrameRejection, Proposal
+from diegod.raftbbs.raft.handshake import NOT_A_MEMBER
 from diegod.raftbbs.store.identity import StoreIdentity, Voter, create
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusReply
 from tests.sim.raft_member import Member as SimMember
@@ -49,10 +49,10 @@ def apply_change(record: Members, command: bytes, index: int) -> Members:
     return decision.members if isinstance(decision, NewMembers) else record
 
 
-def is_expected(refusal: FrameRefusal) -> bool:
+def is_expected(refusal: FrameRejection) -> bool:
     """Whether a frame may be refused for this while members change."""
     reason = refusal.reason
-    return reason == NO_MEMBER or reason.endswith("it must not vote")
+    return reason == NOT_A_MEMBER or reason.endswith("it must not vote")
 
 
 class Operator:

@@ -37,7 +37,7 @@ from diegod.raftbbs.raft.stalls import CHECK_INTERVAL_S, StallReports
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.environment import ReadTransaction, WriteTransaction
 from diegod.raftbbs.store.identity import StoreIdentity, Voter, create, load
-from diegod.raftbbs.store.members import of_identity
+from diegod.raftbbs.store.members import initial_members
 from diegod.world.ids import SeededIds
 from tests.sim.raft_faults import CALM, Faults, Mischief
 from tests.sim.raft_member import MAP_SIZE, Member
@@ -102,7 +102,7 @@ class World:
         voters = tuple(Voter(each, "", "") for each in born)
         for each in born:
             birth = StoreIdentity("cluster", "sim", each, self.stores[each], voters)
-            self.record = of_identity(birth)
+            self.record = initial_members(birth)
             create(self.members[each].folder, birth, durable=False)
             self.boot(each)
 
@@ -165,7 +165,7 @@ class World:
                 apply,
                 ids,
                 clock,
-                members_of=self._members_of(member),
+                read_members=self._read_members(member),
                 timing=self._timing,
                 limits=self._limits,
                 background=self._background(member),
@@ -242,17 +242,17 @@ class World:
         self, member: Member, transaction: WriteTransaction, index: int, command: bytes
     ) -> None:
         assert member.record is not None
-        record = apply_change(self._members_of(member)(transaction), command, index)
+        record = apply_change(self._read_members(member)(transaction), command, index)
         transaction.put(member.record, CHANGE, record.SerializeToString())
         if record.revision > self.record.revision:
             self.record = record
 
-    def _members_of(self, member: Member) -> Callable[[ReadTransaction], Members]:
-        def members_of(transaction: ReadTransaction) -> Members:
+    def _read_members(self, member: Member) -> Callable[[ReadTransaction], Members]:
+        def read_members(transaction: ReadTransaction) -> Members:
             assert member.record is not None
             return Members.FromString(transaction.get(member.record, CHANGE) or b"")
 
-        return members_of
+        return read_members
 
     def _background(self, member: Member) -> Background:
         """Work beside a member's steps takes a moment, and ends with the member."""

@@ -13,7 +13,8 @@ _ENTRY = re.compile(r"^(?:(##+) (.*)|- \[(.*)\]\((.*)\))$", re.MULTILINE)
 
 def convert(page: str) -> str:
     """Indent the content of list items by four spaces, and omit diagrams, which need a CDN."""
-    lines, padding, in_code = [], "", False
+    lines: list[str] = []
+    padding, in_code = "", False
     for line in _DIAGRAM.sub("", page).splitlines():
         if line[:1].strip() and not in_code:
             item = _ITEM.match(line)

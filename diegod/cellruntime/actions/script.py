@@ -11,7 +11,7 @@ from shlex import quote
 from diegod.cellruntime.core.image_config import ImageConfig
 from diegod.cellruntime.core.image_defaults import argv
 from diegod.contracts.backend import DEFAULT_PATH
-from diegod.models.definitions.actions import kind_of, text_of, within
+from diegod.models.definitions.actions import child_actions, kind_of, text_of
 from diegod.v1.definition_pb2 import Action, DownloadAction, RunAction
 
 #: The first lines, before any assignment. bash adds these three variables itself. `given` is
@@ -59,7 +59,7 @@ def downloads_of(action: Action) -> list[tuple[DownloadAction, bool]]:
 def _downloads_of(action: Action, *, may_fail: bool) -> Iterator[tuple[DownloadAction, bool]]:
     if kind_of(action) == "download":
         yield action.download, may_fail
-    for _, held in within(action):
+    for _, held in child_actions(action):
         yield from _downloads_of(held, may_fail=may_fail or kind_of(action) == "try")
 
 
@@ -112,7 +112,7 @@ class _Writer:
         """The function of this action, below those of the ones that it holds."""
         number = len(self._names)
         self._names.append(self._named.get(path) or _name(action))
-        inner = [self._write(held, f"{path}.{step}") for step, held in within(action)]
+        inner = [self._write(held, f"{path}.{step}") for step, held in child_actions(action)]
         call = self._call(action, number, inner)
         self._functions.append(f"do_{number}() {{\n    {call}\n}}")
         return f"do_{number}"

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from diegod.cellruntime.core.keys import InstanceKey, Key, TaskKey
 from diegod.cellruntime.interfaces import CellBbs
 from diegod.internal.v1.ring_pb2 import ReadSecretsRequest
-from diegod.models.definitions.actions import id_of_value
+from diegod.models.definitions.actions import secret_value_id
 from diegod.v1.definition_pb2 import SecretHeader
 
 
@@ -27,4 +27,4 @@ class SecretHeaders:
         elif isinstance(key, InstanceKey):
             request.instance_guid = key.instance_guid
         values = (await self._bbs.read_secrets(request)).header_values
-        return {each.header: each.prefix + values[id_of_value(each)] for each in asked}
+        return {each.header: each.prefix + values[secret_value_id(each)] for each in asked}

@@ -15,7 +15,11 @@ async def create_domain_directories(definition: Definition, offered: Sequence[Ho
     for mount in definition.volume_mounts:
         use = HostFolderUse(folder=mount.host_folder, domain=definition.domain)
         folder = host_folders.find(offered, use.folder) if use.folder else None
-        if folder is not None and folder.per_domain and not host_folders.refusal(offered, use):
+        if (
+            folder is not None
+            and folder.per_domain
+            and not host_folders.denial_reason(offered, use)
+        ):
             await asyncio.to_thread(_create, Path(host_folders.path_for(folder, use.domain)))
 
 

@@ -12,7 +12,7 @@ from diegod.cellruntime.core.work import ContainerWork
 from diegod.contracts.backend import BackendError
 from diegod.models.definitions import host_access
 from diegod.models.definitions.rows import rootfs_provider
-from diegod.models.settings.needed_grants import missing_grants, of_definition
+from diegod.models.settings.needed_grants import grants_for_definition, missing_grants
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import Cell
 
@@ -30,14 +30,14 @@ class HostGuard:
 
     def check(self, cell: Cell, work: ContainerWork) -> None:
         """Raises BackendError if the work may not run on this cell."""
-        needed = of_definition(work.definition)
+        needed = grants_for_definition(work.definition)
         if needed and (missing := missing_grants(cell, work.grants, needed)):
             names = ", ".join(map(str, missing))
             raise BackendError(f"domain {needed.domain} has no grant on this cell for {names}")
         access, rootfs = work.host_access, work.definition.rootfs
         if access is None:
             return
-        if why := host_access.refusal(cell, rootfs_provider(rootfs), access):
+        if why := host_access.denial_reason(cell, rootfs_provider(rootfs), access):
             raise BackendError(f"rootfs {rootfs}: cell {cell.cell_id} {why}")
         if access.rootfs_path and (why := self._path_problem(cell, access)):
             raise BackendError(f"rootfs {rootfs} {why}")

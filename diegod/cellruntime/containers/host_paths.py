@@ -17,7 +17,7 @@ from diegod.contracts.backend import BackendError, Mount
 from diegod.models import limits
 from diegod.models.settings.grants import PRIVILEGED, Grant, GrantKind
 from diegod.models.settings.needed_grants import is_listed, is_time_zone_file
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 from diegod.v1.definition_pb2 import VolumeMount
 from diegod.v1.record_pb2 import Cell
 
@@ -61,7 +61,7 @@ class HostPaths:
     def _needed(self, mount: VolumeMount, domain: str) -> Grant | None:
         if not mount.host_folder.startswith("/"):
             return None
-        path = Grant(GrantKind.PATH, place_of(mount.host_folder), mount.read_only)
+        path = Grant(GrantKind.PATH, clean_path(mount.host_folder), mount.read_only)
         return None if is_listed(self._cell, path, domain) else path
 
     def _mount(

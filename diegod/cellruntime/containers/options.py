@@ -16,7 +16,7 @@ from diegod.models.definitions.resource_limits import may_exceed_reservation, oo
 from diegod.models.settings.grants import BUILDER, BUILDER_CAPABILITY, PRIVILEGED, Grant, GrantKind
 from diegod.models.validation.container_rules import ALL
 from diegod.models.validation.host_option_rules import ALL_PERMISSIONS, device_path
-from diegod.models.validation.mount_rules import DEFAULT_TMPFS_MODE, place_of
+from diegod.models.validation.mount_rules import DEFAULT_TMPFS_MODE, clean_path
 from diegod.v1.definition_pb2 import EgressRule, TaskDefinition, VolumeMount
 from diegod.v1.record_pb2 import HostFolder, HostFolderUse
 
@@ -46,11 +46,11 @@ def container_options(
     tmpfs_mb = memory_limit_mb if may_exceed_reservation(definition) else definition.memory_mb
     mounts = tuple(_mounts(definition, offered, given or {}, tmpfs_mb, host_paths or {}))
     ephemeral = [mount.path for mount in definition.volume_mounts if mount.ephemeral]
-    taken = {place_of(mount.path) for mount in definition.volume_mounts}
+    taken = {clean_path(mount.path) for mount in definition.volume_mounts}
     if builds_image(definition) and given:
         path = definition.output_image.directory
         mounts = (*mounts, Mount(path, given[path].path))
-        taken.add(place_of(path))
+        taken.add(clean_path(path))
     return ContainerOptions(
         init=said.init if said.HasField("init") else default.init,
         read_only_root=said.read_only_root,
@@ -77,7 +77,7 @@ def container_options(
         standard_input=said.keep_stdin_open
         or (isinstance(definition, TaskDefinition) and definition.standard_input),
         terminal=said.tty or (isinstance(definition, TaskDefinition) and definition.terminal),
-        volumes=(*(volume for volume in volumes if place_of(volume) not in taken), *ephemeral),
+        volumes=(*(volume for volume in volumes if clean_path(volume) not in taken), *ephemeral),
         mounts=mounts,
     )
 
@@ -153,7 +153,7 @@ def _in_memory(mount: VolumeMount, memory_mb: int) -> Mount:
 def _of_host(mount: VolumeMount, domain: str, offered: Sequence[HostFolder]) -> Mount:
     """The cell's settings may have changed since the work was placed."""
     use = HostFolderUse(folder=mount.host_folder, written=not mount.read_only, domain=domain)
-    found, why = host_folders.find(offered, use.folder), host_folders.refusal(offered, use)
+    found, why = host_folders.find(offered, use.folder), host_folders.denial_reason(offered, use)
     if found is None or why:
         raise BackendError(f"this cell {why}: check [cell.volumes.host] in its settings")
     return Mount(

@@ -6,7 +6,7 @@ and exit statuses outlive the agent. The agent calls `backend`. The two communic
 socket and through the records next to each container's log.
 
 The supervisor imports this package at every start. So this module must import nothing, and the
-modules that the supervisor uses (`records`, `given_input`, `processes`, `spawn`, `cri_log`,
+modules that the supervisor uses (`records`, `stdin_fifo`, `processes`, `spawn`, `cri_log`,
 `children`, `program_input`, `line_server`) import only the standard library and light diegod
 modules.
 """

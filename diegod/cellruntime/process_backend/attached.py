@@ -1,7 +1,7 @@
 """The agent's side of a process's standard input: attaching a client, and recovery on restart.
 
 Does not belong here: keeping the input open when the agent or supervisor dies, and its recorded
-state (`given_input`).
+state (`stdin_fifo`).
 """
 
 import asyncio
@@ -16,9 +16,9 @@ from typing import Any
 
 from diegod.cellruntime.container_access.streams import until_ready
 from diegod.cellruntime.process_backend.client import SupervisorClient
-from diegod.cellruntime.process_backend.given_input import InputState
 from diegod.cellruntime.process_backend.records import ContainerFiles
 from diegod.cellruntime.process_backend.signals import signal_number
+from diegod.cellruntime.process_backend.stdin_fifo import InputState
 from diegod.contracts.backend import BackendError, ContainerStatus
 from diegod.contracts.exec import StandardStreams
 

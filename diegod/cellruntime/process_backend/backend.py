@@ -20,7 +20,6 @@ from diegod.cellruntime.process_backend import files
 from diegod.cellruntime.process_backend.attached import AttachedInput, WaitingInputs, recover_input
 from diegod.cellruntime.process_backend.client import SupervisorClient, SupervisorGoneError
 from diegod.cellruntime.process_backend.exec_process import PlainExecProcess
-from diegod.cellruntime.process_backend.given_input import InputState
 from diegod.cellruntime.process_backend.records import (
     CONTAINERS,
     WORK,
@@ -32,6 +31,7 @@ from diegod.cellruntime.process_backend.records import (
 )
 from diegod.cellruntime.process_backend.rendezvous import make_private, socket_path
 from diegod.cellruntime.process_backend.signals import signal_number
+from diegod.cellruntime.process_backend.stdin_fifo import InputState
 from diegod.cellruntime.process_backend.usage import read_usage
 from diegod.cellruntime.process_backend.users import resolve_user
 from diegod.contracts.backend import (

@@ -1,7 +1,7 @@
 """The supervisor's side of a process's standard input, which may be a terminal.
 
 The input stays open until all of it has been sent. Keys for a terminal are written no faster than
-it accepts them. Does not belong here: the sender, and the state on disk (`given_input`).
+it accepts them. Does not belong here: the sender, and the state on disk (`stdin_fifo`).
 """
 
 import fcntl
@@ -10,8 +10,8 @@ import selectors
 import struct
 import termios
 
-from diegod.cellruntime.process_backend.given_input import StdinFifo
 from diegod.cellruntime.process_backend.records import Launch
+from diegod.cellruntime.process_backend.stdin_fifo import StdinFifo
 
 _KEYS_BYTES = 1024
 

@@ -6,7 +6,7 @@
     <container directory>/exec/process.json the process; written before its command may start
     <container directory>/exec/exit.json    its exit status
     <container directory>/exec/input        the FIFO for its standard input
-    <container directory>/exec/input.json   the state of that input (`given_input`)
+    <container directory>/exec/input.json   the state of that input (`stdin_fifo`)
     <container directory>/work/             the default working directory
 
 Does not belong here: what these files mean for a container's lifecycle (`backend`).
@@ -21,8 +21,8 @@ from pathlib import Path
 from typing import Any
 
 from diegod.cellruntime.process_backend import private
-from diegod.cellruntime.process_backend.given_input import StdinFifo
 from diegod.cellruntime.process_backend.processes import boot_id, find, start_time
+from diegod.cellruntime.process_backend.stdin_fifo import StdinFifo
 from diegod.world.atomic_files import sync_folder, write_atomically
 
 CONTAINERS = "containers"

@@ -16,7 +16,7 @@ import structlog
 from diegod.cellruntime.volumes.markers import Marker
 from diegod.contracts.backend import BackendError
 from diegod.contracts.volume import VolumeDriver, VolumeError, VolumeNotFound
-from diegod.models.definitions.volume_places import LOCAL
+from diegod.models.definitions.volume_locations import LOCAL
 from diegod.v1 import record_pb2
 
 _CALL_MAX_S = 60.0

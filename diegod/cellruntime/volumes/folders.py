@@ -14,7 +14,7 @@ class VolumeDirectory:
     is_new: bool  # there is no such folder yet, and no container has ever had it
     folder_id: str
     domain: str = ""  # of the work that it is given to
-    generation: str = ""  # see `models.definitions.volume_places.generation_of`
+    generation: str = ""  # see `models.definitions.volume_locations.generation_of`
     is_shared: bool = False  # other cells access it too
     is_pooled: bool = False  # it is in the pool of replicated volumes
 

@@ -36,7 +36,7 @@ from diegod.cellruntime.volumes.local import LocalDriver
 from diegod.cellruntime.volumes.markers import Marker, Markers
 from diegod.contracts.backend import BackendError
 from diegod.internal.v1.command_pb2 import TakeVolumeFolder
-from diegod.models.definitions.volume_places import directory_of, generation_of, recover_command
+from diegod.models.definitions.volume_locations import directory_of, generation_of, recover_command
 from diegod.models.errors import DomainError
 from diegod.specs.volume_backups import RESTORE_DIRECTORY, SWAP_STEPS, VOLUME_PATH
 from diegod.v1.cluster_pb2 import Alarm

@@ -75,7 +75,9 @@ async def run_attached(
 async def _check_cell(client: Client, cell_id: str, needed: Sequence[str]) -> None:
     """A BBS of an earlier release does not check this, and such a cell would ignore the options."""
     for cell in (status.cell for status in await client.cells.list()):
-        if cell.cell_id == cell_id and (why := features.lacking(cell.features, needed)):
+        if cell.cell_id == cell_id and (
+            why := features.missing_features_reason(cell.features, needed)
+        ):
             raise CliError(f"cell {cell_id} {why}", REFUSED)
 
 

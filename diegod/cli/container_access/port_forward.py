@@ -104,7 +104,9 @@ async def port_forward(
 async def _check_cell(client: "Client", cell_id: str) -> None:
     """A member of an earlier release relays the request without checking the cell."""
     cell = (await client.cells.get(cell_id)).cell
-    if why := features.lacking(features.of_cell(cell), [features.PORT_FORWARD]):
+    if why := features.missing_features_reason(
+        features.cell_features(cell), [features.PORT_FORWARD]
+    ):
         raise DomainError(Reason.UNIMPLEMENTED, f"cell {cell_id} {why}")
 
 

@@ -15,7 +15,7 @@ from diegod.models import limits
 from diegod.models.definitions.repeated_fields import put_by_key
 from diegod.models.hints.did_you_mean import unknown
 from diegod.models.validation.admission import Work
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 from diegod.v1.definition_pb2 import MountedFile, VolumeMount
 from diegod.world.text_files import TextError, decoded, read_bytes
 
@@ -82,13 +82,13 @@ class MountFlags:
     def apply(self, definition: Work) -> None:
         """A mount or file replaces the one at the same path. A file retains its mode and owner."""
         files = [_file(each) for each in self.file or ()]
-        stored = {place_of(each.path): each for each in definition.volume_mounted_files}
+        stored = {clean_path(each.path): each for each in definition.volume_mounted_files}
         for each in files:
-            if before := stored.get(place_of(each.path)):
+            if before := stored.get(clean_path(each.path)):
                 each.mode, each.owner = before.mode, before.owner
-        put_by_key(definition.volume_mounted_files, files, lambda each: place_of(each.path))
+        put_by_key(definition.volume_mounted_files, files, lambda each: clean_path(each.path))
         mounts = [*map(_tmpfs, self.tmpfs or ()), *map(_mount, self.mount or ())]
-        put_by_key(definition.volume_mounts, mounts, lambda each: place_of(each.path))
+        put_by_key(definition.volume_mounts, mounts, lambda each: clean_path(each.path))
 
 
 def _file(text: str) -> MountedFile:

@@ -10,7 +10,7 @@ from diegod.cli.terminal.render import print_fields, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.deploy.waiting.lrps import wait_until_replaced
-from diegod.models.definitions.volume_places import directory_of
+from diegod.models.definitions.volume_locations import directory_of
 from diegod.v1.record_pb2 import ActualLrp, Volume
 from diegod.views.brain_view import read_rows, read_settings, rules_of
 from diegod.views.tables import Column, RecordView

@@ -13,7 +13,7 @@ from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.network.workload_names import split_extra_host
 from diegod.models.validation import container_rules
 from diegod.models.validation.host_option_rules import device_path
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 from diegod.v1.definition_pb2 import (
     Dependency,
     HostDevice,
@@ -107,11 +107,11 @@ def _missing(flag: str, lrp: LrpDefinition, what: str, name: str) -> CliError:
 
 
 def _is_device(text: str, device: HostDevice) -> bool:
-    return place_of(text) == device_path(device)
+    return clean_path(text) == device_path(device)
 
 
 def _is_at(path: str, entry: MountedFile | SecretReference | VolumeMount) -> bool:
-    return place_of(entry.path) == place_of(path)
+    return clean_path(entry.path) == clean_path(path)
 
 
 def _is_secret(target: str, secret: SecretReference) -> bool:

@@ -13,7 +13,7 @@ from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.config.load import load_settings
 from diegod.security import ca_replacement
-from diegod.security.credentials import TlsFolder
+from diegod.security.credentials import RoleTlsFiles
 
 
 class RotationStep(StrEnum):
@@ -58,7 +58,7 @@ def rotation_step(
 
 
 def apply_step(
-    step: RotationStep, identities: Sequence[TlsFolder], pems: Mapping[str, bytes], now: float
+    step: RotationStep, identities: Sequence[RoleTlsFiles], pems: Mapping[str, bytes], now: float
 ) -> None:
     """`pems`: the new certificates by role, and the new CA under "ca"."""
     identities = [each for each in identities if each.role in pems]

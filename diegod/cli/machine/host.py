@@ -48,11 +48,11 @@ def _folder(path: Path) -> list[str]:
 
 def _keys(settings: Settings) -> list[str]:
     """What is wrong with the files of the encryption keys."""
-    from diegod.process.encryption_keys import keyring_of
+    from diegod.process.encryption_keys import load_configured_keyring
     from diegod.process.statuses import StartError
 
     try:
-        keyring_of(settings)
+        load_configured_keyring(settings)
     except StartError as error:
         return error.message.splitlines()
     return []

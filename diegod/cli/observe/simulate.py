@@ -68,17 +68,17 @@ async def simulate(
             USAGE,
         )
     from diegod.node.plugins import load_all_plugins
-    from diegod.scheduler.placement_plugins import filters_of, strategies_of
+    from diegod.scheduler.placement_plugins import load_filters, load_strategies
     from diegod.scheduler.simulation import outcome
     from diegod.scheduler.simulation.description import DescriptionError, read
-    from diegod.scheduler.simulation.generated import generated
+    from diegod.scheduler.simulation.generated import generate_description
 
     plugins = load_all_plugins()
-    strategies = strategies_of(plugins, session.clock)
-    filters = filters_of(plugins, session.clock)
+    strategies = load_strategies(plugins, session.clock)
+    filters = load_filters(plugins, session.clock)
     try:
         if generate is not None:
-            described = generated(generate)
+            described = generate_description(generate)
         else:
             document = _document(file) if file else {}
             described = read(document, strategies)
@@ -97,13 +97,13 @@ async def simulate(
             brain = await read_settings(client)
         rules = rules_of(brain)
         began = session.clock.monotonic()
-        found = outcome.of_cluster(snapshot, session.clock.wall(), described.work, rules)
+        found = outcome.simulate_cluster(snapshot, session.clock.wall(), described.work, rules)
     else:
         began = session.clock.monotonic()
-        found = outcome.of_description(described, strategies, filters)
+        found = outcome.simulate_description(described, strategies, filters)
     seconds = session.clock.monotonic() - began
     if svg is not None:
-        from diegod.scheduler.simulation.picture import svg as drawn
+        from diegod.scheduler.simulation.svg import svg as drawn
 
         svg.write_text(drawn(found), encoding="utf-8")
     _print(session, found, seconds)
@@ -133,7 +133,7 @@ def _each_key_once(pairs: list[tuple[str, object]]) -> dict[str, object]:
 
 def _print(session: Session, found: "Outcome", seconds: float) -> None:
     if session.output in (Output.JSON, Output.YAML):
-        (print_json if session.output is Output.JSON else print_yaml)(found.form(seconds))
+        (print_json if session.output is Output.JSON else print_yaml)(found.to_json(seconds))
         return
     if session.output is Output.NAME:
         for each in found.plan.placements:
@@ -153,6 +153,6 @@ def _print(session: Session, found: "Outcome", seconds: float) -> None:
             ("not placed", str(summary["failed"])),
         ]
     )
-    reasons = Counter(each.text for each in found.plan.refusals)
+    reasons = Counter(each.text for each in found.plan.rejections)
     for text, count in reasons.most_common(_REASONS_SHOWN):
         print(f"  {count} × {text}")

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from diegod.models.definitions.volume_places import recover_command
+from diegod.models.definitions.volume_locations import recover_command
 from diegod.specs.volume_backups import name_of
 from diegod.status.replicas import complete_replicas, failover_command
 from diegod.v1.volume_pb2 import VolumeStatus

@@ -108,9 +108,9 @@ def _of_machine(config: Path | None) -> Iterator[UpgradeFinding]:
 
 async def cluster_findings(client: "Client") -> list[UpgradeFinding]:
     from diegod.raftbbs.store.counters import CLUSTER_FORMAT
-    from diegod.raftbbs.store.migration import formats_read
+    from diegod.raftbbs.store.migration import readable_formats
 
-    own = Own(__version__, formats_read(), CLUSTER_FORMAT)
+    own = Own(__version__, readable_formats(), CLUSTER_FORMAT)
     status = await client.bbs_status()
     members = [
         Known(member, await _version_of(client, member.address)) for member in status.members

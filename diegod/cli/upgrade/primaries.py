@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.session import Session
 from diegod.deploy.lookup.replica_cells import cells_for_copies
-from diegod.models.definitions.volume_places import VolumeNeed, directory_of, volume_needs
+from diegod.models.definitions.volume_locations import VolumeNeed, directory_of, volume_needs
 from diegod.models.errors import DomainError
 from diegod.specs.volume_backups import name_of
 from diegod.status.replicas import complete_replicas

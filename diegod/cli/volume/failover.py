@@ -12,7 +12,11 @@ from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume.group import NameArgument, app, find
 from diegod.cli.volume.records import print_volume
 from diegod.deploy.lookup.replica_cells import read_presence
-from diegod.models.definitions.volume_places import directory_of, intact_folders, recover_command
+from diegod.models.definitions.volume_locations import (
+    directory_of,
+    intact_directories,
+    recover_command,
+)
 from diegod.models.replication.directories import is_failing_over, is_replicated
 from diegod.models.replication.promotion import FailoverStage, judge_promotion
 from diegod.specs.volume_backups import name_of
@@ -78,7 +82,7 @@ async def failover(
 
 
 def _lacks_primary(status: VolumeStatus, folder: VolumeFolder) -> bool:
-    return is_failing_over(folder) or folder not in intact_folders(status)
+    return is_failing_over(folder) or folder not in intact_directories(status)
 
 
 def _without_primary(status: VolumeStatus, index: int | None) -> VolumeFolder:

@@ -8,10 +8,10 @@ from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.volume.refill_progress import wait_for_refill
 from diegod.models.backups.volumes import SHORT_ID_DIGITS
-from diegod.models.definitions.volume_places import (
+from diegod.models.definitions.volume_locations import (
     directory_of,
     generation_of,
-    intact_folders,
+    intact_directories,
     recover_command,
 )
 from diegod.models.quantities import amount_mb
@@ -70,7 +70,7 @@ async def list_offsite(session: Session, client: "Client", volume: Volume, index
 
 def reject_lost(status: VolumeStatus, index: int) -> None:
     name, folder = status.volume.name, directory_of(status.volume, index)
-    if folder is not None and folder not in intact_folders(status):
+    if folder is not None and folder not in intact_directories(status):
         raise CliError(
             f"the data of volume {name_of(name, index)} on {folder.cell_id} is unavailable. To "
             f"restore it on another cell: {recover_command(status.volume, index)}",

@@ -20,10 +20,10 @@ from diegod.cli.volume.replication_flags import (
     report_replication,
 )
 from diegod.deploy.lookup.replica_cells import read_presence
-from diegod.models.definitions.volume_places import (
+from diegod.models.definitions.volume_locations import (
     LOCAL,
     generation_of,
-    intact_folders,
+    intact_directories,
     refill_state,
 )
 from diegod.models.errors import DomainError, Reason
@@ -46,7 +46,7 @@ def _where(status: VolumeStatus) -> str:
     volume = status.volume
     if volume.shared and not volume.removing:
         return f"any cell with {volume.driver}"
-    intact = intact_folders(status)
+    intact = intact_directories(status)
     lost = {folder.cell_id for folder in volume.folders if folder.lost and not _refill(folder)}
     missing = {each.cell_id for each in volume.folders if each not in intact and not each.lost}
     notes = dict.fromkeys(missing, " (missing)") | dict.fromkeys(lost, " (lost)")

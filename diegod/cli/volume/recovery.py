@@ -19,7 +19,7 @@ from diegod.cli.volume.refill_progress import wait_for_cell, wait_for_refill
 from diegod.cli.volume.repository import FolderOption, unique_guid
 from diegod.deploy.lookup.replica_cells import read_presence
 from diegod.deploy.lookup.workloads import or_none
-from diegod.models.definitions.volume_places import intact_folders
+from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.quantities import age
 from diegod.specs import volume_backups
 from diegod.specs.volume_backups import name_of
@@ -118,7 +118,7 @@ async def recover(
 
 
 def _lost_directories(status: VolumeStatus, index: int | None) -> list[VolumeFolder]:
-    volume, intact = status.volume, intact_folders(status)
+    volume, intact = status.volume, intact_directories(status)
     chosen = [each for each in volume.folders if index in (None, each.index)]
     if lost := [each for each in chosen if each not in intact]:
         return sorted(lost, key=lambda each: each.index)
@@ -236,7 +236,7 @@ async def _discard(
 
 async def _wait_for_other_refills(session: Session, client: "Client", status: VolumeStatus) -> bool:
     """Return False at once if a lost directory needs another command."""
-    intact = intact_folders(status)
+    intact = intact_directories(status)
     lost = [each for each in status.volume.folders if status.absent_cells and each not in intact]
     for folder in lost:
         if not await _is_running(client, folder):

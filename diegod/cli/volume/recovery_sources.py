@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.volume.repository import find_repository, read_snapshots
-from diegod.models.definitions.volume_places import recover_command
+from diegod.models.definitions.volume_locations import recover_command
 from diegod.models.timestamps import seconds
 from diegod.specs import volume_snapshots
 from diegod.specs.volume_backups import FOLDER_PATH, PASSWORD, Repository, folder_of, name_of

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.volume.group import find
-from diegod.models.definitions.volume_places import directory_of, refill_state
+from diegod.models.definitions.volume_locations import directory_of, refill_state
 from diegod.specs.volume_backups import name_of
 from diegod.v1.record_pb2 import VolumeFolder
 

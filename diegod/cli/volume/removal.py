@@ -11,7 +11,7 @@ from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume.group import NameArgument, app, find, paused_backups
 from diegod.cli.volume.records import volume_view
-from diegod.models.definitions.volume_places import intact_folders
+from diegod.models.definitions.volume_locations import intact_directories
 from diegod.status.replicas import complete_replicas, failover_command
 from diegod.v1.volume_pb2 import VolumeStatus
 
@@ -76,7 +76,7 @@ async def rm(
 async def _remove(
     session: Session, client: "Client", status: VolumeStatus, *, accept_loss: bool, yes: bool
 ) -> bool:
-    name, folders = status.volume.name, intact_folders(status)
+    name, folders = status.volume.name, intact_directories(status)
     intact = ", ".join(dict.fromkeys(folder.cell_id for folder in folders))
     if status.absent_cells and not accept_loss:
         fix = f"diegod volume rm {name} --accept-loss"

@@ -135,7 +135,7 @@ def _obstacle(cell: Cell) -> str:
     backend = next((each for each in cell.backend.split(", ") if each != "exec"), "")
     if "docker" not in cell.rootfs_providers or backend != "runc":
         return "cannot run images in a user namespace: use the runc backend"
-    return features.lacking(features.of_cell(cell), [features.IMAGE_MOUNTS])
+    return features.missing_features_reason(features.cell_features(cell), [features.IMAGE_MOUNTS])
 
 
 def _read(source: SourceTree, dockerfile: str) -> str:

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from diegod.deploy.errors import DeployError
-from diegod.models.definitions.constraints import attributes_of, parsed
+from diegod.models.definitions.constraints import attributes_of, parse_constraint
 from diegod.models.definitions.rows import lrp_row, schedule_row, task_row
-from diegod.models.definitions.volume_places import VolumeNeed, place_of
+from diegod.models.definitions.volume_locations import VolumeNeed, place_of
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.settings.grants import Grant
@@ -165,7 +165,7 @@ class _GrantPlan:
             if place.cell_id not in ("", cell_id):
                 return False
         names_cell = workload.is_global or bool(workload.needs.cell_id)
-        return names_cell or not self._settings.location_refusal(cell_id, workload.needed)
+        return names_cell or not self._settings.location_problem(cell_id, workload.needed)
 
 
 def _fits(cell: Cell, needs: PlacementNeeds) -> bool:
@@ -174,7 +174,7 @@ def _fits(cell: Cell, needs: PlacementNeeds) -> bool:
         needs.cell_id in ("", cell.cell_id)
         and needs.rootfs_provider in cell.rootfs_providers
         and required <= tags <= required | {*cell.optional_placement_tags}
-        and all(parsed(text).holds(attributes_of(cell)) for text in needs.constraints)
+        and all(parse_constraint(text).holds(attributes_of(cell)) for text in needs.constraints)
     )
 
 

@@ -36,7 +36,7 @@ async def upgrade_obstacle(client: "Client") -> str:
     if why := await order_obstacle(client):
         return why
     for status in await client.cells.list():
-        if why := features.lacking(features.of_cell(status.cell), _FEATURES):
+        if why := features.missing_features_reason(features.cell_features(status.cell), _FEATURES):
             return f"cell {status.cell.cell_id} {why}"
     return ""
 

@@ -14,7 +14,7 @@ from diegod.deploy.lookup.workloads import or_none, stored_lrp
 from diegod.models.definitions.features import FILE_LAYERS, used_by
 from diegod.models.definitions.image_reference import is_same_image, needs_resolving, without_digest
 from diegod.models.errors import DomainError, Reason
-from diegod.models.lifecycle.dependencies import first_gates, has_completed
+from diegod.models.lifecycle.dependencies import has_completed, initial_dependencies
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.admission import fill_defaults
 from diegod.specs.apply_order import Document
@@ -196,7 +196,7 @@ class _JobPlanner:
         if deployed and not any(_is_same_image(each, wanted.rootfs) for each in deployed):
             return ""  # the services get a newer version of the job's image
         for lrp in lrps:
-            if not lrp.removing and not first_gates(lrp):
+            if not lrp.removing and not initial_dependencies(lrp):
                 for each in lrp.depends_on:
                     if each.task in names and each.condition == Dependency.SUCCEEDED:
                         return each.task

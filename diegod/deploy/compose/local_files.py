@@ -22,7 +22,7 @@ from diegod.models.definitions.features import FILE_LAYERS
 from diegod.models.definitions.file_layers import DATABASE_MARKERS, ROOT, layer_references
 from diegod.models.errors import Reason
 from diegod.models.validation.admission import Work
-from diegod.models.validation.mount_rules import place_of, volume_mounts
+from diegod.models.validation.mount_rules import clean_path, volume_mounts
 from diegod.specs.apply_order import Document
 from diegod.specs.compose.bind_volumes import DeployedMounts, ServiceMount
 from diegod.specs.compose.conversion_report import Conversion
@@ -130,7 +130,7 @@ async def _deployed_mounts(
         if reply := await present(client, lrp.process_guid):
             definition = reply.desired_lrp.definition
             for mount in definition.volume_mounts:
-                mounts[definition.metric_tags.get(SERVICE_TAG, ""), place_of(mount.path)] = mount
+                mounts[definition.metric_tags.get(SERVICE_TAG, ""), clean_path(mount.path)] = mount
     used = {each.name for each in volumes if each.folders}
     host_paths = {mount.host_folder for mount in mounts.values()} | {
         offered.path

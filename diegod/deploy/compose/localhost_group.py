@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.checks.grants import settings_of
 from diegod.deploy.compose.network_steps import machine_count
-from diegod.models.definitions.constraints import attributes_of, parsed
-from diegod.models.definitions.volume_places import VolumeNeed, place_of
+from diegod.models.definitions.constraints import attributes_of, parse_constraint
+from diegod.models.definitions.volume_locations import VolumeNeed, place_of
 from diegod.models.network.network_modes import uses_host_network
 from diegod.models.network.workload_names import name_of
 from diegod.specs.compose.project import ComposeProject
@@ -62,7 +62,8 @@ def _can_run(service: ComposeService, cell: Cell, volumes: Mapping[str, Volume])
         definition.placement.cell_id in ("", cell.cell_id)
         and required <= tags <= required | {*cell.optional_placement_tags}
         and all(
-            parsed(text).holds(attributes_of(cell)) for text in definition.placement.constraints
+            parse_constraint(text).holds(attributes_of(cell))
+            for text in definition.placement.constraints
         )
         and all(place_of(volumes, need).cell_id in ("", cell.cell_id) for need in needs)
     )

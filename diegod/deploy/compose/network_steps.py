@@ -58,7 +58,7 @@ async def _old_node(client: "Client", project: ComposeProject) -> str:
 async def _old_cell(client: "Client") -> str:
     """An update stops the old instance first, so the new one must be able to run on its cell."""
     for status in await client.cells.list():
-        if why := features.lacking(features.of_cell(status.cell), _FEATURES):
+        if why := features.missing_features_reason(features.cell_features(status.cell), _FEATURES):
             return f"cell {status.cell.cell_id} {why}"
     return ""
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.lookup.workloads import stored_lrp
 from diegod.models.definitions.image_reference import is_same_image
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 from diegod.specs.apply_order import Document
 from diegod.specs.compose.anonymous_volumes import anonymous_name, anonymous_paths
 from diegod.specs.compose.project import SERVICE_TAG, ComposeProject
@@ -60,7 +60,7 @@ def _is_at_risk(
     path: str, service: ComposeService, stored: LrpDefinition, new: LrpDefinition
 ) -> bool:
     """A path that the file or a new image has just added starts empty under Docker too."""
-    if any(place_of(each.path) == path for each in stored.volume_mounts):
+    if any(clean_path(each.path) == path for each in stored.volume_mounts):
         return False
     if not stored.resolve_to_self:  # an earlier release deployed it
         return True

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.compose.image_volumes import ImageVolumeReader, ImageVolumes
 from diegod.deploy.lookup.workloads import stored_lrp
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 from diegod.specs.compose.anonymous_volumes import (
     anonymous_name,
     anonymous_paths,
@@ -126,8 +126,8 @@ class _Completion:
             for entry, name in service.mounts.replaced:
                 if name not in used or name in service.volumes:
                     continue
-                mounts, target = service.definition.volume_mounts, place_of(entry.target)
-                mount = next((each for each in mounts if place_of(each.path) == target), None)
+                mounts, target = service.definition.volume_mounts, clean_path(entry.target)
+                mount = next((each for each in mounts if clean_path(each.path) == target), None)
                 (mount or mounts.add()).CopyFrom(volume_mount(entry, name))
                 service.use_volume(ComposeVolume(name, entry.part.place))
                 why = (

@@ -8,7 +8,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.dependencies import (
     DependencyState,
     DependencyStatus,
-    first_gates,
+    initial_dependencies,
     job_of,
     lrp_status,
     needs_latest,
@@ -41,7 +41,7 @@ def awaited_by(row: Task | DesiredLrp) -> Collection[Dependency]:
     """Return the dependencies that still apply to it, whether or not they are met."""
     if isinstance(row, Task):
         return row.depends_on if row.state == Task.PENDING and not row.placed_cell_id else ()
-    return row.waiting.depends_on if row.HasField("waiting") else first_gates(row)
+    return row.waiting.depends_on if row.HasField("waiting") else initial_dependencies(row)
 
 
 def has_unplaced(instances: Collection[ActualLrp]) -> bool:

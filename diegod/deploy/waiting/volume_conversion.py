@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from diegod.deploy.errors import DeployError
-from diegod.models.definitions.volume_places import intact_folders
+from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.errors import Reason
 from diegod.status.replicas import highest_lag_ms, used_mb
 from diegod.v1.record_pb2 import Volume, VolumeFolder
@@ -71,7 +71,7 @@ def _check(status: VolumeStatus, folder: VolumeFolder) -> None:
             f"volume {name} could not be converted on {folder.cell_id}: {problem}. Its data is "
             f"unchanged. To retry: diegod volume update {name} --replicas {status.volume.replicas}",
         )
-    if folder not in intact_folders(status):
+    if folder not in intact_directories(status):
         raise DeployError(
             Reason.FAILED,
             f"volume {name} is not converted yet, because its data on {folder.cell_id} is "

@@ -5,7 +5,7 @@ from hashlib import sha256
 
 from diegod.models.backups.destinations import without_password
 from diegod.models.backups.policy import BackupPolicy
-from diegod.models.definitions.volume_places import generation_of, recover_command
+from diegod.models.definitions.volume_locations import generation_of, recover_command
 from diegod.models.timestamps import seconds
 from diegod.v1.backup_pb2 import BackupDestination
 from diegod.v1.record_pb2 import Volume, VolumeFolder

@@ -32,7 +32,7 @@ def deadline(since: float, after_s: float, standstills: Sequence[Standstill]) ->
     return at
 
 
-def told(standstills: Iterable[Standstill]) -> list[api.Standstill]:
+def to_messages(standstills: Iterable[Standstill]) -> list[api.Standstill]:
     """Convert outages to API messages."""
     return [
         api.Standstill(
@@ -43,5 +43,5 @@ def told(standstills: Iterable[Standstill]) -> list[api.Standstill]:
     ]
 
 
-def heard(messages: Iterable[api.Standstill]) -> list[Standstill]:
+def from_messages(messages: Iterable[api.Standstill]) -> list[Standstill]:
     return [Standstill(seconds(each.began_at), seconds(each.ended_at)) for each in messages]

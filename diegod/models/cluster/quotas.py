@@ -24,7 +24,7 @@ class LrpUse(NamedTuple):
         )
 
 
-NOTHING = LrpUse()
+NO_USE = LrpUse()
 
 
 def use_of(desired: DesiredLrp) -> LrpUse:
@@ -33,12 +33,12 @@ def use_of(desired: DesiredLrp) -> LrpUse:
     A global LRP counts as one instance, because its domain does not control the number of cells.
     """
     if desired.stopped or desired.removing:
-        return NOTHING
+        return NO_USE
     count = 1 if desired.mode == LrpDefinition.GLOBAL else desired.instances
     return LrpUse(count * desired.needs.resources.memory_mb, count)
 
 
-def holding(own: DomainQuota | None, default: DomainQuota) -> DomainQuota:
+def effective_quota(own: DomainQuota | None, default: DomainQuota) -> DomainQuota:
     """Return a domain's effective quota: its own limits, and the cluster's default for the rest."""
     found = DomainQuota()
     found.CopyFrom(default)
@@ -47,7 +47,7 @@ def holding(own: DomainQuota | None, default: DomainQuota) -> DomainQuota:
     return found
 
 
-def lrp_refusal(domain: str, quota: DomainQuota, used: LrpUse, more: LrpUse) -> str:
+def lrp_quota_error(domain: str, quota: DomainQuota, used: LrpUse, more: LrpUse) -> str:
     """Return why adding `more` would exceed the domain's quota, or "" if it fits.
 
     Scaling down is always allowed.
@@ -66,7 +66,7 @@ def lrp_refusal(domain: str, quota: DomainQuota, used: LrpUse, more: LrpUse) -> 
     return _exceeded_message(domain, "; ".join(found)) if found else ""
 
 
-def task_refusal(domain: str, quota: DomainQuota, pending: int, memory_mb: int) -> str:
+def task_quota_error(domain: str, quota: DomainQuota, pending: int, memory_mb: int) -> str:
     """Return why the domain's quota rejects a task, or "" if the task is accepted."""
     if quota.memory_mb and memory_mb > quota.memory_mb:
         return _exceeded_message(
@@ -79,7 +79,7 @@ def task_refusal(domain: str, quota: DomainQuota, pending: int, memory_mb: int) 
     return ""
 
 
-def unlimited_refusal(domain: str, quota: DomainQuota, needs: PlacementNeeds) -> str:
+def memory_limit_error(domain: str, quota: DomainQuota, needs: PlacementNeeds) -> str:
     """Return why a memory quota rejects a workload that can exceed its reservation, or ""."""
     if not (quota.memory_mb and needs.may_exceed_memory):
         return ""
@@ -89,7 +89,7 @@ def unlimited_refusal(domain: str, quota: DomainQuota, needs: PlacementNeeds) ->
     )
 
 
-def task_waits(domain: str, quota: DomainQuota, used_mb: int, memory_mb: int) -> str:
+def task_wait_reason(domain: str, quota: DomainQuota, used_mb: int, memory_mb: int) -> str:
     """Return why a task must wait for other tasks of its domain to finish, or "" if it fits."""
     if not quota.memory_mb or used_mb + memory_mb <= quota.memory_mb:
         return ""

@@ -21,7 +21,7 @@ def kind_of(action: Action) -> str:
     return action.WhichOneof("action") or ""
 
 
-def within(action: Action) -> list[tuple[str, Action]]:
+def child_actions(action: Action) -> list[tuple[str, Action]]:
     """Return the direct children of an action, each with its field path relative to the action."""
     kind = kind_of(action)
     if kind in _WRAPPER_KINDS:
@@ -35,7 +35,7 @@ def within(action: Action) -> list[tuple[str, Action]]:
 def walk(action: Action, path: str = "action") -> Iterator[tuple[str, Action]]:
     """Yield an action and all its descendants in pre-order, each with its field path."""
     yield path, action
-    for step, child in within(action):
+    for step, child in child_actions(action):
         yield from walk(child, f"{path}.{step}")
 
 
@@ -59,12 +59,12 @@ def secret_headers(
                 yield f"{path}.{kind}.secret_headers[{number}]", each
 
 
-def id_of_value(header: SecretHeader) -> str:
+def secret_value_id(header: SecretHeader) -> str:
     """Return NAME/KEY, the id of the header's secret value. Neither part can contain a slash."""
     return f"{header.name}/{header.key}"
 
 
-def programs(definition: TaskDefinition | LrpDefinition) -> Iterator[tuple[str, RunAction]]:
+def run_actions(definition: TaskDefinition | LrpDefinition) -> Iterator[tuple[str, RunAction]]:
     for path, action in all_actions(definition):
         if kind_of(action) == "run":
             yield f"{path}.run", action.run
@@ -93,5 +93,5 @@ def text_of(action: Action) -> str:
     if kind == "upload":
         return f"upload {getattr(action.upload, 'from')}"
     separator = "; " if kind == "serial" else " & "
-    texts = [text_of(child) for _, child in within(action)]
+    texts = [text_of(child) for _, child in child_actions(action)]
     return separator.join(f"({text})" if " & " in text else text for text in texts)

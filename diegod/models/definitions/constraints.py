@@ -47,7 +47,7 @@ class Constraint(NamedTuple):
 
 
 @lru_cache(maxsize=10_000)
-def parsed(text: str) -> Constraint:
+def parse_constraint(text: str) -> Constraint:
     """Parse a constraint. Raise ValueError with a message for the user."""
     words = text.strip()
     if match := _EXISTING.fullmatch(words):

@@ -162,7 +162,7 @@ def _has_separate_limits(definition: Definition) -> bool:
 
 
 #: Feature -> its predicate, for the features that depend on the value of a field.
-_OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
+_PREDICATE_BY_FEATURE: Mapping[str, Callable[[Definition], bool]] = {
     "action-trees": _has_action_tree,
     "port-options": _has_port_options,
     "grpc-and-plugin-checks": _has_newer_checks,
@@ -204,7 +204,7 @@ CELL_FEATURES = frozenset(
     {
         *_FEATURE_BY_FIELD.values(),
         VOLUME_REFILLS,
-        *_OF_CONTENT,
+        *_PREDICATE_BY_FEATURE,
         *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS, PORT_FILTER),
         *(DETACHED_EXEC, FILE_CONTENT),
     }
@@ -227,7 +227,9 @@ def used_by(definition: Definition) -> list[str]:
     """Return the features that a cell needs to run this workload, sorted."""
     names = (field.name for field, _ in definition.ListFields())
     used = {_FEATURE_BY_FIELD[name] for name in names if name in _FEATURE_BY_FIELD}
-    used.update(feature for feature, is_used in _OF_CONTENT.items() if is_used(definition))
+    used.update(
+        feature for feature, is_used in _PREDICATE_BY_FEATURE.items() if is_used(definition)
+    )
     return sorted(used)
 
 
@@ -242,14 +244,14 @@ def used_by_exec(begin: ExecBeginning) -> list[str]:
     return [feature for feature, is_used in used.items() if is_used]
 
 
-def of_cell(cell: Cell) -> frozenset[str]:
+def cell_features(cell: Cell) -> frozenset[str]:
     """Return the features of a cell. A format 3 cell reports its `os`; a format 2 cell does not."""
     if cell.features:
         return frozenset(cell.features)
     return _FORMAT_3_CELL_FEATURES if cell.os else frozenset()
 
 
-def lacking(supported: Collection[str], used: Iterable[str]) -> str:
+def missing_features_reason(supported: Collection[str], used: Iterable[str]) -> str:
     """Return why a cell cannot run a workload that uses these features, or "" if it can."""
     missing = sorted(feature for feature in used if feature not in supported)
     if missing and FILE_LAYERS in supported and {OUTPUT_IMAGES, CACHE_MOUNTS}.issuperset(missing):
@@ -257,7 +259,7 @@ def lacking(supported: Collection[str], used: Iterable[str]) -> str:
     return f"runs a version of diegod without {', '.join(missing)}: upgrade it" if missing else ""
 
 
-def of_router(reported: Collection[str]) -> frozenset[str]:
+def router_features(reported: Collection[str]) -> frozenset[str]:
     """Return the features of a router. A router that reports none has those of format 3."""
     return frozenset(reported) or _FORMAT_3_ROUTER_FEATURES
 

@@ -58,7 +58,7 @@ def host_path(rootfs: str) -> str:
     return rest.partition(":")[0] if scheme in FILE_SCHEMES else ""
 
 
-def refusal(cell: Cell, rootfs_provider: str, access: HostAccess | None) -> str:
+def denial_reason(cell: Cell, rootfs_provider: str, access: HostAccess | None) -> str:
     """Return why the cell rejects this workload, or "" if it accepts it."""
     if access is None:
         return ""

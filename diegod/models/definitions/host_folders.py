@@ -6,7 +6,7 @@ Only directories in the cell's settings can be mounted, by their name or by thei
 from collections.abc import Iterable
 
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 from diegod.v1.record_pb2 import HostFolder, HostFolderUse
 
 
@@ -14,7 +14,7 @@ def find(offered: Iterable[HostFolder], folder: str) -> HostFolder | None:
     """Return the offered directory that has this name or path, or None."""
     for each in offered:
         is_path = folder.startswith("/")
-        if place_of(folder) == place_of(each.path) if is_path else folder == each.name:
+        if clean_path(folder) == clean_path(each.path) if is_path else folder == each.name:
             return each
     return None
 
@@ -29,7 +29,7 @@ def path_for(folder: HostFolder, domain: str) -> str:
     return f"{folder.path}/{domain_directory(domain)}" if folder.per_domain else folder.path
 
 
-def refusal(offered: Iterable[HostFolder], use: HostFolderUse) -> str:
+def denial_reason(offered: Iterable[HostFolder], use: HostFolderUse) -> str:
     """Return why the cell denies the workload this directory, or "" if it allows it."""
     found = find(offered, use.folder)
     if found is None:

@@ -18,11 +18,6 @@ def is_open(task: Task) -> bool:
     return task.HasField("callback") and not (callback.delivered or callback.given_up)
 
 
-def due_at_ns(task: Task) -> int:
-    """Return the replicated time at which the next attempt is due, or 0 for immediately."""
-    return nanoseconds(task.callback.next_try_at)
-
-
 def holds_record(task: Task) -> bool:
     """Return whether a pending callback keeps the task's record beyond its retention period.
 
@@ -39,7 +34,7 @@ def next_try_ns(callback: Callback, at_ns: int) -> int:
     return at_ns + wait_ms * _MS
 
 
-def is_over(task: Task, at_ns: int) -> bool:
+def is_expired(task: Task, at_ns: int) -> bool:
     """Return whether the callback's `give_up_after_ms` has elapsed since the task completed."""
     after_ms = task.callback.give_up_after_ms
     return after_ms != 0 and at_ns >= nanoseconds(task.completed_at) + after_ms * _MS

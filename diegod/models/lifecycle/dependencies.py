@@ -41,7 +41,7 @@ _MET = DependencyStatus(DependencyState.MET)
 _MISSING = DependencyStatus(DependencyState.ABSENT, "it does not exist")
 
 
-def first_gates(desired: DesiredLrp) -> Collection[Dependency]:
+def initial_dependencies(desired: DesiredLrp) -> Collection[Dependency]:
     """Return the dependencies that an LRP's instances wait for: none once a version was stable.
 
     Later versions wait in `DesiredLrp.waiting`, before they have any instance.

@@ -104,7 +104,7 @@ def may_finish_requests(row: ActualLrp, desired: DesiredLrp | None) -> bool:
     return desired.mode == LrpDefinition.GLOBAL or desired.instances > max_unavailable(desired)
 
 
-def may_end(
+def may_stop(
     row: ActualLrp,
     desired: DesiredLrp | None,
     same_index: Collection[ActualLrp],

@@ -33,7 +33,7 @@ def allows(state: State.ValueType, command: str) -> bool:
     return (state, command) in TRANSITIONS
 
 
-def watched_until(desired: DesiredLrp) -> float | None:
+def rollback_deadline(desired: DesiredLrp) -> float | None:
     """Return the time until which a finished update can still be rolled back automatically.
 
     Return None if the update is not finished, or is never rolled back.

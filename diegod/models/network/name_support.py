@@ -18,7 +18,7 @@ def format_obstacle(cluster_format: int) -> str:
 def cell_obstacle(cells: Iterable[Cell]) -> str:
     """Return which cell would resolve a name globally and ignore networks, or "" if none would."""
     for cell in cells:
-        if features.SCOPED_NAMES not in features.of_cell(cell):
+        if features.SCOPED_NAMES not in features.cell_features(cell):
             return (
                 f"cell {cell.cell_id} runs a version of diegod without {features.SCOPED_NAMES}: "
                 "upgrade or remove it"

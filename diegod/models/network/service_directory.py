@@ -80,7 +80,9 @@ class ServiceDirectory:
         self._by_service: dict[str, dict[str, ServiceInstance]] = {}
         self._update = _Update()  # an incomplete snapshot
         self.revision = 0
-        self.is_whole = False  # a snapshot is complete; `revision` can still be 0 in a new cluster
+        self.has_snapshot = (
+            False  # a snapshot is complete; `revision` can still be 0 in a new cluster
+        )
         self.tasks: dict[str, TaskAddress] = {}  # by task guid
         self.peers: dict[str, NetworkPeer] = {}  # by cell id, including this cell
         self.missing_cells: set[str] = set()
@@ -98,19 +100,19 @@ class ServiceDirectory:
         """Return whether all services that this domain's containers may reach are known."""
         return self._served is None or domain in self._served
 
-    def forget_place(self) -> None:
+    def expect_snapshot(self) -> None:
         """Expect a new snapshot. The current rows remain until it is complete."""
-        self.revision, self.is_whole = 0, False
+        self.revision, self.has_snapshot = 0, False
         self._update = _Update()
 
     def take(self, reply: WatchServicesReply) -> bool:
         """Apply a feed reply. Return whether it changed something or completed a snapshot."""
         self._collect(reply)
-        if not self.is_whole and not reply.rows_end:
+        if not self.has_snapshot and not reply.rows_end:
             return False
         update, self._update = self._update, _Update()
         self.revision = max(self.revision, reply.revision)
-        if self.is_whole:
+        if self.has_snapshot:
             return self._apply(update)
         _remove_absent(update.services, self.services)
         _remove_absent(update.instances, self._instances)
@@ -118,7 +120,7 @@ class ServiceDirectory:
         _remove_absent(update.peers, self.peers)
         _remove_absent(update.maintenance, self.maintenance)
         update.policy = update.policy or NetworkPolicy()
-        self._served, self.is_whole = None, True
+        self._served, self.has_snapshot = None, True
         self._apply(update)
         return True
 

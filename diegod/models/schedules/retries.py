@@ -54,7 +54,7 @@ def pause_ms(backoff_ms: int, number: int) -> int:
     return min(backoff_ms << (number - 1), limits.BACKOFF_MS_MAX)
 
 
-def to_make_again(schedule: TaskSchedule, tasks: Sequence[Task | None]) -> list[str]:
+def tasks_to_retry(schedule: TaskSchedule, tasks: Sequence[Task | None]) -> list[str]:
     """Return the guids of the last slot's tasks that failed, or did not run because another failed.
 
     `tasks` are the rows of `last_task_guids`. Return [] if no retries are left or a task is
@@ -74,7 +74,7 @@ def to_make_again(schedule: TaskSchedule, tasks: Sequence[Task | None]) -> list[
 
 def next_retry_at(schedule: TaskSchedule, tasks: Sequence[Task | None]) -> float | None:
     """Return the time of the next retry in seconds, or None if there is nothing to retry yet."""
-    if not to_make_again(schedule, tasks):
+    if not tasks_to_retry(schedule, tasks):
         return None
     ended_at = max(seconds(task.completed_at) for task in tasks if task is not None)
     return ended_at + pause_ms(schedule.retry_backoff_ms, schedule.last_retry + 1) / 1000

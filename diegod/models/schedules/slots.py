@@ -26,7 +26,7 @@ def next_slot(schedule: TaskSchedule) -> float | None:
 
     Return None if there is no slot for years, or the schedule has no usable cron expression.
     """
-    if not schedule.cron or unreadable(schedule.cron, schedule.time_zone):
+    if not schedule.cron or parse_problem(schedule.cron, schedule.time_zone):
         return None
     return _first_slot(schedule.cron, schedule.time_zone, done_until(schedule))
 
@@ -57,7 +57,7 @@ def slots(cron: str, zone: str, after: float, until: float) -> Iterator[float]:
 
 
 @lru_cache(maxsize=10_000)
-def unreadable(cron: str, zone: str) -> str:
+def parse_problem(cron: str, zone: str) -> str:
     """Return why this machine cannot parse the schedule, or "".
 
     The schedule was validated on admission, but this machine may not know its time zone.

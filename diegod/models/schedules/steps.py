@@ -88,7 +88,7 @@ def without_steps(task: TaskDefinition, steps: Sequence[ScheduleStep]) -> TaskDe
     return common
 
 
-def of_slot(
+def slot_dependencies(
     depends_on: Sequence[Dependency], guids: Mapping[str, str]
 ) -> tuple[list[Dependency], list[Dependency]]:
     """Resolve a step's dependencies for one slot. Return all of them, and those within the slot.

@@ -13,7 +13,7 @@ from diegod.models.definitions.host_access import is_within
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.validation import field_rules as rules
 from diegod.models.validation.container_rules import ALL, CAPABILITIES, capability
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 
 #: Every domain may mount these files read-only.
 TIME_ZONE_FILES = ("/etc/localtime", "/etc/timezone")
@@ -94,7 +94,7 @@ def normal_path(text: str) -> str:
     """Return the canonical form of an absolute path. Raises ValueError."""
     for problem in rules.absolute_path("", text):
         raise ValueError(problem.message)
-    return place_of(text)
+    return clean_path(text)
 
 
 @lru_cache(maxsize=4096)

@@ -18,7 +18,7 @@ from diegod.models.settings.grants import (
     GrantKind,
 )
 from diegod.models.validation.container_rules import ALL, capability
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 from diegod.v1.definition_pb2 import ContainerOptions
 from diegod.v1.record_pb2 import Cell, HostFolderUse, PlacementNeeds
 
@@ -40,7 +40,7 @@ def grants_for_options(options: ContainerOptions) -> list[Grant]:
     grants = [PRIVILEGED] if options.privileged else []
     if options.network_mode == ContainerOptions.HOST:
         grants.append(HOST_NETWORK)
-    grants += (Grant(GrantKind.DEVICE, place_of(each.host_path)) for each in options.devices)
+    grants += (Grant(GrantKind.DEVICE, clean_path(each.host_path)) for each in options.devices)
     for name in map(capability, options.add_capabilities):
         is_confined = options.user_namespace and name == BUILDER_CAPABILITY
         grants.append(BUILDER if is_confined else Grant(GrantKind.CAPABILITY, name))
@@ -54,16 +54,16 @@ def needed_grants(needs: PlacementNeeds) -> NeededGrants | None:
     grants, domain = [*map(_parse_needed_grant, needs.grants)], needs.grant_domain
     for use in needs.host_folders:
         if use.folder.startswith("/"):
-            grants.append(Grant(GrantKind.PATH, place_of(use.folder), read_only=not use.written))
+            grants.append(Grant(GrantKind.PATH, clean_path(use.folder), read_only=not use.written))
             domain = use.domain
     return NeededGrants(domain, tuple(sorted(set(grants)))) if grants else None
 
 
-def of_definition(definition: features.Definition) -> NeededGrants | None:
+def grants_for_definition(definition: features.Definition) -> NeededGrants | None:
     """Like `needed_grants`, but independent of a row that an earlier release may have made."""
     grants = grants_for_options(definition.container) if definition.HasField("container") else []
     grants += (
-        Grant(GrantKind.PATH, place_of(mount.host_folder), mount.read_only)
+        Grant(GrantKind.PATH, clean_path(mount.host_folder), mount.read_only)
         for mount in definition.volume_mounts
         if mount.host_folder.startswith("/")
     )
@@ -76,21 +76,21 @@ def missing_grants(cell: Cell, granted: Sequence[Grant], needed: NeededGrants) -
     return [grant for grant in wanted if not any(each.covers(grant) for each in granted)]
 
 
-def grant_refusal(cell: Cell, granted: Sequence[Grant], needed: NeededGrants) -> str:
+def grant_denial(cell: Cell, granted: Sequence[Grant], needed: NeededGrants) -> str:
     """Return why the cell rejects this workload, or "" if it accepts it."""
     if missing := missing_grants(cell, granted, needed):
         noun = "grant" if len(missing) == 1 else "grants"
         return f"lacks the {noun} {', '.join(map(str, missing))} for domain {needed.domain}"
     paths = (grant for grant in needed.grants if grant.kind is GrantKind.PATH)
     if any(not is_listed(cell, grant, needed.domain) for grant in paths):
-        return features.lacking(features.of_cell(cell), [features.GRANTS])
+        return features.missing_features_reason(features.cell_features(cell), [features.GRANTS])
     return ""
 
 
 def is_listed(cell: Cell, path: Grant, domain: str) -> bool:
     """Whether `[cell.volumes.host]` in the cell's own settings offers the path to the domain."""
     use = HostFolderUse(folder=path.subject, written=not path.read_only, domain=domain)
-    return not host_folders.refusal(cell.host_folders, use)
+    return not host_folders.denial_reason(cell.host_folders, use)
 
 
 def is_time_zone_file(path: Grant) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from diegod.models.definitions.host_access import is_within
 from diegod.models.settings.grants import Grant, stored_grants
 from diegod.models.settings.keys import GRANTS, PATH_LOCATIONS
-from diegod.models.settings.needed_grants import NeededGrants, covering, grant_refusal, is_listed
+from diegod.models.settings.needed_grants import NeededGrants, covering, grant_denial, is_listed
 from diegod.v1.record_pb2 import Cell, Setting
 
 #: The cluster format that added settings.
@@ -37,8 +37,8 @@ class SettingsTable:
     def granted(self, domain: str, cell_id: str) -> tuple[Grant, ...]:
         return stored_grants(self.by_cell(GRANTS, domain).get(cell_id, ()))
 
-    def grant_refusal(self, cell: Cell, needed: NeededGrants) -> str:
-        return grant_refusal(cell, self.granted(needed.domain, cell.cell_id), needed)
+    def grant_denial(self, cell: Cell, needed: NeededGrants) -> str:
+        return grant_denial(cell, self.granted(needed.domain, cell.cell_id), needed)
 
     def locations(self, domain: str, path: str) -> list[str]:
         """Return the cells that have the domain's data at this path, or [] if the path is unused.
@@ -67,7 +67,7 @@ class SettingsTable:
         )
         return sum(bool(found) and not any(each.shared for each in found) for found in cells) > 1
 
-    def location_refusal(self, cell_id: str, needed: NeededGrants) -> str:
+    def location_problem(self, cell_id: str, needed: NeededGrants) -> str:
         """Return which of the workload's data is on another cell, or "" if none is."""
         for path in needed.paths:
             cells = self.locations(needed.domain, path.subject)

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 
 from diegod.models import limits
-from diegod.models.definitions.actions import GROUP_KINDS, kind_of, walk, within
+from diegod.models.definitions.actions import GROUP_KINDS, child_actions, kind_of, walk
 from diegod.models.errors import Problem
 from diegod.models.validation import field_rules as rules
 from diegod.models.validation.secret_rules import secret_key, secret_name
@@ -86,7 +86,7 @@ def _single_action(path: str, given: Action, has_image: bool) -> Iterator[Proble
     elif kind == "emit_progress":
         for name in ("start_message", "success_message", "failure_message_prefix"):
             yield from rules.argument(f"{here}.{name}", getattr(given.emit_progress, name))
-    elif kind in GROUP_KINDS and not within(given):
+    elif kind in GROUP_KINDS and not child_actions(given):
         yield Problem(f"{here}.actions", "is required: list at least one action")
 
 

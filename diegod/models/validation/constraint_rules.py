@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from google.protobuf.message import Message
 
 from diegod.models import limits
-from diegod.models.definitions.constraints import parsed
+from diegod.models.definitions.constraints import parse_constraint
 from diegod.models.errors import Problem
 from diegod.models.validation.field_rules import at_most_bytes, between
 from diegod.v1.definition_pb2 import (
@@ -31,7 +31,7 @@ def placement_constraints(path: str, placement: Placement) -> Iterator[Problem]:
             yield from between(f"{here}.weight", preference.weight, 1, limits.PREFERENCE_WEIGHT_MAX)
 
 
-def asks_of_cells(definition: Message) -> bool:
+def has_placement_rules(definition: Message) -> bool:
     """Return whether a definition, or a task of a schedule, has placement rules of format 3.
 
     These are constraints, preferences, limits per cell or zone, and fixed host ports. An earlier
@@ -39,7 +39,7 @@ def asks_of_cells(definition: Message) -> bool:
     """
     if isinstance(definition, TaskScheduleDefinition):
         tasks = [definition.task, *(step.task for step in definition.steps)]
-        return any(asks_of_cells(task) for task in tasks)
+        return any(has_placement_rules(task) for task in tasks)
     if not isinstance(definition, TaskDefinition | LrpDefinition):
         return False
     if isinstance(definition, LrpDefinition) and any(each.host_port for each in definition.ports):
@@ -59,6 +59,6 @@ def asks_of_cells(definition: Message) -> bool:
 def _constraint(path: str, text: str) -> Iterator[Problem]:
     yield from at_most_bytes(path, text, limits.ARGUMENT_BYTES_MAX)
     try:
-        parsed(text)
+        parse_constraint(text)
     except ValueError as error:
         yield Problem(path, str(error))

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 from google.protobuf.message import Message
 
-from diegod.models.definitions.actions import kind_of, programs
+from diegod.models.definitions.actions import kind_of, run_actions
 from diegod.models.definitions.image_reference import is_image
 from diegod.models.limits import DAY_MS, HOUR_MS, MINUTE_MS
 from diegod.models.network.routes import fill_routes
@@ -120,7 +120,7 @@ def _fill_workload(
     definition.name = distinct_name(definition)
     _fill(definition, _CONTAINER)
     if not is_image(definition.rootfs):
-        for _, run in programs(definition):
+        for _, run in run_actions(definition):
             run.dir = run.dir or "/"
         definition.stop_signal = definition.stop_signal or DEFAULT_STOP_SIGNAL
     elif not kind_of(definition.action):

@@ -18,7 +18,7 @@ _CHECK = {"interval_ms": 30_000, "failure_threshold": 1}
 _STARTUP_CHECK = {"failure_threshold": 1}
 
 
-def as_completed_now(stored: TaskDefinition, requested: TaskDefinition) -> TaskDefinition:
+def with_current_defaults(stored: TaskDefinition, requested: TaskDefinition) -> TaskDefinition:
     """Return a stored task as it would be if the same document were stored by this release."""
     result = TaskDefinition()
     result.CopyFrom(stored)

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from diegod.models import limits
 from diegod.models.errors import Problem
 from diegod.models.validation import field_rules as rules
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 from diegod.v1.definition_pb2 import ContainerOptions, HostDevice
 
 ALL_PERMISSIONS = "rwm"
@@ -54,7 +54,7 @@ def new_device(host_path: str, path: str, permissions: str) -> HostDevice:
 
 def device_path(device: HostDevice) -> str:
     """Return the normalized path of a device in the container."""
-    return place_of(device.path or device.host_path)
+    return clean_path(device.path or device.host_path)
 
 
 def host_sysctl_problem(name: str, options: ContainerOptions) -> str:
@@ -76,7 +76,7 @@ def _devices(path: str, options: ContainerOptions) -> Iterator[Problem]:
         here, permissions = f"{path}[{number}]", device.permissions
         yield from rules.required(f"{here}.host_path", device.host_path)
         for name, value in (("host_path", device.host_path), ("path", device.path)):
-            if value and place_of(value) == "/":
+            if value and clean_path(value) == "/":
                 yield Problem(f"{here}.{name}", "cannot be the root directory: use a path in /dev")
             elif value:
                 yield from rules.absolute_path(f"{here}.{name}", value)

@@ -29,10 +29,10 @@ def volume_mounts(path: str, mounts: Sequence[VolumeMount]) -> Iterator[Problem]
         return
     for number, mount in enumerate(mounts):
         yield from _mount(f"{path}[{number}]", mount)
-    yield from rules.unique(path, [place_of(mount.path) for mount in mounts], ".path")
+    yield from rules.unique(path, [clean_path(mount.path) for mount in mounts], ".path")
 
 
-def place_of(path: str) -> str:
+def clean_path(path: str) -> str:
     """Normalize a path: remove repeated slashes, "." components and a final slash."""
     return "/" + "/".join(part for part in path.split("/") if part not in ("", "."))
 
@@ -110,10 +110,10 @@ def _subpath(path: str, mount: VolumeMount) -> Iterator[Problem]:
 
 
 def can_mount_at(path: str) -> bool:
-    return not any(mount_point("", place_of(path)))
+    return not any(mount_point("", clean_path(path)))
 
 
-def is_folder_name(value: str) -> bool:
+def is_directory_name(value: str) -> bool:
     """Return whether this is a valid name for a host directory in a cell's settings."""
     return _DIRECTORY_NAME.fullmatch(value) is not None
 
@@ -123,7 +123,7 @@ def mount_point(path: str, value: str) -> Iterator[Problem]:
         yield from rules.required(path, value)
         return
     yield from rules.absolute_path(path, value)
-    place = place_of(value)
+    place = clean_path(value)
     top = place.split("/")[1]
     if not top:
         yield Problem(path, "cannot mount over the root directory: use a directory below /")
@@ -145,7 +145,7 @@ def _tmpfs(path: str, tmpfs: Tmpfs) -> Iterator[Problem]:
 def _host_folder(path: str, value: str) -> Iterator[Problem]:
     if value.startswith("/"):
         yield from rules.absolute_path(path, value)
-    elif not is_folder_name(value):
+    elif not is_directory_name(value):
         shown = rules.shortened(value)
         found = f'"{shown}" must be an absolute path, or a name from [cell.volumes.host]'
         yield Problem(path, found)

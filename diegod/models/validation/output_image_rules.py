@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from diegod.models.definitions.image_reference import registry_image
 from diegod.models.errors import Problem
 from diegod.models.validation import field_rules as rules
-from diegod.models.validation.mount_rules import mount_point, place_of
+from diegod.models.validation.mount_rules import clean_path, mount_point
 from diegod.v1.definition_pb2 import TaskDefinition
 
 
@@ -29,9 +29,9 @@ def output_image(path: str, task: TaskDefinition) -> Iterator[Problem]:
 
 
 def _overlaps(path: str, task: TaskDefinition) -> Iterator[Problem]:
-    directory = place_of(task.output_image.directory)
+    directory = clean_path(task.output_image.directory)
     for field in ("volume_mounts", "volume_mounted_files", "secrets"):
         for number, mount in enumerate(getattr(task, field)):
-            if f"{place_of(mount.path)}/".startswith(f"{directory}/"):
+            if f"{clean_path(mount.path)}/".startswith(f"{directory}/"):
                 why = f"must be outside {path}.directory: mounts do not become part of the image"
                 yield Problem(f"{field}[{number}].path", why)

@@ -71,7 +71,7 @@ def _parameter(
         )
 
 
-def given(
+def dispatch_environment(
     row: TaskSchedule, parameters: Mapping[str, str], payload: bytes
 ) -> tuple[dict[str, str], list[Problem]]:
     """Return the environment variables of a dispatched task, and the problems of the request."""

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 
 from diegod.models import limits
-from diegod.models.definitions.actions import programs
+from diegod.models.definitions.actions import run_actions
 from diegod.models.errors import Problem
 from diegod.models.validation import field_rules as rules
 from diegod.v1.definition_pb2 import LrpDefinition, SecretReference, TaskDefinition
@@ -131,7 +131,7 @@ def _on_change(path: str, definition: TaskDefinition | LrpDefinition) -> Iterato
 def _variables(path: str, definition: TaskDefinition | LrpDefinition) -> Iterator[Problem]:
     """Reject a variable that is set twice, so that users need not know a rule of precedence."""
     taken = dict.fromkeys(definition.environment_variables, "environment_variables")
-    for place, run in programs(definition):
+    for place, run in run_actions(definition):
         taken |= dict.fromkeys(run.env, f"{place}.env")
     for number, reference in enumerate(definition.secrets):
         name, here = reference.environment_variable, f"{path}[{number}]"

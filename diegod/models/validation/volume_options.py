@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from diegod.models import limits
-from diegod.models.definitions.volume_places import LOCAL
+from diegod.models.definitions.volume_locations import LOCAL
 from diegod.models.errors import Problem
 from diegod.models.validation import field_rules as rules
 from diegod.v1.definition_pb2 import VolumeDefinition

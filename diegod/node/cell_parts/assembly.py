@@ -51,8 +51,8 @@ from diegod.node.roles.mesh import make_mesh
 from diegod.process import identity
 from diegod.process.endpoints import known_endpoints
 from diegod.process.live_value import LiveValue
-from diegod.process.ports import listened_to
-from diegod.process.statuses import NOT_CURABLE, StartError
+from diegod.process.ports import listening_ports_in
+from diegod.process.statuses import PERMANENT_FAILURE, StartError
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.methods import served_by
 from diegod.rpc.node_alarms import NodeAlarms
@@ -84,7 +84,7 @@ class AssembledCell:
         try:
             backends = make_backends(settings, self.owner)
         except BackendError as error:  # their settings are invalid
-            raise StartError(f"{error}. Run diegod doctor", NOT_CURABLE) from None
+            raise StartError(f"{error}. Run diegod doctor", PERMANENT_FAILURE) from None
         self.dialer = who.dialer()
         endpoints = known_endpoints(settings.cluster.endpoints, self.data)
         self.client = ClusterClient(self.dialer, endpoints, clock, ids)
@@ -134,7 +134,7 @@ class AssembledCell:
             records=FileRecords(data / "records", _in_thread),
             checks={name: record.factory for name, record in load_all_plugins().checks.items()},
             host_ports=ports,
-            busy_ports=partial(listened_to, ports),
+            busy_ports=partial(listening_ports_in, ports),
             boot_id=boot_id(),
         )
         guarded = [*protected, *map(Path, _KERNEL_DIRECTORIES)]
@@ -147,7 +147,7 @@ class AssembledCell:
             services=self.services,
             sockets=KernelSockets(self.services.is_container) if sys.platform == "linux" else None,
             host_paths=HostPaths(self._described, protected),
-            host_guard=HostGuard(guarded, partial(listened_to, _ALL_PORTS)),
+            host_guard=HostGuard(guarded, partial(listening_ports_in, _ALL_PORTS)),
         )
         self.agent: Agent = Agent(self._described, self.bbs, backends, host, parts)
 

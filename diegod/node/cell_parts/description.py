@@ -12,7 +12,7 @@ from diegod.contracts.backend import ContainerBackend, Owner
 from diegod.models.network.host_port import join_host_port
 from diegod.node.plugins import backend_settings, load_all_plugins
 from diegod.process.host_memory import host_memory_mb
-from diegod.process.statuses import NOT_CURABLE, StartError
+from diegod.process.statuses import PERMANENT_FAILURE, StartError
 from diegod.v1.record_pb2 import Cell, HostFolder, Resources
 from diegod.world import Ids
 from diegod.world.atomic_files import write_atomically
@@ -56,7 +56,7 @@ def _make_backend(name: str, settings: Settings, owner: Owner) -> ContainerBacke
     plugins = load_all_plugins()
     record = plugins.backends.get(name)
     if record is None:
-        raise StartError(plugins.why_not("backend", name) + ".", NOT_CURABLE)
+        raise StartError(plugins.why_not("backend", name) + ".", PERMANENT_FAILURE)
     return record.factory(owner, data_folder(settings) / name, backend_settings(name, settings))
 
 

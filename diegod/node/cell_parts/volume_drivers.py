@@ -9,7 +9,7 @@ from pathlib import Path
 
 from diegod.cellruntime.volumes.drivers import ConfiguredDriver, VolumeDrivers
 from diegod.cellruntime.volumes.local import LocalDriver
-from diegod.models.definitions.volume_places import LOCAL
+from diegod.models.definitions.volume_locations import LOCAL
 from diegod.node.plugins import load_all_plugins
 
 

@@ -17,10 +17,10 @@ from diegod.node.member_parts.host import saved_members
 from diegod.node.metrics.health import Ready
 from diegod.process.identity import RoleIdentity
 from diegod.process.parent import supervisor_pid
-from diegod.process.statuses import FAILED, HOST_FAULT, NOT_CURABLE, StartError
+from diegod.process.statuses import FAILED, HOST_FAULT, PERMANENT_FAILURE, StartError
 from diegod.raftbbs.core.members.alarms import clone_alarm
 from diegod.raftbbs.monitor.probes import PROBE, PROBE_EVERY_S
-from diegod.raftbbs.store.environment import DATA_FILE, STORE_FOLDER, StoreFailed
+from diegod.raftbbs.store.environment import DATA_FILE, STORE_DIRECTORY, StoreFailed
 from diegod.rpc.methods import method
 from diegod.security.errors import SecurityError
 from diegod.security.files import PUBLIC, write_over
@@ -37,7 +37,7 @@ _TIMEOUT_S = 2.0
 def _unwritable(data: Path) -> str:
     """Return why the disk rejects writes to the store, or "". It writes nothing."""
     try:
-        os.close(os.open(data / STORE_FOLDER / DATA_FILE, os.O_WRONLY))
+        os.close(os.open(data / STORE_DIRECTORY / DATA_FILE, os.O_WRONLY))
     except OSError as error:
         if error.errno == errno.EROFS:
             return f"the file system of {data} is read-only"
@@ -70,7 +70,7 @@ async def report_failure(settings: Settings, who: RoleIdentity, error: StartErro
         if error.status == FAILED and not supervisor_pid():
             return error
         return StartError(error.message, HOST_FAULT)
-    if error.status == NOT_CURABLE:
+    if error.status == PERMANENT_FAILURE:
         report = MemberReport(state=MemberReport.STORE_UNUSABLE, detail=error.message)
         await _send(settings, who, report)
     return error
@@ -78,7 +78,7 @@ async def report_failure(settings: Settings, who: RoleIdentity, error: StartErro
 
 def _clone_marker(settings: Settings) -> Path:
     """A marked store never votes again, even after the original has failed."""
-    return Path(settings.node.data_dir) / STORE_FOLDER / "CLONE"
+    return Path(settings.node.data_dir) / STORE_DIRECTORY / "CLONE"
 
 
 def is_marked_as_clone(settings: Settings) -> bool:

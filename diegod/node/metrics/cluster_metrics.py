@@ -10,7 +10,12 @@ from collections.abc import AsyncIterator, Callable, Collection, Iterator, Seque
 from typing import TypeVar
 
 from diegod.node.metrics.volume_metrics import volume_metrics
-from diegod.scheduler.core.alerts.problems import LastWork, is_looping, last_work, missing_instances
+from diegod.scheduler.core.alerts.problems import (
+    LastRunOutcome,
+    is_looping,
+    last_run_outcome,
+    missing_instances,
+)
 from diegod.scheduler.core.alerts.volumes import VOLUME_AT_RISK, volume_alerts
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.telemetry.health import Figure, Measured
@@ -59,8 +64,8 @@ class ClusterFigures:
     def _schedules(self, snapshot: ClusterSnapshot) -> Iterator[Figure]:
         known, self._succeeded_at = self._succeeded_at, {}
         for name, schedule in sorted(snapshot.schedules.items()):
-            outcome, ended_at = last_work(snapshot, schedule)
-            if outcome is LastWork.SUCCEEDED:
+            outcome, ended_at = last_run_outcome(snapshot, schedule)
+            if outcome is LastRunOutcome.SUCCEEDED:
                 known[name] = ended_at
             if name in known:
                 self._succeeded_at[name] = known[name]
@@ -72,7 +77,7 @@ class ClusterFigures:
                 )
             yield Figure(
                 "schedule_failed",
-                float(outcome is LastWork.FAILED),
+                float(outcome is LastRunOutcome.FAILED),
                 "1 if a schedule's last run failed",
                 {"schedule": name},
             )

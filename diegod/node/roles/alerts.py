@@ -130,7 +130,7 @@ def alert_test_handlers(settings: Settings, sender: NamedAddresses) -> Handlers:
 
 
 class AskedMembers:
-    """Implements `scheduler.interfaces.MembersOfBbs`."""
+    """Implements `scheduler.interfaces.BbsMemberReports`."""
 
     def __init__(self, client: ClusterClient) -> None:
         self._client = client

@@ -16,14 +16,14 @@ from diegod.node.member_parts.host import keep_members_saved, member_host, probe
 from diegod.node.metrics.health import Ready, of_member
 from diegod.node.roles.quotas import default_quota
 from diegod.node.settings.checks import plugin_problem
-from diegod.process import folder, identity
-from diegod.process.certificates import keep_alarms
-from diegod.process.encryption_keys import keyring_of
+from diegod.process import directory_lock, identity
+from diegod.process.certificates import update_certificate_alarms
+from diegod.process.encryption_keys import load_configured_keyring
 from diegod.process.live_value import LiveValue
 from diegod.process.open_files import raise_open_files_limit
 from diegod.process.ports import unusable
-from diegod.process.renewal import keep_certificate
-from diegod.process.statuses import FATAL, NOT_CURABLE, REPLACED, WRONG_USAGE, StartError
+from diegod.process.renewal import renew_certificate_when_due
+from diegod.process.statuses import FATAL, PERMANENT_FAILURE, REPLACED, WRONG_USAGE, StartError
 from diegod.raftbbs import failpoints
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.assembly import Outside, assemble
@@ -34,7 +34,7 @@ from diegod.raftbbs.loops import until_one_fails
 from diegod.raftbbs.monitor.probes import ClonedStoreError
 from diegod.raftbbs.raft.api import Diverged, Fatal, Quarantined, Replaced
 from diegod.raftbbs.store import opening, quarantine
-from diegod.raftbbs.store.environment import STORE_FOLDER, Environment, StoreFailed
+from diegod.raftbbs.store.environment import STORE_DIRECTORY, Environment, StoreFailed
 from diegod.raftbbs.store.identity import StoreIdentity, StoreRefused
 from diegod.raftbbs.store.quarantine import Mark
 from diegod.rpc.client import ClusterClient
@@ -68,9 +68,9 @@ async def _run_member(
     live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready, who: identity.RoleIdentity
 ) -> None:
     settings = live.current
-    held = folder.hold(Path(settings.node.data_dir))
+    held = directory_lock.hold(Path(settings.node.data_dir))
     try:
-        environment, store_identity = _open_store(held.path / STORE_FOLDER, settings)
+        environment, store_identity = _open_store(held.path / STORE_DIRECTORY, settings)
         try:
             await _serve(live, clock, ids, ready, who, environment, store_identity)
         except StoreFailed as error:  # a full disk, say: it may be over at the next start
@@ -89,7 +89,7 @@ def _arm_failpoint() -> None:
 
 
 def _open_store(path: Path, settings: Settings) -> tuple[Environment, StoreIdentity]:
-    keyring = keyring_of(settings)
+    keyring = load_configured_keyring(settings)
     try:
         environment, store_identity = opening.open_verified(
             path,
@@ -99,7 +99,7 @@ def _open_store(path: Path, settings: Settings) -> tuple[Environment, StoreIdent
         )
         _require_encryption(environment, keyring)
     except StoreRefused as error:
-        raise StartError(str(error), NOT_CURABLE) from None
+        raise StartError(str(error), PERMANENT_FAILURE) from None
     except StoreFailed as error:
         raise _failed(error, path) from None
     if store_identity.cluster_name != settings.cluster.name:
@@ -107,7 +107,7 @@ def _open_store(path: Path, settings: Settings) -> tuple[Environment, StoreIdent
         raise StartError(
             f'the store in {path} belongs to the cluster "{store_identity.cluster_name}", not to '
             f'"{settings.cluster.name}". Use a separate data directory for this member.',
-            NOT_CURABLE,
+            PERMANENT_FAILURE,
         )
     return environment, store_identity
 
@@ -162,7 +162,7 @@ async def _serve(
             check_setting=plugin_problem,
         )
     except Fatal as error:
-        raise StartError(f"{error} (in {environment.path}).", NOT_CURABLE) from None
+        raise StartError(f"{error} (in {environment.path}).", PERMANENT_FAILURE) from None
     member = assembled.member
     member.fail = fail
     member.note = lambda notice: _log.warning("bbs.store", what=notice)
@@ -183,10 +183,12 @@ async def _serve(
         await _listen(api, settings.node.bind, settings.bbs.port)
         ready(lambda: of_member(member, who.source, callers, live.current.bbs.backup))
         _log.info("bbs.started", member_id=store_identity.member_id, port=settings.bbs.port)
-        alarms = keep_alarms(member.noted_alarms, who.source, callers, clock, caller_rules)
+        alarms = update_certificate_alarms(
+            member.noted_alarms, who.source, callers, clock, caller_rules
+        )
         own = join_host_port(settings.node.advertise or settings.node.bind, settings.bbs.port)
         cluster = ClusterClient(dialer, [own, *settings.cluster.endpoints], clock, ids)
-        renewing = keep_certificate(who.source, cluster, clock, ids)
+        renewing = renew_certificate_when_due(who.source, cluster, clock, ids)
         cells = CellChecks(MemberHandle(member), dialer, clock).keep_checking()
         on_host = keep_members_saved(settings, member), failures.require_writable_disk(settings)
         dashboard = DashboardProcess(
@@ -214,7 +216,7 @@ def _end_process(error: BaseException, environment: Environment, clock: Clock) -
     """From the tick's thread: nothing of the failed tick was released, and nothing is retried."""
     if isinstance(error, Quarantined | Diverged):
         _quarantine(error, environment.path, clock.wall())
-        os._exit(NOT_CURABLE)
+        os._exit(PERMANENT_FAILURE)
     if isinstance(error, Replaced):
         _log.warning("bbs.replaced", what=str(error))
         print(f"diegod: {error}; this member restarts with the new store.", file=sys.stderr)

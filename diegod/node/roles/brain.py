@@ -19,7 +19,7 @@ from diegod.process import identity
 from diegod.process.endpoints import known_endpoints
 from diegod.process.live_value import LiveValue
 from diegod.process.ports import unusable
-from diegod.process.renewal import keep_in_touch, kept_in_touch
+from diegod.process.renewal import exit_on_machine_removal, maintain_cluster_access
 from diegod.process.statuses import WRONG_USAGE, StartError
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.methods import served_by
@@ -31,7 +31,7 @@ from diegod.scheduler.brain import Brain
 from diegod.scheduler.builtin import with_weights
 from diegod.scheduler.callbacks.http_sender import HttpCallbackSender
 from diegod.scheduler.core.limits import ConvergenceLimits
-from diegod.scheduler.placement_plugins import filters_of, strategies_of
+from diegod.scheduler.placement_plugins import load_filters, load_strategies
 from diegod.security.identity import Role
 from diegod.world import Clock, Ids
 
@@ -64,11 +64,11 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
         ids,
         settings.node.id,
         with_weights(
-            strategies_of(plugins, clock),
+            load_strategies(plugins, clock),
             settings.brain.starting_weight,
             settings.brain.binpack_weight,
         ),
-        filters_of(plugins, clock, settings.brain.ignored_filters),
+        load_filters(plugins, clock, settings.brain.ignored_filters),
         settings.brain.strategy,
         ConvergenceLimits(full_pass_s=settings.brain.converge_every_s),
         sender=HttpCallbackSender(),
@@ -90,8 +90,8 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
         measure = ClusterFigures(brain.view).measure
         ready(lambda: of_brain(brain.status(), who.source, measure))
         _log.info("brain.started", port=settings.brain.port)
-        keeping = keep_in_touch(who.source, cluster, clock, ids, data, caller_rules)
-        async with kept_in_touch(keeping):
+        keeping = maintain_cluster_access(who.source, cluster, clock, ids, data, caller_rules)
+        async with exit_on_machine_removal(keeping):
             await _run_until_cancelled(brain)
     except DomainError as error:
         raise StartError(error.message) from None

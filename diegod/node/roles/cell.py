@@ -18,11 +18,11 @@ from diegod.node.metrics.health import Ready, of_cell
 from diegod.node.roles import host_faults
 from diegod.node.roles.mesh import remove as remove_mesh
 from diegod.node.roles.router import router_beside
-from diegod.process import folder, identity, notify
+from diegod.process import directory_lock, identity, notify
 from diegod.process.host_shutdown import is_shutting_down
 from diegod.process.live_value import LiveValue
 from diegod.process.ports import unusable
-from diegod.process.renewal import keep_in_touch, kept_in_touch
+from diegod.process.renewal import exit_on_machine_removal, maintain_cluster_access
 from diegod.process.statuses import FAILED, HOST_FAULT, StartError
 from diegod.router.service import Router
 from diegod.rpc.server import PortInUse
@@ -43,7 +43,9 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
         async with connecting as bbs:
             await keep_reporting_clone(settings, bbs)
     except StartError as error:
-        if error.status in (FAILED, HOST_FAULT) and not isinstance(error, folder.FolderInUse):
+        if error.status in (FAILED, HOST_FAULT) and not isinstance(
+            error, directory_lock.DirectoryInUse
+        ):
             async with connecting as bbs:
                 await host_faults.report_failed_start(bbs, error.message, data_folder(settings))
         raise
@@ -52,7 +54,7 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
 async def _hold_and_serve(
     live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready, who: identity.RoleIdentity
 ) -> None:
-    held = folder.hold(data_folder(live.current))
+    held = directory_lock.hold(data_folder(live.current))
     try:
         await _serve(AssembledCell(live, clock, ids, who), ready)
     except (BackendError, OSError) as error:
@@ -68,7 +70,7 @@ async def _serve(cell: AssembledCell, ready: Ready) -> None:
             await cell.server.start(settings.node.bind, settings.cell.port)
         except PortInUse:
             raise unusable(settings.node.bind, settings.cell.port) from None
-        notify.tell_serving()
+        notify.notify_serving()
         await _run_parts(cell, ready)
     except ClonedCellError:
         await cell.agent.remove_all()
@@ -91,10 +93,12 @@ async def _run_parts(cell: AssembledCell, ready: Ready) -> None:
     loops = [*cell.upkeep(), cell.alarms.keep_reporting, *([cell.mesh.keep] if cell.mesh else [])]
     tasks = [asyncio.create_task(_announce(cell, lambda: ready(health)))]
     tasks += [asyncio.create_task(_once_registered(agent, each)) for each in loops]
-    in_touch = keep_in_touch(source, cell.client, clock, cell.ids, cell.data, cell.caller_rules)
+    in_touch = maintain_cluster_access(
+        source, cell.client, clock, cell.ids, cell.data, cell.caller_rules
+    )
     try:
         async with (
-            kept_in_touch(in_touch),
+            exit_on_machine_removal(in_touch),
             router_beside(
                 cell.settings, cell.bbs, clock, cell.ids, cell.mesh, cell.alarms
             ) as router,

@@ -27,8 +27,8 @@ from diegod.node.roles.mesh import feed_of, make_mesh
 from diegod.process import identity
 from diegod.process.endpoints import known_endpoints
 from diegod.process.live_value import LiveValue
-from diegod.process.renewal import keep_in_touch, kept_in_touch
-from diegod.process.statuses import HOST_FAULT, NOT_CURABLE, StartError
+from diegod.process.renewal import exit_on_machine_removal, maintain_cluster_access
+from diegod.process.statuses import HOST_FAULT, PERMANENT_FAILURE, StartError
 from diegod.router.access_log.serving import serve_access_log
 from diegod.router.acme import AcmeCertificates, SharedCertificates
 from diegod.router.dashboard_relay import RouterDashboardRelay
@@ -83,7 +83,7 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
             status = replace(status, problems={**status.problems, "mesh": mesh.problem})
         return of_router(status, who.source, traffic.counts)
 
-    keeping = keep_in_touch(who.source, cluster, clock, ids, data)
+    keeping = maintain_cluster_access(who.source, cluster, clock, ids, data)
     registering = asyncio.gather(
         keep_registered(bbs, router.registration),
         _keep_reporting(bbs, router, mesh),
@@ -95,7 +95,7 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
     )
     announcing = asyncio.create_task(_announce(router, lambda: ready(health)))
     try:
-        async with kept_in_touch(keeping):
+        async with exit_on_machine_removal(keeping):
             await router.run()
     finally:
         telling.cancel()
@@ -163,7 +163,7 @@ async def router_beside(
         endpoints = known_endpoints(settings.cluster.endpoints, data)
         cluster = ClusterClient(dialer, endpoints, clock, ids)
         sharing = RingClient(cluster)
-        keeping.append(keep_in_touch(who.source, cluster, clock, ids, data))
+        keeping.append(maintain_cluster_access(who.source, cluster, clock, ids, data))
     router = make_router(settings, feed_of(bbs, mesh), sharing, clock)
     add_floating_addresses(router, settings, router_folder(settings), alarms)
     (router_folder(settings) / _IN_CELL).touch()
@@ -250,12 +250,12 @@ def _emitter(name: str, given: Mapping[str, object], state_dir: Path) -> RouteEm
     plugins = load_all_plugins()
     record = plugins.route_emitters.get(name)
     if record is None:
-        raise StartError(f"{plugins.why_not('route-emitter', name)}.", NOT_CURABLE)
+        raise StartError(f"{plugins.why_not('route-emitter', name)}.", PERMANENT_FAILURE)
     try:
         state_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         state_dir.parent.chmod(0o700)  # HAProxy's own directory is open to the user `nobody`
         return record.factory(state_dir, given)
     except Exception as error:  # whatever a stranger's factory may raise
         said = " ".join(str(error).split()) or type(error).__name__
-        status = HOST_FAULT if isinstance(error, OSError) else NOT_CURABLE
+        status = HOST_FAULT if isinstance(error, OSError) else PERMANENT_FAILURE
         raise StartError(f"[router.emitters] {name}: {said}.", status) from None

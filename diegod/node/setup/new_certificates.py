@@ -8,7 +8,7 @@ from diegod.config.schema import Settings
 from diegod.node.setup.joining import ask_to_join
 from diegod.process.statuses import WRONG_USAGE, StartError
 from diegod.security import ca_replacement
-from diegod.security.credentials import TlsFolder
+from diegod.security.credentials import RoleTlsFiles
 from diegod.security.identity import SERVER_ROLES
 from diegod.security.request import new_request
 from diegod.security.tokens import Token
@@ -43,7 +43,7 @@ async def replace_certificates(
     return settings
 
 
-def _require_match(settings: Settings, owned: list[TlsFolder], token: Token, now: float) -> None:
+def _require_match(settings: Settings, owned: list[RoleTlsFiles], token: Token, now: float) -> None:
     holder = token.identity(now)
     if holder.principal.cluster != settings.cluster.name:
         raise StartError(

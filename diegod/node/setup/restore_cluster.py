@@ -18,12 +18,12 @@ from diegod.config.schema import BbsSettings, Settings
 from diegod.models.network.host_port import join_host_port
 from diegod.node.setup.machine_files import Machine, settings_text
 from diegod.node.setup.restored_certificates import add_context, issuer_for, machine_certificates
-from diegod.process import folder
+from diegod.process import directory_lock
 from diegod.process.statuses import FAILED, WRONG_USAGE, StartError
 from diegod.raftbbs.offline.rebuild import RebuildSource, RebuiltStore, rebuild_store
 from diegod.raftbbs.offsite.errors import BACKUP_ERRORS, reason_of
-from diegod.raftbbs.store.durable import flush_names
-from diegod.raftbbs.store.environment import STORE_FOLDER
+from diegod.raftbbs.store.durable import flush_directories
+from diegod.raftbbs.store.environment import STORE_DIRECTORY
 from diegod.raftbbs.store.identity import Voter
 from diegod.security.files import PUBLIC, SECRET, write_over
 from diegod.world import Clock, Ids
@@ -51,7 +51,7 @@ class ClusterRestore:
         self._clock = clock
         self._ids = ids
         self._journal = machine.config.parent / "restore-in-progress.json"
-        self._store = machine.data_dir / STORE_FOLDER
+        self._store = machine.data_dir / STORE_DIRECTORY
 
     @property
     def is_installed(self) -> bool:
@@ -70,7 +70,7 @@ class ClusterRestore:
         """With `may_route`, this machine becomes a router if a lost one was. Raises StartError."""
         if self._machine.config.exists() or not self._journal.exists():
             self._machine.require_new()
-        held = folder.hold(self._machine.data_dir)
+        held = directory_lock.hold(self._machine.data_dir)
         scratch = held.path / "store.scratch"
         try:
             self._undo_interrupted()
@@ -78,7 +78,7 @@ class ClusterRestore:
             shutil.rmtree(scratch, ignore_errors=True)
             scratch.mkdir(mode=0o700)
             source = await load(scratch)
-            return await self._install(source, scratch / STORE_FOLDER, ca_directory, may_route)
+            return await self._install(source, scratch / STORE_DIRECTORY, ca_directory, may_route)
         except BACKUP_ERRORS as error:
             raise StartError(reason_of(error), FAILED) from None
         finally:
@@ -97,9 +97,9 @@ class ClusterRestore:
         files = machine_certificates(machine, issuer, with_router=rebuilt.contents.uses_acme)
         files |= {keys[name]: Path(path).read_bytes() for name, path in source.key_files.items()}
         self._write_files(files)
-        flush_names((store,))
+        flush_directories((store,))
         store.rename(self._store)
-        flush_names((machine.data_dir,))
+        flush_directories((machine.data_dir,))
         admins = rebuilt.contents.admins
         context, user = add_context(issuer, member.api_address, admins, self._environ)
         cluster = rebuilt.manifest.cluster_name
@@ -117,7 +117,7 @@ class ClusterRestore:
         for path in new:
             path.parent.mkdir(mode=0o700, exist_ok=True)
             write_over(path, files[path], SECRET if path.suffix == ".key" else PUBLIC)
-        flush_names(sorted({path.parent for path in (self._journal, *new)}))
+        flush_directories(sorted({path.parent for path in (self._journal, *new)}))
 
     def _undo_interrupted(self) -> None:
         """The store and its keys are only renamed, because a member may have used them since."""

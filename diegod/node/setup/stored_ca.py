@@ -6,12 +6,12 @@ from pathlib import Path
 from diegod.config.contexts import contexts_file, own_by_person, read_contexts
 from diegod.config.schema import Settings
 from diegod.internal.v1.command_pb2 import StoredAuthority
-from diegod.process import folder
-from diegod.process.encryption_keys import keyring_of
+from diegod.process import directory_lock
+from diegod.process.encryption_keys import load_configured_keyring
 from diegod.process.statuses import StartError
 from diegod.raftbbs.api.auth.issuer import Issuer
 from diegod.raftbbs.core.cluster.machines import LIFE_OF_PEOPLE_S, authorities
-from diegod.raftbbs.store.environment import STORE_FOLDER, StoreFailed
+from diegod.raftbbs.store.environment import STORE_DIRECTORY, StoreFailed
 from diegod.raftbbs.store.identity import StoreRefused
 from diegod.raftbbs.store.opening import open_verified
 from diegod.raftbbs.store.state import StateView
@@ -26,7 +26,7 @@ from diegod.security.certificate import (
     parse_certificate,
     parse_chain,
 )
-from diegod.security.credentials import TlsFolder
+from diegod.security.credentials import RoleTlsFiles
 from diegod.security.identity import Role
 from diegod.security.request import parse_request
 
@@ -55,7 +55,7 @@ def renew_expired_contexts(issuer: Issuer, environ: Mapping[str, str]) -> Iterat
     """Yield the name of each context of this cluster that gets a new certificate."""
     for name, context in read_contexts(contexts_file(environ)).contexts.items():
         tls = context.tls
-        files = TlsFolder(Role.USER, tls.ca_cert, tls.client_cert, tls.client_key)
+        files = RoleTlsFiles(Role.USER, tls.ca_cert, tls.client_cert, tls.client_key)
         if context.cluster != issuer.authority.cluster or not files.certificate_file.is_file():
             continue
         old = parse_certificate(files.certificate_file.read_bytes())
@@ -66,7 +66,7 @@ def renew_expired_contexts(issuer: Issuer, environ: Mapping[str, str]) -> Iterat
             yield name
 
 
-def _replace(files: TlsFolder, issuer: Issuer, issued_s: float, life_s: float) -> None:
+def _replace(files: RoleTlsFiles, issuer: Issuer, issued_s: float, life_s: float) -> None:
     request = parse_request(ca_replacement.create_request(files), issuer.authority.cluster)
     certificate = sign_request(issuer.authority, request, issued_s, life_s)
     ca_replacement.trust_new_ca(files, issuer.trusted, certificate, issuer.now)
@@ -74,12 +74,12 @@ def _replace(files: TlsFolder, issuer: Issuer, issued_s: float, life_s: float) -
 
 
 def _stored_authority(settings: Settings) -> StoredAuthority | None:
-    held = folder.hold(Path(settings.node.data_dir))
+    held = directory_lock.hold(Path(settings.node.data_dir))
     try:
         environment, _ = open_verified(
-            held.path / STORE_FOLDER,
+            held.path / STORE_DIRECTORY,
             member_id=settings.node.id,
-            keyring=keyring_of(settings),
+            keyring=load_configured_keyring(settings),
             map_size=settings.bbs.max_store_mb << 20,
         )
         try:

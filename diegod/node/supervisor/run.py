@@ -23,7 +23,14 @@ from diegod.node.settings.log_output import ProcessLog
 from diegod.node.supervisor.hosted import HostedRole, Main
 from diegod.node.supervisor.supervise import RoleProcess, Supervisor
 from diegod.process import notify, parent, self_restart
-from diegod.process.statuses import DONE, FAILED, NOT_CURABLE, REPLACED, WRONG_USAGE, StartError
+from diegod.process.statuses import (
+    DONE,
+    FAILED,
+    PERMANENT_FAILURE,
+    REPLACED,
+    WRONG_USAGE,
+    StartError,
+)
 from diegod.process.stop_signals import on_stop
 from diegod.security.hosts import split_address
 from diegod.telemetry.health import Health
@@ -93,7 +100,7 @@ async def _run(roles: Sequence[str], process: ProcessSettings) -> int:
     stop = asyncio.Event()
     on_stop(stop.set)
     following = parent.follow()
-    waiting = asyncio.create_task(notify.ask_for_time())
+    waiting = asyncio.create_task(notify.extend_start_timeout())
     try:
         if len(roles) == 1 and following is not None:
             async with role_health.served() as watch:
@@ -114,7 +121,7 @@ async def _run_one(main: Main, stop: asyncio.Event, watch: Ready) -> int:
     def ready(health: Callable[[], Health]) -> None:
         watch(health)
         _set_imports_aside()
-        notify.tell_ready()
+        notify.notify_ready()
 
     role = asyncio.create_task(main(ready))
     stopping = asyncio.create_task(stop.wait())
@@ -199,7 +206,7 @@ async def _run_children(
         if needs_new_mounts:
             raise StartError(f"{settings.node.data_dir} is read-only. Make it writable.")
         ended: list[HostedRole | RoleProcess] = [*supervisor.ended_for_good(), *hosted]
-        return next((each.last_exit or FAILED for each in ended), NOT_CURABLE)
+        return next((each.last_exit or FAILED for each in ended), PERMANENT_FAILURE)
 
 
 def _with_cluster_settings(role: str, process: ProcessSettings) -> Main:
@@ -233,7 +240,7 @@ async def _announce(supervisor: Supervisor, hosted: Sequence[HostedRole] = ()) -
     are_ready = [child.ready for child in supervisor.children.values()]
     if any(ready.is_set() for ready in (*are_ready, *(role.ready for role in hosted))):
         _set_imports_aside()
-        notify.tell_ready()
+        notify.notify_ready()
 
 
 @contextmanager

@@ -17,7 +17,7 @@ import structlog
 from diegod.models.backoff import backoff_s
 from diegod.process import notify, parent
 from diegod.process.notify import ReadySocket
-from diegod.process.statuses import HOST_FAULT, NOT_CURABLE, REPLACED, WRONG_USAGE
+from diegod.process.statuses import HOST_FAULT, PERMANENT_FAILURE, REPLACED, WRONG_USAGE
 
 #: Names the socket in the environment of a child.
 HEALTH_SOCKET = "DIEGOD_HEALTH_SOCKET"
@@ -31,7 +31,7 @@ _STOP_TIMEOUT_S = 10.0
 #: A cell leaves at once, but for the end of its host: then its containers have time to end.
 _CELL_STOP_TIMEOUT_S = 90.0
 #: A restart would find the same: the child's message says what a person must do.
-FINAL = (WRONG_USAGE, NOT_CURABLE)
+FINAL = (WRONG_USAGE, PERMANENT_FAILURE)
 
 
 @dataclass

@@ -16,7 +16,7 @@ from diegod.models.definitions.file_layers import layer_references
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.network.exposure import remove_exposure
 from diegod.models.validation import admission
-from diegod.models.validation.constraint_rules import asks_of_cells
+from diegod.models.validation.constraint_rules import has_placement_rules
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.volume_combinations import combination_problems, combines_volumes
 from diegod.raftbbs.api.resources.built_image_admission import (
@@ -167,7 +167,7 @@ class MemberHandle:
 
     def _too_new(self, definition: admission.Definition) -> list[Problem]:
         """A brain of an earlier release would place the work as if it asked nothing of cells."""
-        if not asks_of_cells(definition) or self.has_format(FORMAT_3):
+        if not has_placement_rules(definition) or self.has_format(FORMAT_3):
             return []
         return [
             Problem(

@@ -13,7 +13,7 @@ from pathlib import Path
 import structlog
 
 from diegod.config.schema import BackupSettings, BbsSettings
-from diegod.process.encryption_keys import KeyFiles, lacking
+from diegod.process.encryption_keys import KeyFiles, describe_missing_keys
 from diegod.process.live_value import LiveValue
 from diegod.raftbbs.api.cluster.backup import SAVE_FOLDER
 from diegod.raftbbs.backup import file
@@ -24,7 +24,7 @@ from diegod.raftbbs.backup.directories import directory_problem
 from diegod.raftbbs.backup.file import BackupRefused
 from diegod.raftbbs.core.cluster.backup_retention import to_remove
 from diegod.raftbbs.member import Member
-from diegod.raftbbs.raft.store_compaction import SHRINKING_FOLDER
+from diegod.raftbbs.raft.store_compaction import COMPACTION_DIRECTORY
 from diegod.raftbbs.store.environment import DATA_FILE, Environment, StoreFailed
 from diegod.raftbbs.store.identity import StoreIdentity
 from diegod.world import Clock
@@ -198,14 +198,14 @@ def problems_of(
             manifest = file.extract(path, Path(folder))
         except BackupRefused as error:
             return [str(error)]
-        if missing := lacking(manifest.key_names, key_files):
+        if missing := describe_missing_keys(manifest.key_names, key_files):
             return [f"the checksums are correct, but the data cannot be decrypted: {missing}"]
         return checked_apart(Path(folder), manifest, key_files, gives_up).problems
 
 
 def sweep_copies(store: Path) -> None:
     """Remove the copies that a member was making when it died: they are as large as its store."""
-    for name in (COPY_FOLDER, SAVE_FOLDER, SHRINKING_FOLDER):
+    for name in (COPY_FOLDER, SAVE_FOLDER, COMPACTION_DIRECTORY):
         shutil.rmtree(store / name, ignore_errors=True)
 
 

@@ -16,7 +16,7 @@ from diegod.raftbbs.backup.copying import counts_of
 from diegod.raftbbs.raft.api import Fatal
 from diegod.raftbbs.raft.journal import LOG_TABLE, REGULAR, read_entry, read_hard_state
 from diegod.raftbbs.store import identity, structure
-from diegod.raftbbs.store.copies import opened_copy
+from diegod.raftbbs.store.copies import open_copy
 from diegod.raftbbs.store.environment import (
     Environment,
     ReadTransaction,
@@ -44,7 +44,7 @@ def check_folder(folder: Path, keyring: Keyring) -> Checked:
     """Of a store that nobody has open. Its pages come first: LMDB would trust them."""
     try:
         structure.check(folder)
-        with opened_copy(folder, keyring) as environment:
+        with open_copy(folder, keyring) as environment:
             return check(environment)
     except FileNotFoundError:
         return Checked(problems=[f"no store found in {folder}"])

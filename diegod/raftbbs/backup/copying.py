@@ -8,7 +8,7 @@ import diegod
 from diegod.raftbbs.backup.file import BackupRefused, Manifest, data_digest
 from diegod.raftbbs.raft.journal import LOG_TABLE, HardState, read_hard_state, read_term
 from diegod.raftbbs.store import identity
-from diegod.raftbbs.store.copies import opened_copy
+from diegod.raftbbs.store.copies import open_copy
 from diegod.raftbbs.store.environment import DATA_FILE, Environment
 from diegod.raftbbs.store.identity import META_TABLE
 from diegod.raftbbs.store.key_registry import read_registry
@@ -24,7 +24,7 @@ def take(environment: Environment, folder: Path, now_s: float) -> Manifest:
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(mode=0o700)
     environment.copy(folder)
-    with opened_copy(
+    with open_copy(
         folder,
         environment.keyring,
         durable=environment.durable,

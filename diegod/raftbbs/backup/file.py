@@ -18,7 +18,7 @@ from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from diegod.raftbbs.store.durable import flush_names
+from diegod.raftbbs.store.durable import flush_directories
 from diegod.raftbbs.store.environment import DATA_FILE
 
 FORMAT = 1
@@ -93,7 +93,7 @@ def put_in_place(aside: Path, path: Path) -> None:
     """Give a whole file its name. Raises FileExistsError: no backup is ever overwritten."""
     os.link(aside, path)
     aside.unlink()
-    flush_names((path.parent,))
+    flush_directories((path.parent,))
 
 
 def is_backup(path: Path) -> bool:

@@ -206,7 +206,7 @@ class _Carrying:
         self._revision += carried is not None
         if carried is not None and self._is_told(carried):
             ledger = stories.StoryWriter(self._tables, self._transaction)
-            stories.tell(ledger, Change.CHANGED, carried, stamp(self._at_ns))
+            stories.record_change(ledger, Change.CHANGED, carried, stamp(self._at_ns))
         return carried
 
     def _is_told(self, carried: Row) -> bool:

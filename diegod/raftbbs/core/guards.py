@@ -61,9 +61,9 @@ def unsuitable_cell(view: View, cell_id: str, needs: PlacementNeeds) -> Refused 
     if not (needs.features or needs.restricted_domain) or view.cluster_format() < FORMAT_4:
         return None
     cell = view.cell(cell_id) or Cell()
-    why = features.lacking(features.of_cell(cell), needs.features) or host_access.refusal(
-        cell, needs.rootfs_provider, host_access.access_of(needs)
-    )
+    why = features.missing_features_reason(
+        features.cell_features(cell), needs.features
+    ) or host_access.denial_reason(cell, needs.rootfs_provider, host_access.access_of(needs))
     if not why:
         return None
     return Refused(Reason.RESOURCE_CONFLICT, f"cell {cell_id} {why}")

@@ -10,11 +10,11 @@ from pathlib import Path
 
 from diegod.config.schema import Settings
 from diegod.models.network.host_port import join_host_port
-from diegod.process import folder
+from diegod.process import directory_lock
 from diegod.process.statuses import StartError
 from diegod.raftbbs.store import identity as identity_record
 from diegod.raftbbs.store import members
-from diegod.raftbbs.store.environment import STORE_FOLDER, StoreFailed
+from diegod.raftbbs.store.environment import STORE_DIRECTORY, StoreFailed
 from diegod.raftbbs.store.identity import META_TABLE, StoreIdentity, StoreRefused, Voter
 from diegod.raftbbs.store.tables import Tables
 from diegod.world import Ids
@@ -37,7 +37,7 @@ def init_store(
 
     With three members, the first `init` prints the cluster id, and the other two are given it.
     """
-    held = folder.hold(Path(settings.node.data_dir))
+    held = directory_lock.hold(Path(settings.node.data_dir))
     try:
         identity = StoreIdentity(
             cluster_id=cluster_id or ids.new_id(),
@@ -46,7 +46,7 @@ def init_store(
             store_id=ids.new_id(),
             voters=tuple(voters) or (voter(settings),),
         )
-        identity_record.create(held.path / STORE_FOLDER, identity)
+        identity_record.create(held.path / STORE_DIRECTORY, identity)
         return identity
     except (StoreRefused, StoreFailed, ValueError) as error:
         raise StartError(str(error)) from None
@@ -60,9 +60,9 @@ def change_addresses(settings: Settings, voters: Sequence[Voter]) -> None:
     Only for a cluster whose members have never changed, all of them stopped: from the first change
     on their addresses stand in the replicated state.
     """
-    held = folder.hold(Path(settings.node.data_dir))
+    held = directory_lock.hold(Path(settings.node.data_dir))
     try:
-        environment, identity = identity_record.load(held.path / STORE_FOLDER)
+        environment, identity = identity_record.load(held.path / STORE_DIRECTORY)
         try:
             known = {each.id: each for each in voters}
             moved = tuple(

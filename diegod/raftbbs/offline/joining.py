@@ -11,12 +11,12 @@ from pathlib import Path
 
 from diegod.config.schema import Settings
 from diegod.models.errors import DomainError
-from diegod.process import folder, identity
-from diegod.process.statuses import FAILED, NOT_CURABLE, StartError
+from diegod.process import directory_lock, identity
+from diegod.process.statuses import FAILED, PERMANENT_FAILURE, StartError
 from diegod.raftbbs.offline.bootstrap import voter
 from diegod.raftbbs.store import identity as identity_record
-from diegod.raftbbs.store.durable import flush_names
-from diegod.raftbbs.store.environment import STORE_FOLDER, StoreFailed
+from diegod.raftbbs.store.durable import flush_directories
+from diegod.raftbbs.store.environment import STORE_DIRECTORY, StoreFailed
 from diegod.raftbbs.store.identity import StoreIdentity, StoreRefused, Voter
 from diegod.rpc.client import ClusterClient
 from diegod.security.identity import Role
@@ -32,9 +32,9 @@ async def join_store(
 ) -> StoreIdentity:
     """Make this node a member, and its store. Raises StartError."""
     who = identity.load(settings, Role.BBS, clock)
-    held = folder.hold(Path(settings.node.data_dir))
+    held = directory_lock.hold(Path(settings.node.data_dir))
     try:
-        store = held.path / STORE_FOLDER
+        store = held.path / STORE_DIRECTORY
         _require_empty(store)
         request = _request(settings, ids.new_id(), replace=replace)
         reply = await _ask(who, address, request, clock, ids, timeout_s)
@@ -50,7 +50,7 @@ def _require_empty(store: Path) -> None:
         raise StartError(
             f"{store} is not empty: a member must join without a store. Move that directory away, "
             "and do not delete it until this member is a voter.",
-            NOT_CURABLE,
+            PERMANENT_FAILURE,
         )
 
 
@@ -92,7 +92,7 @@ def _identity(
         raise StartError(
             f'the member at that address belongs to cluster "{reply.cluster_name}", not '
             f'"{settings.cluster.name}": correct cluster.name',
-            NOT_CURABLE,
+            PERMANENT_FAILURE,
         )
     return StoreIdentity(
         cluster_id=reply.cluster_id,
@@ -119,6 +119,6 @@ def _make(store: Path, store_identity: StoreIdentity) -> None:
         if store.exists():
             store.rmdir()  # it is empty
         os.rename(unfinished, store)
-        flush_names((store.parent,))
+        flush_directories((store.parent,))
     except (StoreRefused, StoreFailed, OSError) as error:
         raise StartError(f"cannot create the store ({error}). Join again.") from None

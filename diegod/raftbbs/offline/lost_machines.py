@@ -51,7 +51,7 @@ def remove_machines(
         del image.cell_ids[:]
     joined = names.union(*(each.token.node_ids for each in tokens))
     revoked = [RemovedMachine(node_id=name, since=stamp(at_ns), by=by) for name in joined]
-    state.keep_records([*images, *revoked], state.now.revision)
+    state.write_records([*images, *revoked], state.now.revision)
     return [
         LostMachine(name, [role for role in by_role if name in by_role[role]], tags.get(name, ()))
         for name in sorted(names)

@@ -21,7 +21,7 @@ from diegod.raftbbs.core.stored_text import RESTORED
 from diegod.raftbbs.offline.lost_machines import LostMachine, remove_machines
 from diegod.raftbbs.replica import HISTORY_CHANGES
 from diegod.raftbbs.store import identity
-from diegod.raftbbs.store.copies import opened_copy
+from diegod.raftbbs.store.copies import open_copy
 from diegod.raftbbs.store.identity import Voter
 from diegod.raftbbs.store.state import StateView, StateWriter, write_counters
 from diegod.raftbbs.store.tables import Tables
@@ -82,7 +82,7 @@ def rebuild_store(
     _require_intact(directory, manifest, source.key_files)
     now_ns, number = int(now_s * NS_PER_S), max(manifest.epoch, source.last_epoch) + 1
     keyring = keyring_from(source.key_files, source.active_key)
-    with opened_copy(directory, keyring, to_write=True) as copy:
+    with open_copy(directory, keyring, to_write=True) as copy:
         before, tables = identity.read(copy), Tables.open(copy)
         with copy.begin_write() as transaction:
             state = StateWriter(tables, transaction, HISTORY_CHANGES)
@@ -90,7 +90,7 @@ def rebuild_store(
             lost = remove_machines(state, members, f"bbs/{member.id}", now_ns - _REVOKED_AGO_NS)
             if source.recovery is not None:
                 record = _backups_record(state, source.recovery, source.backup_id, manifest)
-                state.keep_records([record], state.now.revision)
+                state.write_records([record], state.now.revision)
             write_counters(tables, transaction, state.now)
             contents = _contents(state)
         after = sole_voter(before, member, ids.new_id(), number, cluster_id=ids.new_id())

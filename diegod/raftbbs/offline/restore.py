@@ -12,9 +12,9 @@ from pathlib import Path
 from diegod.config.schema import Settings
 from diegod.models.cluster.epochs import EPOCH_MAX
 from diegod.models.timestamps import NS_PER_S
-from diegod.process import folder
-from diegod.process.encryption_keys import keyring_of, lacking
-from diegod.process.statuses import FAILED, NOT_CURABLE, StartError
+from diegod.process import directory_lock
+from diegod.process.encryption_keys import describe_missing_keys, load_configured_keyring
+from diegod.process.statuses import FAILED, PERMANENT_FAILURE, StartError
 from diegod.raftbbs.backup import file
 from diegod.raftbbs.backup.catalog import kept_in
 from diegod.raftbbs.backup.check_store import checked_apart
@@ -24,12 +24,12 @@ from diegod.raftbbs.core.stored_text import RECOVERED, RESTORED
 from diegod.raftbbs.offline.bootstrap import voter
 from diegod.raftbbs.raft.api import Fatal
 from diegod.raftbbs.store import identity
-from diegod.raftbbs.store.copies import opened_copy
-from diegod.raftbbs.store.durable import flush_names
+from diegod.raftbbs.store.copies import open_copy
+from diegod.raftbbs.store.durable import flush_directories
 from diegod.raftbbs.store.envelope import EnvelopeError
 from diegod.raftbbs.store.environment import (
     DATA_FILE,
-    STORE_FOLDER,
+    STORE_DIRECTORY,
     Environment,
     StoreFailed,
     StoreMissing,
@@ -71,17 +71,17 @@ def restore(
     """Make this node, whose folder has no store, the only member of a cluster from a backup."""
 
     def prepare(data: Path, keyring: Keyring) -> Callable[[Environment], NewEpoch]:
-        store, aside = data / STORE_FOLDER, data / ASIDE_FOLDER
+        store, aside = data / STORE_DIRECTORY, data / ASIDE_FOLDER
         if store.exists() and any(store.iterdir()):
             raise StartError(
                 f"a store already exists in {store}. A restore never overwrites a store: "
                 "move that directory away first.",
-                NOT_CURABLE,
+                PERMANENT_FAILURE,
             )
         manifest = file.extract(backup, aside)
         _require_cluster(manifest.cluster_name, settings, str(backup))
-        if missing := lacking(manifest.key_names, settings.bbs.encryption.keys):
-            raise StartError(f"{backup} cannot be restored: {missing}", NOT_CURABLE)
+        if missing := describe_missing_keys(manifest.key_names, settings.bbs.encryption.keys):
+            raise StartError(f"{backup} cannot be restored: {missing}", PERMANENT_FAILURE)
         _require_whole(aside, manifest, settings)
         _require_same_ca(aside, keyring, settings)
         opened = epoch or _next_epoch(manifest, data, settings)
@@ -103,7 +103,7 @@ def recover(
     """Make this member, stopped, the only one of its cluster. Its old store stays beside."""
 
     def prepare(data: Path, keyring: Keyring) -> Callable[[Environment], NewEpoch]:
-        store, aside = data / STORE_FOLDER, data / ASIDE_FOLDER
+        store, aside = data / STORE_DIRECTORY, data / ASIDE_FOLDER
         _undo_half_a_recovery(data)
         before = _copy_checked(store, aside, settings, keyring)
         opened = epoch or before + 1
@@ -119,14 +119,14 @@ def _reborn(
     prepare: Callable[[Path, Keyring], Callable[[Environment], NewEpoch]],
 ) -> NewEpoch:
     """A copy is put aside, begins its epoch there, and becomes the store. The folder is ours."""
-    keyring = keyring_of(settings)
-    held = folder.hold(Path(settings.node.data_dir))
+    keyring = load_configured_keyring(settings)
+    held = directory_lock.hold(Path(settings.node.data_dir))
     aside = held.path / ASIDE_FOLDER
     try:
         shutil.rmtree(aside, ignore_errors=True)
         aside.mkdir(mode=0o700)
         begin = prepare(held.path, keyring)
-        with opened_copy(aside, keyring, to_write=True) as copy:
+        with open_copy(aside, keyring, to_write=True) as copy:
             reborn = begin(copy)
         _put_in_place(held.path, reborn)
         return reborn
@@ -161,17 +161,17 @@ def _begin(
 
 
 def _put_in_place(data: Path, reborn: NewEpoch) -> None:
-    store, aside = data / STORE_FOLDER, data / ASIDE_FOLDER
-    flush_names((aside,))
+    store, aside = data / STORE_DIRECTORY, data / ASIDE_FOLDER
+    flush_directories((aside,))
     if store.exists() and any(store.iterdir()):
         store.rename(data / BEFORE_FOLDER.format(reborn.identity.epoch))
     aside.rename(store)  # also over an empty folder
-    flush_names((data,))
+    flush_directories((data,))
 
 
 def _undo_half_a_recovery(data: Path) -> None:
     """A recovery that crashed between its two renames is begun again from the old store."""
-    store = data / STORE_FOLDER
+    store = data / STORE_DIRECTORY
     if store.exists():
         return
     before = sorted(data.glob(BEFORE_FOLDER.format("*")), key=_epoch_of_folder)
@@ -189,7 +189,7 @@ def _copy_checked(store: Path, aside: Path, settings: Settings, keyring: Keyring
     if not (store / DATA_FILE).exists():
         raise StartError(
             f"no store found in {store}: run the recovery on a member that has its store",
-            NOT_CURABLE,
+            PERMANENT_FAILURE,
         )
     _require_whole(store, None, settings)
     environment, store_identity = identity.load(store, member_id=settings.node.id, keyring=keyring)
@@ -206,13 +206,13 @@ def _require_cluster(name: str, settings: Settings, what: str) -> None:
         raise StartError(
             f'{what} belongs to cluster "{name}", but this node belongs to '
             f'"{settings.cluster.name}"',
-            NOT_CURABLE,
+            PERMANENT_FAILURE,
         )
 
 
 def _require_same_ca(store: Path, keyring: Keyring, settings: Settings) -> None:
     """Otherwise the cluster would start, but reject its users and every machine that joins."""
-    with opened_copy(store, keyring, to_write=True) as copy:
+    with open_copy(store, keyring, to_write=True) as copy:
         tables = Tables.open(copy)
         with copy.begin_read() as transaction:
             stored = StateView(tables, transaction).authority()
@@ -225,7 +225,7 @@ def _require_same_ca(store: Path, keyring: Keyring, settings: Settings) -> None:
             f"the backup has a different CA than this node ({path}). To rebuild the cluster here, "
             "move this node's settings and data directories away, and run: diegod init --restore "
             "FILE --key-file KEY --host ADDRESS",
-            NOT_CURABLE,
+            PERMANENT_FAILURE,
         )
 
 

@@ -182,7 +182,7 @@ class TransferAnswer:
 
 
 @dataclass(frozen=True, slots=True)
-class FrameRefusal:
+class FrameRejection:
     """A report of a rejected frame. The caller logs it and closes the connection."""
 
     peer: str
@@ -227,7 +227,7 @@ class StepResult:
     confirmations: list[Confirmation] = field(default_factory=list)
     transfers: list[TransferAnswer] = field(default_factory=list)
     members: Members | None = None  # the new member list, if it changed in this step
-    refused: list[FrameRefusal] = field(default_factory=list)
+    refused: list[FrameRejection] = field(default_factory=list)
     notices: list[str] = field(default_factory=list)  # messages for the operator's log
 
 

@@ -28,7 +28,7 @@ class LogView(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Take:
+class Accept:
     """An accepted append. The logs match up to `match` once `entries` follow `previous_index`."""
 
     previous_index: int
@@ -45,7 +45,7 @@ class Retry:
     next_index: int
 
 
-def reconcile(log: LogView, commit_index: int, message: AppendEntries) -> Take | Retry:
+def reconcile(log: LogView, commit_index: int, message: AppendEntries) -> Accept | Retry:
     """Decide which entries to append, or from where the leader should retry.
 
     The message must have passed `frames.check`. Raise Diverged if it conflicts with a committed
@@ -62,7 +62,7 @@ def reconcile(log: LogView, commit_index: int, message: AppendEntries) -> Take |
     return _accept(log, commit_index, message)
 
 
-def _accept(log: LogView, commit_index: int, message: AppendEntries) -> Take:
+def _accept(log: LogView, commit_index: int, message: AppendEntries) -> Accept:
     entries = message.entries
     known = _count_existing(log, entries)
     if known < len(entries) and entries[known].index <= commit_index:
@@ -77,7 +77,7 @@ def _accept(log: LogView, commit_index: int, message: AppendEntries) -> Take:
     if known == len(entries) and previous < log.last_index:
         # do not truncate the later entries
         previous, term = log.last_index, log.term_at(log.last_index)
-    return Take(previous, term, entries[known:], match, min(message.commit_index, match))
+    return Accept(previous, term, entries[known:], match, min(message.commit_index, match))
 
 
 def _count_existing(log: LogView, entries: Sequence[LogEntry]) -> int:

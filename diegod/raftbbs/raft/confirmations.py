@@ -89,7 +89,7 @@ class Confirmations:
         self._next_request_id = first_request_id
         self._echoed: dict[str, int] = {}
         self._waiting: list[_Waiting] = []
-        self._asked: dict[int, _SharedRequest] = {}
+        self._shared_requests: dict[int, _SharedRequest] = {}
         self._awaiting_apply: list[_AwaitingApply] = []
         self.reads: list[ReadAnswer] = []
         self.confirmations: list[Confirmation] = []
@@ -121,10 +121,10 @@ class Confirmations:
 
     def on_reply(self, peer: str, reply: ReadIndexReply) -> None:
         """Handle a read index reply. Ignore it unless the request was sent to this peer."""
-        shared = self._asked.get(reply.id)
+        shared = self._shared_requests.get(reply.id)
         if shared is None or shared.leader_id != peer:
             return
-        del self._asked[reply.id]
+        del self._shared_requests[reply.id]
         if reply.ok:
             self._awaiting_apply.append(_AwaitingApply(reply.index, shared.ids, shared.until))
         else:
@@ -153,15 +153,15 @@ class Confirmations:
     def forget(self, peer: str) -> None:
         """Drop the state of a peer that was removed or now has a different store."""
         self._echoed.pop(peer, None)
-        self.lost(peer)
+        self.on_disconnect(peer)
 
-    def lost(self, peer: str) -> None:
+    def on_disconnect(self, peer: str) -> None:
         """Drop a disconnected peer's requests, and fail the reads that wait for its reply."""
         self._waiting = [waiting for waiting in self._waiting if waiting.peer != peer]
-        for request_id, shared in list(self._asked.items()):
+        for request_id, shared in list(self._shared_requests.items()):
             if shared.leader_id == peer:
                 self._fail(shared.ids)
-                del self._asked[request_id]
+                del self._shared_requests[request_id]
 
     def needs_round(self, view: LeadershipView) -> bool:
         """Return whether a request waits for the heartbeat round of this step."""
@@ -170,7 +170,7 @@ class Confirmations:
     def next_deadline(self) -> float:
         """Return when the earliest pending request times out."""
         limits = [waiting.until for waiting in self._waiting]
-        limits += [shared.until for shared in self._asked.values()]
+        limits += [shared.until for shared in self._shared_requests.values()]
         limits += [pending.until for pending in self._awaiting_apply]
         return min(limits, default=float("inf"))
 
@@ -180,10 +180,10 @@ class Confirmations:
         """Answer the requests that are ready, and fail those that can no longer succeed."""
         if self._waiting:
             self._settle_waiting(view)
-        if self._asked:
+        if self._shared_requests:
             self._settle_shared_requests(view)
         if self._awaiting_apply:
-            self._settle_catching(view)
+            self._settle_awaiting_apply(view)
 
     def _settle_waiting(self, view: LeadershipView) -> None:
         confirmed = self.confirmed_round(view)
@@ -198,12 +198,12 @@ class Confirmations:
         self._waiting = keep
 
     def _settle_shared_requests(self, view: LeadershipView) -> None:
-        for request_id, shared in list(self._asked.items()):
+        for request_id, shared in list(self._shared_requests.items()):
             if shared.leader_id != view.leader_id or view.leads or shared.until <= view.now:
                 self._fail(shared.ids)
-                del self._asked[request_id]
+                del self._shared_requests[request_id]
 
-    def _settle_catching(self, view: LeadershipView) -> None:
+    def _settle_awaiting_apply(self, view: LeadershipView) -> None:
         keep = []
         for pending in self._awaiting_apply:
             if view.applied_index >= pending.index:
@@ -219,7 +219,9 @@ class Confirmations:
         self._next_request_id += 1
         if self._send(view.leader_id, frames.read_index_request(self._next_request_id)):
             until = view.now + self.limit_s
-            self._asked[self._next_request_id] = _SharedRequest(view.leader_id, tuple(ids), until)
+            self._shared_requests[self._next_request_id] = _SharedRequest(
+                view.leader_id, tuple(ids), until
+            )
         else:
             self._fail(ids)
 

@@ -79,7 +79,7 @@ class Elections:
         fresh = now - self._leader_contact_at <= self.timing.election_max_s
         return self._library.leader_id if fresh or self._library.leads else ""
 
-    def heard_leader(self, now: float) -> None:
+    def record_leader_contact(self, now: float) -> None:
         """Record contact with the leader of the current term."""
         self._leader_contact_at = now
 
@@ -89,7 +89,7 @@ class Elections:
         library = self._library
         if request.term < library.term:
             self._send(peer, frames.stale_term(library.term))
-        elif request.transfer or not self._is_loyal(now):
+        elif request.transfer or not self._has_live_leader(now):
             library.deliver(
                 peer,
                 {
@@ -112,7 +112,7 @@ class Elections:
     def on_pre_vote_request(self, peer: str, request: PreVoteRequest, now: float) -> None:
         if request.term < self._library.term:
             self._send(peer, frames.stale_term(self._library.term))
-        elif not self._is_loyal(now) and self._is_complete(request):
+        elif not self._has_live_leader(now) and self._is_log_up_to_date(request):
             self._send(peer, frames.pre_vote_reply(request.term))
 
     def on_pre_vote_reply(self, peer: str, reply: PreVoteReply, now: float) -> None:
@@ -139,7 +139,7 @@ class Elections:
         if library.leads:
             library.note_response(peer)
         elif busy.leads and peer == library.leader_id:
-            self.heard_leader(now)
+            self.record_leader_contact(now)
             library.election_deadline = now + library.new_election_timeout()
 
     # Outgoing messages.
@@ -169,7 +169,7 @@ class Elections:
         elif now - self._leader_contact_at < self.campaign_delay_s:
             self._restart_expired_timeout(now)
         elif library.election_deadline <= now:
-            self._ask(now)
+            self._start_pre_vote(now)
 
     def after_tick(self, now: float) -> None:
         """Restart an expired election timeout. The library does not if no peer is connected."""
@@ -202,12 +202,12 @@ class Elections:
             request = self._timeout_now = None
         return request is not None
 
-    def _is_loyal(self, now: float) -> bool:
+    def _has_live_leader(self, now: float) -> bool:
         """Return whether this member leads, or had leader contact within `election_min_s`."""
         since_contact_s = now - self._leader_contact_at
         return self._library.leads or since_contact_s < self.timing.election_min_s
 
-    def _is_complete(self, request: PreVoteRequest) -> bool:
+    def _is_log_up_to_date(self, request: PreVoteRequest) -> bool:
         """Return whether the candidate's log is at least as up to date as this member's."""
         theirs = (request.last_log_term, request.last_log_index)
         return theirs >= (self._journal.last_term, self._journal.last_index)
@@ -217,12 +217,16 @@ class Elections:
         pre_vote = self._pre_vote
         if pre_vote is None:
             return False
-        if pre_vote.term != self._library.term or now > pre_vote.until or self._is_loyal(now):
+        if (
+            pre_vote.term != self._library.term
+            or now > pre_vote.until
+            or self._has_live_leader(now)
+        ):
             self._pre_vote = None
             return False
         return self._peers.is_majority(pre_vote.supporters)
 
-    def _ask(self, now: float) -> None:
+    def _start_pre_vote(self, now: float) -> None:
         library, journal = self._library, self._journal
         self._pre_vote = _PreVote(library.term, now + self.timing.election_max_s)
         library.election_deadline = now + library.new_election_timeout()

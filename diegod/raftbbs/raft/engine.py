@@ -42,7 +42,7 @@ from diegod.raftbbs.raft.pysyncobj_adapter import (
     PySyncObjAdapter,
     frozen_time,
 )
-from diegod.raftbbs.raft.pysyncobj_digests import require_proven
+from diegod.raftbbs.raft.pysyncobj_digests import require_tested_version
 from diegod.raftbbs.raft.snapshot import Background, inline, install
 from diegod.raftbbs.raft.snapshot_download import SnapshotDownload
 from diegod.raftbbs.raft.snapshot_upload import SnapshotUpload
@@ -72,18 +72,18 @@ class Engine:
         ids: Ids,
         now: float,
         *,
-        members_of: MemberListReader = lambda transaction: Members(),
+        read_members: MemberListReader = lambda transaction: Members(),
         timing: Timing | None = None,
         limits: LogLimits | None = None,
         background: Background = inline,
         state: ReplicatedState | None = None,
     ) -> None:
-        require_proven()
+        require_tested_version()
         self._timing, self._limits = timing or Timing(), limits or LogLimits()
         self._initial_timing = self._timing
         self.before_flush: BeforeFlush | None = None
         self._identity = identity
-        self._apply_entry, self._members_of = apply_entry, members_of
+        self._apply_entry, self._read_members = apply_entry, read_members
         self._ids = ids
         self._now = now
         self._failed = False
@@ -188,11 +188,15 @@ class Engine:
             if self._applied:
                 self._state_comparison.refresh(leads=self._library.leads, term=self._library.term)
             self._journal.set_applied_index(self._library.applied_index)
-            self._cut_log()
+            self._compact_log()
             if self.rekeying.due_at() <= now:
-                self.rekeying.go_on(self._transaction.writer, now)
+                self.rekeying.run_slice(self._transaction.writer, now)
             self._journal.save()
-            if self.before_flush and self._transaction.has_written and self._leads_as_on_disk():
+            if (
+                self.before_flush
+                and self._transaction.has_written
+                and self._is_leadership_durable()
+            ):
                 committed = [each for each in self._answers if each.status is AnswerStatus.OK]
                 self.before_flush(self._outbox.take_appends(), committed)
             self._transaction.commit()
@@ -315,7 +319,7 @@ class Engine:
         self._library.tick()
         self._membership.end_step()
         self._update_members()
-        self._transfer.go_on(self._now)
+        self._transfer.advance(self._now)
         self._elections.after_tick(self._now)
         self._expire()
         self._confirmations.settle(self._view())
@@ -323,7 +327,7 @@ class Engine:
 
     def _load_members(self) -> Members:
         """Read the member list from the applied state."""
-        return effective(self._identity, self._members_of(self._transaction.reader))
+        return effective(self._identity, self._read_members(self._transaction.reader))
 
     def _update_members(self) -> None:
         """Switch to the new member list if an entry applied in this step changed it."""
@@ -336,7 +340,7 @@ class Engine:
     def _begin_transfers(self) -> None:
         transferring, self._transferring = self._transferring, []
         for id_, peer in transferring:
-            self._transfer.begin(id_, peer, self._membership.refusal(), self._now)
+            self._transfer.begin(id_, peer, self._membership.rejection_reason(), self._now)
 
     def _replace_store_if_due(self) -> None:
         """Install a prepared snapshot, or compact the store if requested. Then raise `Replaced`.
@@ -354,7 +358,7 @@ class Engine:
             else:
                 raise Replaced("the store was replaced by a compacted copy")
 
-    def _cut_log(self) -> None:
+    def _compact_log(self) -> None:
         """Compact one batch of applied entries, except recent ones and those a snapshot pins."""
         self._upload.poll(self._now)
         journal, limits = self._journal, self._limits
@@ -363,10 +367,10 @@ class Engine:
             retain_from = min(retain_from, self._upload.pinned_index)
         batch_end = journal.first_index + limits.log_cut_entries
         if batch_end <= retain_from:
-            journal.cut_to(batch_end)
+            journal.compact_to(batch_end)
             self._library.begin_log_at(batch_end)
 
-    def _leads_as_on_disk(self) -> bool:
+    def _is_leadership_durable(self) -> bool:
         """Return whether this member leads with a durable term, member list and committed log."""
         library, durable = self._library, self._leadership
         return (
@@ -435,7 +439,7 @@ class Engine:
     # Proposals.
 
     def _propose(self, proposal: Proposal) -> None:
-        if reason := self._refusal(proposal):
+        if reason := self._rejection_reason(proposal):
             self._answers.append(ProposalAnswer(proposal.id, AnswerStatus.REFUSED, detail=reason))
             return
         # Reject it here: this member could become the leader later in this step.
@@ -450,7 +454,7 @@ class Engine:
             lambda result, reason: self._answer(proposal.id, result, reason),
         )
 
-    def _refusal(self, proposal: Proposal) -> str:
+    def _rejection_reason(self, proposal: Proposal) -> str:
         """Return why a proposal must be rejected, or ""."""
         if len(proposal.payload) > COMMAND_BYTES_MAX:
             size = len(proposal.payload)
@@ -461,7 +465,7 @@ class Engine:
             )
         if self._transfer.to:
             return f"leadership is being transferred to {self._transfer.to}"
-        return self._membership.refusal() if proposal.changes_members else ""
+        return self._membership.rejection_reason() if proposal.changes_members else ""
 
     def _answer(self, id_: int, result: object, reason: int) -> None:
         """Record the library's result for a proposal.

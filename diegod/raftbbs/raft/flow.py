@@ -16,7 +16,7 @@ class Flow:
         self._bytes = 0
 
     @property
-    def has_room(self) -> bool:
+    def has_capacity(self) -> bool:
         return self._bytes < self._bytes_max
 
     def sent(self, last_index: int, size: int) -> None:

@@ -31,7 +31,7 @@ from diegod.raftbbs.store.identity import (
     remember_store,
 )
 
-NO_MEMBER = "it is not a member of this cluster, or was removed"
+NOT_A_MEMBER = "it is not a member of this cluster, or was removed"
 
 _KINDS_FROM_UNLISTED_PEERS = frozenset(
     (
@@ -105,7 +105,7 @@ class Handshake:
             else FIRST_RELEASE
         )
 
-    def counts(self, peer: str, kind: str) -> bool:
+    def accepts(self, peer: str, kind: str) -> bool:
         """Return whether a frame of this kind from the peer should be processed.
 
         Raise `FrameRejected` if the peer has no accepted hello.
@@ -148,7 +148,7 @@ class Handshake:
 
     def _classify(self, peer: str) -> None:
         hello = self._hellos[peer]
-        reason = self._of_no_member(peer, hello)
+        reason = self._membership_error(peer, hello)
         self._members.discard(peer)
         self._unlisted_peers.discard(peer)
         if not reason:
@@ -168,16 +168,16 @@ class Handshake:
             return f"its store belongs to the member {hello.member_id!r}"
         if reason := formats.compatibility_error(hello, self._cluster_format()):
             return reason
-        if reason := _other_epoch(hello.epoch or EPOCH_FIRST, self._identity.epoch):
+        if reason := _epoch_error(hello.epoch or EPOCH_FIRST, self._identity.epoch):
             return reason
         if not hello.store_id or hello.store_id == self._identity.store_id:
             return "its store has no unique id: it is a copy"
-        return self._store_starts.complaint(hello)
+        return self._store_starts.duplicate_error(hello)
 
-    def _of_no_member(self, peer: str, hello: RaftHello) -> str:
+    def _membership_error(self, peer: str, hello: RaftHello) -> str:
         """Return why the peer is not a known member, or "". Persist a valid member's store id."""
         if peer not in self._peers:
-            return NO_MEMBER
+            return NOT_A_MEMBER
         known = self.expected_store_id(peer) or hello.store_id
         if hello.store_id != known:
             return f"its store is {hello.store_id!r}, but {known!r} is expected: it must not vote"
@@ -186,7 +186,7 @@ class Handshake:
         return ""
 
 
-def _other_epoch(theirs: int, ours: int) -> str:
+def _epoch_error(theirs: int, ours: int) -> str:
     """Return an error if the epochs differ, or "".
 
     A store of another epoch contains entries that a restore or recovery has discarded, or lacks the

@@ -184,7 +184,7 @@ class Journal:
             self._set_terms((*self.terms, TermStart(index, term)))
         self._remember((command, index, term))
 
-    def cut_from(self, index: int) -> None:
+    def truncate_from(self, index: int) -> None:
         """Truncate the log from `index`, inclusive. Raise Fatal if that entry is committed."""
         if index <= self.state.commit_index:
             raise Fatal(
@@ -200,7 +200,7 @@ class Journal:
         self.terms = terms
         self._transaction.writer.put(self._meta, TERMS_KEY, encode_history(terms))
 
-    def cut_to(self, index: int) -> None:
+    def compact_to(self, index: int) -> None:
         """Compact the log so that it starts at `index`, which must be applied."""
         if not self.first_index <= index <= self.state.applied_index:
             raise Fatal(

@@ -25,7 +25,7 @@ class _PendingTransfer:
     to: str
     term: int
     until: float
-    told: bool = False
+    timeout_now_sent: bool = False
 
 
 class LeadershipTransfer:
@@ -39,13 +39,13 @@ class LeadershipTransfer:
         self._peers = peers
         self.timing = timing
         self._send = send
-        self._going: _PendingTransfer | None = None
+        self._pending: _PendingTransfer | None = None
         self.answers: list[TransferAnswer] = []
 
     @property
     def to(self) -> str:
         """The target of the transfer in progress, or "" if there is none."""
-        return "" if self._going is None else self._going.to
+        return "" if self._pending is None else self._pending.to
 
     def begin(self, id_: int, to: str, rejection: str, now: float) -> None:
         """Start a transfer. Answer with an error if it is invalid or `rejection` is set."""
@@ -54,24 +54,27 @@ class LeadershipTransfer:
             self.answers.append(TransferAnswer(id_, False, rejection))
             return
         until = now + self.timing.election_max_s
-        self._going = _PendingTransfer(id_, to, self._library.term, until)
+        self._pending = _PendingTransfer(id_, to, self._library.term, until)
 
-    def go_on(self, now: float) -> None:
+    def advance(self, now: float) -> None:
         """Advance or finish the transfer. Call this once per step, after the library's tick."""
-        going, library = self._going, self._library
-        if going is None:
+        pending, library = self._pending, self._library
+        if pending is None:
             return
-        if not library.leads or library.term != going.term:
+        if not library.leads or library.term != pending.term:
             self._finish(True, "")
-        elif now >= going.until or going.to not in self._peers.voters:
-            self._finish(False, f"{going.to} did not take over: this member is still the leader")
-        elif not going.told and library.match_index(going.to) == self._journal.last_index:
-            going.told = self._send(going.to, frames.timeout_now(going.term))
+        elif now >= pending.until or pending.to not in self._peers.voters:
+            self._finish(False, f"{pending.to} did not take over: this member is still the leader")
+        elif (
+            not pending.timeout_now_sent
+            and library.match_index(pending.to) == self._journal.last_index
+        ):
+            pending.timeout_now_sent = self._send(pending.to, frames.timeout_now(pending.term))
 
     def _finish(self, ok: bool, detail: str) -> None:
-        assert self._going is not None
-        self.answers.append(TransferAnswer(self._going.id, ok, detail))
-        self._going = None
+        assert self._pending is not None
+        self.answers.append(TransferAnswer(self._pending.id, ok, detail))
+        self._pending = None
 
     def _most_up_to_date_voter(self) -> str:
         """Return the connected voter with the highest match index (then lowest id), or ""."""
@@ -84,8 +87,8 @@ class LeadershipTransfer:
     def _rejection_reason(self, to: str) -> str:
         if not self._library.leads:
             return "this member is not the leader"
-        if self._going is not None:
-            return f"leadership is being transferred to {self._going.to}"
+        if self._pending is not None:
+            return f"leadership is being transferred to {self._pending.to}"
         if not to:
             return "no other voter is connected"
         if to not in self._peers.voters:

@@ -60,7 +60,7 @@ class Membership:
         if self._library.leads and not self._peers.votes:
             self._library.resign()
 
-    def refusal(self) -> str:
+    def rejection_reason(self) -> str:
         """Return why this leader cannot propose a change now, or "". A non-leader gets ""."""
         if not self._library.leads or self._is_settled():
             return ""

@@ -19,8 +19,8 @@ from diegod.internal.v1.raft_pb2 import (
 )
 from diegod.raftbbs.core.formats import FIRST_RELEASE
 from diegod.raftbbs.raft import frames
-from diegod.raftbbs.raft.api import Fatal, FrameRefusal, LogLimits
-from diegod.raftbbs.raft.append import Retry, Take, reconcile
+from diegod.raftbbs.raft.api import Fatal, FrameRejection, LogLimits
+from diegod.raftbbs.raft.append import Accept, Retry, reconcile
 from diegod.raftbbs.raft.confirmations import Confirmations, LeadershipView
 from diegod.raftbbs.raft.elections import Elections
 from diegod.raftbbs.raft.flow import Flow
@@ -103,12 +103,12 @@ class MessageFilter:
         self._flows = {peer: Flow(limits.in_flight_bytes) for peer in peers.all}
         self._rewound: dict[str, int] = {}
         self._held: list[str] = []
-        self._handling: tuple[AppendEntries, Take | Retry] | None = None
+        self._handling: tuple[AppendEntries, Accept | Retry] | None = None
         self._led_term = 0
         self.round = 0
         """The last heartbeat round that was sent. The frames of this step carry the next one."""
         self._round_used = False
-        self.refused: list[FrameRefusal] = []
+        self.refused: list[FrameRejection] = []
         self._rejected_members: dict[
             str, str
         ] = {}  # members whose hello was rejected, with the reason
@@ -137,8 +137,8 @@ class MessageFilter:
             self._flows[peer].clear()
         self._rewound.pop(peer, None)
         self._needing_snapshot.discard(peer)
-        self._download.lost(peer)
-        self._confirmations.lost(peer)
+        self._download.on_disconnect(peer)
+        self._confirmations.on_disconnect(peer)
         self._state_comparison.forget(peer)
 
     def readable_format(self) -> int:
@@ -197,10 +197,10 @@ class MessageFilter:
             kind = frames.check(frame)
             if kind == "hello":
                 self._on_hello(peer, frame)
-            elif self._handshake.counts(peer, kind):
+            elif self._handshake.accepts(peer, kind):
                 self._dispatch(kind, peer, frame, now)
         except FrameRejected as error:
-            self.refused.append(FrameRefusal(peer, str(error)))
+            self.refused.append(FrameRejection(peer, str(error)))
 
     def _on_hello(self, peer: str, frame: RaftFrame) -> None:
         self.library.disconnect(peer)
@@ -244,7 +244,7 @@ class MessageFilter:
             raise FrameRejected(f"{library.leader_id} is already the leader of term {message.term}")
         self._journal.require_compacted(message.previous_index, message.previous_term)
         verdict = reconcile(self._journal, library.commit_index, message)
-        self.elections.heard_leader(now)
+        self.elections.record_leader_contact(now)
         self._handling = message, verdict
         try:
             library.deliver(peer, _for_library(message, verdict))
@@ -280,7 +280,7 @@ class MessageFilter:
         self._confirmations.echoed(peer, reply.round)
         self._state_comparison.on_reply(peer, reply, library.term)
         if reply.reset and reply.next_index <= self._journal.first_index:
-            self._leave_behind(peer, reply, now)
+            self._offer_snapshot(peer, reply, now)
         elif reply.reset:
             self._rewind(peer, reply)
         else:
@@ -299,7 +299,7 @@ class MessageFilter:
             self.library.heartbeat_at = DUE  # send the missing entries in this step
         self.library.deliver(peer, _reply_for_library(reply, reset=not repeated))
 
-    def _leave_behind(self, peer: str, reply: AppendReply, now: float) -> None:
+    def _offer_snapshot(self, peer: str, reply: AppendReply, now: float) -> None:
         """Send only heartbeats and snapshot offers to a peer that needs compacted entries.
 
         Its match index does not advance until it acknowledges entries itself (F1, F6).
@@ -316,12 +316,12 @@ class MessageFilter:
         """Process an acknowledgement without resending the later entries that are in flight."""
         library, flow = self.library, self._flows[peer]
         self._needing_snapshot.discard(peer)
-        sent_up_to, had_capacity = library.next_index(peer), flow.has_room
+        sent_up_to, had_capacity = library.next_index(peer), flow.has_capacity
         library.deliver(peer, _reply_for_library(reply, reset=False))
         library.set_next_index(peer, max(sent_up_to, reply.next_index))
         if reply.success:
             flow.acknowledged(reply.next_index - 1)
-        if flow.has_room and not had_capacity:
+        if flow.has_capacity and not had_capacity:
             library.heartbeat_at = DUE  # resume sending in this step
 
     # Outgoing messages.
@@ -347,7 +347,7 @@ class MessageFilter:
         if message["term"] != self._led_term:
             self._begin_leadership(message["term"])
         entries, flow = message["entries"], self._flows[peer]
-        if entries and (peer in self._needing_snapshot or not flow.has_room):
+        if entries and (peer in self._needing_snapshot or not flow.has_capacity):
             self._hold(peer, entries[0][1])
             entries = []
         elif entries:
@@ -361,9 +361,9 @@ class MessageFilter:
         if self._handling is None:
             raise Fatal("PySyncObj sent a reply without an append to reply to")
         append, verdict = self._handling
-        if isinstance(verdict, Take) != bool(message["success"]):
+        if isinstance(verdict, Accept) != bool(message["success"]):
             raise Fatal(f"PySyncObj's reply {message} contradicts the expected result {verdict}")
-        if isinstance(verdict, Take):
+        if isinstance(verdict, Accept):
             return frames.append_reply(append.term, verdict.match + 1, append.round, success=True)
         return frames.append_reply(append.term, verdict.next_index, append.round, reset=True)
 
@@ -393,10 +393,10 @@ class MessageFilter:
         self._held.clear()
 
 
-def _for_library(message: AppendEntries, verdict: Take | Retry) -> Message:
+def _for_library(message: AppendEntries, verdict: Accept | Retry) -> Message:
     """Build the library's message for an append. For `Retry`, the library rejects it itself."""
     if isinstance(verdict, Retry):
-        verdict = Take(message.previous_index, message.previous_term, (), 0, commit_index=0)
+        verdict = Accept(message.previous_index, message.previous_term, (), 0, commit_index=0)
     return {
         "type": "append_entries",
         "term": message.term,

@@ -246,7 +246,7 @@ class _Core(syncobj.SyncObj):  # type: ignore[misc]  # the library has no types
         raise Fatal("PySyncObj tried to load a snapshot, but its snapshots are disabled")
 
 
-class _Port(Transport):  # type: ignore[misc]  # the library has no types
+class _Transport(Transport):  # type: ignore[misc]  # the library has no types
     """The library's transport. It only sends; `PySyncObjAdapter.deliver` handles receiving."""
 
     def __init__(self, send_message: SendMessage) -> None:
@@ -256,11 +256,11 @@ class _Port(Transport):  # type: ignore[misc]  # the library has no types
 
     def send(self, node: Any, message: Message) -> bool:
         if message["type"] == "apply_command":
-            self._refuse_forwarding(message)
+            self._reject_forwarding(message)
             return False
         return self.send_message(node.id, message)
 
-    def _refuse_forwarding(self, message: Message) -> None:
+    def _reject_forwarding(self, message: Message) -> None:
         """Fail a proposal instead of forwarding it, which hangs if the reply is lost (F7)."""
         done: Done = self.core._SyncObj__commandsWaitingReply.pop(message["request_id"])
         done(None, syncobj.FAIL_REASON.NOT_LEADER)
@@ -282,7 +282,7 @@ class _LibraryJournal:
         return self._journal[item]
 
     def deleteEntriesFrom(self, position: int) -> None:  # noqa: N802
-        self._journal.cut_from(self._journal.first_index + position)
+        self._journal.truncate_from(self._journal.first_index + position)
 
     def deleteEntriesTo(self, position: int) -> None:  # noqa: N802
         raise Fatal("PySyncObj tried to compact the log, which only diegod may do")
@@ -356,7 +356,7 @@ def frozen_time(now: float, uniform: Callable[[float, float], float]) -> Iterato
 
 def _construct(member: str, journal: Journal, timing: Timing, send_message: SendMessage) -> Any:
     """Create the SyncObj, without peers and with `journal` in place of the library's own."""
-    port = _Port(send_message)
+    port = _Transport(send_message)
     make_journal = syncobj.createJournal
     syncobj.createJournal = lambda name: _LibraryJournal(journal)
     try:

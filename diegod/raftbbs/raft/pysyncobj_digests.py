@@ -43,7 +43,7 @@ def differences(directory: Path) -> list[str]:
 
 
 @cache
-def require_proven() -> None:
+def require_tested_version() -> None:
     """Raise Fatal unless the tested PySyncObj is installed. The check runs once per process."""
     spec = find_spec("pysyncobj")
     if spec is None or not spec.submodule_search_locations:

@@ -40,8 +40,8 @@ from diegod.raftbbs.raft.journal import (
 )
 from diegod.raftbbs.raft.term_history import TERMS_KEY, decode_history, encode_history, may_contain
 from diegod.raftbbs.store import identity
-from diegod.raftbbs.store.copies import opened_like
-from diegod.raftbbs.store.durable import flush_file, flush_names
+from diegod.raftbbs.store.copies import open_copy_like
+from diegod.raftbbs.store.durable import flush_directories, flush_file
 from diegod.raftbbs.store.environment import DATA_FILE, Environment, StoreFailed, StoreMissing
 from diegod.raftbbs.store.identity import META_TABLE, StoreRefused
 from diegod.raftbbs.store.key_registry import KeysRefused
@@ -91,7 +91,7 @@ def create(environment: Environment, directory: Path) -> StoreSnapshot:
     directory.mkdir(mode=0o700)
     environment.copy(directory)
     failpoints.passes("mid_snapshot_copy")
-    index, term = _ends_with(directory, environment)
+    index, term = _read_last_applied(directory, environment)
     data = directory / DATA_FILE
     return StoreSnapshot(index, term, data.stat().st_size, digest_of(data))
 
@@ -101,11 +101,11 @@ def prepare(environment: Environment, offered: StoreSnapshot, directory: Path) -
     data = directory / DATA_FILE
     if data.stat().st_size != offered.size or digest_of(data) != offered.digest:
         raise SnapshotRejected("the received data does not match the offered digest")
-    if (ends := _ends_with(directory, environment)) != (offered.index, offered.term):
+    if (ends := _read_last_applied(directory, environment)) != (offered.index, offered.term):
         raise SnapshotRejected(f"it ends with entry {ends}, not {(offered.index, offered.term)}")
     if environment.durable:
         flush_file(data)
-    with opened_like(directory, environment) as staged:
+    with open_copy_like(directory, environment) as staged:
         meta, log = staged.table(META_TABLE), staged.table(LOG_TABLE)
         with staged.begin_write() as transaction:
             keep_only(transaction, log, offered.index)
@@ -128,7 +128,7 @@ def install(
         term = read_term(own, environment.table(LOG_TABLE), index)
     own_terms = decode_history(rows.pop(TERMS_KEY, None), index, term)
     state = replace(state, commit_index=offered.index, applied_index=offered.index)
-    with opened_like(directory, environment) as staged:
+    with open_copy_like(directory, environment) as staged:
         staged.before_commit = environment.before_commit
         staged_meta = staged.table(META_TABLE)
         with staged.begin_write() as transaction:
@@ -143,7 +143,7 @@ def install(
     os.replace(directory / DATA_FILE, environment.path / DATA_FILE)
     failpoints.passes("after_rename")
     if environment.durable:
-        flush_names((directory, environment.path))
+        flush_directories((directory, environment.path))
 
 
 def digest_of(path: Path) -> bytes:
@@ -152,13 +152,13 @@ def digest_of(path: Path) -> bytes:
         return hashlib.file_digest(file, lambda: hashlib.blake2b(digest_size=DIGEST_BYTES)).digest()
 
 
-def _ends_with(directory: Path, environment: Environment) -> tuple[int, int]:
+def _read_last_applied(directory: Path, environment: Environment) -> tuple[int, int]:
     """Return the index and term of a snapshot's last applied entry.
 
     Raise `SnapshotRejected` if it is unreadable or belongs to another cluster.
     """
     try:
-        with opened_like(directory, environment) as copy:
+        with open_copy_like(directory, environment) as copy:
             store_identity, ours = identity.read(copy), identity.read(environment)
             if store_identity.cluster_id != ours.cluster_id:
                 raise SnapshotRejected(f"it belongs to the cluster {store_identity.cluster_id!r}")

@@ -111,7 +111,7 @@ class SnapshotDownload:
         transfer.progress_at = now
         self._advance(now)
 
-    def lost(self, peer: str) -> None:
+    def on_disconnect(self, peer: str) -> None:
         """Stop the download from a disconnected peer. The next offer resumes it."""
         if self._transfer is not None and self._transfer.source == peer:
             self.close()

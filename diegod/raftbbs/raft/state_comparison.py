@@ -81,7 +81,7 @@ class StateComparison:
         last, self.last = self.last, self._state.last_comparison(reader)
         if leads and self.last is not None and self.last != last:
             self._agreement.says(self._member_id, self.last)
-            self._judge(term)
+            self._quarantine_diverged(term)
 
     # On a follower.
 
@@ -121,13 +121,13 @@ class StateComparison:
             own = self._state.comparison(self._transaction.reader, reported.index)
             if own is not None:
                 self._agreement.says(self._member_id, own)
-        self._judge(term)
+        self._quarantine_diverged(term)
 
     def alarms(self, *, leads: bool) -> tuple[str, ...]:
         """Return a warning about the latest index at which the members' states differ, if any."""
         return self._alarms if leads else ()
 
-    def _judge(self, term: int) -> None:
+    def _quarantine_diverged(self, term: int) -> None:
         """Quarantine the members that differ from the majority: followers first, then this one."""
         judgements = self._update_alarms()
         for judgement in judgements:

@@ -8,10 +8,10 @@ and the member then restarts. The member does nothing else during the copy.
 import os
 import shutil
 
-from diegod.raftbbs.store.durable import flush_file, flush_names
+from diegod.raftbbs.store.durable import flush_directories, flush_file
 from diegod.raftbbs.store.environment import DATA_FILE, Environment, StoreFailed
 
-SHRINKING_FOLDER = "compact"
+COMPACTION_DIRECTORY = "compact"
 
 
 def shrink(environment: Environment) -> str:
@@ -19,7 +19,7 @@ def shrink(environment: Environment) -> str:
 
     After a success, `environment` refers to the old file. After an error, the store is unchanged.
     """
-    directory = environment.path / SHRINKING_FOLDER
+    directory = environment.path / COMPACTION_DIRECTORY
     try:
         shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir(mode=0o700)
@@ -33,6 +33,6 @@ def shrink(environment: Environment) -> str:
         return str(error)
     os.replace(copy, environment.path / DATA_FILE)
     if environment.durable:
-        flush_names((environment.path,))
+        flush_directories((environment.path,))
     shutil.rmtree(directory, ignore_errors=True)
     return ""

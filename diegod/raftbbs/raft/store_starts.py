@@ -34,7 +34,7 @@ class StoreStarts:
     def record_start(self, hello: RaftHello) -> None:
         self._latest_starts[hello.store_id] = hello.life, hello.process
 
-    def complaint(self, hello: RaftHello) -> str:
+    def duplicate_error(self, hello: RaftHello) -> str:
         """Return an error if the hello is from an earlier or duplicate start of a store, or "".
 
         The first release does not count starts, so its hellos are accepted.

@@ -15,7 +15,7 @@ from diegod.security.at_rest import NO_KEYS, Keyring
 
 
 @contextmanager
-def opened_copy(
+def open_copy(
     directory: Path,
     keyring: Keyring = NO_KEYS,
     *,
@@ -39,8 +39,8 @@ def opened_copy(
         environment.close()
 
 
-def opened_like(directory: Path, like: Environment) -> AbstractContextManager[Environment]:
+def open_copy_like(directory: Path, like: Environment) -> AbstractContextManager[Environment]:
     """Open a copy for writing, with the keys, durability and map size of another store."""
-    return opened_copy(
+    return open_copy(
         directory, like.keyring, to_write=True, durable=like.durable, map_size=like.map_size
     )

@@ -13,7 +13,7 @@ def flush_file(path: Path) -> None:
     _flush(path, os.O_RDONLY)
 
 
-def flush_names(directories: Sequence[Path]) -> None:
+def flush_directories(directories: Sequence[Path]) -> None:
     """Flush these directories. A new file is durable only after its directory entry is flushed."""
     for directory in directories:
         _flush(directory, os.O_RDONLY | os.O_DIRECTORY)

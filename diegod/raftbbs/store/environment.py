@@ -38,7 +38,7 @@ _HEADROOM_BYTES = 16 << 20  # the minimum extra space for a store that is nearly
 _FULL_DISK_BYTES = 1 << 20  # some file systems reject writes before the last block is used
 _TABLES_MAX = 64
 _LMDB_0_9 = 0  # the file format of liblmdb 0.9, which cannot read later formats
-STORE_FOLDER = "store"  # a subdirectory of the member's data directory
+STORE_DIRECTORY = "store"  # a subdirectory of the member's data directory
 DATA_FILE = "data.mdb"
 KEYS_TABLE = "keys"
 _NEVER_SEALED = ("meta", KEYS_TABLE)  # these hold no secrets, and are read before any key is known
@@ -436,7 +436,7 @@ class Environment:
         pages = self._environment.info()["last_pgno"] + 1
         return pages * self._environment.stat()["psize"]
 
-    def room_bytes(self) -> int:
+    def available_bytes(self) -> int:
         """Return how much more data fits within the map size. Free pages count as available."""
         return self.map_size - self.needed_bytes()
 

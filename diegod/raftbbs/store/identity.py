@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from diegod.raftbbs.store import envelope, migration
-from diegod.raftbbs.store.durable import flush_names
+from diegod.raftbbs.store.durable import flush_directories
 from diegod.raftbbs.store.envelope import EnvelopeError
 from diegod.raftbbs.store.environment import (
     MAP_SIZE_BYTES,
@@ -90,7 +90,7 @@ def create(directory: Path, identity: StoreIdentity, *, durable: bool = True) ->
             write(transaction, meta, identity)
     finally:
         environment.close()
-    flush_names((directory, directory.parent))
+    flush_directories((directory, directory.parent))
 
 
 def load(

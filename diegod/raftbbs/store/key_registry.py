@@ -80,7 +80,7 @@ def read_registry(environment: Environment) -> Registry:
 def open_to_read(environment: Environment, keyring: Keyring) -> Registry:
     """Set up decryption for a store or a copy with these keys. The caller must not write to it."""
     registry = read_registry(environment)
-    _refuse_missing(registry, keyring)
+    _require_keys(registry, keyring)
     environment.keyring = keyring
     if registry.rows:
         target = registry.walk.target if registry.walk else next(iter(registry.rows))
@@ -156,7 +156,7 @@ def _next_free_label(rows: Mapping[int, KeyRow]) -> int:
     return free
 
 
-def _refuse_missing(registry: Registry, keyring: Keyring) -> None:
+def _require_keys(registry: Registry, keyring: Keyring) -> None:
     problems = [
         problem
         for label, row in registry.rows.items()

@@ -25,10 +25,10 @@ def write(tables: Tables, transaction: WriteTransaction, members: Members) -> No
 def effective(identity: StoreIdentity, stored: Members) -> Members:
     """Return the member list that applies to a store with this identity and this state."""
     is_known = stored.revision and stored.revision >= identity.members_revision
-    return stored if is_known else of_identity(identity)
+    return stored if is_known else initial_members(identity)
 
 
-def of_identity(identity: StoreIdentity) -> Members:
+def initial_members(identity: StoreIdentity) -> Members:
     """Return the member list that a store was created with."""
     listed = [_member(voter, learner=False) for voter in identity.voters]
     listed += [_member(learner, learner=True) for learner in identity.learners]

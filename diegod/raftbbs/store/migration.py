@@ -38,7 +38,7 @@ def stored_format(environment: Environment) -> int:
     return stored[0] if stored else 0
 
 
-def formats_read(steps: Mapping[int, Step] = STEPS, latest: int = FORMAT) -> range:
+def readable_formats(steps: Mapping[int, Step] = STEPS, latest: int = FORMAT) -> range:
     """Return the latest format and all earlier ones that can be migrated to it."""
     oldest = latest
     while oldest - 1 in steps:

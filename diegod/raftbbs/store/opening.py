@@ -27,7 +27,7 @@ def open_verified(
     map_size: int = MAP_SIZE_BYTES,
 ) -> tuple[Environment, StoreIdentity]:
     """Open a store and verify that a member can use it. Raises StoreRefused or StoreFailed."""
-    quarantine.refuse_marked(directory)
+    quarantine.reject_if_marked(directory)
     tables = _check_pages(directory)
     try:
         environment, identity = load(

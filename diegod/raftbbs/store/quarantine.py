@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from diegod.raftbbs.store.durable import flush_names
+from diegod.raftbbs.store.durable import flush_directories
 from diegod.raftbbs.store.identity import StoreRefused
 
 MARK_FILE = "quarantined"
@@ -42,10 +42,10 @@ def put(directory: Path, mark: Mark) -> None:
         os.fsync(descriptor)
     finally:
         os.close(descriptor)
-    flush_names((directory,))
+    flush_directories((directory,))
 
 
-def refuse_marked(directory: Path) -> None:
+def reject_if_marked(directory: Path) -> None:
     """Raise StoreRefused if the store has a quarantine mark, even an unreadable one."""
     try:
         content = (directory / MARK_FILE).read_bytes()

@@ -72,7 +72,7 @@ class Rekeying:
         """Return when the next slice is due, or `NEVER`."""
         return self._due_at
 
-    def go_on(self, transaction: WriteTransaction, now: float) -> None:
+    def run_slice(self, transaction: WriteTransaction, now: float) -> None:
         """Re-encrypt the next slice in the caller's transaction."""
         walk = self._walk
         if walk is None:

@@ -329,7 +329,7 @@ class StateWriter(StateView):
         self.now.revision = record.revision
         members.write(self.tables, self.transaction, record)
 
-    def keep_records(self, records: Sequence[Record], revision: int) -> None:
+    def write_records(self, records: Sequence[Record], revision: int) -> None:
         """Write records of kinds that are not watched."""
         self.now.revision = revision
         for record in records:
@@ -365,7 +365,7 @@ class StateWriter(StateView):
     def _record(self, decided: RowChange, provenance: Provenance, ordinal: int) -> Change:
         row = decided.row
         row.provenance.CopyFrom(provenance)
-        stories.tell(self, decided.verb, row, self._at)
+        stories.record_change(self, decided.verb, row, self._at)
         if isinstance(row, claim_index.Holder) and self.now.cluster_format >= FORMAT_4:
             self._index_claims(row, is_removed=decided.verb == Change.REMOVED)
         if decided.verb == Change.REMOVED:

@@ -76,7 +76,7 @@ def read(tables: Tables, transaction: ReadTransaction, row: Row) -> list[Transit
     return [Transition.FromString(value) for _, value in stored]
 
 
-def tell(state: StoryState, verb: Change.Verb.ValueType, row: Row, at: Timestamp) -> None:
+def record_change(state: StoryState, verb: Change.Verb.ValueType, row: Row, at: Timestamp) -> None:
     """Append a change to the row's story. Call this before writing the row.
 
     If the story is empty, first add the row's creation.

@@ -55,7 +55,7 @@ class ExplainService:
             return _reply(self._watch.snapshot, Explanation("", "", ""), await self._all_crowded())
         now = self._watch.now()
         snapshot, guid = self._watch.snapshot, request.process_guid
-        reply = explained(snapshot, request, self._rules, now, self._limits)
+        reply = build_explain_reply(snapshot, request, self._rules, now, self._limits)
         if self.autoscaler and guid in snapshot.autoscaled and not request.HasField("index"):
             reply.autoscale.CopyFrom(self.autoscaler.status_of(snapshot.desired[guid]))
         return reply
@@ -79,7 +79,7 @@ class ExplainService:
         return found
 
 
-def explained(
+def build_explain_reply(
     snapshot: ClusterSnapshot,
     request: b.ExplainRequest,
     rules: PlacementRules,

@@ -135,12 +135,14 @@ class HttpCallbackSender:
         except (OSError, UnicodeError) as error:
             why = f"cannot resolve {url.host}: {error}"
             raise NotPostedError(why) from None
-        refusals = {each: refusal(each, redirected=redirected) for each in addresses}
+        rejections = {each: refusal(each, redirected=redirected) for each in addresses}
         # An admin can change the rules, so their rejection is never final.
-        is_final = bool(refusals.get(url.host)) and not redirected
-        for address in refusals:
-            why = refusals[address] = refusals[address] or egress_refusal(rules, address, url.port)
+        is_final = bool(rejections.get(url.host)) and not redirected
+        for address in rejections:
+            why = rejections[address] = rejections[address] or egress_refusal(
+                rules, address, url.port
+            )
             if not why:
                 return address
-        why = ", ".join(refusals.values()) or "it has no address"
+        why = ", ".join(rejections.values()) or "it has no address"
         raise NotPostedError(f"request to {url.host} denied: {why}", is_final=is_final)

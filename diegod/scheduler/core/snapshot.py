@@ -13,7 +13,7 @@ from typing import NamedTuple, TypeAlias, TypeVar
 
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.cluster.outages import Standstill
-from diegod.models.cluster.quotas import NOTHING, LrpUse, use_of
+from diegod.models.cluster.quotas import NO_USE, LrpUse, use_of
 from diegod.models.lifecycle.apps import app_key
 from diegod.models.network.published_ports import PortClaim, claims_of
 from diegod.models.network.workload_names import name_of
@@ -494,8 +494,8 @@ class ClusterSnapshot:
             self.autoscaled[guid] = None
 
     def _count_desired(self, desired: DesiredLrp, sign: int) -> None:
-        use = self.desired_in.get(desired.domain, NOTHING).plus(use_of(desired), sign)
-        if use == NOTHING:
+        use = self.desired_in.get(desired.domain, NO_USE).plus(use_of(desired), sign)
+        if use == NO_USE:
             self.desired_in.pop(desired.domain, None)
         else:
             self.desired_in[desired.domain] = use

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from diegod.contracts.strategy import Work
-from diegod.models.definitions.constraints import parsed
+from diegod.models.definitions.constraints import parse_constraint
 from diegod.models.hints.did_you_mean import closest
 
 #: The default memory and disk of a cell, large enough to limit nothing.
@@ -170,7 +170,7 @@ class _Reader:
         texts = self._texts(given, at, "constraints", ())
         for number, text in enumerate(texts):
             try:
-                parsed(text)
+                parse_constraint(text)
             except ValueError as error:
                 self._add(f"{at}.constraints[{number}]", str(error))
         return texts

@@ -14,7 +14,7 @@ _DISK_MB = 512
 _FULL = 0.7
 
 
-def generated(options: str) -> Description:
+def generate_description(options: str) -> Description:
     """Generate LRPs with random instance counts, and cells of random sizes that fit them all."""
     numbers = _numbers(options)
     rng = SeededIds(numbers["seed"])

@@ -34,7 +34,7 @@ class Outcome:
             found.setdefault(row, Counter())[work.guid] += work.memory_mb
         return found
 
-    def form(self, seconds: float) -> dict[str, object]:
+    def to_json(self, seconds: float) -> dict[str, object]:
         """Return the outcome as a JSON object, with the same field names as a description."""
         return {
             "placed": [
@@ -43,7 +43,7 @@ class Outcome:
             ],
             "failed": [
                 {**_identity_fields(each.work_item.work), "reason": each.text}
-                for each in self.plan.refusals
+                for each in self.plan.rejections
             ],
             "seconds": round(seconds, 6),
             "summary": self.summary(),
@@ -61,7 +61,7 @@ class Outcome:
         ]
         return {
             "placed": len(self.plan.placements),
-            "failed": len(self.plan.refusals),
+            "failed": len(self.plan.rejections),
             "cells": len(self.cells.cells),
             "placed_by_zone": dict(by_zone),
             "memory_used_percent": {
@@ -71,7 +71,7 @@ class Outcome:
         }
 
 
-def of_description(
+def simulate_description(
     described: Description,
     strategies: Mapping[str, PlacementStrategy],
     filters: Mapping[str, PlacementFilter],
@@ -82,7 +82,7 @@ def of_description(
     return Outcome(run_auction(batch, table, _rules(described, strategies, filters)), table)
 
 
-def of_cluster(
+def simulate_cluster(
     snapshot: ClusterSnapshot, now: float, more: Iterable[Work], rules: PlacementRules
 ) -> Outcome:
     """Simulate an auction of the snapshot's waiting workloads plus `more`.
@@ -92,15 +92,15 @@ def of_cluster(
     new = [_pending(work) for work in more if not _exists(snapshot, work)]
     table, use = CellTable.of(snapshot, now), DomainUse(snapshot, rules.quota)
     batch = ordered([*pending_work(snapshot, now), *new], DomainUse(snapshot, rules.quota))
-    auction, placements, refusals = Auction(table, rules), [], []
+    auction, placements, rejections = Auction(table, rules), [], []
     for work_item in batch:
         result = over_quota(work_item, use) or auction.place(work_item)
         if isinstance(result, Placement):
             use.book(work_item)
             placements.append(result)
         else:
-            refusals.append(result)
-    return Outcome(PlacementPlan(placements, tuple(refusals)), table)
+            rejections.append(result)
+    return Outcome(PlacementPlan(placements, tuple(rejections)), table)
 
 
 def _exists(snapshot: ClusterSnapshot, work: Work) -> bool:

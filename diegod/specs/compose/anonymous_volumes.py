@@ -12,7 +12,7 @@ from pathlib import PurePosixPath
 from diegod.models import limits
 from diegod.models.network.workload_names import guid_of
 from diegod.models.validation.admission import Work
-from diegod.models.validation.mount_rules import can_mount_at, place_of
+from diegod.models.validation.mount_rules import can_mount_at, clean_path
 from diegod.specs.compose.mount_entries import MountEntry
 from diegod.specs.compose.parts import ComposeError
 from diegod.specs.compose.service import ComposeService, ComposeVolume
@@ -31,11 +31,11 @@ _BUILD_OUTPUTS = frozenset(
 def add_anonymous(service: ComposeService, entry: MountEntry) -> None:
     if entry.subpath:
         raise ComposeError("`subpath` requires a volume with a `source`", entry.part.place)
-    if place_of(entry.target) == "/dev/shm":  # noqa: S108 - every container has it
+    if clean_path(entry.target) == "/dev/shm":  # noqa: S108 - every container has it
         service.left_out(entry.part, entry.path, "set the size of /dev/shm with `shm_size`")
         return
     service.definition.volume_mounts.add(path=entry.target, ephemeral=True)
-    service.mounts.anonymous[place_of(entry.target)] = entry
+    service.mounts.anonymous[clean_path(entry.target)] = entry
 
 
 def keeps_anonymous_volumes(service: ComposeService) -> bool:
@@ -46,8 +46,8 @@ def keeps_anonymous_volumes(service: ComposeService) -> bool:
 def attach_volumes(service: ComposeService, image_paths: Iterable[str], prefix: str) -> None:
     """Replace the ephemeral mounts with volumes, and add one for each of the image's `VOLUME`s."""
     definition = service.definition
-    taken = service.mounts.targets | {place_of(each.path) for each in definition.volume_mounts}
-    of_image = sorted({place_of(each) for each in image_paths if can_mount_at(each)} - taken)
+    taken = service.mounts.targets | {clean_path(each.path) for each in definition.volume_mounts}
+    of_image = sorted({clean_path(each) for each in image_paths if can_mount_at(each)} - taken)
     entries = [
         *service.mounts.anonymous.values(),
         *(MountEntry(service.fields, "image", each) for each in of_image),
@@ -59,7 +59,7 @@ def attach_volumes(service: ComposeService, image_paths: Iterable[str], prefix: 
 
 def anonymous_name(definition: Work, path: str, prefix: str = "") -> str:
     """The digest keeps paths apart that differ only in characters that a name cannot have."""
-    parts = (definition.domain, prefix + guid_of(definition), place_of(path))
+    parts = (definition.domain, prefix + guid_of(definition), clean_path(path))
     digest = hashlib.blake2b("\0".join(parts).encode(), digest_size=_DIGEST_BYTES).hexdigest()
     readable = "_".join(map(valid_name, parts))
     return f"{readable[: limits.NAME_BYTES_MAX // 2].rstrip('_-')}-{digest}"
@@ -68,7 +68,7 @@ def anonymous_name(definition: Work, path: str, prefix: str = "") -> str:
 def anonymous_paths(stored: LrpDefinition, definition: Work, prefix: str) -> list[str]:
     """Return the paths at which `stored` mounts anonymous volumes of the service `definition`."""
     return [
-        place_of(mount.path)
+        clean_path(mount.path)
         for mount in stored.volume_mounts
         if mount.volume == anonymous_name(definition, mount.path, prefix)
     ]
@@ -82,7 +82,7 @@ def make_ephemeral(definition: Work) -> None:
 
 
 def _stays_ephemeral(service: ComposeService, entry: MountEntry) -> bool:
-    definition, target = service.definition, place_of(entry.target)
+    definition, target = service.definition, clean_path(entry.target)
     is_build_output = service.build is not None and PurePosixPath(target).name in _BUILD_OUTPUTS
     if is_build_output and not service.mounts.is_shared:
         why = f"each container gets {target} from the image, so that a new build takes effect"
@@ -99,10 +99,10 @@ def _stays_ephemeral(service: ComposeService, entry: MountEntry) -> bool:
 
 
 def _attach(service: ComposeService, entry: MountEntry, prefix: str) -> None:
-    definition, target = service.definition, place_of(entry.target)
+    definition, target = service.definition, clean_path(entry.target)
     mounts = definition.volume_mounts
     name = anonymous_name(definition, target, prefix)
-    mount = next((each for each in mounts if place_of(each.path) == target), None) or mounts.add()
+    mount = next((each for each in mounts if clean_path(each.path) == target), None) or mounts.add()
     mount.CopyFrom(
         VolumeMount(
             path=target,

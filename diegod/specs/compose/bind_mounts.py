@@ -7,7 +7,7 @@ module only records such a mount. `mount_plan.py` decides how its files reach th
 import os
 from pathlib import Path
 
-from diegod.models.validation.mount_rules import place_of, volume_mounts
+from diegod.models.validation.mount_rules import clean_path, volume_mounts
 from diegod.specs.compose.docker_socket import report_docker_socket
 from diegod.specs.compose.host_paths import mount_host_path
 from diegod.specs.compose.local_mounts import LocalMount
@@ -75,7 +75,9 @@ def add_local_mount(
         position=(len(definition.volume_mounts), len(definition.volume_mounted_files)),
         config=config,
     )
-    others = [each for each in service.local_mounts if place_of(each.target) != place_of(target)]
+    others = [
+        each for each in service.local_mounts if clean_path(each.target) != clean_path(target)
+    ]
     service.local_mounts[:] = [*others, mount]
 
 

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 from diegod.specs.compose.earlier_mounts import earlier_volume_name
 from diegod.specs.compose.local_mounts import LocalMount
 from diegod.specs.compose.named_volumes import volume_name
@@ -36,7 +36,7 @@ class DeployedMounts:
 
     def mount_of(self, service: ComposeService, mount: LocalMount) -> VolumeMount:
         """Return an empty mount if the service has none at that target."""
-        return self.mounts.get((service.name, place_of(mount.target)), VolumeMount())
+        return self.mounts.get((service.name, clean_path(mount.target)), VolumeMount())
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,7 @@
 """Removes the mount and host options that a release of cluster format 3 does not have. Pure."""
 
 from diegod.models.validation.admission import Work
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 
 
 def remove_newer_options(definition: Work) -> list[str]:
@@ -14,7 +14,7 @@ def remove_newer_options(definition: Work) -> list[str]:
         options.sysctls.clear()
         if not options.ByteSize():
             definition.ClearField("container")
-    outer = tuple(f"{place_of(each.path)}/" for each in mounts if not each.ephemeral)
+    outer = tuple(f"{clean_path(each.path)}/" for each in mounts if not each.ephemeral)
     for number in reversed(range(len(mounts))):
         mount = mounts[number]
         mount.no_copy = False
@@ -25,7 +25,7 @@ def remove_newer_options(definition: Work) -> list[str]:
             mount.read_only, mount.tmpfs.uid, mount.tmpfs.gid = False, 0, 0
             removed.append("the tmpfs options uid, gid and ro")
         if mount.ephemeral:
-            if place_of(mount.path).startswith(outer):
+            if clean_path(mount.path).startswith(outer):
                 removed.append("anonymous volumes below other mounts")
             del mounts[number]
     return list(dict.fromkeys(removed))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from diegod.models.definitions.host_access import is_within
 from diegod.models.settings.grants import TIME_ZONE_FILES
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 from diegod.specs.compose.earlier_mounts import small_text
 from diegod.specs.compose.parts import ComposePart
 from diegod.specs.compose.service import ComposeService, HostMount
@@ -26,7 +26,7 @@ def mount_host_path(
         return False
     found = service.around.files.path(part.place.folder, source)
     if any(is_within(target, each) for each in ("/dev", "/sys", "/proc")):
-        _of_kernel(service, part, path, str(found), place_of(target), read_only)
+        _of_kernel(service, part, path, str(found), clean_path(target), read_only)
     else:
         _mount(service, part, path, found, target, read_only)
     return True

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 from diegod.specs.compose.bind_volumes import (
     BindVolume,
     DeployedMounts,
@@ -98,7 +98,7 @@ def _mounts_of(
         mount.create_subpath = not local.is_file
     yield volume, mount
     taken = [PurePosixPath(each) for each in _mount_points(service)]
-    target = PurePosixPath(place_of(local.target))
+    target = PurePosixPath(clean_path(local.target))
     for inner in inner_volumes(local.source, volumes.values()):
         path = target / inner.root.relative_to(local.source)
         is_hidden = any(target in each.parents and path.is_relative_to(each) for each in taken)
@@ -116,9 +116,9 @@ def _mount_points(service: ComposeService) -> dict[str, bool]:
     files = [each.path for each in definition.volume_mounted_files]
     files += [each.path for each in definition.secrets if each.path]
     return {
-        **{place_of(each.path): False for each in definition.volume_mounts},
-        **{place_of(path): True for path in files},
-        **{place_of(each.target): each.is_file for each in service.local_mounts},
+        **{clean_path(each.path): False for each in definition.volume_mounts},
+        **{clean_path(path): True for path in files},
+        **{clean_path(each.target): each.is_file for each in service.local_mounts},
     }
 
 
@@ -146,11 +146,11 @@ def _exclude_hidden(upload: Upload, planned: Sequence[PlannedMount]) -> None:
 def _covered(outer: PlannedMount, planned: Sequence[PlannedMount]) -> dict[PurePosixPath, bool]:
     """Return the names of the layer at which the same container has other mounts."""
     points = {
-        place_of(each.mount.path): each.mount.subpath == FILE_NAME
+        clean_path(each.mount.path): each.mount.subpath == FILE_NAME
         for each in planned
         if each.service is outer.service
     }
-    target = PurePosixPath(place_of(outer.mount.path))
+    target = PurePosixPath(clean_path(outer.mount.path))
     return {
         outer.mount.subpath / PurePosixPath(path).relative_to(target): is_file
         for path, is_file in (points | _mount_points(outer.service)).items()

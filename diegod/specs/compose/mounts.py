@@ -5,7 +5,7 @@ Each kind of source has a module: `named_volumes`, `anonymous_volumes`, `bind_mo
 """
 
 from diegod.models.hints.did_you_mean import unknown
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 from diegod.specs.compose import values
 from diegod.specs.compose.anonymous_volumes import add_anonymous
 from diegod.specs.compose.bind_mounts import bind_mount
@@ -34,7 +34,7 @@ def volumes(service: ComposeService, part: ComposePart, path: str) -> None:
 
 def _short(service: ComposeService, part: ComposePart, path: str) -> None:
     source, target, options = _split(values.text(part), part)
-    service.mounts.targets.add(place_of(target))
+    service.mounts.targets.add(clean_path(target))
     entry = MountEntry(part, path, target, read_only="ro" in options, no_copy="nocopy" in options)
     for option in options:
         if option not in _ACCESS:
@@ -62,7 +62,7 @@ def _long(service: ComposeService, part: ComposeMap, path: str) -> None:
     kind, source, target = (_text(part, key) for key in ("type", "source", "target"))
     if not target:
         raise ComposeError("`target` is required", part.place)
-    service.mounts.targets.add(place_of(target))
+    service.mounts.targets.add(clean_path(target))
     options = _section(part, "volume", _VOLUME_KEYS)
     entry = MountEntry(
         part,

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from pathlib import PurePosixPath
 
-from diegod.models.definitions.volume_places import LOCAL
+from diegod.models.definitions.volume_locations import LOCAL
 from diegod.models.lifecycle.autoscaling import may_have_replicas
 from diegod.specs.compose import values
 from diegod.specs.compose.bind_mounts import bind_mount

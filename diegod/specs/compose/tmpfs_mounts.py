@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable
 
-from diegod.models.validation.mount_rules import DEFAULT_TMPFS_MODE, place_of
+from diegod.models.validation.mount_rules import DEFAULT_TMPFS_MODE, clean_path
 from diegod.specs.compose import values
 from diegod.specs.compose.mount_entries import MountEntry
 from diegod.specs.compose.parts import ComposeError, ComposeMap, ComposePart, ComposeText, listed
@@ -63,7 +63,7 @@ def tmpfs_mount(service: ComposeService, entry: MountEntry, options: Iterable[st
 
 def _add(service: ComposeService, mount: VolumeMount) -> None:
     """Every container has a tmpfs at /dev/shm, so only its size is left to set."""
-    if place_of(mount.path) != _SHARED_MEMORY:
+    if clean_path(mount.path) != _SHARED_MEMORY:
         service.definition.volume_mounts.append(mount)
     elif mount.tmpfs.size_mb:
         service.definition.container.shm_mb = mount.tmpfs.size_mb

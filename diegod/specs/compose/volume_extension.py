@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from diegod.models import limits
-from diegod.models.definitions.volume_places import LOCAL
+from diegod.models.definitions.volume_locations import LOCAL
 from diegod.models.hints.did_you_mean import unknown
 from diegod.models.replication.directories import is_replicated
 from diegod.models.validation.volume_combinations import combination_problems

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 
-from diegod.models.validation.mount_rules import place_of
+from diegod.models.validation.mount_rules import clean_path
 from diegod.specs.compose import values
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.mount_entries import VolumesFrom
@@ -43,9 +43,9 @@ def copy_mounts(service: ComposeService, entry: VolumesFrom, mounts: Iterable[Vo
     As in Docker, a tmpfs is not shared, and anonymous volumes are those of the first replica.
     """
     own = service.definition.volume_mounts
-    taken = service.mounts.targets | {place_of(each.path) for each in own}
+    taken = service.mounts.targets | {clean_path(each.path) for each in own}
     for mount in mounts:
-        if mount.HasField("tmpfs") or mount.ephemeral or place_of(mount.path) in taken:
+        if mount.HasField("tmpfs") or mount.ephemeral or clean_path(mount.path) in taken:
             continue
         own.append(mount)
         own[-1].per_instance = False

@@ -48,6 +48,7 @@ from diegod_docker import (
     standard_input,
     usage,
 )
+from diegod_docker.api_errors import DockerApiError, explain_error
 from diegod_docker.cluster_link import ClusterLink
 from diegod_docker.container_setup import set_up_container
 from diegod_docker.engine import DockerEngine, DockerNoResponseError
@@ -58,7 +59,6 @@ from diegod_docker.names import HANDLE, DockerNames
 from diegod_docker.network import DockerNetwork
 from diegod_docker.parent_cgroup import ParentCgroup
 from diegod_docker.records import DockerRecord, DockerRecords
-from diegod_docker.refusals import DockerApiError, explain_error
 from diegod_docker.services import ServiceRules
 from diegod_docker.settings import DockerSettings
 from diegod_docker.watch import Watch

@@ -16,7 +16,7 @@ from typing import Any
 import aiohttp
 from diegod.contracts.backend import BackendError
 
-from diegod_docker.refusals import DockerApiError, error_message
+from diegod_docker.api_errors import DockerApiError, error_message
 
 #: The range of API versions: from that of Docker 20.10 to the newest that this client supports.
 _OLDEST, _NEWEST = (1, 41), (1, 52)

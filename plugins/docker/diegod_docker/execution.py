@@ -16,9 +16,9 @@ from diegod.contracts.backend import BackendError, ExecResult
 from diegod.contracts.exec import ExecOverrides, StandardStreams
 
 from diegod_docker import processes
+from diegod_docker.api_errors import DockerApiError, explain_error
 from diegod_docker.engine import DockerEngine, DockerNoResponseError, DockerRawStream
 from diegod_docker.frames import STDERR, Frames
-from diegod_docker.refusals import DockerApiError, explain_error
 from diegod_docker.streams import Stream, terminal_size
 
 _OUTPUT_BYTES_MAX = 64 * 1024

@@ -11,8 +11,8 @@ from pathlib import PurePosixPath
 
 from diegod.contracts.backend import BackendError
 
+from diegod_docker.api_errors import DockerApiError
 from diegod_docker.engine import DockerEngine
-from diegod_docker.refusals import DockerApiError
 
 _PATH_STAT = "X-Docker-Container-Path-Stat"
 #: File type bits of Go's `os.FileMode`, which the engine reports.

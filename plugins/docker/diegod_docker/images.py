@@ -23,9 +23,9 @@ from diegod.world.async_programs import running_program
 from diegod.world.programs import Silence
 
 from diegod_docker.added_files import added_paths
+from diegod_docker.api_errors import DockerApiError
 from diegod_docker.engine import DockerEngine
 from diegod_docker.names import HANDLE, IMAGE_OF, SOURCE, DockerNames
-from diegod_docker.refusals import DockerApiError
 
 _CHUNK_BYTES = 1024 * 1024
 _LENGTH = 24

@@ -14,7 +14,7 @@ from typing import Any
 from diegod.contracts.log_format import FULL, encode, fields_of
 from diegod.world.atomic_files import write_atomically
 
-from diegod_docker.own_log import STREAMS, DockerLogPosition
+from diegod_docker.docker_log import STREAMS, DockerLogPosition
 
 _TAIL_BYTES = 64 * 1024
 

@@ -2,7 +2,8 @@
 
 Live output arrives immediately, including a prompt without a newline. An agent that attaches before
 the start misses nothing. After an agent crash or a dockerd restart, the agent reads Docker's own
-log from where our log ends. It switches back to live output once it has matched the two (`heard`).
+log from where our log ends. It switches back to live output once it has matched the two
+(`live_output`).
 """
 
 import asyncio
@@ -18,11 +19,7 @@ from diegod.contracts.backend import BackendError
 from diegod.contracts.log_format import LOG_FILE, timestamp
 from diegod.world.clock import SystemClock
 
-from diegod_docker.engine import DockerEngine, DockerNoResponseError, DockerRawStream
-from diegod_docker.frames import Frames
-from diegod_docker.heard import PAUSE_S, SILENCE_S, LiveOutputBuffer
-from diegod_docker.log_file import LogFile
-from diegod_docker.own_log import (
+from diegod_docker.docker_log import (
     ALL,
     MATCH_BYTES,
     STREAMS,
@@ -33,6 +30,10 @@ from diegod_docker.own_log import (
     parse_terminal_messages,
     since,
 )
+from diegod_docker.engine import DockerEngine, DockerNoResponseError, DockerRawStream
+from diegod_docker.frames import Frames
+from diegod_docker.live_output import PAUSE_S, SILENCE_S, LiveOutputBuffer
+from diegod_docker.log_file import LogFile
 from diegod_docker.watch import Watch
 
 #: The name of the state file that records the log's progress.

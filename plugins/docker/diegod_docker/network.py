@@ -15,9 +15,9 @@ from diegod.contracts.backend import BackendError
 from diegod.contracts.network import BridgeNetwork
 
 from diegod_docker import links
+from diegod_docker.api_errors import DockerApiError
 from diegod_docker.engine import DockerEngine
 from diegod_docker.names import DockerNames
-from diegod_docker.refusals import DockerApiError
 
 _RESERVED_ADDRESSES = 2  # the network address and the gateway
 _MTU_OPTION = "com.docker.network.driver.mtu"

@@ -15,8 +15,8 @@ from pathlib import Path
 from diegod.contracts.backend import BackendError
 from diegod.contracts.exec import StandardStreams
 
+from diegod_docker.api_errors import DockerApiError
 from diegod_docker.engine import DockerEngine, DockerRawStream
-from diegod_docker.refusals import DockerApiError
 from diegod_docker.streams import Stream, terminal_size
 
 _FILE = "input"

@@ -24,12 +24,12 @@ from diegod.rootfs.identity import identify
 
 from diegod_runc import bundle, config_file, processes, procfs, safe_paths
 from diegod_runc.cgroups import Cgroups
-from diegod_runc.ending import destroy_cgroup
 from diegod_runc.execution import kill_exec
 from diegod_runc.rootfs import rootfs_of
 from diegod_runc.runc import Runc, last_error
 from diegod_runc.signalling import signal_number
 from diegod_runc.terminal_relay import TerminalRelay
+from diegod_runc.termination import destroy_cgroup
 
 #: The name prefix of an exec's cgroup, and of its directory in the bundle.
 _PREFIX = "beside-"

@@ -14,7 +14,7 @@ from diegod.contracts.backend import BackendError
 
 _NETLINK_NETFILTER = 12
 _NFTABLES_EVENTS = 1 << (7 - 1)  # the multicast group NFNLGRP_NFTABLES
-_LOOK_EVERY_S = 10.0
+_POLL_INTERVAL_S = 10.0
 #: A reload consists of many changes, so wait for it to finish.
 _SETTLE_S = 0.5
 
@@ -38,11 +38,11 @@ async def guard(restores: Sequence[Restore], report: Callable[[str], None]) -> N
 
 async def _next_change(events: socket.socket | None) -> None:
     if events is None:
-        await asyncio.sleep(_LOOK_EVERY_S)
+        await asyncio.sleep(_POLL_INTERVAL_S)
         return
     loop = asyncio.get_running_loop()
     try:
-        async with asyncio.timeout(_LOOK_EVERY_S):
+        async with asyncio.timeout(_POLL_INTERVAL_S):
             await loop.sock_recv(events, 65536)
     except TimeoutError:
         return

@@ -28,7 +28,7 @@ _CA_CERTIFICATES = Path("/etc/ssl/certs/ca-certificates.crt")
 _LIBRARY = re.compile(r"^\s*(?:[^/\s]\S* => )?(/\S+) (?:=> \S+ )?\(0x")
 
 
-def restic_place(parent_dir: Path) -> Path | None:
+def restic_rootfs_path(parent_dir: Path) -> Path | None:
     """Return the path of restic's root file system in `parent_dir`.
 
     The path changes when the host's binaries change. Return None if restic or busybox is missing.
@@ -40,7 +40,7 @@ def restic_place(parent_dir: Path) -> Path | None:
 def make_restic_rootfs(preloaded: Mapping[str, Path]) -> None:
     """Build restic's root file system on first use, unless the user has configured their own."""
     place, programs = preloaded.get("restic"), _programs()
-    if place is None or place.exists() or not programs or place != restic_place(place.parent):
+    if place is None or place.exists() or not programs or place != restic_rootfs_path(place.parent):
         return
     busybox, *others = map(Path, programs)
     _build(place, busybox, others)

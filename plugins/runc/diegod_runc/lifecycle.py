@@ -24,9 +24,9 @@ from diegod_runc import (
     userns,
 )
 from diegod_runc.conmon import Files
-from diegod_runc.ending import destroy_cgroup, kill_container, kill_creating_processes
 from diegod_runc.record import Record, bundle_of
 from diegod_runc.state import POLL_S, RuncState
+from diegod_runc.termination import destroy_cgroup, kill_container, kill_creating_processes
 
 
 class RuncLifecycle(RuncState):

@@ -87,7 +87,7 @@ def preloaded(given: Mapping[str, Path], state_dir: Path) -> Mapping[str, Path]:
         rootfs.build_busybox(rootfs_dir / "busybox", Path(busybox))
         directories["busybox"] = rootfs_dir / "busybox"
     if "restic" not in directories:
-        restic = host_programs.restic_place(rootfs_dir)  # built on first use
+        restic = host_programs.restic_rootfs_path(rootfs_dir)  # built on first use
         archives.remove_outdated(rootfs_dir, {restic} if restic else set(), "restic-*")
         if restic is not None:
             directories["restic"] = restic

@@ -464,7 +464,7 @@ async def test_only_a_change_on_the_host_is_reported_as_new_dns_servers(
     resolv_conf = tmp_path / "resolv.conf"
     resolv_conf.write_text("nameserver 192.0.2.1\n")
     monkeypatch.setattr("diegod_runc.host._RESOLV_CONF", resolv_conf)
-    monkeypatch.setattr("diegod_runc.guard._LOOK_EVERY_S", 0.001)
+    monkeypatch.setattr("diegod_runc.guard._POLL_INTERVAL_S", 0.001)
     monkeypatch.setattr("diegod_runc.guard._SETTLE_S", 0)
     backend = await cell.open()
     reports: asyncio.Queue[str] = asyncio.Queue()

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from diegod_runc.host_programs import make_restic_rootfs, restic_place
+from diegod_runc.host_programs import make_restic_rootfs, restic_rootfs_path
 
 pytestmark = [
     pytest.mark.root,
@@ -17,7 +17,7 @@ pytestmark = [
 
 
 def test_restic_runs_in_the_built_rootfs(tmp_path: Path) -> None:
-    root = restic_place(tmp_path)
+    root = restic_rootfs_path(tmp_path)
     assert root is not None
     with ThreadPoolExecutor() as pool:
         list(pool.map(make_restic_rootfs, [{"restic": root}] * 3))
@@ -37,13 +37,13 @@ def test_restic_runs_in_the_built_rootfs(tmp_path: Path) -> None:
 def test_different_restic_binary_gets_a_different_rootfs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    first = restic_place(tmp_path)
+    first = restic_rootfs_path(tmp_path)
     programs = tmp_path / "bin"
     programs.mkdir()
     shutil.copyfile(str(shutil.which("restic")), programs / "restic")
     (programs / "restic").chmod(0o755)
     monkeypatch.setenv("PATH", f"{programs}:{os.environ['PATH']}")
-    assert restic_place(tmp_path) != first
+    assert restic_rootfs_path(tmp_path) != first
 
 
 def test_user_configured_restic_rootfs_is_not_built(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from diegod.process import notify, parent
 from diegod.process.notify import ReadySocket
-from diegod.process.statuses import NOT_CURABLE, REPLACED, WRONG_USAGE
+from diegod.process.statuses import PERMANENT_FAILURE, REPLACED, WRONG_USAGE
 from diegod.raftbbs import failpoints
 from tests.cluster.roles import Node
 from tests.stress.chaos.network import Network
@@ -25,7 +25,7 @@ READY_S = 60.0
 _OURS = ("DIEGOD_", "XDG_")
 _AGAIN_S = 0.5
 #: Another start would find the same.
-_FINAL = (WRONG_USAGE, NOT_CURABLE)
+_FINAL = (WRONG_USAGE, PERMANENT_FAILURE)
 
 
 class ChaosError(Exception):

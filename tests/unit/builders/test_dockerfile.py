@@ -10,7 +10,7 @@ from diegod.builders.dockerfile.used_images import used_images
 from diegod.builders.shell_scripts import read_script
 from diegod.contracts.builder import BuildError
 from diegod.models.settings.grants import BUILDER
-from diegod.models.settings.needed_grants import of_definition
+from diegod.models.settings.needed_grants import grants_for_definition
 from diegod.models.validation.mount_rules import volume_mounts
 from diegod.v1.app_pb2 import BuildConfig
 from diegod.v1.definition_pb2 import VolumeMount
@@ -73,7 +73,7 @@ def test_the_task_needs_only_the_builder_grant_and_hides_arguments_from_readers(
         source_layer=DIGEST,
         build=BuildConfig(environment_variables={"PATH": "hidden-value"}),
     )
-    assert of_definition(task).grants == (BUILDER,)
+    assert grants_for_definition(task).grants == (BUILDER,)
     assert [*volume_mounts("mounts", task.volume_mounts)] == []
     assert sum(bool(mount.image) for mount in task.volume_mounts) == 1
     assert task.environment_variables.pop("BUILD_ARG_0") == "hidden-value"

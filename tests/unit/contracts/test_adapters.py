@@ -80,7 +80,7 @@ async def test_a_subclass_of_a_built_in_backend_can_override_either_name(
         await getattr(super(subclass, self), overridden)(*arguments)
 
     monkeypatch.setattr(ExecBackend, "start_exec", base)
-    monkeypatch.setattr(SandboxBackend, "_inside", lambda *_: ["sandboxed"])
+    monkeypatch.setattr(SandboxBackend, "_exec_command", lambda *_: ["sandboxed"])
     subclass = type("Subclass", (SandboxBackend,), {overridden: override})
     plugin = subclass(OWNER, tmp_path, {})
     assert isinstance(plugin, inside.RunsBeside)

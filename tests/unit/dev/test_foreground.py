@@ -6,7 +6,7 @@ import pytest
 
 from diegod.dev.foreground import empty, suggestions
 from diegod.dev.layout import BACKGROUND_LOG, Layout, Part
-from diegod.process.folder import LOCK_FILE
+from diegod.process.directory_lock import LOCK_FILE
 
 
 def test_the_lock_and_the_log_that_is_being_written_stay(tmp_path: Path) -> None:

@@ -31,15 +31,15 @@ def test_a_function_is_replaced_wherever_it_was_imported() -> None:
 def test_methods_properties_and_class_methods_are_replaced() -> None:
     surgery = Surgery()
     flow = Flow(0)
-    assert not flow.has_room
-    surgery.around("raftbbs.raft.flow:Flow.has_room", says(True))
+    assert not flow.has_capacity
+    surgery.around("raftbbs.raft.flow:Flow.has_capacity", says(True))
     surgery.around("raftbbs.raft.flow:Flow.clear", says("cleared"))
     surgery.around("raftbbs.store.environment:Environment.open", says("opened"))
     opened: Any = Environment.open
     cleared: Any = flow.clear
-    assert (flow.has_room, cleared(), opened("x")) == (True, "cleared", "opened")
+    assert (flow.has_capacity, cleared(), opened("x")) == (True, "cleared", "opened")
     surgery.undo()
-    assert not flow.has_room
+    assert not flow.has_capacity
     assert surgery.reached == 3
 
 
@@ -92,9 +92,9 @@ def test_one_call_is_left_out() -> None:
 def test_the_mistakes_of_a_mutant_are_told_from_the_products_refusals() -> None:
     surgery = Surgery()
     mistaken: Any = lambda original, *args: args[0].nothing  # noqa: E731
-    surgery.around("raftbbs.raft.elections:Elections.heard_leader", mistaken)
+    surgery.around("raftbbs.raft.elections:Elections.record_leader_contact", mistaken)
     with pytest.raises(AttributeError):
-        Elections.heard_leader(object(), 1.0)  # type: ignore[arg-type]
+        Elections.record_leader_contact(object(), 1.0)  # type: ignore[arg-type]
     assert len(surgery.stumbled) == 1
     surgery.undo()
     refusing: Any = never_fails(ZeroDivisionError)

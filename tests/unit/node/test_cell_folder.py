@@ -7,7 +7,7 @@ import pytest
 
 from diegod.config.load import load_settings
 from diegod.node.cell_parts.description import data_folder
-from diegod.raftbbs.store.environment import STORE_FOLDER
+from diegod.raftbbs.store.environment import STORE_DIRECTORY
 
 
 @pytest.mark.parametrize(
@@ -35,5 +35,5 @@ def test_a_folder_of_its_own_beside_a_member(
 def test_two_units_whose_roles_only_their_commands_name(tmp_path: Path) -> None:
     config = tmp_path / "diegod.toml"
     config.write_text(f'[cluster]\nname = "prod"\n[node]\nid = "n1"\ndata_dir = "{tmp_path}"\n')
-    (tmp_path / STORE_FOLDER).mkdir()
+    (tmp_path / STORE_DIRECTORY).mkdir()
     assert data_folder(load_settings(config, {}).settings) == tmp_path / "cell"

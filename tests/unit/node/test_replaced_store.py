@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from diegod.node.supervisor.supervise import RoleProcess, Supervisor
-from diegod.process.statuses import FATAL, NOT_CURABLE, REPLACED
+from diegod.process.statuses import FATAL, PERMANENT_FAILURE, REPLACED
 
 
 class ShortLived(RoleProcess):
@@ -53,6 +53,6 @@ async def test_what_has_failed_begins_again_after_a_while(tmp_path: Path) -> Non
 async def test_what_can_not_be_cured_does_not_begin_again(
     tmp_path: Path, before: tuple[int, ...]
 ) -> None:
-    child = await _live(tmp_path, 1.0, len(before) + 2, *before, NOT_CURABLE)
+    child = await _live(tmp_path, 1.0, len(before) + 2, *before, PERMANENT_FAILURE)
     assert child.lives == len(before) + 1
-    assert child.last_exit == NOT_CURABLE
+    assert child.last_exit == PERMANENT_FAILURE

@@ -8,9 +8,9 @@ from typing import Any, cast
 import pytest
 
 from diegod.models.errors import DomainError, Reason
-from diegod.process.endpoints import keep_endpoints, known_endpoints
-from diegod.process.renewal import kept_in_touch
-from diegod.process.statuses import NOT_CURABLE, StartError
+from diegod.process.endpoints import known_endpoints, poll_endpoints
+from diegod.process.renewal import exit_on_machine_removal
+from diegod.process.statuses import PERMANENT_FAILURE, StartError
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.revocation import CallerRules
 from diegod.security.identity import Principal, Role
@@ -41,7 +41,7 @@ async def test_poll_updates_endpoints_removed_machines_and_has_users(tmp_path: P
     reply.removed_machines.append(RemovedMachine(node_id="m3"))
     reply.removed_machines[0].since.FromSeconds(1_000)
     members = Members(reply)
-    polling = asyncio.create_task(keep_endpoints(cast(ClusterClient, members), tmp_path, rules))
+    polling = asyncio.create_task(poll_endpoints(cast(ClusterClient, members), tmp_path, rules))
     await members.updated.wait()
     await asyncio.sleep(0)
     polling.cancel()
@@ -53,16 +53,16 @@ async def test_poll_updates_endpoints_removed_machines_and_has_users(tmp_path: P
 
 async def test_role_exits_when_its_machine_is_removed(tmp_path: Path) -> None:
     members = Members(DomainError(Reason.MACHINE_REMOVED, "cell/m3 was removed"))
-    polling = keep_endpoints(cast(ClusterClient, members), tmp_path)
+    polling = poll_endpoints(cast(ClusterClient, members), tmp_path)
     with pytest.raises(StartError, match="cell/m3 was removed") as raised:
-        async with kept_in_touch(polling):
+        async with exit_on_machine_removal(polling):
             await asyncio.Event().wait()
-    assert raised.value.status == NOT_CURABLE
+    assert raised.value.status == PERMANENT_FAILURE
 
 
 async def test_cancelling_a_role_raises_cancelled_error(tmp_path: Path) -> None:
     async def role() -> None:
-        async with kept_in_touch(asyncio.sleep(1000)):
+        async with exit_on_machine_removal(asyncio.sleep(1000)):
             await asyncio.Event().wait()
 
     task = asyncio.create_task(role())

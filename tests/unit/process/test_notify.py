@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from diegod.process import notify
-from diegod.process.notify import ReadySocket, tell_ready
+from diegod.process.notify import ReadySocket, notify_ready
 
 
 async def test_ready_socket_waits_until_the_role_reports_ready(
@@ -18,7 +18,7 @@ async def test_ready_socket_waits_until_the_role_reports_ready(
     waiting = asyncio.create_task(ready.wait())
     await asyncio.sleep(0.01)
     assert not waiting.done()
-    tell_ready()
+    notify_ready()
     await asyncio.wait_for(waiting, 1.0)
     ready.close()
     assert not ready.path.exists()
@@ -54,9 +54,9 @@ def test_notification_is_skipped_if_the_socket_is_unset_or_missing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv(notify.VARIABLE, raising=False)
-    tell_ready()
+    notify_ready()
     monkeypatch.setenv(notify.VARIABLE, str(tmp_path / "gone"))
-    tell_ready()
+    notify_ready()
     assert not (tmp_path / "gone").exists()
 
 
@@ -66,7 +66,7 @@ def test_notification_reaches_an_abstract_socket(monkeypatch: pytest.MonkeyPatch
         systemd.settimeout(1.0)
         name = systemd.getsockname()
         monkeypatch.setenv(notify.VARIABLE, "@" + name[1:].decode())
-        tell_ready()
+        notify_ready()
         assert systemd.recv(64) == b"READY=1\nSTATUS=ready"
 
 
@@ -78,15 +78,15 @@ async def test_serving_reports_ready_to_systemd_but_not_to_the_supervisor(
         systemd.bind(str(tmp_path / "notify"))
         systemd.settimeout(1.0)
         monkeypatch.setenv(notify.VARIABLE, str(tmp_path / "notify"))
-        notify.tell_serving()
+        notify.notify_serving()
         assert systemd.recv(64).startswith(b"READY=1\n")
     ready = ReadySocket(tmp_path / "cell-1.ready")
     monkeypatch.setenv(notify.VARIABLE, str(ready.path))
     waiting = asyncio.create_task(ready.wait())
-    notify.tell_serving()
+    notify.notify_serving()
     await asyncio.sleep(0.01)
     assert not waiting.done()
-    tell_ready()
+    notify_ready()
     await asyncio.wait_for(waiting, 1.0)
     ready.close()
 
@@ -98,7 +98,7 @@ async def test_extending_the_start_timeout_also_pings_the_watchdog(
         systemd.bind(str(tmp_path / "notify"))
         systemd.settimeout(1.0)
         monkeypatch.setenv(notify.VARIABLE, str(tmp_path / "notify"))
-        extending = asyncio.create_task(notify.ask_for_time())
+        extending = asyncio.create_task(notify.extend_start_timeout())
         await asyncio.sleep(0)
         assert b"WATCHDOG=1" in systemd.recv(64).split(b"\n")
         extending.cancel()
@@ -110,5 +110,5 @@ def test_notification_does_not_block_if_the_parent_never_reads(
     ready = ReadySocket(tmp_path / "ready")
     monkeypatch.setenv(notify.VARIABLE, str(ready.path))
     for _ in range(2000):
-        tell_ready()
+        notify_ready()
     ready.close()

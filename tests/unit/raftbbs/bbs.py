@@ -77,7 +77,7 @@ def parts(
         replica.apply_entry,
         SeededIds(1),
         begin,
-        members_of=replica.members_of,
+        read_members=replica.read_members,
         state=replica,
     )
     ticking = Ticking(MEMBER, log, environment, tables, LeaseTable(TTL_S))

@@ -21,7 +21,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.core.cluster.load_limits import LoadLimits
 from diegod.raftbbs.feed import Interest
 from diegod.raftbbs.member import Member
-from diegod.raftbbs.raft.api import FrameRefusal, Leadership, RaftRole
+from diegod.raftbbs.raft.api import FrameRejection, Leadership, RaftRole
 from diegod.raftbbs.replica import AppliedEntry
 from diegod.raftbbs.tick import TickResult
 from diegod.v1.record_pb2 import Cell, Change, Domain, Task
@@ -230,10 +230,10 @@ async def test_frames_go_only_into_the_connections_that_the_tick_knew(hand: Hand
     assert hand.sent == ["m2", "m3"]
     hand.member.disconnected("m2")
     hand.member.connected("m2")
-    hand.deliver(frames=frames, refused=[FrameRefusal("m2", "old")], links_seen=2)
+    hand.deliver(frames=frames, refused=[FrameRejection("m2", "old")], links_seen=2)
     assert hand.sent == ["m2", "m3", "m3"]
     assert hand.refusals == []
     hand.member.take()
-    hand.deliver(frames=frames, refused=[FrameRefusal("m2", "new")], links_seen=4)
+    hand.deliver(frames=frames, refused=[FrameRejection("m2", "new")], links_seen=4)
     assert hand.sent == ["m2", "m3", "m3", "m2", "m3"]
     assert hand.refusals == ["m2"]

@@ -66,7 +66,7 @@ class RandomCluster:
                     row = instance(choice(GUIDS), choice((0, 1, 2)), choice((0, 1, 1, 2)))
                     reply.instances.append(row)
         if self.random.random() < 0.02:
-            self.directory.forget_place()
+            self.directory.expect_snapshot()
         self.directory.take(reply)
 
     def _service(self):

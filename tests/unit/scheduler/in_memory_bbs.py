@@ -334,7 +334,7 @@ def as_created(row: Message) -> r.Change:
     return change
 
 
-class People:
+class ClusterActors:
     """Helpers that submit the commands of users and cells."""
 
     def __init__(self, board: BrainTestBbs) -> None:

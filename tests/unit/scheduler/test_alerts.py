@@ -54,16 +54,16 @@ def test_alert_is_sent_once_when_firing_and_once_when_resolved() -> None:
     box = Mailbox()
 
     async def scenario(cluster: Cluster) -> None:
-        cluster.people.cell("cell-1")
+        cluster.actors.cell("cell-1")
         cluster.start(alerts=box.watch)
-        cluster.people.lose("cell-1")
+        cluster.actors.lose("cell-1")
         await cluster.stays(box.received(0), MISSING_AFTER_S - 1)  # it may only be restarting
         await cluster.until(box.received(1), 2 * CHECK_S)
         _, title, text = box.sent[0]
         assert title == "prod: cell cell-1 is missing: it has stopped sending heartbeats"
         assert "diegod alerts show DiegodCellMissing" in text
         await cluster.stays(box.received(1), 600)
-        cluster.people.cell("cell-1")
+        cluster.actors.cell("cell-1")
         await cluster.stays(box.received(1), RESOLVED_AFTER_S - 1)
         await cluster.until(box.received(2), 3 * CHECK_S)
         assert (

@@ -24,7 +24,7 @@ from diegod.v1.brain_pb2 import ExplainRequest
 from diegod.v1.definition_pb2 import CrashPolicy, Dependency, UpdatePolicy
 from diegod.v1.record_pb2 import ActualLrp, BrainSettings, Rollout, Task
 from diegod.world.ids import SeededIds
-from tests.unit.scheduler.in_memory_bbs import LOCK, BrainTestBbs, BrainTestClient, People
+from tests.unit.scheduler.in_memory_bbs import LOCK, BrainTestBbs, BrainTestClient, ClusterActors
 from tests.unit.scheduler.virtual_time import LoopClock, VirtualLoop, run
 
 LIMITS = ConvergenceLimits()
@@ -53,7 +53,7 @@ class Cluster:
     def __init__(self, loop: VirtualLoop) -> None:
         self.loop = loop
         self.board = LiveBbs(loop)
-        self.people = People(self.board)
+        self.actors = ClusterActors(self.board)
         self.bbs: dict[str, BrainTestClient] = {}
         self.clocks: dict[str, LoopClock] = {}
         self.brains: dict[str, Brain] = {}
@@ -122,7 +122,7 @@ class Cluster:
         while True:
             await asyncio.sleep(self.cell_poll_s)
             if self.cells_run:
-                self.people.run_cells()
+                self.actors.run_cells()
 
     def runs(self, process_guid: str, instances: int) -> Callable[[], bool]:
         def true() -> bool:
@@ -171,12 +171,12 @@ def cells_of(cluster: Cluster) -> list[str]:
 class TestWork:
     def test_desired_workloads_run_within_half_a_second(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1", zone="z1")
-            cluster.people.cell("cell-2", zone="z2")
+            cluster.actors.cell("cell-1", zone="z1")
+            cluster.actors.cell("cell-2", zone="z2")
             brain = cluster.start()
             await cluster.until(lambda: brain.status().active, 1.0)
-            cluster.people.lrp("web", 4)
-            cluster.people.task("backup")
+            cluster.actors.lrp("web", 4)
+            cluster.actors.task("backup")
             await cluster.until(cluster.runs("web", 4), 0.5)
             await cluster.until(cluster.task_is("backup", Task.RUNNING), 0.5)
             rows = cluster.board.instances("web")
@@ -187,8 +187,8 @@ class TestWork:
 
     def test_every_command_carries_the_lock_and_its_reason(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
-            cluster.people.lrp("web", 2)
+            cluster.actors.cell("cell-1")
+            cluster.actors.lrp("web", 2)
             brain = cluster.start()
             await cluster.until(cluster.runs("web", 2), 1.0)
             token = brain.status().lock_token
@@ -201,13 +201,13 @@ class TestWork:
 
     def test_update_does_not_fail_while_no_brain_is_active(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
-            cluster.people.lrp("web", 1)
+            cluster.actors.cell("cell-1")
+            cluster.actors.lrp("web", 1)
             cluster.start()
             await cluster.until(cluster.runs("web", 1), 1.0)
             cluster.kill("brain-1")
             update = UpdatePolicy(min_healthy_ms=0, progress_deadline_ms=10_000)
-            cluster.people.lrp("web", 1, definition="v2", update=update)
+            cluster.actors.lrp("web", 1, definition="v2", update=update)
             await asyncio.sleep(60)
             cluster.expire_lock()
             cluster.start("brain-2")
@@ -219,8 +219,8 @@ class TestWork:
 
     def test_settings_are_published_with_the_lock(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
-            cluster.people.lrp("web", 1)
+            cluster.actors.cell("cell-1")
+            cluster.actors.lrp("web", 1)
             cluster.start()
             await cluster.until(cluster.runs("web", 1), 1.0)
             lock = cluster.board.lock(LOCK)
@@ -250,10 +250,10 @@ class TestWork:
         """The brain's watch has not shown the task yet when the request arrives."""
 
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1", memory_mb=500)
+            cluster.actors.cell("cell-1", memory_mb=500)
             brain = cluster.start(watch_lag_s=0.5)
             await cluster.until(lambda: brain.status().active, 2.0)
-            cluster.people.task("big", memory_mb=600)
+            cluster.actors.task("big", memory_mb=600)
             asked = ExplainRequest(task_guid="big", at_revision=cluster.board.revision)
             reply = await brain.explaining.explain(asked, ANN)
             assert reply.revision >= asked.at_revision
@@ -266,8 +266,8 @@ class TestWork:
 
     def test_idle_brain_submits_no_commands(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
-            cluster.people.lrp("web", 2)
+            cluster.actors.cell("cell-1")
+            cluster.actors.lrp("web", 2)
             cluster.start()
             await cluster.until(cluster.runs("web", 2), 1.0)
             await asyncio.sleep(0.5)
@@ -281,8 +281,8 @@ class TestWork:
 
     def test_commands_are_sent_in_batches_of_at_most_200(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1", memory_mb=10**6)
-            cluster.people.lrp("web", 1200)
+            cluster.actors.cell("cell-1", memory_mb=10**6)
+            cluster.actors.lrp("web", 1200)
             cluster.cells_run = False
             cluster.start()
             bbs = cluster.bbs["brain-1"]
@@ -294,9 +294,9 @@ class TestWork:
 
     def test_unplaceable_task_gets_one_error_and_runs_when_capacity_frees(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1", memory_mb=512)
-            cluster.people.task("small", memory_mb=500)
-            cluster.people.task("waiting", memory_mb=400)
+            cluster.actors.cell("cell-1", memory_mb=512)
+            cluster.actors.task("small", memory_mb=500)
+            cluster.actors.task("waiting", memory_mb=400)
             brain = cluster.start()
             await cluster.until(cluster.task_is("small", Task.RUNNING), 1.0)
             await asyncio.sleep(100)
@@ -304,18 +304,18 @@ class TestWork:
             assert text == "0/1 cells available: 1 short of memory (nearest: cell-1 lacks 388 MB)"
             assert cluster.bbs["brain-1"].actions().count("refuse_task") == 1
             assert brain.status().waiting == 1
-            cluster.people.complete_task("small")
+            cluster.actors.complete_task("small")
             assert await cluster.until(cluster.task_is("waiting", Task.RUNNING), 2.0) < 1.0
 
         play(scenario)
 
     def test_waiting_instance_is_placed_when_a_cell_joins(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.lrp("web", 1)
+            cluster.actors.lrp("web", 1)
             cluster.start()
             await asyncio.sleep(5)
             assert cluster.board.instances("web")[0].placement_error == "no cells are available"
-            cluster.people.cell("cell-1")
+            cluster.actors.cell("cell-1")
             await cluster.until(cluster.runs("web", 1), 1.0)
 
         play(scenario)
@@ -323,11 +323,11 @@ class TestWork:
     def test_lagging_watch_does_not_overcommit_a_cell(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.cells_run = False
-            cluster.people.cell("cell-1", memory_mb=1000)
+            cluster.actors.cell("cell-1", memory_mb=1000)
             cluster.start(watch_lag_s=0.5)
             await asyncio.sleep(3)
             for number in range(4):
-                cluster.people.task(f"t{number}", memory_mb=400)
+                cluster.actors.task(f"t{number}", memory_mb=400)
                 await asyncio.sleep(0.3)
             await asyncio.sleep(4)
             placed = [t for t in cluster.board.all(Task) if t.placed_cell_id]
@@ -342,14 +342,14 @@ class TestSettings:
         """Only a full pass updates the numbers in a placement error."""
 
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1", memory_mb=500)
-            cluster.people.task("small", memory_mb=100)
+            cluster.actors.cell("cell-1", memory_mb=500)
+            cluster.actors.task("small", memory_mb=100)
             cluster.start(limits=ConvergenceLimits(full_pass_s=300.0))
             await cluster.until(cluster.task_is("small", Task.RUNNING), 1)
-            cluster.people.task("big", memory_mb=5000)
+            cluster.actors.task("big", memory_mb=5000)
             await asyncio.sleep(1)
             before = cluster.board.task("big").placement_error
-            cluster.people.complete_task("small")
+            cluster.actors.complete_task("small")
             await cluster.stays(lambda: cluster.board.task("big").placement_error == before, 290)
             changed = lambda: cluster.board.task("big").placement_error != before  # noqa: E731
             await cluster.until(changed, 15)
@@ -362,9 +362,9 @@ class TestSettings:
                 raise KeyError(work.guid)
 
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
+            cluster.actors.cell("cell-1")
             for number in range(5):
-                cluster.people.task(f"t{number}")
+                cluster.actors.task(f"t{number}")
             cluster.start(strategy=Broken())
             await asyncio.sleep(100)
 
@@ -379,10 +379,10 @@ class TestPreemption:
     def test_preempted_lrp_moves_without_downtime(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             for cell_id in ("cell-1", "cell-2"):
-                cluster.people.cell(cell_id, memory_mb=1000)
+                cluster.actors.cell(cell_id, memory_mb=1000)
             cluster.start()
             for guid in ("a", "b"):
-                cluster.people.lrp(guid, memory_mb=400)
+                cluster.actors.lrp(guid, memory_mb=400)
             await cluster.until(cluster.runs("a", 1), 1.0)
             await cluster.until(cluster.runs("b", 1), 1.0)
             assert cells_of(cluster) == ["cell-1", "cell-2"]
@@ -395,7 +395,7 @@ class TestPreemption:
                 )
                 return cluster.task_is("urgent", Task.RUNNING)()
 
-            cluster.people.task("urgent", memory_mb=900, priority=90, preempt=True)
+            cluster.actors.task("urgent", memory_mb=900, priority=90, preempt=True)
             await cluster.until(is_placed, 30.0)
             assert served
             await cluster.until(cluster.runs("a", 1), 1.0)
@@ -407,14 +407,14 @@ class TestPreemption:
 class TestDependencies:
     def test_dependent_task_gets_one_error_and_runs_once_the_lrp_is_healthy(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
+            cluster.actors.cell("cell-1")
             cluster.start()
-            cluster.people.task("t", depends_on=[Dependency(lrp="db")])
+            cluster.actors.task("t", depends_on=[Dependency(lrp="db")])
             error = lambda: cluster.board.task("t").placement_error  # noqa: E731
             await cluster.until(lambda: error() == "waits for lrp db: it does not exist", 1.0)
             await asyncio.sleep(120)
             assert cluster.bbs["brain-1"].actions() == ["refuse_task"]
-            cluster.people.lrp("db", 2)
+            cluster.actors.lrp("db", 2)
             await cluster.until(lambda: error() == "waits for lrp db: 0 of 2 healthy", 1.0)
             await cluster.until(cluster.runs("db", 2), 1.0)
             await cluster.until(cluster.task_is("t", Task.RUNNING), 0.5)
@@ -424,13 +424,13 @@ class TestDependencies:
 
     def test_task_fails_at_once_when_its_dependency_fails(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
+            cluster.actors.cell("cell-1")
             cluster.start()
-            cluster.people.task("seed")
-            cluster.people.task("t", depends_on=[Dependency(task="seed")])
+            cluster.actors.task("seed")
+            cluster.actors.task("t", depends_on=[Dependency(task="seed")])
             await cluster.until(cluster.task_is("seed", Task.RUNNING), 1.0)
             assert cluster.board.task("t").state == Task.PENDING
-            cluster.people.lose("cell-1")
+            cluster.actors.lose("cell-1")
             await cluster.until(cluster.task_is("t", Task.COMPLETED), 0.5)
             assert cluster.board.task("t").failure_reason == (
                 "task seed failed: cell disappeared before completion"
@@ -442,13 +442,13 @@ class TestDependencies:
 class TestTime:
     def test_crashed_instance_restarts_exactly_after_its_backoff(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
-            cluster.people.lrp("web", 1)
+            cluster.actors.cell("cell-1")
+            cluster.actors.lrp("web", 1)
             cluster.start()
             took = []
             for _ in range(4):
                 await cluster.until(cluster.runs("web", 1), 2.0)
-                cluster.people.crash(cluster.board.instances("web")[0])
+                cluster.actors.crash(cluster.board.instances("web")[0])
                 took.append(await cluster.until(cluster.runs("web", 1), 65.0))
             assert [round(t) for t in took] == [0, 0, 30, 60]
 
@@ -456,8 +456,8 @@ class TestTime:
 
     def test_new_brain_on_an_idle_cluster_handles_overdue_deadlines(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
-            cluster.people.task("late", memory_mb=10**6, start_deadline_ms=60_000)
+            cluster.actors.cell("cell-1")
+            cluster.actors.task("late", memory_mb=10**6, start_deadline_ms=60_000)
             await asyncio.sleep(3600)
             cluster.start(watch_lag_s=0.5)
             await cluster.until(cluster.task_is("late", Task.COMPLETED), 2.0)
@@ -467,11 +467,11 @@ class TestTime:
 
     def test_reloading_the_snapshot_does_not_reset_the_clock(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
-            cluster.people.lrp("web", 1, crash_policy=CrashPolicy(immediate_restarts=0))
+            cluster.actors.cell("cell-1")
+            cluster.actors.lrp("web", 1, crash_policy=CrashPolicy(immediate_restarts=0))
             cluster.start()
             await cluster.until(cluster.runs("web", 1), 2.0)
-            cluster.people.crash(cluster.board.instances("web")[0])
+            cluster.actors.crash(cluster.board.instances("web")[0])
             await asyncio.sleep(10)
             cluster.bbs["brain-1"].compacted_below = cluster.board.revision + 1
             cluster.bbs["brain-1"].break_watches()
@@ -482,8 +482,8 @@ class TestTime:
     def test_unclaimed_placement_is_auctioned_again(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.cells_run = False
-            cluster.people.cell("cell-1")
-            cluster.people.task("backup")
+            cluster.actors.cell("cell-1")
+            cluster.actors.task("backup")
             cluster.start()
             await cluster.until(lambda: cluster.board.task("backup").attempt, 1.0)
             first = cluster.board.task("backup").attempt
@@ -498,12 +498,12 @@ class TestTime:
 class TestLostCells:
     def test_an_instance_is_replaced_and_stays_routable_until_then(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
-            cluster.people.cell("cell-2")
-            cluster.people.lrp("web", 1)
+            cluster.actors.cell("cell-1")
+            cluster.actors.cell("cell-2")
+            cluster.actors.lrp("web", 1)
             cluster.start()
             await cluster.until(cluster.runs("web", 1), 1.0)
-            cluster.people.lose("cell-1")
+            cluster.actors.lose("cell-1")
 
             def routable_cells() -> list[str]:
                 return [r.cell_id for r in cluster.board.instances("web") if r.routable]
@@ -522,12 +522,12 @@ class TestLostCells:
     def test_a_mass_loss_is_waited_out_and_then_repaired(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             for number in (1, 2, 3):
-                cluster.people.cell(f"cell-{number}")
-            cluster.people.lrp("web", 3)
+                cluster.actors.cell(f"cell-{number}")
+            cluster.actors.lrp("web", 3)
             brain = cluster.start()
             await cluster.until(cluster.runs("web", 3), 1.0)
             await asyncio.sleep(0.5)
-            cluster.people.lose("cell-1", "cell-2")
+            cluster.actors.lose("cell-1", "cell-2")
             before = cluster.bbs["brain-1"].actions()
             await cluster.until(lambda: brain.status().why.startswith("2 of 3 cells"), 1.0)
             await asyncio.sleep(290)
@@ -542,16 +542,16 @@ class TestLostCells:
     def test_repairs_resume_at_once_when_enough_cells_return(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             for number in (1, 2, 3):
-                cluster.people.cell(f"cell-{number}")
-                cluster.people.lrp(f"web-{number}", 1)
+                cluster.actors.cell(f"cell-{number}")
+                cluster.actors.lrp(f"web-{number}", 1)
             cluster.start()
             for number in (1, 2, 3):
                 await cluster.until(cluster.runs(f"web-{number}", 1), 1.0)
             assert cells_of(cluster) == ["cell-1", "cell-2", "cell-3"]
-            cluster.people.lose("cell-1", "cell-2")
+            cluster.actors.lose("cell-1", "cell-2")
             await asyncio.sleep(60)
             assert cells_of(cluster) == ["cell-1", "cell-2", "cell-3"]
-            cluster.people.cell("cell-1")
+            cluster.actors.cell("cell-1")
             await cluster.until(lambda: "cell-2" not in cells_of(cluster), 1.0)
             assert len(cells_of(cluster)) == 3
 
@@ -559,17 +559,17 @@ class TestLostCells:
 
     def test_replacement_is_not_placed_during_a_mass_loss(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
-            cluster.people.lrp("web", 1, memory_mb=400)
+            cluster.actors.cell("cell-1")
+            cluster.actors.lrp("web", 1, memory_mb=400)
             cluster.start()
             await cluster.until(cluster.runs("web", 1), 1.0)
             for number in (2, 3, 4):
-                cluster.people.cell(f"cell-{number}", memory_mb=100)
-            cluster.people.lose("cell-1")
+                cluster.actors.cell(f"cell-{number}", memory_mb=100)
+            cluster.actors.lose("cell-1")
             await cluster.until(lambda: len(cluster.board.instances("web")) == 2, 1.0)
-            cluster.people.lose("cell-2", "cell-3")
-            cluster.people.cell("cell-5")
-            cluster.people.lrp("new", 1)
+            cluster.actors.lose("cell-2", "cell-3")
+            cluster.actors.cell("cell-5")
+            cluster.actors.lrp("new", 1)
             await cluster.until(cluster.runs("new", 1), 1.0)
             states = sorted(row.state for row in cluster.board.instances("web"))
             assert states == [ActualLrp.UNCLAIMED, ActualLrp.RUNNING]
@@ -585,8 +585,8 @@ class TestTheLock:
             first = cluster.start("brain-1")
             await cluster.until(lambda: first.status().active, 1.0)
             second = cluster.start("brain-2")
-            cluster.people.cell("cell-1")
-            cluster.people.lrp("web", 1)
+            cluster.actors.cell("cell-1")
+            cluster.actors.lrp("web", 1)
             await cluster.until(cluster.runs("web", 1), 1.0)
             await asyncio.sleep(60)
             assert first.status().active
@@ -602,8 +602,8 @@ class TestTheLock:
             await cluster.until(lambda: first.status().active or second.status().active, 1.0)
             active, other = (first, second) if first.status().active else (second, first)
             cluster.kill(active.status().name)
-            cluster.people.cell("cell-1")
-            cluster.people.lrp("web", 1)
+            cluster.actors.cell("cell-1")
+            cluster.actors.lrp("web", 1)
             await cluster.stays(lambda: not other.status().active, 10)
             cluster.expire_lock()
             await cluster.until(cluster.runs("web", 1), 2.0)
@@ -624,7 +624,7 @@ class TestTheLock:
 
     def test_brain_steps_down_within_the_ttl_if_renewals_fail(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
+            cluster.actors.cell("cell-1")
             brain = cluster.start()
             await cluster.until(lambda: brain.status().active, 1.0)
             await asyncio.sleep(5)
@@ -634,7 +634,7 @@ class TestTheLock:
             await cluster.stays(lambda: brain.status().active, left_s - 0.1)
             await asyncio.sleep(0.2)
             assert not brain.status().active
-            cluster.people.task("late")  # submitting would still work
+            cluster.actors.task("late")  # submitting would still work
             await asyncio.sleep(5)
             assert cluster.board.task("late").attempt == 0
             assert cluster.bbs["brain-1"].actions() == []
@@ -643,13 +643,13 @@ class TestTheLock:
 
     def test_brain_does_not_use_a_lease_that_expired_during_suspend(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
+            cluster.actors.cell("cell-1")
             brain = cluster.start()
             await cluster.until(lambda: brain.status().active, 1.0)
             await asyncio.sleep(1)
             cluster.clocks["brain-1"].suspended_s = 60
             cluster.bbs["brain-1"].renewals_fail = True
-            cluster.people.task("late")
+            cluster.actors.task("late")
             await asyncio.sleep(5)
             assert cluster.bbs["brain-1"].actions() == []
 
@@ -657,13 +657,13 @@ class TestTheLock:
 
     def test_brain_steps_down_when_a_command_gets_a_lock_collision(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.cell("cell-1")
+            cluster.actors.cell("cell-1")
             brain = cluster.start()
             await cluster.until(lambda: brain.status().active, 1.0)
             await asyncio.sleep(1)
             cluster.expire_lock()
             cluster.board.do("brain/brain-9", acquire_lock=c.AcquireLock(name=LOCK))
-            cluster.people.lrp("web", 1)  # its command is rejected before its renewal is
+            cluster.actors.lrp("web", 1)  # its command is rejected before its renewal is
             await cluster.until(lambda: not brain.status().active, 0.5)
             assert cluster.board.instances("web") == []
             cluster.expire_lock()
@@ -719,7 +719,7 @@ class TestTheLock:
 
     def test_brain_acts_only_after_its_watch_has_caught_up(self) -> None:
         async def scenario(cluster: Cluster) -> None:
-            cluster.people.lrp("web", 1)
+            cluster.actors.lrp("web", 1)
             cluster.start(watch_lag_s=2.0)
             await cluster.until(lambda: cluster.brains["brain-1"].status().active, 1.0)
             await cluster.stays(lambda: not cluster.board.instances("web"), 1.5)
@@ -744,7 +744,7 @@ class TestTheLock:
 
 class TestABbsThatFails:
     def started(self, cluster: Cluster) -> BrainTestClient:
-        cluster.people.cell("cell-1")
+        cluster.actors.cell("cell-1")
         cluster.start()
         return cluster.bbs["brain-1"]
 
@@ -753,7 +753,7 @@ class TestABbsThatFails:
             bbs = self.started(cluster)
             await cluster.until(lambda: cluster.brains["brain-1"].status().active, 1.0)
             bbs.submit_fails = Reason.UNKNOWN_OUTCOME
-            cluster.people.lrp("web", 3)
+            cluster.actors.lrp("web", 3)
             await cluster.until(lambda: len(cluster.board.instances("web")) == 3, 1.0)
             await cluster.until(cluster.runs("web", 3), 1.0)
             await asyncio.sleep(60)
@@ -767,7 +767,7 @@ class TestABbsThatFails:
             bbs = self.started(cluster)
             await cluster.until(lambda: cluster.brains["brain-1"].status().active, 1.0)
             bbs.submit_fails, bbs.applies_though_unknown = Reason.UNKNOWN_OUTCOME, False
-            cluster.people.lrp("web", 1)
+            cluster.actors.lrp("web", 1)
             await asyncio.sleep(1)
             bbs.submit_fails = None
             await cluster.stays(lambda: not cluster.board.instances("web"), 8.0)
@@ -780,10 +780,10 @@ class TestABbsThatFails:
             bbs = self.started(cluster)
             await cluster.until(lambda: cluster.brains["brain-1"].status().active, 1.0)
             bbs.submit_fails, bbs.applies_though_unknown = Reason.UNKNOWN_OUTCOME, False
-            cluster.people.task("backup")
+            cluster.actors.task("backup")
             await asyncio.sleep(1)
             bbs.submit_fails = None
-            cluster.people.task("other")
+            cluster.actors.task("other")
             await cluster.until(cluster.task_is("other", Task.RUNNING), 1.0)
             await cluster.stays(lambda: not cluster.board.task("backup").attempt, 7.0)
             await cluster.until(cluster.task_is("backup", Task.RUNNING), 3.0)
@@ -793,10 +793,10 @@ class TestABbsThatFails:
     def test_failed_placement_of_a_previously_rejected_task_is_retried(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             bbs = self.started(cluster)
-            cluster.people.task("big", memory_mb=5000)
+            cluster.actors.task("big", memory_mb=5000)
             await cluster.until(lambda: cluster.board.task("big").placement_error, 1.0)
             bbs.submit_fails = Reason.UNAVAILABLE
-            cluster.people.cell("cell-2", memory_mb=6000)
+            cluster.actors.cell("cell-2", memory_mb=6000)
             await asyncio.sleep(3)
             bbs.submit_fails = None
             await cluster.until(cluster.task_is("big", Task.RUNNING), 2.5)
@@ -808,8 +808,8 @@ class TestABbsThatFails:
             bbs = self.started(cluster)
             await cluster.until(lambda: cluster.brains["brain-1"].status().active, 1.0)
             bbs.submit_fails = Reason.UNAVAILABLE
-            cluster.people.lrp("web", 1)
-            cluster.people.task("backup")
+            cluster.actors.lrp("web", 1)
+            cluster.actors.task("backup")
             await asyncio.sleep(5)
             bbs.submit_fails = None
             await cluster.until(cluster.runs("web", 1), 2.0)
@@ -823,7 +823,7 @@ class TestABbsThatFails:
             await cluster.until(lambda: cluster.brains["brain-1"].status().active, 1.0)
             cluster.cells_run = False
             bbs.submit_fails, bbs.calls = Reason.UNAVAILABLE, []
-            cluster.people.lrp("web", 1200)
+            cluster.actors.lrp("web", 1200)
             await asyncio.sleep(0.9)
             assert bbs.calls == [200]
             bbs.submit_fails = None
@@ -836,7 +836,7 @@ class TestABbsThatFails:
             bbs = self.started(cluster)
             await cluster.until(lambda: cluster.brains["brain-1"].status().active, 1.0)
             bbs.break_watches()
-            cluster.people.lrp("web", 2)
+            cluster.actors.lrp("web", 2)
             await cluster.until(cluster.runs("web", 2), 1.0)
             assert bbs.watches == 2
 
@@ -845,12 +845,12 @@ class TestABbsThatFails:
     def test_compacted_watch_reloads_and_sees_removals(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             bbs = self.started(cluster)
-            cluster.people.lrp("old", 1)
+            cluster.actors.lrp("old", 1)
             await cluster.until(cluster.runs("old", 1), 1.0)
             bbs.is_cut_off = True
             await asyncio.sleep(0.5)
-            cluster.people.remove_lrp("old")
-            cluster.people.lrp("new", 2)
+            cluster.actors.remove_lrp("old")
+            cluster.actors.lrp("new", 2)
             bbs.compacted_below = cluster.board.revision
             bbs.is_cut_off = False
             await cluster.until(cluster.runs("new", 2), 2.0)
@@ -872,14 +872,14 @@ class TestABbsThatFails:
 def test_the_same_seed_gives_the_same_history() -> None:
     async def scenario(cluster: Cluster) -> None:
         for number in range(3):
-            cluster.people.cell(f"cell-{number}", zone=f"z{number % 2}")
+            cluster.actors.cell(f"cell-{number}", zone=f"z{number % 2}")
         cluster.start("brain-1")
         cluster.start("brain-2")
         for number in range(5):
-            cluster.people.lrp(f"web-{number}", number)
-            cluster.people.task(f"task-{number}")
+            cluster.actors.lrp(f"web-{number}", number)
+            cluster.actors.task(f"task-{number}")
             await asyncio.sleep(0.7)
-        cluster.people.lose("cell-1")
+        cluster.actors.lose("cell-1")
         await asyncio.sleep(40)
 
     first, second = play(scenario).board.history, play(scenario).board.history

@@ -36,15 +36,15 @@ def test_a_higher_priority_goes_first_and_domains_take_turns():
 def test_a_repair_does_not_wait_for_the_flood_and_no_queued_lrp_fails():
     async def scenario(cluster):
         board = cluster.board
-        cluster.people.cell("cell-1")
+        cluster.actors.cell("cell-1")
         cluster.start()
-        cluster.people.lrp("web", 1)
+        cluster.actors.lrp("web", 1)
         await cluster.until(cluster.runs("web", 1), 5)
         for name in ("cell-2", "cell-3", "cell-4"):
-            cluster.people.cell(name)
+            cluster.actors.cell(name)
         update = UpdatePolicy(progress_deadline_ms=15_000, min_healthy_ms=1000)
         for number in range(25):
-            cluster.people.lrp(f"new-{number:02}", 1, update=update)
+            cluster.actors.lrp(f"new-{number:02}", 1, update=update)
         await cluster.stays(lambda: len(board.all(ActualLrp)) < 8, 2)
         board.do("bbs/bbs-1", expire_cell=c.ExpireCell(cell_id="cell-1", incarnation=1))
         await cluster.until(lambda: board.instances("web")[0].cell_id != "cell-1", 8)
@@ -61,14 +61,14 @@ def test_small_lrp_overtakes_a_large_auction_whose_capacity_stays_reserved(monke
     monkeypatch.setattr(term, "_COMMANDS_MAX", 1)
 
     async def scenario(cluster):
-        cluster.people.cell("cell-1")
+        cluster.actors.cell("cell-1")
         cell = cluster.board.cell("cell-1")
         cell.capacity.containers = 31
         cluster.board.do("cell/cell-1", register_cell=c.RegisterCell(cell=cell))
-        cluster.people.lrp("large", 30)
+        cluster.actors.lrp("large", 30)
         cluster.start()
         await cluster.until(lambda: any(row.cell_id for row in cluster.board.all(ActualLrp)), 5)
-        cluster.people.lrp("small", 2)
+        cluster.actors.lrp("small", 2)
         await cluster.until(lambda: any(r.cell_id for r in cluster.board.instances("small")), 15)
         assert not cluster.runs("large", 30)()
         await cluster.until(cluster.runs("large", 30), 40)
@@ -83,9 +83,9 @@ def test_cells_that_claim_nothing_slow_the_placements_but_do_not_stop_them():
             return sum(bool(row.placed_cell_id) for row in cluster.board.all(ActualLrp))
 
         cluster.cells_run = False
-        cluster.people.cell("cell-1")
+        cluster.actors.cell("cell-1")
         cluster.start()
-        cluster.people.lrp("web", 2)
+        cluster.actors.lrp("web", 2)
         await cluster.stays(lambda: placed() <= 1, claim_window.COUNTED_S - 1)
         await cluster.until(lambda: placed() == 2, 3)
 

@@ -109,7 +109,7 @@ async def dispatch_changes(cluster: Cluster, cells: Sequence[BusyCell]) -> None:
 async def running_cells(cluster: Cluster, *cells: BusyCell) -> AsyncIterator[None]:
     cluster.cells_run = False
     for cell in cells:
-        cluster.people.cell(cell.cell_id, memory_mb=100_000)
+        cluster.actors.cell(cell.cell_id, memory_mb=100_000)
     lives = [dispatch_changes(cluster, cells), *(cell.live() for cell in cells)]
     tasks = [asyncio.create_task(each) for each in lives]
     try:
@@ -121,7 +121,7 @@ async def running_cells(cluster: Cluster, *cells: BusyCell) -> AsyncIterator[Non
 
 def queue(cluster: Cluster, count: int) -> None:
     for number in range(count):
-        cluster.people.task(f"t{number}", memory_mb=32, start_deadline_ms=0)
+        cluster.actors.task(f"t{number}", memory_mb=32, start_deadline_ms=0)
 
 
 def placements(cluster: Cluster) -> Counter[str]:
@@ -166,7 +166,7 @@ def test_cell_with_less_capacity_than_reported_is_not_flooded_with_retries() -> 
 def test_lrp_is_repaired_while_hundreds_of_tasks_wait() -> None:
     async def scenario(cluster: Cluster) -> None:
         cells = [BusyCell(cluster, f"cell-{n}", run_s=5.0) for n in (1, 2)]
-        cluster.people.lrp("web", 4)
+        cluster.actors.lrp("web", 4)
         async with running_cells(cluster, *cells):
             cluster.start()
             await cluster.until(cluster.runs("web", 4), 5)

@@ -15,7 +15,7 @@ from diegod.scheduler.core.auction.placement_plan import PlacementPlan
 from diegod.scheduler.core.auction.run import PlacementRules, run_auction
 from diegod.scheduler.core.explain.cell_verdicts import view
 from diegod.scheduler.core.snapshot import InstancesByCell
-from diegod.scheduler.placement_plugins import filters_of, strategies_of
+from diegod.scheduler.placement_plugins import load_filters, load_strategies
 from diegod.scheduler.strategies.spread import Spread
 from diegod.world import SystemClock
 from tests.unit.scheduler.core.auction_inputs import a_cell, a_table, task
@@ -58,7 +58,7 @@ def auction(filters: dict[str, PlacementFilter]) -> PlacementPlan:
 
 def filtered(factory: Callable[[], object], **fields: Any) -> PlacementPlan:
     record = FilterPlugin("odd", 1, factory, **fields)  # type: ignore[arg-type]
-    return auction(filters_of(with_plugin(record), SteppedClock()))
+    return auction(load_filters(with_plugin(record), SteppedClock()))
 
 
 def raising(cells: CellColumns, work: Work) -> Any:
@@ -93,7 +93,7 @@ def test_broken_filter_rejects_workloads_with_a_reason(
 ) -> None:
     plan = filtered(factory)
     assert not plan.placements
-    for refusal in plan.refusals:
+    for refusal in plan.rejections:
         assert refusal.text.startswith('filter "odd" failed: ')
         assert text in refusal.text
         refusal.decision()  # the text can be encoded in a command
@@ -105,7 +105,7 @@ def test_filter_error_blocks_only_the_affected_workload() -> None:
 
     plan = filtered(lambda: Filter(admits))
     assert [each.work_item.title for each in plan.placements] == ["small"]
-    assert [each.work_item.title for each in plan.refusals] == ["large"]
+    assert [each.work_item.title for each in plan.rejections] == ["large"]
 
 
 def test_failing_advisory_filter_is_skipped() -> None:
@@ -116,7 +116,7 @@ def test_failing_advisory_filter_is_skipped() -> None:
 
 def test_ignored_filters_disables_plugins_but_not_builtin_filters() -> None:
     plugins = with_plugin(FilterPlugin("odd", 1, lambda: Filter(raising)))
-    filters = filters_of(plugins, SteppedClock(), ignored=["odd", "memory"])
+    filters = load_filters(plugins, SteppedClock(), ignored=["odd", "memory"])
     assert "odd" not in filters
     assert "memory" in filters
     assert len(auction(filters).placements) == 2
@@ -125,8 +125,8 @@ def test_ignored_filters_disables_plugins_but_not_builtin_filters() -> None:
 @pytest.mark.parametrize("reason", [None, "", 7, "two\nlines \ud800", "long " * 500])
 def test_rejection_applies_even_if_explain_returns_unusable_text(reason: object) -> None:
     plan = filtered(lambda: Filter(lambda cells, work: [False] * len(cells), reason))
-    assert [each.work_item.title for each in plan.refusals] == ["small", "large"]
-    for refusal in plan.refusals:
+    assert [each.work_item.title for each in plan.rejections] == ["small", "large"]
+    for refusal in plan.rejections:
         refusal.text.encode()
         assert "\n" not in refusal.text
         assert len(refusal.text) < 250
@@ -149,12 +149,12 @@ def test_hung_filter_times_out_once_and_is_retried_after_a_pause() -> None:
 
     clock = SteppedClock()
     record = FilterPlugin("odd", 1, lambda: Filter(admits))
-    filters = filters_of(with_plugin(record), clock)
+    filters = load_filters(with_plugin(record), clock)
     began = time.monotonic()
     for _ in range(20):
         plan = auction(filters)
     assert time.monotonic() - began < 1
-    assert "did not return within" in plan.refusals[0].text
+    assert "did not return within" in plan.rejections[0].text
     hangs.clear()
     clock.at += placement_plugins.PAUSE_S + 1
     assert len(auction(filters).placements) == 2
@@ -163,7 +163,7 @@ def test_hung_filter_times_out_once_and_is_retried_after_a_pause() -> None:
 def test_explain_reports_the_filters_exception() -> None:
     record = FilterPlugin("odd", 1, lambda: Filter(raising))
     rules = PlacementRules(
-        {"spread": Spread()}, filters_of(with_plugin(record), SteppedClock()), "spread"
+        {"spread": Spread()}, load_filters(with_plugin(record), SteppedClock()), "spread"
     )
     seen = view([a_cell("c1")], {}, task("t").work, rules, "", InstancesByCell({}, {}))
     assert "KeyError('gpu')" in seen.refusal
@@ -184,10 +184,10 @@ def test_broken_strategy_blocks_only_its_own_workloads(answer: Answer, text: str
         def score(self, cells: CellColumns, work: Work) -> Any:
             return answer(cells, work)
 
-    strategies = strategies_of(with_plugin(StrategyPlugin("odd", 1, Odd)), SteppedClock())
-    filters = filters_of(with_plugin(StrategyPlugin("odd", 1, Odd)), SteppedClock())
+    strategies = load_strategies(with_plugin(StrategyPlugin("odd", 1, Odd)), SteppedClock())
+    filters = load_filters(with_plugin(StrategyPlugin("odd", 1, Odd)), SteppedClock())
     rules = PlacementRules(strategies, filters, "spread")
     batch = [task("a", strategy="odd"), task("b")]
     plan = run_auction(batch, a_table([a_cell("c1"), a_cell("c2")]), rules)
     assert [each.work_item.title for each in plan.placements] == ["b"]
-    assert text in plan.refusals[0].text
+    assert text in plan.rejections[0].text

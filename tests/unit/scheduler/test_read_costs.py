@@ -1,7 +1,7 @@
 """Alerts, metrics and `status` do not make the brain read every instance or cell repeatedly."""
 
 from diegod.node.metrics.cluster_metrics import ClusterFigures
-from diegod.scheduler.core.alerts.alerting import signs
+from diegod.scheduler.core.alerts.alerting import find_problems
 from diegod.scheduler.core.rebalancing.spreading import crowding
 from tests.unit.scheduler.core.worlds import RULES, a_world
 
@@ -21,7 +21,7 @@ class ScanCounter(dict):
 async def test_alerts_and_metrics_do_not_scan_healthy_instances() -> None:
     snapshot = a_world(2, 4).snapshot()
     snapshot.instances = ScanCounter(snapshot.instances)
-    assert not signs(snapshot, snapshot.at, [])
+    assert not find_problems(snapshot, snapshot.at, [])
     metrics = await ClusterFigures(lambda: (snapshot, snapshot.at)).measure()
     assert [(each.labels, each.value) for each in metrics if each.value] == [
         ({"state": "RUNNING"}, 4)

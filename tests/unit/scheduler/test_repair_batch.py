@@ -43,13 +43,13 @@ def test_a_lost_cell_does_not_cost_a_write_for_each_lrp(monkeypatch):
         def all_moved():
             return all(row.cell_id != "cell-1" for row in cluster.board.all(ActualLrp))
 
-        cluster.people.cell("cell-1")
+        cluster.actors.cell("cell-1")
         for number in range(20):
-            cluster.people.lrp(f"web-{number}", 1)
+            cluster.actors.lrp(f"web-{number}", 1)
         cluster.start(lag_s=0.1)
         await cluster.until(all_run, 30)
         for name in ("cell-2", "cell-3", "cell-4"):
-            cluster.people.cell(name)
+            cluster.actors.cell(name)
         await cluster.stays(all_run, 15)
         calls = cluster.bbs["brain-1"].calls
         calls.clear()

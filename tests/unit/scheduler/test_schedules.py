@@ -32,11 +32,11 @@ async def tasks_end(cluster: Cluster) -> None:
         await asyncio.sleep(0.1)
         for task in cluster.board.all(Task):
             if task.state == Task.RUNNING:
-                cluster.people.complete_task(task.task_guid)
+                cluster.actors.complete_task(task.task_guid)
 
 
 def a_cell_that_works(cluster: Cluster) -> asyncio.Task[None]:
-    cluster.people.cell("cell-1")
+    cluster.actors.cell("cell-1")
     return asyncio.create_task(tasks_end(cluster))
 
 
@@ -44,7 +44,7 @@ def test_each_slot_creates_its_task_on_time() -> None:
     async def scenario(cluster: Cluster) -> None:
         works = a_cell_that_works(cluster)
         cluster.start()
-        cluster.people.schedule("report", "* * * * *")
+        cluster.actors.schedule("report", "* * * * *")
         await asyncio.sleep(FIRST_TICK_S - 0.1)
         assert fired_slots(cluster) == []
         await asyncio.sleep(0.3)
@@ -65,7 +65,7 @@ def test_failover_at_the_slot_time_fires_the_slot_once() -> None:
         async def scenario(cluster: Cluster, early_s: float = early_s) -> None:
             works = a_cell_that_works(cluster)
             cluster.start("brain-1")
-            cluster.people.schedule("report", "* * * * *")
+            cluster.actors.schedule("report", "* * * * *")
             await asyncio.sleep(FIRST_TICK_S - early_s)
             cluster.kill("brain-1")
             cluster.expire_lock()
@@ -83,7 +83,7 @@ def test_slot_fires_once_while_two_brains_believe_they_hold_the_lock() -> None:
         works = a_cell_that_works(cluster)
         first = cluster.start("brain-1")
         await cluster.until(lambda: first.status().active, 1.0)
-        cluster.people.schedule("report", "* * * * *")
+        cluster.actors.schedule("report", "* * * * *")
         await asyncio.sleep(FIRST_TICK_S - 5)
         cluster.expire_lock()  # the first one renews only every 3 s
         cluster.start("brain-2")
@@ -97,7 +97,7 @@ def test_slot_fires_once_if_the_response_is_lost() -> None:
     async def scenario(cluster: Cluster) -> None:
         works = a_cell_that_works(cluster)
         cluster.start()
-        cluster.people.schedule("report", "* * * * *")
+        cluster.actors.schedule("report", "* * * * *")
         await asyncio.sleep(FIRST_TICK_S - 1)
         cluster.bbs["brain-1"].submit_fails = Reason.UNKNOWN_OUTCOME
         await asyncio.sleep(3)
@@ -111,7 +111,7 @@ def test_slot_fires_once_if_the_response_is_lost() -> None:
 def test_slots_without_an_active_brain_are_recorded_as_missed() -> None:
     async def scenario(cluster: Cluster) -> None:
         works = a_cell_that_works(cluster)
-        cluster.people.schedule("report", "* * * * *")
+        cluster.actors.schedule("report", "* * * * *")
         await asyncio.sleep(5 * 60)
         cluster.start()
         await asyncio.sleep(5)
@@ -126,11 +126,11 @@ def test_slots_without_an_active_brain_are_recorded_as_missed() -> None:
 
 def test_unfinished_task_causes_later_slots_to_be_skipped() -> None:
     async def scenario(cluster: Cluster) -> None:
-        cluster.people.cell("cell-1")
+        cluster.actors.cell("cell-1")
         cluster.start()
-        cluster.people.schedule("report", "* * * * *")
+        cluster.actors.schedule("report", "* * * * *")
         await asyncio.sleep(FIRST_TICK_S + 130)
-        cluster.people.complete_task("report-19700112T134700Z")
+        cluster.actors.complete_task("report-19700112T134700Z")
         await asyncio.sleep(60)
 
     cluster = play(scenario)
@@ -145,10 +145,10 @@ def test_slots_during_a_pause_are_neither_fired_nor_missed() -> None:
     async def scenario(cluster: Cluster) -> None:
         works = a_cell_that_works(cluster)
         cluster.start()
-        cluster.people.schedule("report", "* * * * *")
-        cluster.people.control_schedule("report", ControlScheduleRequest.PAUSE)
+        cluster.actors.schedule("report", "* * * * *")
+        cluster.actors.control_schedule("report", ControlScheduleRequest.PAUSE)
         await asyncio.sleep(FIRST_TICK_S + 130)
-        cluster.people.control_schedule("report", ControlScheduleRequest.RESUME)
+        cluster.actors.control_schedule("report", ControlScheduleRequest.RESUME)
         await asyncio.sleep(5)
         assert fired_slots(cluster) == []
         await asyncio.sleep(60)

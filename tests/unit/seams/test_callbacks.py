@@ -26,12 +26,12 @@ async def told(site: Site, **policy: int) -> Callback:
 
 
 async def _told(cluster: Cluster, site: Site, policy: dict[str, int]) -> Callback:
-    cluster.people.cell("cell-1")
+    cluster.actors.cell("cell-1")
     cluster.start(sender=HttpCallbackSender())
     fields = {"backoff_ms": 50, "max_backoff_ms": 100, "give_up_after_ms": 60_000} | policy
-    cluster.people.task("t", callback=Callback(url=site.url(), annotation="mine", **fields))
+    cluster.actors.task("t", callback=Callback(url=site.url(), annotation="mine", **fields))
     await cluster.until(cluster.task_is("t", Task.RUNNING), 20)
-    cluster.people.complete_task("t")
+    cluster.actors.complete_task("t")
 
     def is_over() -> bool:
         callback = cluster.board.task("t").callback

@@ -31,7 +31,7 @@ class Site:
         self.world = BrainWorld()
         self._since = 0
         for number in range(3):
-            self.world.people.cell(f"cell-{number}", zone="z1")
+            self.world.actors.cell(f"cell-{number}", zone="z1")
 
     def apply(self, definition: LrpDefinition) -> None:
         self._since = len(self.world.board.history)
@@ -123,7 +123,7 @@ def test_a_plan_lists_exactly_what_apply_does(
     for row in [row for row in site.rows() if row.index == crashed]:
         for _ in range(3):  # its immediate restarts are used up: it waits for its back-off
             (present,) = [r for r in site.rows() if r.index == row.index]
-            site.world.people.crash(present)
+            site.world.actors.crash(present)
             site.world.settle()
     rows = site.rows()
     new = a_definition(1 if same else 2, after, policy)

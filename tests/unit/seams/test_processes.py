@@ -125,7 +125,7 @@ async def test_a_role_that_ended_for_good_is_not_announced_as_ready(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     told: list[bool] = []
-    monkeypatch.setattr("diegod.process.notify.tell_ready", lambda: told.append(True))
+    monkeypatch.setattr("diegod.process.notify.notify_ready", lambda: told.append(True))
     supervisor = Supervisor([Speaker("s", tmp_path / "c", "cell", tmp_path / "log", tmp_path)])
     supervisor.start()
     await asyncio.wait_for(run._announce(supervisor), 10)

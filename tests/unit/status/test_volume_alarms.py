@@ -4,7 +4,7 @@ import pytest
 
 from diegod.node.metrics.cluster_metrics import ClusterFigures
 from diegod.node.metrics.volume_metrics import primary_metrics
-from diegod.scheduler.core.alerts.alerting import signs
+from diegod.scheduler.core.alerts.alerting import find_problems
 from diegod.status.health import is_problem
 from diegod.status.quorum import cells_needed_for_quorum
 from diegod.status.volume_alarms import alarms_of, can_fail_over, directory_alarms, set_aside_alarms
@@ -34,7 +34,7 @@ def cluster(volume: Volume, missing: str = "", for_s: float = 90):
 
 
 def alerts(snapshot) -> dict[str, str]:
-    found = signs(snapshot, NOW, ()).items()
+    found = find_problems(snapshot, NOW, ()).items()
     return {
         key.name.removeprefix("DiegodVolume"): text for key, text in found if "Volume" in key.name
     }
@@ -85,7 +85,7 @@ def test_notifications_state_the_loss() -> None:
 
 
 def test_a_second_failover_is_a_new_alert() -> None:
-    first, second = (signs(cluster(failed_over(NOW - age)), NOW, ()) for age in (100, 5))
+    first, second = (find_problems(cluster(failed_over(NOW - age)), NOW, ()) for age in (100, 5))
     assert first.keys().isdisjoint(second)
 
 

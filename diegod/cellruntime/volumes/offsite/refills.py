@@ -22,7 +22,7 @@ from diegod.contracts.backend import BackendError
 from diegod.internal.v1.command_pb2 import ReportRefill
 from diegod.models.backoff import backoff_s
 from diegod.models.backups.volumes import OffsiteVolumeError
-from diegod.models.definitions.volume_places import recover_command
+from diegod.models.definitions.volume_locations import recover_command
 from diegod.models.errors import DomainError
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.v1.record_pb2 import Task, Volume, VolumeFolder

@@ -18,7 +18,7 @@ from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryReply as Ac
 from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryRequest as Request
 from diegod.models.backups.policy import BackupPolicy
 from diegod.models.backups.volumes import SHORT_ID_DIGITS, OffsiteVolumeError, choose, expired
-from diegod.models.definitions.volume_places import generation_of
+from diegod.models.definitions.volume_locations import generation_of
 from diegod.models.timestamps import NS_PER_S, nanoseconds, stamp
 from diegod.restic.checks import check_and_repair
 from diegod.restic.errors import ResticError, ResticFault

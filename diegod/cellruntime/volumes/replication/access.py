@@ -10,7 +10,7 @@ from diegod.cellruntime.volumes.replication.local_copy import LocalCopy
 from diegod.cellruntime.volumes.replication.manager import VolumeReplication
 from diegod.cellruntime.volumes.replication.primary import PrimaryRole
 from diegod.contracts.backend import BackendError
-from diegod.models.definitions.volume_places import generation_of
+from diegod.models.definitions.volume_locations import generation_of
 from diegod.v1.record_pb2 import VolumeFolder
 
 _WAIT_MAX_S, _POLL_S = 30.0, 0.1

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from itertools import islice
 
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
-from diegod.models.cluster.outages import told
+from diegod.models.cluster.outages import to_messages
 from diegod.models.lifecycle.instance_counts import InstanceCondition
 from diegod.models.lifecycle.instance_health import state_name
 from diegod.models.network.collisions import Collisions
@@ -78,7 +78,7 @@ async def overview(state: StateView, index: InstanceIndex | None = None) -> GetS
     reply.brain_id = _brain_id(lock)
     if (loss := mass_loss_of(state, lock)) is not None:
         reply.mass_loss.CopyFrom(loss)
-    reply.standstills.extend(told(state.standstills()))
+    reply.standstills.extend(to_messages(state.standstills()))
     since_ns = state.counters().at_ns - _NOTICES_OF_NS
     for cell in state.scan(Cell):
         reply.cells[Cell.State.Name(cell.state)] += 1

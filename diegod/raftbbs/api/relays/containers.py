@@ -40,7 +40,9 @@ class ContainerRelay:
         if not first.begin.goes_on:
             with self._handle.state() as state:
                 check_exec(state, caller, first.begin, cell)
-            if why := features.lacking(features.of_cell(cell), features.used_by_exec(first.begin)):
+            if why := features.missing_features_reason(
+                features.cell_features(cell), features.used_by_exec(first.begin)
+            ):
                 raise DomainError(Reason.UNIMPLEMENTED, f"cell {cell.cell_id} {why}")
             if first.begin.HasField("forward"):
                 _check_forward(first.begin)

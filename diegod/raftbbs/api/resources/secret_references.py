@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from diegod.internal.v1.command_pb2 import StoredSecret
 from diegod.internal.v1.ring_pb2 import ReadSecretsReply, SecretFile
-from diegod.models.definitions.actions import id_of_value, secret_headers
+from diegod.models.definitions.actions import secret_headers, secret_value_id
 from diegod.models.errors import Problem
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.validation.action_rules import is_header_value
@@ -127,7 +127,9 @@ def header_values(state: StateView, definition: Work) -> ReadSecretsReply:
     """What its downloads and uploads need, which is there."""
     reply = ReadSecretsReply()
     for _, header in secret_headers(definition):
-        reply.header_values[id_of_value(header)] = _header_value(state, definition.domain, header)
+        reply.header_values[secret_value_id(header)] = _header_value(
+            state, definition.domain, header
+        )
     return reply
 
 

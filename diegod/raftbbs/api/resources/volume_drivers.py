@@ -2,13 +2,13 @@
 
 The check runs before the command is proposed, and a volume retains the properties that its driver
 had at that time. Does not belong here: how a volume affects placement
-(`models.definitions.volume_places`).
+(`models.definitions.volume_locations`).
 """
 
 from collections.abc import Collection, Mapping
 from pathlib import PurePosixPath
 
-from diegod.models.definitions.volume_places import LOCAL, has_driver
+from diegod.models.definitions.volume_locations import LOCAL, has_driver
 from diegod.models.errors import DomainError, Reason
 from diegod.models.validation import subfolders
 from diegod.raftbbs.store.state import StateView

@@ -8,7 +8,7 @@ from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryRequest as 
 from diegod.models.backups.destinations import domain_repository
 from diegod.models.backups.repositories import is_check_due
 from diegod.models.backups.volumes import destination_id, due_at
-from diegod.models.definitions.volume_places import recover_command
+from diegod.models.definitions.volume_locations import recover_command
 from diegod.models.errors import DomainError, Reason
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.raftbbs.api.member_handle import MemberHandle

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.definitions.features import VOLUME_MOVES
-from diegod.models.definitions.volume_places import intact_folders
+from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.limits import DISK_MB_MAX
 from diegod.models.validation import field_rules as rules
@@ -236,7 +236,9 @@ def _is_lost(state: StateView, status: api.VolumeStatus) -> bool:
     """Whether there is nothing left of it on any cell that is there, or soon will be."""
     volume = status.volume
     replicas = (each for folder in volume.folders for each in complete_replicas(folder))
-    has_data = intact_folders(status) or any(_is_present(state.cell(r.cell_id)) for r in replicas)
+    has_data = intact_directories(status) or any(
+        _is_present(state.cell(r.cell_id)) for r in replicas
+    )
     return volume.removing or (bool(volume.folders) and not has_data)
 
 

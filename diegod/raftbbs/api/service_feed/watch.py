@@ -103,7 +103,7 @@ class ServiceWatch:
     async def _for_proxies(
         self, request: WatchServicesRequest, caller: Principal, wants_network: bool
     ) -> AsyncGenerator[WatchServicesReply, None]:
-        feed, supported = self._handle.member.feed, features.of_router(request.features)
+        feed, supported = self._handle.member.feed, features.router_features(request.features)
         # Subscribed before anything is read: what happens meanwhile waits in the queue.
         watcher = feed.subscribe(_UNTIL_NETWORK if wants_network else _INTEREST)
         maintenance: dict[str, list[RouteMaintenance]] = {}

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.cluster import domain_freshness
-from diegod.models.cluster.quotas import holding, use_of
+from diegod.models.cluster.quotas import effective_quota, use_of
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.limits import DOMAIN_TTL_S_MAX, PRIORITY_MAX, QUOTA_MEMORY_MB_MAX
 from diegod.models.network.allow_rules import changed_access
@@ -204,7 +204,7 @@ async def statuses_of(
         has_own = status.domain.HasField("isolated")
         status.isolated = status.domain.isolated if has_own else by_default
         own = status.domain.quota if status.domain.HasField("quota") else None
-        status.quota.CopyFrom(holding(own, quota or DomainQuota()))
+        status.quota.CopyFrom(effective_quota(own, quota or DomainQuota()))
     return statuses
 
 

@@ -9,7 +9,7 @@ from copy import deepcopy
 from typing import Protocol
 
 from diegod.internal.v1.command_pb2 import Command
-from diegod.models.cluster.quotas import unlimited_refusal, use_of
+from diegod.models.cluster.quotas import memory_limit_error, use_of
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.autoscaling import instances_after_desire
 from diegod.raftbbs.member import Member
@@ -58,7 +58,7 @@ class QuotaAdmission:
             quota = ledger.quota_of(schedule.domain)
             needs = (task.needs for task in (schedule.task, *schedule.steps))
             why = next(
-                filter(None, (unlimited_refusal(schedule.domain, quota, n) for n in needs)), ""
+                filter(None, (memory_limit_error(schedule.domain, quota, n) for n in needs)), ""
             )
         else:
             desired = _as_asked(handle, command)
@@ -97,7 +97,7 @@ async def _read(handle: MemberReader) -> None:
 def _unlimited_refusal(handle: MemberReader, command: Command, desired: DesiredLrp) -> str:
     """An LRP that was stored before its domain got a quota can still be scaled down."""
     quota = handle.member.quotas.quota_of(desired.domain)
-    why = unlimited_refusal(desired.domain, quota, desired.needs)
+    why = memory_limit_error(desired.domain, quota, desired.needs)
     if not why or command.HasField("desire_lrp"):
         return why
     with handle.state() as state:

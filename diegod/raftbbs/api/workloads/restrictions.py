@@ -54,7 +54,7 @@ def _check_cells(state: StateView, rootfs: str, needs: PlacementNeeds) -> None:
     why = f"no cell lists {needs.rootfs_path} in [cell.rootfs_paths]" if needs.rootfs_path else ""
     for cell in state.scan(Cell):
         if needs.cell_id in ("", cell.cell_id) and needs.rootfs_provider in cell.rootfs_providers:
-            refusal = host_access.refusal(cell, needs.rootfs_provider, access)
+            refusal = host_access.denial_reason(cell, needs.rootfs_provider, access)
             if not refusal:
                 return
             why = f"cell {cell.cell_id} {refusal}"
@@ -81,7 +81,7 @@ def check_exec(state: StateView, caller: Principal, begin: ExecBeginning, cell: 
         definition = TaskDefinition.FromString(state.task_definition(begin.task_guid) or b"")
     rootfs = definition.rootfs
     access = host_access.HostAccess(definition.domain, host_access.host_path(rootfs))
-    if why := host_access.refusal(cell, rootfs_provider(rootfs), access):
+    if why := host_access.denial_reason(cell, rootfs_provider(rootfs), access):
         raise DomainError(
             Reason.PERMISSION_DENIED,
             f"only an admin may run commands in a container with rootfs {rootfs}: "

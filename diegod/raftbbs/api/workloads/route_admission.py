@@ -22,7 +22,7 @@ def _earlier_cell(state: StateView) -> Iterator[Problem]:
     """An earlier cell may run a router, so it would receive the LRP with a closed first port
     (`service_feed.withheld_routes`), and give that port to its containers as the LRP's address."""
     for cell in state.scan(Cell):
-        if features.ROUTE_OPTIONS not in features.of_cell(cell):
+        if features.ROUTE_OPTIONS not in features.cell_features(cell):
             yield Problem(
                 "routes",
                 "basic authentication and allow-lists are not available yet, because cell "

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Iterator, Mapping
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.schedules.retries import next_retry_at
-from diegod.models.schedules.steps import of_slot, without_steps
+from diegod.models.schedules.steps import slot_dependencies, without_steps
 from diegod.models.timestamps import NS_PER_S
 from diegod.models.validation import admission, schedule_rules
 from diegod.models.validation.defaults import value_of
@@ -151,7 +151,9 @@ def _dispatched(
     schedule: TaskSchedule, definition: TaskScheduleDefinition, request: api.DispatchTaskRequest
 ) -> list[c.Command]:
     """The commands that make its task, or one for each of its steps; nothing if one is refused."""
-    variables, found = schedule_rules.given(schedule, request.parameters, request.payload)
+    variables, found = schedule_rules.dispatch_environment(
+        schedule, request.parameters, request.payload
+    )
     if found:
         raise invalid(found)
     digest = hashlib.blake2b(request.request_id.encode(), digest_size=_DISPATCHED_ID_BYTES)
@@ -161,7 +163,7 @@ def _dispatched(
     guids = {step.name: f"{base}-{step.name}" for step in definition.steps}
     commands = []
     for step, stored in zip(definition.steps, schedule.steps, strict=True):
-        every, _ = of_slot(step.task.depends_on, guids)
+        every, _ = slot_dependencies(step.task.depends_on, guids)
         del step.task.depends_on[:]
         step.task.depends_on.extend(every)
         commands.append(_desired_task(schedule, stored, step.task, guids[step.name], variables))

@@ -6,8 +6,8 @@ from contextlib import aclosing, nullcontext
 from functools import cache, partial
 from itertools import chain
 
-from diegod.models.cluster.outages import told
-from diegod.models.cluster.quotas import holding
+from diegod.models.cluster.outages import to_messages
+from diegod.models.cluster.quotas import effective_quota
 from diegod.models.cluster.size import is_large, progress_interval_s
 from diegod.models.errors import DomainError, Reason
 from diegod.models.limits import NAME_BYTES_MAX
@@ -81,7 +81,7 @@ class EventService:
     ) -> AsyncIterator[WatchReply]:
         """Up to the present: all rows, or what changed since the revision to resume from."""
 
-        async def told(state: StateView) -> AsyncGenerator[WatchReply, None]:
+        async def to_messages(state: StateView) -> AsyncGenerator[WatchReply, None]:
             counters = state.counters()
             if standstills := _standstills(state, caller):
                 yield WatchReply(revision=request.from_revision, standstills=standstills)
@@ -106,7 +106,7 @@ class EventService:
                     yield bundles.take()
             yield end
 
-        async for reply in self._handle.sent(told, WatchReply.ByteSize):
+        async for reply in self._handle.sent(to_messages, WatchReply.ByteSize):
             yield reply
 
     async def _live(
@@ -195,7 +195,7 @@ def _standstills(state: StateView, caller: Principal) -> list[Standstill]:
     """Only a brain goes by them. It hears of one before anything that came after it."""
     if caller.role is not Role.BRAIN:
         return []
-    return told(state.standstills())
+    return to_messages(state.standstills())
 
 
 def _interest(request: WatchRequest, caller: Principal) -> Interest:
@@ -378,7 +378,7 @@ def _grants(state: StateView, needs: PlacementNeeds, domain: str, cell_id: str) 
 def _domain(state: StateView, default_quota: DomainQuota, name: str) -> Domain:
     """Return the egress rules and the effective quota of a domain."""
     row = state.domain(name) or Domain()
-    return Domain(egress_rules=row.egress_rules, quota=holding(row.quota, default_quota))
+    return Domain(egress_rules=row.egress_rules, quota=effective_quota(row.quota, default_quota))
 
 
 def _add_domain_limits(row: Task | ActualLrp, domain: Domain) -> None:

@@ -6,7 +6,7 @@ one, and reports about the old guid are rejected.
 
 from collections.abc import Sequence
 
-from diegod.models.definitions.volume_places import is_quiescing
+from diegod.models.definitions.volume_locations import is_quiescing
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import actual_lrp_lifecycle, retirement
 from diegod.models.timestamps import stamp
@@ -162,7 +162,7 @@ def retirement_refused(
         of_index = asked
     if desired is not None and desired.update.allow_standbys and view.cluster_format() < FORMAT_4:
         desired = _without_standbys(desired)
-    found = retirement.may_end(row, desired, of_index, view.cell, context.at_ns)
+    found = retirement.may_stop(row, desired, of_index, view.cell, context.at_ns)
     if found.granted:
         return None
     return Refused(Reason.RESOURCE_CONFLICT, f"{named(row)} cannot be stopped yet: {found.why}")

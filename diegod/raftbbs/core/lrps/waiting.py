@@ -10,8 +10,8 @@ from collections.abc import Iterable
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.lifecycle.dependencies import (
     WAITING_VERSIONS,
-    first_gates,
     has_started,
+    initial_dependencies,
     job_of,
     lrp_status,
     task_status,
@@ -67,7 +67,7 @@ def _is_supported(view: View) -> bool:
 
 def _has_started(view: View, desired: DesiredLrp) -> bool:
     """A first version that still waits serves nothing, so the next one replaces it at once."""
-    return not first_gates(desired) or has_started(view.instances(desired.process_guid))
+    return not initial_dependencies(desired) or has_started(view.instances(desired.process_guid))
 
 
 def _is_settled(view: View, old: DesiredLrp, dependency: Dependency) -> bool:
@@ -77,7 +77,9 @@ def _is_settled(view: View, old: DesiredLrp, dependency: Dependency) -> bool:
     task = _task(view, dependency, old.domain)
     job = job_of(view.domain(old.domain), dependency.task)
     if task is None and job is None:
-        return dependency in old.depends_on and not first_gates(old)  # it ran for an older version
+        return dependency in old.depends_on and not initial_dependencies(
+            old
+        )  # it ran for an older version
     return task_status(dependency, task, job, old.domain).is_met
 
 

@@ -30,9 +30,9 @@ def placed_if_granted(view: View, row: Task | ActualLrp) -> Decision:
             view.scan(Setting, setting_key(PATH_LOCATIONS, needed.domain)),
         )
     )
-    if why := table.grant_refusal(cell, needed):
+    if why := table.grant_denial(cell, needed):
         return Refused(Reason.RESOURCE_CONFLICT, f"cell {cell.cell_id} {why}")
-    if not row.needs.cell_id and (what := table.location_refusal(cell.cell_id, needed)):
+    if not row.needs.cell_id and (what := table.location_problem(cell.cell_id, needed)):
         return Refused(Reason.RESOURCE_CONFLICT, f"cell {cell.cell_id} does not have {what}")
     located = [] if _is_global(view, row) else _new_locations(view, table, cell, needed)
     return Changed((*located, *changed(row).changes))

@@ -1,6 +1,6 @@
 """Finds the directory and the cells that a command for a volume names."""
 
-from diegod.models.definitions.volume_places import directory_of
+from diegod.models.definitions.volume_locations import directory_of
 from diegod.models.errors import Reason
 from diegod.raftbbs.core.decision import Refused
 from diegod.raftbbs.core.guards import not_found

@@ -9,7 +9,7 @@ a failed refill changes nothing, and a cell that returns in time continues with 
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.definitions.features import REPLICATED_VOLUMES, VOLUME_REFILLS
-from diegod.models.definitions.volume_places import has_driver, refill_state
+from diegod.models.definitions.volume_locations import has_driver, refill_state
 from diegod.models.errors import Reason
 from diegod.models.replication.text import unavailable_state
 from diegod.models.timestamps import stamp

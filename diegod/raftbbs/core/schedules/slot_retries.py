@@ -6,7 +6,7 @@ brain saw, so two brains cannot both create it. The brain decides when a retry i
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
-from diegod.models.schedules.retries import to_make_again
+from diegod.models.schedules.retries import tasks_to_retry
 from diegod.models.timestamps import nanoseconds, set_stamp
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, RowChange, changed
 from diegod.raftbbs.core.schedules.commands import note_skip, ticking
@@ -20,7 +20,7 @@ def retry(view: View, command: c.RetrySlot, context: CommandContext) -> Decision
     if isinstance(schedule, Refused):
         return schedule
     before = [view.task(guid) for guid in schedule.last_task_guids]
-    failed = to_make_again(schedule, before)
+    failed = tasks_to_retry(schedule, before)
     if not failed:
         why = f"schedule {schedule.name}: its last slot is not eligible for a retry"
         return Refused(Reason.INVALID_STATE_TRANSITION, why)

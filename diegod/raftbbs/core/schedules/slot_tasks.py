@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping
 from datetime import UTC, datetime
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.schedules.steps import of_slot
+from diegod.models.schedules.steps import slot_dependencies
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.decision import RowChange
@@ -52,7 +52,7 @@ def tasks_of_slot(
         if made is not None and guid not in made:
             continue
         task = pending(step, context)
-        every, own = of_slot(step.depends_on, guids)
+        every, own = slot_dependencies(step.depends_on, guids)
         task.task_guid, task.schedule_name = guid, schedule.name
         task.slot.CopyFrom(stamp(slot_ns))
         del task.depends_on[:]

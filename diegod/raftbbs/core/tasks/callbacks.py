@@ -45,7 +45,7 @@ def _note_try(task: Task, command: c.FinishCallback, at_ns: int) -> None:
         callback.delivered = True
         return
     callback.last_error = shortened(command.error)
-    callback.given_up = command.give_up or callbacks.is_over(task, at_ns)
+    callback.given_up = command.give_up or callbacks.is_expired(task, at_ns)
     if not callback.given_up:
         callback.next_try_at.CopyFrom(stamp(callbacks.next_try_ns(callback, at_ns)))
 

@@ -11,7 +11,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import callbacks
 from diegod.models.timestamps import set_stamp
-from diegod.models.validation.former_defaults import as_completed_now
+from diegod.models.validation.former_defaults import with_current_defaults
 from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.apps.membership import app_being_removed
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, Unchanged, created, removed
@@ -52,7 +52,7 @@ def _is_same_but_for_defaults(view: View, stored: bytes | None, command: c.Desir
         return False
     try:
         asked = TaskDefinition.FromString(command.definition)
-        now = as_completed_now(TaskDefinition.FromString(stored), asked)
+        now = with_current_defaults(TaskDefinition.FromString(stored), asked)
     except DecodeError:
         return False
     return now.SerializeToString(deterministic=True) == command.definition

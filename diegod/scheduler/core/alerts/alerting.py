@@ -12,7 +12,12 @@ from typing import NamedTuple
 from diegod.models.cluster.alarms import alarm_text
 from diegod.models.network.certificate_states import ALARMING
 from diegod.models.timestamps import NS_PER_S, seconds, stamp
-from diegod.scheduler.core.alerts.problems import LastWork, is_looping, last_work, why_failed
+from diegod.scheduler.core.alerts.problems import (
+    LastRunOutcome,
+    is_looping,
+    last_run_outcome,
+    why_failed,
+)
 from diegod.scheduler.core.alerts.volumes import volume_alerts
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.status.health import cell_problems, needs_router, router_problems
@@ -56,7 +61,7 @@ class MemberReport:
     alarms: Sequence[Alarm] | None
 
 
-def signs(
+def find_problems(
     snapshot: ClusterSnapshot,
     now: float,
     members: Sequence[MemberReport],
@@ -65,7 +70,7 @@ def signs(
     """Return all current problems that warrant an alert, each with a one-sentence text."""
     found = dict(_cell_alerts(snapshot, members, now)) | _lrp_alerts(snapshot, now)
     for name, schedule in snapshot.schedules.items():
-        if last_work(snapshot, schedule)[0] is LastWork.FAILED:
+        if last_run_outcome(snapshot, schedule)[0] is LastRunOutcome.FAILED:
             why = why_failed(snapshot, schedule)
             found[AlertKey("DiegodScheduleFailed", name)] = f"schedule {name} has failed: {why}"
     for name, alarm in volume_alerts(snapshot, now):

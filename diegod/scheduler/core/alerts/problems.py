@@ -38,7 +38,7 @@ def missing_instances(lrp: DesiredLrp, rows: int, running: int, *, has_ready: bo
     return max(int(lacks_primary), wanted - running)
 
 
-class LastWork(Enum):
+class LastRunOutcome(Enum):
     """The outcome of a schedule's latest run."""
 
     UNKNOWN = "unknown"  # it has not finished, or its tasks were deleted
@@ -46,15 +46,19 @@ class LastWork(Enum):
     FAILED = "failed"  # and will not be retried automatically
 
 
-def last_work(snapshot: ClusterSnapshot, schedule: TaskSchedule) -> tuple[LastWork, float]:
+def last_run_outcome(
+    snapshot: ClusterSnapshot, schedule: TaskSchedule
+) -> tuple[LastRunOutcome, float]:
     """Return the outcome of the schedule's latest run, and when it finished, in replicated time."""
     tasks = _last_tasks(snapshot, schedule)
     if not tasks or any(task.state not in _ENDED for task in tasks):
-        return LastWork.UNKNOWN, 0.0
+        return LastRunOutcome.UNKNOWN, 0.0
     ended_at = max(seconds(task.completed_at) for task in tasks)
     if any(task.failed for task in tasks):
-        return (LastWork.UNKNOWN if schedule.retries_left else LastWork.FAILED), ended_at
-    return LastWork.SUCCEEDED, ended_at
+        return (
+            LastRunOutcome.UNKNOWN if schedule.retries_left else LastRunOutcome.FAILED
+        ), ended_at
+    return LastRunOutcome.SUCCEEDED, ended_at
 
 
 def why_failed(snapshot: ClusterSnapshot, schedule: TaskSchedule) -> str:

@@ -72,18 +72,22 @@ class CellTable:
         loads: Sequence[CellLoad],
         instances_by_cell: InstanceLocator,
         volumes: Mapping[str, Volume] | None = None,
-        facts: CellIndex | None = None,
+        cell_index: CellIndex | None = None,
         settings: SettingsTable | None = None,
     ) -> None:
-        """`facts` is the index of these same cells, if it is already built."""
-        if facts is None:
+        """`cell_index` is the index of these same cells, if it is already built."""
+        if cell_index is None:
             cells, loads = _by_id(cells, loads)
-            facts = CellIndex(cells)
-        self.facts = facts
-        self.cells, self.cell_ids, self.row_of = facts.cells, facts.cell_ids, facts.row_of
-        self.zone_of, self.zone_count = facts.zone_of, facts.zone_count
-        memory_mb, disk_mb = facts.memory_mb_total, facts.disk_mb_total
-        containers = facts.containers_total
+            cell_index = CellIndex(cells)
+        self.cell_index = cell_index
+        self.cells, self.cell_ids, self.row_of = (
+            cell_index.cells,
+            cell_index.cell_ids,
+            cell_index.row_of,
+        )
+        self.zone_of, self.zone_count = cell_index.zone_of, cell_index.zone_count
+        memory_mb, disk_mb = cell_index.memory_mb_total, cell_index.disk_mb_total
+        containers = cell_index.containers_total
         self.rows = CellRows(
             memory_mb_total=memory_mb,
             disk_mb_total=disk_mb,
@@ -97,9 +101,9 @@ class CellTable:
             ],
             starting=[load.starting for load in loads],
             tasks=[load.tasks for load in loads],
-            index_in_zone=facts.index_in_zone,
+            index_in_zone=cell_index.index_in_zone,
         )
-        self.extras = ExtraResources(facts, loads)
+        self.extras = ExtraResources(cell_index, loads)
         self.starting_count = sum(self.rows.starting)
         #: The row of each booking in order, and the number of bookings on each row.
         self.bookings: list[int] = []
@@ -120,16 +124,16 @@ class CellTable:
 
     @classmethod
     def of(cls, snapshot: ClusterSnapshot, now: float = inf) -> "CellTable":
-        facts = snapshot.cell_cache.get(_CELL_INDEX_KEY)
-        if not isinstance(facts, CellIndex):
-            facts = snapshot.cell_cache[_CELL_INDEX_KEY] = CellIndex(snapshot.present_cells())
-        loads = [snapshot.load_at(cell_id, now) for cell_id in facts.row_of]
+        cell_index = snapshot.cell_cache.get(_CELL_INDEX_KEY)
+        if not isinstance(cell_index, CellIndex):
+            cell_index = snapshot.cell_cache[_CELL_INDEX_KEY] = CellIndex(snapshot.present_cells())
+        loads = [snapshot.load_at(cell_id, now) for cell_id in cell_index.row_of]
         table = cls(
-            facts.cells,
+            cell_index.cells,
             loads,
             snapshot.instances_by_cell,
             snapshot.volumes,
-            facts,
+            cell_index,
             snapshot.settings,
         )
         table.first_uses = FirstUses(snapshot)
@@ -156,9 +160,9 @@ class CellTable:
             _fill(on_cell, siblings.on_cell)
             _fill(outdated, siblings.outdated)
             if siblings.on_cell:
-                in_zone = np.array(siblings.in_zone, dtype=np.int64)[self.facts.zone_numbers]
+                in_zone = np.array(siblings.in_zone, dtype=np.int64)[self.cell_index.zone_numbers]
         return CellColumns(
-            **self.facts.columns,  # type: ignore[arg-type]
+            **self.cell_index.columns,  # type: ignore[arg-type]
             **self.extras.columns(work),
             volumes=self._volumes,
             settings=self._settings,
@@ -184,7 +188,7 @@ class CellTable:
         rows.memory_mb_free[row] -= work.memory_mb
         rows.disk_mb_free[row] -= work.disk_mb
         rows.containers_free[row] -= work.containers
-        if work.host_ports or work.published_ports or self.facts.bounded_extras:
+        if work.host_ports or work.published_ports or self.cell_index.bounded_extras:
             self.extras.take(row, work)
         if work.volumes and self.first_uses is not None:
             self.first_uses.book(work, self.cell_ids[row])
@@ -247,7 +251,7 @@ class CellTable:
             rows.memory_mb_free[row] < memory_mb
             or rows.disk_mb_free[row] < disk_mb
             or rows.containers_free[row] < containers
-            or (self.facts.bounded_extras and self.extras.is_short(row))
+            or (self.cell_index.bounded_extras and self.extras.is_short(row))
         ):
             self.filling_bookings.append(row)
 

@@ -8,7 +8,7 @@ memory quota is used up. Does not belong here: quota checks at submission (`mode
 from collections import Counter
 from functools import cached_property
 
-from diegod.models.cluster.quotas import NOTHING, holding, task_waits
+from diegod.models.cluster.quotas import NO_USE, effective_quota, task_wait_reason
 from diegod.scheduler.core.auction.work_item import PendingWork
 from diegod.scheduler.core.snapshot import TASK, ClusterSnapshot
 from diegod.v1.definition_pb2 import DomainQuota
@@ -58,9 +58,9 @@ class DomainUse:
         """Return why the domain's quota blocks this task, or "" if it does not."""
         if work_item.work.kind != TASK or not (quota := self._quota(work_item.domain)).memory_mb:
             return ""
-        desired = self._snapshot.desired_in.get(work_item.domain, NOTHING)
+        desired = self._snapshot.desired_in.get(work_item.domain, NO_USE)
         used_mb = self._used_mb(TASK, work_item.domain) + desired.memory_mb
-        return task_waits(work_item.domain, quota, used_mb, work_item.work.memory_mb)
+        return task_wait_reason(work_item.domain, quota, used_mb, work_item.work.memory_mb)
 
     def _used_mb(self, kind: str, domain: str) -> int:
         return self._snapshot.used_mb.get((kind, domain), 0) + self._more[kind, domain]
@@ -69,5 +69,5 @@ class DomainUse:
         if (found := self._quotas.get(domain)) is None:
             row = self._snapshot.domains.get(domain)
             own = row.quota if row is not None and row.HasField("quota") else None
-            found = self._quotas[domain] = holding(own, self._default)
+            found = self._quotas[domain] = effective_quota(own, self._default)
         return found

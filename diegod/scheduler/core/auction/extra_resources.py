@@ -21,8 +21,8 @@ T = TypeVar("T")
 class ExtraResources:
     """The free CPU and PIDs and the used host ports of each row, during one auction."""
 
-    def __init__(self, facts: CellIndex, loads: Sequence[CellLoad]) -> None:
-        self._facts = facts
+    def __init__(self, cell_index: CellIndex, loads: Sequence[CellLoad]) -> None:
+        self._facts = cell_index
         self._ports = {row: load.host_ports for row, load in enumerate(loads) if load.host_ports}
         self._published = {
             row: load.published_ports for row, load in enumerate(loads) if load.published_ports
@@ -31,11 +31,11 @@ class ExtraResources:
             name: np.array(
                 [
                     (getattr(cell.capacity, name) or _PLENTY) - getattr(load, name)
-                    for cell, load in zip(facts.cells, loads, strict=True)
+                    for cell, load in zip(cell_index.cells, loads, strict=True)
                 ],
                 dtype=np.int64,
             )
-            for name in facts.bounded_extras
+            for name in cell_index.bounded_extras
         }
         self._largest_request = dict.fromkeys(self._free, 0)
 

@@ -12,9 +12,9 @@ import numpy as np
 
 from diegod.contracts.strategy import CellColumns, Ints, Mask, PlacementFilter, Work
 from diegod.models.definitions import features, host_access
-from diegod.models.definitions.constraints import parsed
-from diegod.models.definitions.host_folders import refusal
-from diegod.models.definitions.volume_places import driver_problem, place_of, reserved_cells
+from diegod.models.definitions.constraints import parse_constraint
+from diegod.models.definitions.host_folders import denial_reason
+from diegod.models.definitions.volume_locations import driver_problem, place_of, reserved_cells
 from diegod.models.network.published_ports import PortClaim, first_overlap, fixed_claims
 from diegod.models.replication.mounts import combination_problem
 from diegod.scheduler.core.auction.grant_filters import GrantsFilter, PathLocationsFilter
@@ -168,7 +168,7 @@ class ConstraintsFilter(_YesOrNo):
     def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
         attributes = cells.attributes[row]
         for text in work.constraints:
-            constraint = parsed(text)
+            constraint = parse_constraint(text)
             if not constraint.holds(attributes):
                 has = attributes.get(constraint.attribute)
                 return (
@@ -235,7 +235,7 @@ class HostPortsFilter(_YesOrNo):
 
 def matching_cells(cells: CellColumns, constraint: str) -> Mask:
     """Return the mask of the cells that meet the constraint."""
-    holds = parsed(constraint).holds
+    holds = parse_constraint(constraint).holds
     return _mask([holds(attributes) for attributes in cells.attributes])
 
 
@@ -260,7 +260,7 @@ class HostFoldersFilter(_YesOrNo):
         offered = cells.host_folders[row]
         uses = (HostFolderUse(**need._asdict()) for need in sorted(work.host_folders))
         uses = (use for use in uses if not use.folder.startswith("/"))  # see `GrantsFilter`
-        return next((found for use in uses if (found := refusal(offered, use))), "")
+        return next((found for use in uses if (found := denial_reason(offered, use))), "")
 
 
 class FeaturesFilter(_YesOrNo):
@@ -279,7 +279,9 @@ class FeaturesFilter(_YesOrNo):
         return f"too old ({cells.cell_ids[row]} {self.explain_one(cells, row, work)})"
 
     def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
-        return features.lacking(features.of_cell(cells.records[row]), work.features)
+        return features.missing_features_reason(
+            features.cell_features(cells.records[row]), work.features
+        )
 
 
 class HostAccessFilter(_YesOrNo):
@@ -298,7 +300,7 @@ class HostAccessFilter(_YesOrNo):
         return f"without host access ({cells.cell_ids[row]} {self.explain_one(cells, row, work)})"
 
     def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
-        return host_access.refusal(cells.records[row], work.rootfs_provider, work.host_access)
+        return host_access.denial_reason(cells.records[row], work.rootfs_provider, work.host_access)
 
 
 class VolumesFilter(_YesOrNo):
@@ -316,7 +318,9 @@ class VolumesFilter(_YesOrNo):
             place = place_of(cells.volumes, need)
             if place.problem:
                 admitted[:] = False
-            elif place.cell_id and not (place.is_made and place.cell_id not in cells.cell_ids):
+            elif place.cell_id and not (
+                place.is_being_created and place.cell_id not in cells.cell_ids
+            ):
                 admitted &= _mask([cell_id == place.cell_id for cell_id in cells.cell_ids])
             if reserved := reserved_cells(cells.volumes, need, work.max_per_cell):
                 admitted &= _mask([cell_id not in reserved for cell_id in cells.cell_ids])
@@ -344,7 +348,7 @@ class VolumesFilter(_YesOrNo):
             if problem := place.problem or lacking:
                 return f"volume {need.volume} ({problem})"
             if cell_id not in ("", cells.cell_ids[row]):
-                if place.is_made:
+                if place.is_being_created:
                     return f"volume {need.volume} ({cell_id} is still creating it)"
                 absent = "" if cell_id in cells.cell_ids else ", which is missing"
                 return f"volume {need.volume} (it is on {cell_id}{absent})"

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from diegod.contracts.strategy import Work
 from diegod.models.definitions.host_access import is_within
-from diegod.models.definitions.volume_places import place_of, volume_needs
+from diegod.models.definitions.volume_locations import place_of, volume_needs
 from diegod.models.settings.needed_grants import needed_grants
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.scheduler.core.volume_users import needs_of

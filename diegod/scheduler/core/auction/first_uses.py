@@ -14,7 +14,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from diegod.contracts.strategy import Work
-from diegod.models.definitions.volume_places import VolumeNeed, directory_cell, volume_needs
+from diegod.models.definitions.volume_locations import VolumeNeed, directory_cell, volume_needs
 from diegod.scheduler.core.auction.first_paths import EligibleCells, cell_of_group, unused_paths
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.scheduler.core.volume_users import VolumeUser, needs_of

@@ -45,7 +45,7 @@ class GrantsFilter(_SettingsFilter):
         return f"{why}. An admin can run: {command}" if missing else why
 
     def _rejection(self, cells: CellColumns, row: int, work: Work) -> str:
-        return cells.settings.grant_refusal(cells.records[row], work.grants) if work.grants else ""
+        return cells.settings.grant_denial(cells.records[row], work.grants) if work.grants else ""
 
 
 class PathLocationsFilter(_SettingsFilter):
@@ -64,4 +64,4 @@ class PathLocationsFilter(_SettingsFilter):
     def _rejection(self, cells: CellColumns, row: int, work: Work) -> str:
         if work.grants is None or work.cell_id:
             return ""
-        return cells.settings.location_refusal(cells.cell_ids[row], work.grants)
+        return cells.settings.location_problem(cells.cell_ids[row], work.grants)

@@ -161,7 +161,7 @@ def _forecast(
 ) -> _Turns | None:
     """Forecast the turns that each zone needs for its share of `count` workloads."""
     rows = np.flatnonzero(fitting)
-    most, zones = fitting[rows], cells.facts.zone_numbers[rows]
+    most, zones = fitting[rows], cells.cell_index.zone_numbers[rows]
     now, then = _future_scores(
         columns, work, score, np.tile(rows, 2), np.repeat(np.arange(2), len(rows))
     ).reshape(2, -1)

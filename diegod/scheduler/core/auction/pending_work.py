@@ -14,7 +14,7 @@ from typing import Any
 
 from diegod.contracts.strategy import Work
 from diegod.models.definitions.host_access import access_of
-from diegod.models.definitions.volume_places import volume_needs
+from diegod.models.definitions.volume_locations import volume_needs
 from diegod.models.network.published_ports import claims_of
 from diegod.models.settings.needed_grants import needed_grants
 from diegod.models.timestamps import seconds

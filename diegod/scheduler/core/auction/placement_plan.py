@@ -119,8 +119,8 @@ class PlacementRejection:
 class Placements(Sequence[Placement]):
     """The placements in order. There can be a million, so each object is built only on access."""
 
-    def __init__(self, facts: CellIndex, default_strategy: str) -> None:
-        self._facts = facts
+    def __init__(self, cell_index: CellIndex, default_strategy: str) -> None:
+        self._facts = cell_index
         self._default_strategy = default_strategy
         self._work_items: list[PendingWork] = []
         self._rows: list[int] = []
@@ -159,14 +159,16 @@ class Placements(Sequence[Placement]):
     __hash__ = None  # type: ignore[assignment]  # mutable
 
     def _build(self, work_item: PendingWork, row: int, possible: int) -> Placement:
-        facts, name = self._facts, work_item.strategy or self._default_strategy
-        return Placement(work_item, facts.cell_ids[row], facts.incarnations[row], name, possible)
+        cell_index, name = self._facts, work_item.strategy or self._default_strategy
+        return Placement(
+            work_item, cell_index.cell_ids[row], cell_index.incarnations[row], name, possible
+        )
 
 
 @dataclass(frozen=True)
 class PlacementPlan:
     placements: Sequence[Placement]
-    refusals: tuple[PlacementRejection, ...]
+    rejections: tuple[PlacementRejection, ...]
 
 
 def _without_digits(text: str) -> str:

@@ -82,7 +82,7 @@ class _Ranking:
             rows.memory_mb_free[row] >= memory_mb
             and rows.disk_mb_free[row] >= disk_mb
             and rows.containers_free[row] >= containers
-            and (not cells.facts.bounded_extras or cells.extras.fits(row, self.work))
+            and (not cells.cell_index.bounded_extras or cells.extras.fits(row, self.work))
         )
 
     def close(self, row: int) -> None:
@@ -122,7 +122,7 @@ class Rankings:
         self._cells = cells
         self._strategy = strategy
         self._admitted = admitted
-        self._key_of = ranking_key_function(filters, cells.facts.bounded_extras)
+        self._key_of = ranking_key_function(filters, cells.cell_index.bounded_extras)
         #: None marks a kind of workload that was seen only once, and is not worth ranking yet.
         self._rankings: dict[Hashable, _Ranking | None] = {}
         self._crowded: set[str] = set()  # processes that have rankings of their own
@@ -282,7 +282,9 @@ class Rankings:
         ranking.is_open = bytearray(admitted.tobytes())
         ranking.possible = int(np.count_nonzero(admitted))
         ranking.heaps = [
-            self._entries(scores, np.flatnonzero(admitted & (cells.facts.zone_numbers == zone)))
+            self._entries(
+                scores, np.flatnonzero(admitted & (cells.cell_index.zone_numbers == zone))
+            )
             for zone in range(cells.zone_count)
         ]
         ranking.seen, ranking.pushed = len(cells.bookings), 0

@@ -81,8 +81,8 @@ def run_auction(
 ) -> PlacementPlan:
     """Place the batch in order, and book the placements in `cells`."""
     auction = Auction(cells, rules)
-    placements = Placements(cells.facts, rules.default_strategy)
-    refusals: list[PlacementRejection] = []
+    placements = Placements(cells.cell_index, rules.default_strategy)
+    rejections: list[PlacementRejection] = []
     at = 0
     for works in _runs(batch, cells, rules):
         begin = at
@@ -96,9 +96,9 @@ def run_auction(
                 if isinstance(result, Placement):
                     placements.append(result)
                 else:
-                    refusals.append(result)
+                    rejections.append(result)
                 at += 1
-    return PlacementPlan(placements, tuple(refusals))
+    return PlacementPlan(placements, tuple(rejections))
 
 
 def _runs(
@@ -108,7 +108,7 @@ def _runs(
     if not rules.ranking:
         yield from ([each.work] for each in batch)
         return
-    key_of = ranking_key_function(rules.filters, cells.facts.bounded_extras)
+    key_of = ranking_key_function(rules.filters, cells.cell_index.bounded_extras)
     run: list[Work] = []
     key: Hashable = None
     strategy = waits_for = ""
@@ -128,15 +128,15 @@ def run_auction_in_steps(
 ) -> Steps[PlacementPlan]:
     """Like `run_auction`, but place the items one by one, and yield before each."""
     auction = Auction(cells, rules)
-    placements, refusals = [], []
+    placements, rejections = [], []
     for work_item in batch:
         yield
         result = auction.place(work_item)
         if isinstance(result, Placement):
             placements.append(result)
         else:
-            refusals.append(result)
-    return PlacementPlan(tuple(placements), tuple(refusals))
+            rejections.append(result)
+    return PlacementPlan(tuple(placements), tuple(rejections))
 
 
 @dataclass
@@ -229,8 +229,10 @@ class Auction:
         return self._placement(work_item, row, name, possible)
 
     def _placement(self, work_item: PendingWork, row: int, name: str, possible: int) -> Placement:
-        facts = self.cells.facts
-        return Placement(work_item, facts.cell_ids[row], facts.incarnations[row], name, possible)
+        cell_index = self.cells.cell_index
+        return Placement(
+            work_item, cell_index.cell_ids[row], cell_index.incarnations[row], name, possible
+        )
 
     def _rankings_of(self, name: str) -> Rankings | None:
         if name not in self._rankings:
@@ -286,14 +288,16 @@ class Auction:
             return placement_filter.admits(columns, work)
         key = (name, fixed.fixed_for(work))
         if (cached := self._cached_masks.get(key)) is None:
-            facts = (
-                self.cells.facts if name in CELL_ONLY_FILTERS and BUILTIN[name] is fixed else None
+            cell_index = (
+                self.cells.cell_index
+                if name in CELL_ONLY_FILTERS and BUILTIN[name] is fixed
+                else None
             )
-            cached = facts.answer(key) if facts is not None else None
+            cached = cell_index.answer(key) if cell_index is not None else None
             if cached is None:
                 cached = placement_filter.admits(columns, work)
-                if facts is not None:
-                    facts.cache_mask(key, cached)
+                if cell_index is not None:
+                    cell_index.cache_mask(key, cached)
             self._cached_masks[key] = cached
         return cached
 

@@ -8,7 +8,7 @@ placed on a cell that its guests can run on.
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from diegod.models.definitions.volume_places import VolumeNeed, place_of
+from diegod.models.definitions.volume_locations import VolumeNeed, place_of
 from diegod.models.network.workload_names import name_of
 from diegod.scheduler.core.auction.eligibility import eligible_cells
 from diegod.scheduler.core.auction.work_item import PendingWork

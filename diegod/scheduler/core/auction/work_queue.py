@@ -117,11 +117,11 @@ class WorkQueue:
     ) -> Steps[PlacementPlan]:
         """Run an auction until it has `at_most` results, or every line is empty or closed."""
         placements: list[Placement] = []
-        refusals = self._take_unreported(view, at_most)
+        rejections = self._take_unreported(view, at_most)
         turns = FairShareQueue(view.use, self._passed_over)
         for key, line in self._open_lines():
             turns.add(*line.waiting[0], key)
-        while len(placements) + len(refusals) < at_most and (key := turns.next()) is not None:
+        while len(placements) + len(rejections) < at_most and (key := turns.next()) is not None:
             yield
             line = self._lines[key]
             if (work_item := self._pop(line, view)) is not None:
@@ -132,14 +132,14 @@ class WorkQueue:
                 elif result.applies_to_equivalents:
                     self._push(work_item)
                     line.rejection = result
-                    refusals += self._reject_first_items(line, view)
+                    rejections += self._reject_first_items(line, view)
                 else:
                     self._aside.append(work_item)
-                    refusals.append(result)
+                    rejections.append(result)
             if line.waiting and line.rejection is None:
                 turns.add(*line.waiting[0], key)
         self._passed_over = turns.passed_over
-        return PlacementPlan(tuple(placements), tuple(refusals))
+        return PlacementPlan(tuple(placements), tuple(rejections))
 
     def _open_lines(self) -> Iterator[tuple[Hashable, _Line]]:
         return (
@@ -205,8 +205,8 @@ class WorkQueue:
 
     def _take_unreported(self, view: AuctionView, at_most: int) -> list[PlacementRejection]:
         guids = list(islice(self._unreported, at_most))
-        refusals = [self._unreported.pop(guid) for guid in guids]
-        return [each for each in refusals if each.work_item.row_guid not in view.busy]
+        rejections = [self._unreported.pop(guid) for guid in guids]
+        return [each for each in rejections if each.work_item.row_guid not in view.busy]
 
     def _line_of(self, work_item: PendingWork) -> Hashable:
         group = work_item.priority, work_item.domain, work_item.strategy

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from diegod.internal.v1.command_pb2 import AutoscaleLrp
 from diegod.internal.v1.ring_pb2 import CpuCounter, ReadLoadReply, ReadLoadRequest
 from diegod.models.cluster.mass_loss import MassLossLimits, mass_loss
-from diegod.models.cluster.quotas import NOTHING, LrpUse, holding
+from diegod.models.cluster.quotas import NO_USE, LrpUse, effective_quota
 from diegod.scheduler.core.autoscaling.history import LoadHistory
 from diegod.scheduler.core.autoscaling.recommendation import (
     Recommendation,
@@ -53,7 +53,7 @@ class Autoscaler:
             sample = sample_of(desired, rows, percents, load)
             history = histories[guid] = self._histories.get(guid) or LoadHistory()
             history.add(desired, sample, elapsed_s)
-            allowed = self._quota_instances(snapshot, desired, added.get(domain, NOTHING))
+            allowed = self._quota_instances(snapshot, desired, added.get(domain, NO_USE))
             found = recommend(
                 ScalingSituation(
                     desired, rows, sample, history, elapsed_s, allowed, lost is not None
@@ -64,7 +64,7 @@ class Autoscaler:
                 decisions.append(_decision(desired, found))
                 more = max(0, found.instances - desired.instances)
                 use = LrpUse(more * desired.needs.resources.memory_mb, more)
-                added[domain] = added.get(domain, NOTHING).plus(use)
+                added[domain] = added.get(domain, NO_USE).plus(use)
         self._histories, self._statuses = histories, statuses
         return decisions
 
@@ -85,8 +85,8 @@ class Autoscaler:
         self, snapshot: ClusterSnapshot, desired: DesiredLrp, added: LrpUse
     ) -> int:
         domain = snapshot.domains.get(desired.domain)
-        quota = holding(domain.quota if domain is not None else None, self._default_quota)
-        used = snapshot.desired_in.get(desired.domain, NOTHING).plus(added)
+        quota = effective_quota(domain.quota if domain is not None else None, self._default_quota)
+        used = snapshot.desired_in.get(desired.domain, NO_USE).plus(added)
         more = [desired.autoscale.max]
         if quota.instances:
             more.append(quota.instances - used.instances)

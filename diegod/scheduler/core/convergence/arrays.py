@@ -5,7 +5,7 @@ those of any task (`task_repairs`).
 """
 
 from diegod.internal.v1.command_pb2 import ExtendArray, ReconcileArray
-from diegod.models.cluster.quotas import holding
+from diegod.models.cluster.quotas import effective_quota
 from diegod.models.lifecycle.dependencies import has_completed
 from diegod.models.limits import ARRAY_BATCH_MAX, ARRAY_PENDING_MAX
 from diegod.models.timestamps import seconds
@@ -58,7 +58,9 @@ def _next_batch(snapshot: ClusterSnapshot, array: Task) -> int:
 def _pending_max(snapshot: ClusterSnapshot, domain: str) -> int:
     """A domain's arrays share half of its quota of pending tasks, so other tasks are accepted."""
     row = snapshot.domains.get(domain)
-    quota = holding(row.quota if row is not None else None, snapshot.default_quota).tasks_pending
+    quota = effective_quota(
+        row.quota if row is not None else None, snapshot.default_quota
+    ).tasks_pending
     share = quota // (2 * snapshot.array_index.arrays[domain]) if quota else ARRAY_PENDING_MAX
     return max(1, min(share, ARRAY_PENDING_MAX))
 

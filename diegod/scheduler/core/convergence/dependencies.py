@@ -11,8 +11,8 @@ from diegod.models.lifecycle.dependencies import (
     DependencyState,
     DependencyStatus,
     failure_suffix,
-    first_gates,
     has_started,
+    initial_dependencies,
     job_of,
     lrp_status,
     needs_latest,
@@ -59,7 +59,7 @@ def instances_wait_for(snapshot: ClusterSnapshot, desired: DesiredLrp | None) ->
 
     Once it has started, an update of a dependency does not delay its restarts.
     """
-    if desired is None or not (gates := first_gates(desired)):
+    if desired is None or not (gates := initial_dependencies(desired)):
         return ""
     latest = not has_started(snapshot.rows_of(desired.process_guid))
     return unmet(snapshot, gates, desired.domain, latest=latest)

@@ -10,7 +10,7 @@ from functools import cached_property
 
 from diegod.internal.v1.command_pb2 import AssignRefill
 from diegod.models.definitions.features import REPLICATED_VOLUMES, VOLUME_REFILLS
-from diegod.models.definitions.volume_places import (
+from diegod.models.definitions.volume_locations import (
     RESTIC_ROOTFS,
     VolumeNeed,
     directory_of,

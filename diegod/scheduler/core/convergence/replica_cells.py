@@ -4,7 +4,7 @@ from collections import Counter
 from functools import cached_property
 
 from diegod.models.definitions.features import REPLICATED_VOLUMES
-from diegod.models.definitions.volume_places import VolumeNeed, volume_needs
+from diegod.models.definitions.volume_locations import VolumeNeed, volume_needs
 from diegod.models.lifecycle.standbys import is_ready_or_standby
 from diegod.scheduler.core.auction.eligibility import eligible_cells
 from diegod.scheduler.core.lrps.process import accepts_workloads

@@ -6,7 +6,7 @@ A pass decides one step, and the resulting change of the volume starts the next 
 from typing import NamedTuple
 
 from diegod.internal.v1.command_pb2 import PlanReplication
-from diegod.models.definitions.volume_places import is_quiescing
+from diegod.models.definitions.volume_locations import is_quiescing
 from diegod.models.replication.directories import has_complete_replica, is_failing_over
 from diegod.models.replication.promotion import FailoverStage, judge_promotion, offers_deadline
 from diegod.models.replication.text import survival_text

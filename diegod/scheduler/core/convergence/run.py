@@ -97,7 +97,7 @@ def all_keys(snapshot: ClusterSnapshot) -> Iterator[Key]:
         yield REFILLS
 
 
-def sliced(
+def slice_keys(
     snapshot: ClusterSnapshot, keys: Iterable[Key], rows: Callable[[], int]
 ) -> Iterator[list[Key]]:
     """Yield each key once, in slices of about `rows()` rows, so that the caller can pause.

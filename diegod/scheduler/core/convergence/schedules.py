@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from itertools import islice
 
 from diegod.internal.v1.command_pb2 import FireSchedule, SkipSlots
-from diegod.models.schedules.slots import done_until, last_slot, next_slot, slots, unreadable
+from diegod.models.schedules.slots import done_until, last_slot, next_slot, parse_problem, slots
 from diegod.models.timestamps import NS_PER_S
 from diegod.scheduler.core.convergence.refills import awaited_refill
 from diegod.scheduler.core.convergence.repairs import Deadline, RepairPlanner
@@ -38,7 +38,7 @@ def repair_schedule(planner: RepairPlanner, name: str) -> None:
     schedule = planner.snapshot.schedules.get(name)
     if schedule is None or schedule.paused or not schedule.cron:
         return
-    if why := unreadable(schedule.cron, schedule.time_zone):
+    if why := parse_problem(schedule.cron, schedule.time_zone):
         planner.problems.append(f"schedule {name} cannot run: {why}")
         return
     slot = next_slot(schedule)

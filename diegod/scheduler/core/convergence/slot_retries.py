@@ -5,7 +5,7 @@ not belong here: which tasks to retry (`models.schedules.retries`), and creating
 """
 
 from diegod.internal.v1.command_pb2 import RetrySlot
-from diegod.models.schedules.retries import next_retry_at, to_make_again
+from diegod.models.schedules.retries import next_retry_at, tasks_to_retry
 from diegod.scheduler.core.convergence.repairs import RepairPlanner
 from diegod.scheduler.core.decision import schedule_key
 from diegod.v1.record_pb2 import TaskSchedule
@@ -21,7 +21,7 @@ def retry_if_due(planner: RepairPlanner, schedule: TaskSchedule, too_many: str) 
     at, key = next_retry_at(schedule, tasks), schedule_key(schedule.name)
     if at is None or not planner.is_due(key, at) or too_many:
         return
-    first, *others = to_make_again(schedule, tasks)
+    first, *others = tasks_to_retry(schedule, tasks)
     number, most = schedule.last_retry + 1, schedule.last_retry + schedule.retries_left
     more = f" and {len(others)} more" if others else ""
     reason = f"retry {number} of {most}, because task {first}{more} failed"

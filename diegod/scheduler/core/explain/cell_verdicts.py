@@ -149,7 +149,7 @@ def _outcome(table: CellTable, work: Work, rules: PlacementRules, strategy: str)
     plan = run_auction([PendingWork(work, work.guid, 0, strategy)], table, rules)
     if plan.placements:
         return plan.placements[0].cell_id, ""
-    return "", plan.refusals[0].text
+    return "", plan.rejections[0].text
 
 
 def _verdicts(

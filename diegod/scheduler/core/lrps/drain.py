@@ -6,7 +6,7 @@ run. Instances with data on the cell stay. At the deadline, all remaining instan
 Standbys move before ready instances.
 """
 
-from diegod.models.definitions.volume_places import is_tied
+from diegod.models.definitions.volume_locations import is_tied
 from diegod.models.lifecycle.standbys import is_ready_or_standby
 from diegod.models.settings.needed_grants import needed_grants
 from diegod.scheduler.core.lrps.evacuation import moving_count

@@ -21,13 +21,13 @@ def retire_replaced(process: ProcessInstances, slot: Slot) -> None:
     """
     for row in slot.evacuating:
         is_staying = row is slot.returning or process.is_lost(row)
-        if not is_staying and (why := why_ended(process, slot, row)):
+        if not is_staying and (why := evacuation_stop_reason(process, slot, row)):
             process.end(row, why)
 
 
-def why_ended(process: ProcessInstances, slot: Slot, row: ActualLrp) -> str:
+def evacuation_stop_reason(process: ProcessInstances, slot: Slot, row: ActualLrp) -> str:
     """Return why an evacuating instance stops now, or "" if it keeps serving."""
-    found = process.may_end(row, but=slot.ordinary if slot.returning else None)
+    found = process.may_stop(row, but=slot.ordinary if slot.returning else None)
     return found.why if found.granted else ""
 
 
@@ -42,6 +42,8 @@ def moving_count(process: ProcessInstances) -> Steps[int]:
 
 def _is_moving(process: ProcessInstances, slot: Slot) -> bool:
     return any(
-        not row.stopping and not process.is_lost(row) and not why_ended(process, slot, row)
+        not row.stopping
+        and not process.is_lost(row)
+        and not evacuation_stop_reason(process, slot, row)
         for row in slot.evacuating
     )

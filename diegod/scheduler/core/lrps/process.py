@@ -11,9 +11,9 @@ from itertools import chain
 from typing import TypeAlias
 
 from diegod.internal.v1.command_pb2 import CreateInstance
-from diegod.models.definitions.volume_places import has_failed_over
+from diegod.models.definitions.volume_locations import has_failed_over
 from diegod.models.lifecycle.instance_health import passes_status_check
-from diegod.models.lifecycle.retirement import Permission, may_end, must_listen_first
+from diegod.models.lifecycle.retirement import Permission, may_stop, must_listen_first
 from diegod.models.lifecycle.standbys import is_ready_or_standby
 from diegod.models.timestamps import NS_PER_S, seconds
 from diegod.scheduler.core.convergence.repairs import RepairPlanner
@@ -181,7 +181,7 @@ class ProcessInstances:
             return False
         return must_listen_first(row, self.desired, self._old_open_ports)
 
-    def may_end(self, row: ActualLrp, *, but: ActualLrp | None = None) -> Permission:
+    def may_stop(self, row: ActualLrp, *, but: ActualLrp | None = None) -> Permission:
         """Return whether the instance may stop, by the BBS's own rule
         (`models.lifecycle.retirement`).
 
@@ -195,7 +195,7 @@ class ProcessInstances:
         ]
         now_ns, unserved = int(self.planner.now * NS_PER_S), self._unserved_except_row(row)
         cells = self.snapshot.cells
-        found = may_end(row, self.desired, neighbours, cells.get, now_ns, unserved)
+        found = may_stop(row, self.desired, neighbours, cells.get, now_ns, unserved)
         if found.at_ns and not found.granted:
             self.planner.is_due(self.key, found.at_ns / NS_PER_S)
         return found
@@ -303,7 +303,7 @@ class ProcessInstances:
             return False
         if row.stopping and not self.is_removable_now(row):
             return False
-        if not self.may_end(row).granted:
+        if not self.may_stop(row).granted:
             return False
         if not self.unless_held(row, retirement(row, reason)):
             return False

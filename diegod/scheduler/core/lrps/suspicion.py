@@ -36,7 +36,7 @@ def settle_suspects(process: ProcessInstances, slot: Slot) -> None:
 
 def suspect_stop_reason(process: ProcessInstances, row: ActualLrp) -> str:
     """Return why a suspect is retired now, or "" if it stays routable."""
-    found = process.may_end(row)
+    found = process.may_stop(row)
     return found.why if found.granted else ""
 
 

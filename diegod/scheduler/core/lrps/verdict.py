@@ -4,11 +4,11 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 from diegod.internal.v1.command_pb2 import AwaitPromotion, FailRollout, FinishRollout
-from diegod.models.lifecycle.dependencies import first_gates
+from diegod.models.lifecycle.dependencies import initial_dependencies
 from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.lifecycle.listening import listening_problem
 from diegod.models.lifecycle.restart import fails_update
-from diegod.models.lifecycle.rollout_lifecycle import watched_until
+from diegod.models.lifecycle.rollout_lifecycle import rollback_deadline
 from diegod.models.lifecycle.standbys import are_all_standbys, is_standby
 from diegod.models.timestamps import seconds
 from diegod.scheduler.core.convergence.dependencies import instances_wait_for, met_at
@@ -113,7 +113,7 @@ def _failed_after_healthy(process: ProcessInstances) -> Failed | None:
     rollout = process.desired.rollout
     if rollout.rolled_back:
         return None
-    until = watched_until(process.desired)
+    until = rollback_deadline(process.desired)
     if rollout.state == Rollout.DONE and until is None:
         return None
     for slot in process.slots.values():
@@ -177,7 +177,9 @@ def _check_progress_deadline(
     if instances_wait_for(process.snapshot, process.desired) or _waits_for_files(process):
         return None
     latest = max([seconds(row.since) + rules.min_healthy_s for row in healthy], default=0.0)
-    ready_at = met_at(process.snapshot, first_gates(process.desired), process.desired.domain)
+    ready_at = met_at(
+        process.snapshot, initial_dependencies(process.desired), process.desired.domain
+    )
     since = max(seconds(rollout.began_at), ready_at, latest, process.planner.active_since)
     since = max(since, process.planner.queued_until.get(process.key.guid, 0.0))
     if not process.planner.is_due(

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
 from diegod.contracts.strategy import Work
-from diegod.models.definitions.volume_places import VolumeNeed
+from diegod.models.definitions.volume_locations import VolumeNeed
 from diegod.models.lifecycle.retirement import starts_first
 from diegod.models.settings.needed_grants import needed_grants
 from diegod.scheduler.core.auction.cell_index import cordon

@@ -36,7 +36,7 @@ Cells: TypeAlias = Callable[[], CellTable]
 
 def preemption(
     snapshot: ClusterSnapshot,
-    refusals: Iterable[PlacementRejection],
+    rejections: Iterable[PlacementRejection],
     rules: PlacementRules,
     cells: Cells,
 ) -> list[Decision]:
@@ -46,7 +46,7 @@ def preemption(
     """
     waited_for = {row.makes_way_for for row in snapshot.preempted.values()}
     failed_kinds: set[tuple[int, Work]] = set()
-    for rejection in refusals:
+    for rejection in rejections:
         work_item = rejection.work_item
         if not work_item.preempt or rejection.obstacle != PlacementObstacle.NO_ROOM:
             continue
@@ -177,7 +177,7 @@ def _preemptible(snapshot: ClusterSnapshot, cell_id: str, priority: int) -> Iter
 
 def _fit_elsewhere(movers: Sequence[ActualLrp], rules: PlacementRules, cells: Cells) -> bool:
     batch = [pending_instance(row, leaving=[row.cell_id]) for row in movers]
-    return not run_auction(batch, cells(), rules).refusals
+    return not run_auction(batch, cells(), rules).rejections
 
 
 def _lack(table: CellTable, row: int, work: Work) -> _Lack:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from diegod.models.definitions.features import REPLICATED_VOLUMES
-from diegod.models.definitions.volume_places import VolumeNeed, directory_of, volume_needs
+from diegod.models.definitions.volume_locations import VolumeNeed, directory_of, volume_needs
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.v1.record_pb2 import ActualLrp
 

@@ -213,7 +213,7 @@ def random_changes(view, chance, count):
             case 7:
                 view.cells = chance.choice([(1, 2), (1, 2, 3), (1, 2, 3)])
                 if chance.random() < 0.2:
-                    view.directory.forget_place()
+                    view.directory.expect_snapshot()
             case _:
                 new = container(slot, chance.choice(domains), networks)
                 kept = [each for each in view.containers if each.address != new.address]

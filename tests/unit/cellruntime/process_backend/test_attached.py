@@ -10,9 +10,9 @@ import pytest_asyncio
 
 from diegod.cellruntime.process_backend.attached import AttachedInput
 from diegod.cellruntime.process_backend.backend import ExecBackend
-from diegod.cellruntime.process_backend.given_input import InputState
 from diegod.cellruntime.process_backend.processes import start_time
 from diegod.cellruntime.process_backend.records import ContainerFiles
+from diegod.cellruntime.process_backend.stdin_fifo import InputState
 from diegod.contracts.backend import ContainerOptions, ContainerSpec, ContainerState, Exit
 from diegod.contracts.exec import StandardStreams
 from diegod.testing.backend_bench import Bench

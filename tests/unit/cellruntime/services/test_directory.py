@@ -60,7 +60,7 @@ def servers(made: ServiceDirectory) -> dict[str, ProxyServer]:
 
 def test_a_beginning_counts_once_it_is_whole() -> None:
     made = directory(service(), instance("a"))
-    made.forget_place()
+    made.expect_snapshot()
     assert not made.take(reply(service("db")))
     assert list(made.services) == ["web"]
     assert made.take(reply(rows_end=True, revision=7))
@@ -70,7 +70,7 @@ def test_a_beginning_counts_once_it_is_whole() -> None:
 def test_a_cluster_in_which_nothing_has_happened_yet_is_known_whole() -> None:
     made = ServiceDirectory()
     assert made.take(reply(rows_end=True, revision=0))
-    assert made.is_whole
+    assert made.has_snapshot
     assert made.take(reply(service(), revision=3))
     assert list(made.services) == ["web"]
 

@@ -180,7 +180,7 @@ async def test_a_change_applies_when_update_returns(servers: DnsServers) -> None
     assert lookup(at[SHOP], "db.internal") == "240.19.0.0"
     assert lookup(servers.shared_address, "db.internal") == NXDOMAIN
 
-    services.forget_place()
+    services.expect_snapshot()
     services.take(WatchServicesReply(rows_end=True))
     await servers.update(services, [SHOP, BLOG])
     assert {lookup(each, "db.internal") for each in at.values()} == {NXDOMAIN}

@@ -65,7 +65,7 @@ def test_following_changes_equals_a_new_snapshot(seed):
     history, served = WatchServicesReply(), read(names, SCOPES)
     for step in range(120):
         if step % 40 == 39:
-            followed.forget_place()
+            followed.expect_snapshot()
             history = WatchServicesReply()
         change = random_reply(generator)
         followed.take(change)
@@ -112,6 +112,6 @@ def test_rows_that_return_unchanged_are_no_change():
     assert reader.read(known) == DirectoryChanges({"web"}, {"web"})
     removals = Service(process_guid="web"), ServiceInstance(instance_guid="a")
     assert not known.take(reply(*removals, *rows, Service(process_guid="unknown")))
-    known.forget_place()
+    known.expect_snapshot()
     known.take(reply(*rows, rows_end=True))
     assert reader.read(known) == DirectoryChanges()

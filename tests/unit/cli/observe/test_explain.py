@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from diegod.models.errors import DomainError, Reason
-from diegod.scheduler.api.explaining import explained
+from diegod.scheduler.api.explaining import build_explain_reply
 from diegod.scheduler.core.explain.explanation import snapshot_of
 from diegod.scheduler.core.limits import ConvergenceLimits
 from diegod.v1.brain_pb2 import ExplainReply, ExplainRequest
@@ -106,7 +106,7 @@ class Plant:
         for reply in self.lrps.values():
             rows += [reply.desired_lrp, *reply.instances]
         now = records.NOW
-        return explained(snapshot_of(rows, now), request, RULES, now, ConvergenceLimits())
+        return build_explain_reply(snapshot_of(rows, now), request, RULES, now, ConvergenceLimits())
 
 
 @pytest.fixture

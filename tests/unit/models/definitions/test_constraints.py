@@ -2,7 +2,7 @@
 
 import pytest
 
-from diegod.models.definitions.constraints import attributes_of, parsed
+from diegod.models.definitions.constraints import attributes_of, parse_constraint
 from diegod.models.validation.constraint_rules import placement_constraints
 from diegod.v1.definition_pb2 import Placement, Preference
 from diegod.v1.record_pb2 import Cell
@@ -46,7 +46,7 @@ CELL = attributes_of(
     ],
 )
 def test_constraint_is_evaluated_against_cell_attributes(text: str, holds: bool) -> None:
-    assert parsed(text).holds(CELL) is holds
+    assert parse_constraint(text).holds(CELL) is holds
 
 
 @pytest.mark.parametrize(
@@ -64,7 +64,7 @@ def test_constraint_is_evaluated_against_cell_attributes(text: str, holds: bool)
 )
 def test_invalid_constraint_is_rejected_with_a_reason(text: str, message: str) -> None:
     with pytest.raises(ValueError, match=message.replace("?", r"\?")):
-        parsed(text)
+        parse_constraint(text)
 
 
 def test_each_problem_has_its_field_path() -> None:
@@ -81,16 +81,16 @@ def test_each_problem_has_its_field_path() -> None:
 
 @pytest.mark.parametrize("text", ["zone == z1", 'zone = "z1"', "zone=='z1'"])
 def test_double_equals_and_quoted_values_are_accepted(text):
-    assert parsed(text) == parsed("zone = z1")
+    assert parse_constraint(text) == parse_constraint("zone = z1")
 
 
 @pytest.mark.parametrize("values", ["z1 z2", "(z1,z2)", '["z1", "z2"]', "[ z1, z2 ]"])
 def test_lists_with_spaces_brackets_or_quotes_are_accepted(values):
-    assert parsed(f"zone in {values}") == parsed("zone in z1, z2")
+    assert parse_constraint(f"zone in {values}") == parse_constraint("zone in z1, z2")
 
 
 def test_a_tag_may_have_several_values():
     attributes = attributes_of(Cell(optional_placement_tags=["disk=ssd", "disk=hdd"]))
     conditions = ["= ssd", "= hdd", "in ssd, x", "!= tape", "= tape", "!= ssd", "not in hdd"]
-    results = [parsed(f"tag.disk {each}").holds(attributes) for each in conditions]
+    results = [parse_constraint(f"tag.disk {each}").holds(attributes) for each in conditions]
     assert results == [True] * 4 + [False] * 3

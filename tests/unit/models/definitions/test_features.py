@@ -134,8 +134,8 @@ def test_used_by_lists_the_features_that_a_definition_needs(definition, used):
 def test_route_fields_that_a_router_would_ignore_are_listed():
     fields = ["port", "proxy_protocol", "sticky"]
     assert features.unsupported_fields(fields, features.ROUTER_FEATURES) == []
-    assert features.unsupported_fields(fields, features.of_router([])) == ["sticky"]
-    assert features.unsupported_fields(fields, features.of_router(["other"])) == fields[1:]
+    assert features.unsupported_fields(fields, features.router_features([])) == ["sticky"]
+    assert features.unsupported_fields(fields, features.router_features(["other"])) == fields[1:]
 
 
 def test_each_new_field_of_a_definition_has_a_feature_or_needs_none():

@@ -9,7 +9,7 @@ from diegod.v1.record_pb2 import Cell
 
 
 def test_every_feature_that_a_cell_of_format_3_lacks_is_listed() -> None:
-    newer = features.CELL_FEATURES - features.of_cell(Cell(os="linux"))
+    newer = features.CELL_FEATURES - features.cell_features(Cell(os="linux"))
     without_fields = {features.EXEC_OVERRIDES, features.HOST_ACCESS, features.GRANTS}
     without_fields |= {features.PORT_FORWARD, features.VOLUME_REFILLS, features.PORT_FILTER}
     without_fields |= {features.ROUTE_OPTIONS, features.DETACHED_EXEC, features.FILE_CONTENT}

@@ -36,9 +36,9 @@ def test_only_a_pending_callback_with_a_time_limit_keeps_the_record() -> None:
 
 def test_time_limit_is_measured_from_task_completion() -> None:
     task = a_task(give_up_after_ms=5000)
-    assert not callbacks.is_over(task, 1005 * SECOND - 1)
-    assert callbacks.is_over(task, 1005 * SECOND)
-    assert not callbacks.is_over(a_task(), 10**18)
+    assert not callbacks.is_expired(task, 1005 * SECOND - 1)
+    assert callbacks.is_expired(task, 1005 * SECOND)
+    assert not callbacks.is_expired(a_task(), 10**18)
 
 
 @pytest.mark.parametrize(
@@ -47,10 +47,3 @@ def test_time_limit_is_measured_from_task_completion() -> None:
 def test_retry_delay_doubles_up_to_the_maximum(tries: int, wait_s: int) -> None:
     callback = Callback(backoff_ms=1000, max_backoff_ms=60_000, tries=tries)
     assert callbacks.next_try_ns(callback, 7) == 7 + wait_s * SECOND
-
-
-def test_first_attempt_is_due_immediately() -> None:
-    task = a_task()
-    assert callbacks.due_at_ns(task) == 0
-    task.callback.next_try_at.seconds = 3
-    assert callbacks.due_at_ns(task) == 3 * SECOND

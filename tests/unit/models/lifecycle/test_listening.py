@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from diegod.internal.v1.ring_pb2 import ServiceInstance
-from diegod.models.lifecycle.retirement import may_end, may_finish_requests
+from diegod.models.lifecycle.retirement import may_finish_requests, may_stop
 from diegod.models.network.instance_preference import preferred
 from diegod.v1.record_pb2 import ActualLrp, Cell, DesiredLrp, Listening
 
@@ -33,7 +33,7 @@ def replaced(old: Listening, new: Listening, **update: Any) -> bool:
     leaving = ActualLrp(instance_guid="old", presence="EVACUATING", listening=old, **common)
     coming = ActualLrp(instance_guid="new", listening=new, **common)
     desired = DesiredLrp(instances=1, update=update)
-    return may_end(leaving, desired, [leaving, coming], lambda _: Cell(state="PRESENT"), 10**12)[0]
+    return may_stop(leaving, desired, [leaving, coming], lambda _: Cell(state="PRESENT"), 10**12)[0]
 
 
 @pytest.mark.parametrize(("old", "new", "takes_over"), PAIRS)

@@ -7,7 +7,7 @@ from diegod.models.lifecycle.retirement import (
     Permission,
     is_wanted,
     max_unavailable,
-    may_end,
+    may_stop,
     starts_first,
 )
 from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
@@ -45,7 +45,7 @@ def decide(
 ) -> Permission:
     """Decide whether `row`, which is on `cell`, may stop. The other instances are on c2."""
     cells = {"c1": cell, "c2": Cell(cell_id="c2", state=Cell.PRESENT)}
-    return may_end(row, lrp, [row, *others], cells.get, NOW, unserved)
+    return may_stop(row, lrp, [row, *others], cells.get, NOW, unserved)
 
 
 def other(state: ActualLrp.State.ValueType = ActualLrp.RUNNING, **changes: object) -> ActualLrp:

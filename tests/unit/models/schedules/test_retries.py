@@ -3,7 +3,7 @@
 import pytest
 
 from diegod.models.limits import DAY_MS
-from diegod.models.schedules.retries import next_retry_at, pause_ms, to_make_again
+from diegod.models.schedules.retries import next_retry_at, pause_ms, tasks_to_retry
 from diegod.models.timestamps import stamp
 from diegod.models.validation import admission
 from diegod.v1.record_pb2 import Task, TaskSchedule
@@ -39,9 +39,9 @@ FAILED, DONE = ended("failed"), ended("done", failed=False)
 def test_failed_tasks_are_retried_once_the_whole_slot_has_finished(
     tasks: list[Task | None], again: list[str]
 ) -> None:
-    assert to_make_again(SCHEDULE, tasks) == again
+    assert tasks_to_retry(SCHEDULE, tasks) == again
     assert (next_retry_at(SCHEDULE, tasks) is not None) == bool(again)
-    assert to_make_again(TaskSchedule(retries=3), tasks) == []
+    assert tasks_to_retry(TaskSchedule(retries=3), tasks) == []
 
 
 def test_retry_delay_starts_at_the_last_completion_and_doubles() -> None:

@@ -7,10 +7,10 @@ from diegod.models.definitions.features import CELL_FEATURES
 from diegod.models.definitions.rows import task_row
 from diegod.models.settings.grants import parse_grant, stored_grants
 from diegod.models.settings.needed_grants import (
-    grant_refusal,
+    grant_denial,
+    grants_for_definition,
     missing_grants,
     needed_grants,
-    of_definition,
 )
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Cell, HostFolder
@@ -102,7 +102,7 @@ def test_invalid_key_domain_or_cells_are_rejected(key, domain, cells, path):
 def test_missing_grants_lists_uncovered_host_access(fields, granted, missing):
     definition = TaskDefinition(domain="shop", **fields)
     needed = needed_grants(task_row(definition).needs)
-    assert needed == of_definition(definition)
+    assert needed == grants_for_definition(definition)
     found = missing_grants(CELL, stored_grants(granted.split()), needed)
     assert " ".join(map(str, found)) == missing
 
@@ -115,8 +115,8 @@ def test_namespaced_options_need_no_grant():
 def test_a_cell_of_an_earlier_release_gets_only_the_paths_that_it_lists():
     old, granted = Cell(os="linux", host_folders=CELL.host_folders), stored_grants(["path=/"])
     listed, other = (
-        of_definition(TaskDefinition(**mount(path, read_only=True)))
+        grants_for_definition(TaskDefinition(**mount(path, read_only=True)))
         for path in ("/srv/backups", "/srv/site")
     )
-    assert not grant_refusal(old, granted, listed)
-    assert "upgrade" in grant_refusal(old, granted, other)
+    assert not grant_denial(old, granted, listed)
+    assert "upgrade" in grant_denial(old, granted, other)

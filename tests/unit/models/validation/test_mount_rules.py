@@ -4,7 +4,7 @@ import pytest
 
 from diegod.models.definitions import host_folders
 from diegod.models.definitions.rows import task_row
-from diegod.models.definitions.volume_places import VolumeNeed
+from diegod.models.definitions.volume_locations import VolumeNeed
 from diegod.models.validation import admission
 from diegod.scheduler.core.auction.pending_work import pending_task
 from diegod.scheduler.core.snapshot import ClusterSnapshot
@@ -86,6 +86,6 @@ def test_cell_allows_only_the_host_directories_in_its_settings(use, why):
         HostFolder(name="uploads", path="/srv/uploads"),
         HostFolder(name="certs", path="/etc/certs", read_only=True, domains=["shop"]),
     ]
-    found = host_folders.refusal(offered, use)
+    found = host_folders.denial_reason(offered, use)
     assert why in found
     assert bool(why) == bool(found)

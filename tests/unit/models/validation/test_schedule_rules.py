@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from diegod.models.validation import admission
-from diegod.models.validation.schedule_rules import given
+from diegod.models.validation.schedule_rules import dispatch_environment
 from diegod.specs.json_form import spec_form
 from diegod.v1.definition_pb2 import Dependency, ScheduleStep, TaskParameter, TaskScheduleDefinition
 from diegod.v1.record_pb2 import TaskSchedule
@@ -98,12 +98,12 @@ def dispatched() -> TaskSchedule:
 
 
 def test_omitted_dispatch_parameter_gets_its_default() -> None:
-    assert given(dispatched(), {"A": "1"}, b"") == ({"A": "1", "B": "b"}, [])
-    assert given(dispatched(), {"A": "", "B": ""}, b"") == ({"A": "", "B": ""}, [])
+    assert dispatch_environment(dispatched(), {"A": "1"}, b"") == ({"A": "1", "B": "b"}, [])
+    assert dispatch_environment(dispatched(), {"A": "", "B": ""}, b"") == ({"A": "", "B": ""}, [])
 
 
 def test_all_dispatch_problems_are_reported_together() -> None:
-    _, found = given(dispatched(), {"C": "1", "B": "\0"}, b"\xff" * 70_000)
+    _, found = dispatch_environment(dispatched(), {"C": "1", "B": "\0"}, b"\xff" * 70_000)
     assert [str(problem) for problem in found] == [
         "parameters.B: contains a NUL character",
         "parameters.C: is not a parameter of this schedule (its parameters: A, B)",
@@ -114,7 +114,7 @@ def test_all_dispatch_problems_are_reported_together() -> None:
 
 
 def test_payload_with_a_nul_character_is_rejected() -> None:
-    _, found = given(dispatched(), {"A": "1"}, b"a\0b")
+    _, found = dispatch_environment(dispatched(), {"A": "1"}, b"a\0b")
     assert [problem.path for problem in found] == ["payload"]
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from diegod.config.load import load_settings
 from diegod.node.setup.machine_files import Machine, write_settings
-from diegod.process.encryption_keys import keyring_of
+from diegod.process.encryption_keys import load_configured_keyring
 from diegod.process.statuses import StartError
 from diegod.security.identity import Role
 
@@ -32,7 +32,7 @@ def test_what_is_written_is_what_a_role_reads(machine: Machine) -> None:
     assert settings.roles == ("bbs", "brain", "cell")
     assert (settings.node.id, settings.node.zone, settings.node.bind) == ("m1", "z2", "::")
     assert settings.cell.backends == ("exec",)
-    assert keyring_of(settings).keys["first"].secret == bytes(range(32))
+    assert load_configured_keyring(settings).keys["first"].secret == bytes(range(32))
 
 
 def test_a_machine_is_made_once(machine: Machine) -> None:

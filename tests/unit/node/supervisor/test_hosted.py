@@ -7,7 +7,7 @@ import pytest
 
 from diegod.node.supervisor import hosted
 from diegod.node.supervisor.hosted import HostedRole
-from diegod.process.statuses import FAILED, NOT_CURABLE, StartError
+from diegod.process.statuses import FAILED, PERMANENT_FAILURE, StartError
 from diegod.telemetry.health import Health
 
 WITHIN_S = 10.0
@@ -45,12 +45,12 @@ async def test_what_a_restart_can_not_cure_is_said_and_left_alone(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     async def main(ready: Ready) -> None:
-        raise StartError("no certificate", NOT_CURABLE)
+        raise StartError("no certificate", PERMANENT_FAILURE)
 
     role = HostedRole("brain", main)
     role.start()
     async with asyncio.timeout(WITHIN_S):
         await role.wait_settled()
         await role.wait_ended()
-    assert (role.ready.is_set(), role.restarts, role.last_exit) == (False, 0, NOT_CURABLE)
+    assert (role.ready.is_set(), role.restarts, role.last_exit) == (False, 0, PERMANENT_FAILURE)
     assert capsys.readouterr().err == "diegod: no certificate\n"

@@ -12,9 +12,9 @@ import pytest
 
 from diegod.node.supervisor import run, supervise
 from diegod.node.supervisor.supervise import RoleProcess, Supervisor
-from diegod.process.statuses import FATAL, NOT_CURABLE, WRONG_USAGE
+from diegod.process.statuses import FATAL, PERMANENT_FAILURE, WRONG_USAGE
 
-READY = f"{sys.executable} -c 'from diegod.process.notify import tell_ready; tell_ready()'; "
+READY = f"{sys.executable} -c 'from diegod.process.notify import notify_ready; notify_ready()'; "
 WITHIN_S = 10.0
 
 
@@ -88,7 +88,7 @@ async def test_what_ends_is_started_again_after_longer_and_longer(tmp_path: Path
         assert child.last_exit == 1
 
 
-@pytest.mark.parametrize("status", [WRONG_USAGE, NOT_CURABLE])
+@pytest.mark.parametrize("status", [WRONG_USAGE, PERMANENT_FAILURE])
 async def test_what_a_restart_can_not_cure_is_left_alone(tmp_path: Path, status: int) -> None:
     child = script(tmp_path, "final", f"echo >> $STARTS; exit {status}")
     async with supervised(child) as supervisor, asyncio.timeout(WITHIN_S):
@@ -108,7 +108,7 @@ async def test_every_other_end_is_followed_by_another_start(tmp_path: Path, stat
 
 async def test_waiting_for_readiness_ends_with_a_child_that_will_never_be(tmp_path: Path) -> None:
     ready = script(tmp_path, "good", READY + "exec sleep 60")
-    final = script(tmp_path, "bad", f"exit {NOT_CURABLE}")
+    final = script(tmp_path, "bad", f"exit {PERMANENT_FAILURE}")
     async with supervised(ready, final) as supervisor, asyncio.timeout(WITHIN_S):
         await supervisor.wait_ready()
         assert supervisor.ended_for_good() == [final]
@@ -118,8 +118,8 @@ async def test_one_that_can_not_begin_does_not_hold_up_the_others(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     told: list[bool] = []
-    monkeypatch.setattr("diegod.process.notify.tell_ready", lambda: told.append(True))
-    final = script(tmp_path, "bad", f"exit {NOT_CURABLE}")
+    monkeypatch.setattr("diegod.process.notify.notify_ready", lambda: told.append(True))
+    final = script(tmp_path, "bad", f"exit {PERMANENT_FAILURE}")
     slow = script(tmp_path, "good", "sleep 0.3; " + READY + "exec sleep 60")
     async with supervised(final, slow) as supervisor, asyncio.timeout(WITHIN_S):
         await run._announce(supervisor)

@@ -22,8 +22,8 @@ from diegod.config.schema import (
     Settings,
 )
 from diegod.models.cluster.epochs import first_revision
-from diegod.process import folder
-from diegod.process.encryption_keys import keyring_from, keyring_of
+from diegod.process import directory_lock
+from diegod.process.encryption_keys import keyring_from, load_configured_keyring
 from diegod.process.statuses import StartError
 from diegod.raftbbs.backup import automatic, check_store, file
 from diegod.raftbbs.backup.automatic import (
@@ -384,10 +384,10 @@ def test_an_encrypted_backup_is_restored_under_the_active_key(
     with pytest.raises(StartError, match=r'cannot be restored: .* with the key "old"') as refusal:
         restore(_settings(tmp_path), sealed, CLOCK, IDS)
     assert "\n" not in refusal.value.message
-    assert os.listdir(tmp_path / "new") == [folder.LOCK_FILE]
+    assert os.listdir(tmp_path / "new") == [directory_lock.LOCK_FILE]
     settings = _encrypted(_settings(tmp_path), "new", keys)
     restore(settings, sealed, CLOCK, IDS)
-    keyring = keyring_of(settings)
+    keyring = load_configured_keyring(settings)
     environment, _ = identity.load(tmp_path / "new" / "store", keyring=keyring)
     registry = read_registry(environment)
     environment.close()
@@ -429,7 +429,7 @@ def test_a_node_of_any_name_begins_from_a_backup(backup: Path, tmp_path: Path) -
     assert (birth.cluster_id, birth.epoch) == (BIRTH.cluster_id, 2)
     assert [voter.id for voter in birth.voters] == ["n7"]
     assert birth.store_id != BIRTH.store_id
-    assert sorted(os.listdir(tmp_path / "new")) == [folder.LOCK_FILE, "store"]
+    assert sorted(os.listdir(tmp_path / "new")) == [directory_lock.LOCK_FILE, "store"]
     assert checked_apart(tmp_path / "new" / "store").problems == []
 
 
@@ -483,7 +483,7 @@ def test_a_damaged_backup_leaves_nothing(backup: Path, tmp_path: Path) -> None:
     damaged.write_bytes(content)
     with pytest.raises(StartError, match="is damaged"):
         restore(_settings(tmp_path), damaged, CLOCK, IDS)
-    assert os.listdir(tmp_path / "new") == [folder.LOCK_FILE]
+    assert os.listdir(tmp_path / "new") == [directory_lock.LOCK_FILE]
 
 
 def test_a_restore_that_was_interrupted_begins_again(backup: Path, tmp_path: Path) -> None:
@@ -494,7 +494,7 @@ def test_a_restore_that_was_interrupted_begins_again(backup: Path, tmp_path: Pat
 
 
 def test_nothing_is_restored_under_a_member_that_runs(backup: Path, tmp_path: Path) -> None:
-    held = folder.hold(tmp_path / "new")
+    held = directory_lock.hold(tmp_path / "new")
     try:
         with pytest.raises(StartError, match="is in use by pid"):
             restore(_settings(tmp_path), backup, CLOCK, IDS)
@@ -541,7 +541,7 @@ def test_a_store_that_is_damaged_is_left_as_it_is(tmp_path: Path) -> None:
     environment.close()
     with pytest.raises(StartError, match="task_number does not match the table task"):
         recover(settings, CLOCK, IDS)
-    assert sorted(os.listdir(tmp_path / "new")) == [folder.LOCK_FILE, "store"]
+    assert sorted(os.listdir(tmp_path / "new")) == [directory_lock.LOCK_FILE, "store"]
 
 
 def test_where_there_is_no_store_nothing_is_recovered(tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ from diegod.internal.v1.command_pb2 import Members
 from diegod.internal.v1.raft_pb2 import RaftFrame
 from diegod.raftbbs.raft.api import (
     Confirmation,
-    FrameRefusal,
+    FrameRejection,
     Leadership,
     Proposal,
     ProposalAnswer,
@@ -55,7 +55,7 @@ class Member:
             self.apply,
             SeededIds(who),
             lab.now,
-            members_of=self.members_of,
+            read_members=self.read_members,
             **lab.options,
         )
 
@@ -67,7 +67,7 @@ class Member:
             transaction.put(self.record, CHANGE, members.SerializeToString())
         return payload
 
-    def members_of(self, transaction: ReadTransaction) -> Members:
+    def read_members(self, transaction: ReadTransaction) -> Members:
         return Members.FromString(transaction.get(self.record, CHANGE) or b"")
 
 
@@ -98,7 +98,7 @@ class Lab:
         self.answers: dict[int, ProposalAnswer] = {}
         self.reads: dict[int, ReadAnswer] = {}
         self.confirmations: dict[int, Confirmation] = {}
-        self.refused: list[tuple[str, FrameRefusal]] = []
+        self.refused: list[tuple[str, FrameRejection]] = []
         self.notices: list[str] = []
         self.transfers: list[TransferAnswer] = []
         self.replaced: list[str] = []

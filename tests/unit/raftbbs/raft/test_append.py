@@ -6,7 +6,7 @@ import pytest
 
 from diegod.internal.v1.raft_pb2 import AppendEntries, LogEntry, RaftFrame
 from diegod.raftbbs.raft.api import Fatal
-from diegod.raftbbs.raft.append import Retry, Take, reconcile
+from diegod.raftbbs.raft.append import Accept, Retry, reconcile
 from tests.unit.raftbbs.raft.lab import lab
 from tests.unit.raftbbs.raft.raw_library import SUCCESS, raw_cluster
 
@@ -41,7 +41,7 @@ def message(previous: int, previous_term: int, *terms: int, commit: int = 0) -> 
     )
 
 
-def summary(verdict: Take | Retry) -> tuple[int, ...]:
+def summary(verdict: Accept | Retry) -> tuple[int, ...]:
     """Return (previous index, previous term, entries, match, commit index) or (retry index,)."""
     if isinstance(verdict, Retry):
         return (verdict.next_index,)

@@ -378,7 +378,7 @@ def test_engine_does_not_start_with_an_untested_library(monkeypatch: pytest.Monk
     def fail() -> None:
         raise Fatal("not the proven one")
 
-    monkeypatch.setattr("diegod.raftbbs.raft.engine.require_proven", fail)
+    monkeypatch.setattr("diegod.raftbbs.raft.engine.require_tested_version", fail)
     with pytest.raises(Fatal, match="not the proven one"), lab("A", engine_class=Engine):
         pass
 

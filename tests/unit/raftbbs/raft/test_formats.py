@@ -8,7 +8,7 @@ from diegod.internal.v1.raft_pb2 import RaftFrame, RaftHello
 from diegod.raftbbs.core.formats import FIRST_RELEASE
 from diegod.raftbbs.raft.formats import compatibility_error
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT as LATEST
-from tests.unit.raftbbs.raft.boards import BbsMember, raise_format_entry
+from tests.unit.raftbbs.raft.bbs_members import BbsMember, raise_format_entry
 from tests.unit.raftbbs.raft.lab import Lab, lab
 
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from diegod.internal.v1.raft_pb2 import RaftFrame, RaftHello
-from diegod.raftbbs.raft.api import FrameRefusal
+from diegod.raftbbs.raft.api import FrameRejection
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.identity import create, read
 from tests.unit.raftbbs.raft.lab import Lab, lab
@@ -53,7 +53,7 @@ def test_peer_with_a_wrong_store_is_rejected_with_all_its_frames(
 ) -> None:
     cluster.queues["A", "B"].clear()
     cluster.members["A"].inbox.append(("B", RaftFrame(hello=hello)))
-    assert cluster.step("A").refused == [FrameRefusal("B", reason)]
+    assert cluster.step("A").refused == [FrameRejection("B", reason)]
     cluster.step("B", reads=1)
     cluster.pump("B", "A")
     refused = cluster.step("A", seconds=0.1).refused

@@ -107,7 +107,7 @@ def test_uncommitted_transaction_is_lost_on_restart(full: Disk) -> None:
 
 
 def test_truncation_survives_a_restart(full: Disk) -> None:
-    full.journal.cut_from(7)
+    full.journal.truncate_from(7)
     full.journal.add(b"\0other", 7, 2)
     full.save()
     journal = full.reopen()
@@ -115,7 +115,7 @@ def test_truncation_survives_a_restart(full: Disk) -> None:
 
 
 def test_compaction_survives_a_restart(full: Disk) -> None:
-    full.journal.cut_to(3)
+    full.journal.compact_to(3)
     assert (full.journal.first_index, len(full.journal)) == (3, 8)
     full.save()
     journal = full.reopen()
@@ -130,7 +130,7 @@ def test_compaction_survives_a_restart(full: Disk) -> None:
 
 
 def test_uncommitted_compaction_is_rolled_back(full: Disk) -> None:
-    full.journal.cut_to(3)
+    full.journal.compact_to(3)
     assert full.reopen().first_index == 1
 
 
@@ -145,14 +145,14 @@ def test_log_starting_after_the_applied_index_fails_to_open(full: Disk) -> None:
     ("change", "error"),
     [
         (
-            lambda journal: journal.cut_to(4),
+            lambda journal: journal.compact_to(4),
             "cannot compact the log to entry 4: .* applied up to 3",
         ),
         (
-            lambda journal: (journal.cut_to(3), journal.cut_to(2)),
+            lambda journal: (journal.compact_to(3), journal.compact_to(2)),
             "cannot compact the log to entry 2",
         ),
-        (lambda journal: journal.cut_from(5), "cannot truncate entry 5"),
+        (lambda journal: journal.truncate_from(5), "cannot truncate entry 5"),
         (lambda journal: journal.add(b"\0", 12, 1), "does not follow"),
         (lambda journal: journal.add(b"\0", 10, 1), "does not follow"),
         (lambda journal: journal.add(b"\0", 11, 0), "does not follow"),

@@ -18,13 +18,13 @@ INSTALLED = Path(pysyncobj.__file__).parent
 @pytest.fixture(autouse=True)
 def uncached_check() -> Iterator[None]:
     """Clear the cache around each test, because the check runs only once per process."""
-    pysyncobj_digests.require_proven.cache_clear()
+    pysyncobj_digests.require_tested_version.cache_clear()
     yield
-    pysyncobj_digests.require_proven.cache_clear()
+    pysyncobj_digests.require_tested_version.cache_clear()
 
 
 def test_installed_library_is_the_tested_version() -> None:
-    pysyncobj_digests.require_proven()
+    pysyncobj_digests.require_tested_version()
     assert pysyncobj_digests.differences(INSTALLED) == []
 
 
@@ -50,7 +50,7 @@ def test_error_names_changed_and_missing_files(
     spec.submodule_search_locations = [str(directory)]
     monkeypatch.setattr(pysyncobj_digests, "find_spec", lambda name: spec)
     with pytest.raises(Fatal, match=r"tested version 0\.3\.17 \(.* journal\.py, node\.py\)"):
-        pysyncobj_digests.require_proven()
+        pysyncobj_digests.require_tested_version()
 
 
 def test_missing_library_error_names_the_version_to_install(
@@ -58,4 +58,4 @@ def test_missing_library_error_names_the_version_to_install(
 ) -> None:
     monkeypatch.setattr(pysyncobj_digests, "find_spec", lambda name: None)
     with pytest.raises(Fatal, match=r"install pysyncobj==0\.3\.17"):
-        pysyncobj_digests.require_proven()
+        pysyncobj_digests.require_tested_version()

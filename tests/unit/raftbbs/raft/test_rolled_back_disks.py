@@ -93,4 +93,4 @@ def test_quarantine_error_names_the_rolled_back_disk_as_the_cause(tmp_path):
     assert issubclass(Diverged, Fatal)  # the simulations count it as a violation
     quarantine.put(tmp_path, quarantine.Mark.of(7, b"", b"", 0.0))
     with pytest.raises(StoreRefused, match=r"lacked entry 7.*rolled back"):
-        quarantine.refuse_marked(tmp_path)
+        quarantine.reject_if_marked(tmp_path)

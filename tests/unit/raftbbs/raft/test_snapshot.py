@@ -166,7 +166,7 @@ NEW = (HardState(7, "B", 50, 50), b"new", "store-B", 1)
     ("point", "expected"),
     [
         ("digest_of", OLD),
-        ("_ends_with", OLD),
+        ("_read_last_applied", OLD),
         ("keep_only", OLD),
         ("write_hard_state", OLD),
         ("commit", OLD),
@@ -187,7 +187,7 @@ def test_a_crash_leaves_the_old_store_or_the_new_one(
             patch.setattr(snapshot.os, "replace", _die)
         elif point == "after the rename":
             stores.behind.durable = True
-            patch.setattr(snapshot, "flush_names", _die)
+            patch.setattr(snapshot, "flush_directories", _die)
         elif point != "nowhere":
             patch.setattr(snapshot, point, _die)
         try:

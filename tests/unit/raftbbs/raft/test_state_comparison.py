@@ -12,7 +12,7 @@ from diegod.raftbbs.raft.api import AnswerStatus, Quarantined
 from diegod.raftbbs.replica import AppliedEntry, Replica
 from diegod.raftbbs.store import state
 from diegod.raftbbs.store.environment import WriteTransaction
-from tests.unit.raftbbs.raft.boards import (
+from tests.unit.raftbbs.raft.bbs_members import (
     BbsMember,
     cancel_task_entry,
     desire_task_entry,

@@ -65,7 +65,7 @@ def test_compacted_file_has_mode_0600_and_no_copy_remains(cluster: Lab) -> None:
     with pytest.raises(Replaced):
         cluster.step("B")
     assert (environment.path / "data.mdb").stat().st_mode & 0o777 == 0o600
-    assert list((environment.path / store_compaction.SHRINKING_FOLDER).glob("data.mdb")) == []
+    assert list((environment.path / store_compaction.COMPACTION_DIRECTORY).glob("data.mdb")) == []
 
 
 def test_member_continues_when_compaction_runs_out_of_disk_space(
@@ -83,7 +83,7 @@ def test_member_continues_when_compaction_runs_out_of_disk_space(
     assert result.notices == [
         "could not compact the store: the store can't copy: no space left on device"
     ]
-    assert not (environment.path / store_compaction.SHRINKING_FOLDER).exists()
+    assert not (environment.path / store_compaction.COMPACTION_DIRECTORY).exists()
     cluster.step("A", b"after")
     cluster.settle()
     assert cluster.applied("B")[-1] == b"after"

@@ -321,7 +321,7 @@ def test_full_store_can_be_opened_cleaned_up_and_enlarged(
     for map_size in (size, 4 * size):
         environment = Environment.open(tmp_path / "full", durable=False, map_size=map_size)
         table = environment.table("rows")
-        assert (environment.room_bytes() > size) == (map_size > size)
+        assert (environment.available_bytes() > size) == (map_size > size)
         with environment.begin_write() as transaction:
             transaction.put(table, b"one more", bytes(20_000))
             transaction.delete(table, (0).to_bytes(4, "big"))

@@ -214,43 +214,43 @@ def write_state(member: Parts) -> None:
             elif planted.root is StoredLogin:
                 stored = planted.message
                 stored.login.host = stored.login.host or f"key-{revision}"
-                writer.keep_records([stored], revision)
+                writer.write_records([stored], revision)
             elif planted.root is StoredToken:
                 stored = planted.message
                 stored.token.token_id = stored.token.token_id or f"key-{revision}"
-                writer.keep_records([stored], revision)
+                writer.write_records([stored], revision)
             elif planted.root is StoredAuthority:
                 # all canaries share the single record
                 only = writer.authority() or StoredAuthority()
                 only.MergeFrom(planted.message)
-                writer.keep_records([only], revision)
+                writer.write_records([only], revision)
             elif planted.root is StoredBackups:
                 merged = stored_backups(writer)
                 merged.MergeFrom(planted.message)
-                writer.keep_records([merged], revision)
+                writer.write_records([merged], revision)
             elif planted.root is StoredIsolationDefault:
-                writer.keep_records([planted.message], revision)
+                writer.write_records([planted.message], revision)
             elif planted.root is StoredSecret:
                 stored = planted.message
                 secret = stored.versions[0].secret
                 secret.name = secret.name or f"key-{revision}"
-                writer.keep_records([stored], revision)
+                writer.write_records([stored], revision)
             elif planted.root is Release:
                 release = planted.message
                 release.number = revision
-                writer.keep_records([release], revision)
+                writer.write_records([release], revision)
             elif planted.root is Credential:
                 credential = planted.message
                 credential.credential_id = credential.credential_id or f"key-{revision}"
-                writer.keep_records([credential], revision)
+                writer.write_records([credential], revision)
             elif planted.root is User:
                 user = planted.message
                 user.name = user.name or f"key-{revision}"
-                writer.keep_records([user], revision)
+                writer.write_records([user], revision)
             elif planted.root in (RemovedMachine, StoredRouter):
                 removed = planted.message
                 removed.node_id = removed.node_id or f"key-{revision}"
-                writer.keep_records([removed], revision)
+                writer.write_records([removed], revision)
             elif planted.root is RecentRequest:
                 stored = planted.message.SerializeToString()
                 transaction.put(member.tables.requests, number_key(revision), stored)

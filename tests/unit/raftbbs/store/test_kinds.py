@@ -130,7 +130,7 @@ def _store_one(board: ReplicaBoard, kind: RecordKind[Any]) -> Any:
         if kind.watched:
             writer.record([RowChange(Change.CREATED, record)], Provenance(revision=1))
         else:
-            writer.keep_records([record], 1)
+            writer.write_records([record], 1)
         writer.close(10)
     return record
 

@@ -8,7 +8,7 @@ import pytest
 from diegod.raftbbs.store import migration
 from diegod.raftbbs.store.envelope import FORMAT
 from diegod.raftbbs.store.environment import Environment, Table, WriteTransaction
-from diegod.raftbbs.store.migration import Step, formats_read
+from diegod.raftbbs.store.migration import Step, readable_formats
 from tests.unit.raftbbs.store.stores import write_store
 
 LATER = FORMAT + 2
@@ -70,5 +70,5 @@ def test_migration_does_nothing_if_a_step_is_missing(environment: Environment) -
 
 def test_readable_formats_are_those_with_steps_to_the_latest() -> None:
     step = Step((), lambda transaction, tables: None)
-    assert [*formats_read({}, 5)] == [5]
-    assert [*formats_read({1: step, 3: step, 4: step}, 5)] == [3, 4, 5]
+    assert [*readable_formats({}, 5)] == [5]
+    assert [*readable_formats({1: step, 3: step, 4: step}, 5)] == [3, 4, 5]

@@ -13,14 +13,14 @@ MARK = Mark.of(3000, b"\xaa" * 32, b"\xbb" * 32, 1_800_000_000.0)
 
 
 def test_store_without_a_mark_is_accepted(tmp_path: Path) -> None:
-    quarantine.refuse_marked(tmp_path)
-    quarantine.refuse_marked(tmp_path / "nowhere")
+    quarantine.reject_if_marked(tmp_path)
+    quarantine.reject_if_marked(tmp_path / "nowhere")
 
 
 def test_quarantine_error_gives_the_cause_and_the_fix(tmp_path: Path) -> None:
     quarantine.put(tmp_path, MARK)
     with pytest.raises(StoreRefused) as raised:
-        quarantine.refuse_marked(tmp_path)
+        quarantine.reject_if_marked(tmp_path)
     assert str(raised.value) == (
         f"the store in {tmp_path} is quarantined: at 2027-01-15T08:00:00+00:00, its state hash "
         "at log entry "
@@ -45,4 +45,4 @@ def test_mark_file_contains_json(tmp_path: Path) -> None:
 def test_unreadable_mark_still_quarantines_the_store(tmp_path: Path, content: bytes) -> None:
     (tmp_path / MARK_FILE).write_bytes(content)
     with pytest.raises(StoreRefused, match="does not contain a readable reason"):
-        quarantine.refuse_marked(tmp_path)
+        quarantine.reject_if_marked(tmp_path)

@@ -58,7 +58,7 @@ def labels(environment: Environment) -> set[int]:
 
 def one_slice(environment: Environment, rekeying: Rekeying, now: float = 0.0) -> bool:
     with environment.begin_write() as transaction:
-        rekeying.go_on(transaction, now)
+        rekeying.run_slice(transaction, now)
     return rekeying.committed()
 
 

@@ -59,16 +59,16 @@ class Stage:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        cluster.people.cell("cell-1")
+        cluster.actors.cell("cell-1")
 
     def start(self, receiver: Receiver | None, name: str = "brain-1") -> Brain:
         return self.cluster.start(name, sender=receiver)
 
     async def end_a_task(self, guid: str = "t", **policy: int) -> None:
         callback = Callback(url=URL, annotation="mine", **{**POLICY, **policy})
-        self.cluster.people.task(guid, callback=callback)
+        self.cluster.actors.task(guid, callback=callback)
         await self.cluster.until(self.cluster.task_is(guid, Task.RUNNING), 5)
-        self.cluster.people.complete_task(guid)
+        self.cluster.actors.complete_task(guid)
 
     def callback(self, guid: str = "t") -> Callback:
         return self.cluster.board.task(guid).callback
@@ -183,7 +183,7 @@ class TestThroughABrain:
             brain = stage.start(receiver)
             await asyncio.gather(*[stage.end_a_task(f"t{n}") for n in range(90)])
             await cluster.until(lambda: brain.status().posting == module.POSTS_MAX, 5)
-            cluster.people.lrp("web", 2)
+            cluster.actors.lrp("web", 2)
             await cluster.until(cluster.runs("web", 2), 1.0)
             for n in range(90):
                 await stage.delivered(f"t{n}", within_s=20)

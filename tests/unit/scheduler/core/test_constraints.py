@@ -31,7 +31,7 @@ def test_chosen_cell_meets_all_constraints() -> None:
 
 
 def test_error_names_the_unmet_constraint() -> None:
-    (refusal,) = run(task("t", constraints=("zone = a", "arch = s390x"))).refusals
+    (refusal,) = run(task("t", constraints=("zone = a", "arch = s390x"))).rejections
     assert refusal.text == (
         "0/3 cells available: 3 excluded by constraints (a1 has arch arm64, but the constraint "
         "is arch = s390x)"
@@ -52,7 +52,9 @@ def test_preferences_outrank_the_strategy_but_not_the_filters() -> None:
 def test_max_per_cell_and_max_per_zone_are_enforced() -> None:
     plan = run(*(instance("web", n, max_per_cell=1) for n in range(4)))
     assert Counter(cells_of(plan)) == {"a1": 1, "a2": 1, "b1": 1}
-    assert plan.refusals[0].text == "0/3 cells available: 3 at the instance limit for web (1 on a1)"
+    assert (
+        plan.rejections[0].text == "0/3 cells available: 3 at the instance limit for web (1 on a1)"
+    )
     plan = run(*(instance("web", n, max_per_zone=1) for n in range(3)))
     assert sorted(cells_of(plan)) == ["a1", "b1"]
 
@@ -71,11 +73,11 @@ def test_cell_with_repeated_crashes_loses_to_a_similar_cell() -> None:
 
 def test_snapshot_counts_repeated_crashes_by_cell() -> None:
     world = BrainWorld()
-    world.people.cell("cell-1")
-    world.people.lrp("web", 1)
+    world.actors.cell("cell-1")
+    world.actors.lrp("web", 1)
     world.settle()
     for _ in range(2):
-        world.people.crash(world.instance("web", 0))
+        world.actors.crash(world.instance("web", 0))
         if world.board.instances("web")[0].crash_count < 2:
             world.settle_in_time()
     seen = world.snapshot().instances_by_cell("web")

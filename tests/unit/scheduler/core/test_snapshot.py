@@ -47,24 +47,24 @@ def test_only_a_completion_reports_freed_capacity() -> None:
 
 def test_change_touches_the_key_of_its_task_process_or_cell() -> None:
     world = BrainWorld()
-    world.people.cell("cell-1")
-    world.people.lrp("web")
-    world.people.task("backup")
+    world.actors.cell("cell-1")
+    world.actors.lrp("web")
+    world.actors.task("backup")
     touched = ClusterSnapshot().apply_changes(world.board.history)
     assert touched.keys == (Key(CELL, "cell-1"), Key(PROCESS, "web"), Key(TASK, "backup"))
 
 
 def test_keys_on_returns_the_workloads_of_a_cell() -> None:
     world = BrainWorld()
-    world.people.cell("cell-1")
-    world.people.cell("cell-2")
-    world.people.lrp("web", 4)
-    world.people.task("backup")
+    world.actors.cell("cell-1")
+    world.actors.cell("cell-2")
+    world.actors.lrp("web", 4)
+    world.actors.task("backup")
     world.settle()
     snapshot = world.snapshot()
     assert Key(PROCESS, "web") in snapshot.keys_on("cell-1")
     assert sum(len(snapshot.keys_on(c)) for c in ("cell-1", "cell-2")) == 3
-    world.people.remove_lrp("web")
+    world.actors.remove_lrp("web")
     world.settle()
     keys = snapshot.keys_on("cell-1") + snapshot.keys_on("cell-2")
     assert keys == [Key(TASK, "backup")]
@@ -72,19 +72,19 @@ def test_keys_on_returns_the_workloads_of_a_cell() -> None:
 
 def test_stopping_containers_count_against_cell_capacity() -> None:
     world = BrainWorld()
-    world.people.cell("cell-1", memory_mb=500, leaving=Resources(memory_mb=300, containers=2))
-    world.people.task("big", memory_mb=300)
-    assert [each.obstacle for each in world.auction().refusals] == [PlacementObstacle.NO_ROOM]
-    world.people.cell("cell-1", memory_mb=500)
+    world.actors.cell("cell-1", memory_mb=500, leaving=Resources(memory_mb=300, containers=2))
+    world.actors.task("big", memory_mb=300)
+    assert [each.obstacle for each in world.auction().rejections] == [PlacementObstacle.NO_ROOM]
+    world.actors.cell("cell-1", memory_mb=500)
     assert len(world.auction().placements) == 1
 
 
 def test_suspect_instance_keeps_its_capacity_on_the_missing_cell() -> None:
     world = BrainWorld()
-    world.people.cell("cell-1")
-    world.people.lrp("web")
+    world.actors.cell("cell-1")
+    world.actors.lrp("web")
     world.settle()
-    world.people.lose("cell-1")
+    world.actors.lose("cell-1")
     world.converge()
     assert world.snapshot().load("cell-1").containers == 1
     assert world.snapshot().instances_by_cell("web") == ({}, {}, {})
@@ -130,34 +130,34 @@ def visible(snapshot: ClusterSnapshot) -> tuple[object, ...]:
 def _step(world: BrainWorld, step: str, number: int) -> None:
     match step:
         case "t":
-            world.people.task(f"task-{number}")
+            world.actors.task(f"task-{number}")
         case "l":
-            world.people.lrp(f"web-{number}", number)
+            world.actors.lrp(f"web-{number}", number)
         case "c":
-            world.people.cell(f"cell-{number}")
+            world.actors.cell(f"cell-{number}")
         case "x" if world.board.cell(f"cell-{number}"):
-            world.people.lose(f"cell-{number}")
+            world.actors.lose(f"cell-{number}")
         case "r" if world.board.desired_lrp(f"web-{number}"):
-            world.people.remove_lrp(f"web-{number}")
+            world.actors.remove_lrp(f"web-{number}")
         case "s":
             world.converge()
             world.auction()
         case "o":
-            world.people.run_cells()
+            world.actors.run_cells()
         case "w":
             world.wait(20)
         case "d" if world.board.cell(f"cell-{number}"):
-            world.people.control_cell("DRAIN", f"cell-{number}")
+            world.actors.control_cell("DRAIN", f"cell-{number}")
         case "u" if world.board.cell(f"cell-{number}"):
-            world.people.control_cell("UNCORDON", f"cell-{number}")
+            world.actors.control_cell("UNCORDON", f"cell-{number}")
         case "a" if not world.snapshot().is_present(f"cell-{number}"):
             if world.board.cell(f"cell-{number}"):
-                world.people.control_cell("ACCEPT_LOSS", f"cell-{number}")
+                world.actors.control_cell("ACCEPT_LOSS", f"cell-{number}")
         case "m" if not world.snapshot().is_present(f"cell-{number}"):
             if world.board.cell(f"cell-{number}"):
-                world.people.control_cell("REMOVE", f"cell-{number}")
+                world.actors.control_cell("REMOVE", f"cell-{number}")
         case "g":
-            world.people.lrp("agent", mode=LrpDefinition.GLOBAL)
+            world.actors.lrp("agent", mode=LrpDefinition.GLOBAL)
 
 
 def test_instance_order_does_not_depend_on_arrival_order() -> None:

@@ -272,7 +272,7 @@ class TestAnAuction:
             next(steps)
         assert run_to_completion(steps) == undivided
         assert undivided.placements
-        assert undivided.refusals
+        assert undivided.rejections
 
     def test_in_flight_placements_reserve_capacity(self) -> None:
         snapshot, in_flight = self.snapshot(), InFlight()

@@ -16,7 +16,7 @@ from diegod.scheduler.core.limits import ConvergenceLimits
 from diegod.scheduler.core.snapshot import ClusterSnapshot, Key
 from diegod.scheduler.strategies.spread import Spread
 from diegod.v1.record_pb2 import ActualLrp, Rollout
-from tests.unit.scheduler.in_memory_bbs import LOCK, BrainTestBbs, People
+from tests.unit.scheduler.in_memory_bbs import LOCK, BrainTestBbs, ClusterActors
 
 BRAIN = "brain/brain-1"
 RULES = PlacementRules({"spread": Spread()}, BUILTIN, "spread")
@@ -26,7 +26,7 @@ LIMITS = ConvergenceLimits()
 class BrainWorld:
     def __init__(self) -> None:
         self.board = BrainTestBbs()
-        self.people = People(self.board)
+        self.actors = ClusterActors(self.board)
         self.token = self.board.do(BRAIN, acquire_lock=c.AcquireLock(name=LOCK)).lock.token
         self._snapshot = ClusterSnapshot()
         self._seen = 0
@@ -68,7 +68,7 @@ class BrainWorld:
         pending = pending_work(snapshot, self.board.now)
         plan = run_auction(pending, CellTable.of(snapshot), RULES)
         self.carry_out([placement.decision() for placement in plan.placements])
-        self.carry_out([refusal.decision() for refusal in plan.refusals if refusal.text_changed])
+        self.carry_out([refusal.decision() for refusal in plan.rejections if refusal.text_changed])
         return plan
 
     def carry_out(self, decisions: Iterable[Decision]) -> list[str]:
@@ -87,7 +87,7 @@ class BrainWorld:
             revision = self.board.revision
             self.converge()
             self.auction()
-            self.people.run_cells()
+            self.actors.run_cells()
             if self.board.revision == revision:
                 return
         raise AssertionError("brain and cells never came to rest")
@@ -146,7 +146,7 @@ def a_world(cells: int = 2, instances: int = 2, **lrp: object) -> BrainWorld:
     """Return a world with this many cells, and an LRP "web" whose instances all run."""
     world = BrainWorld()
     for number in range(1, cells + 1):
-        world.people.cell(f"cell-{number}", zone=f"z{number}")
-    world.people.lrp("web", instances, **lrp)
+        world.actors.cell(f"cell-{number}", zone=f"z{number}")
+    world.actors.lrp("web", instances, **lrp)
     world.settle_in_time()
     return world

@@ -41,7 +41,7 @@ class TestBinpack:
         large = [task(f"t{number}", 16_000) for number in range(15)]
         packed = run_auction([*small, *large], a_table(cells), PACKED)
         assert len(packed.placements) == 21
-        assert run_auction([*small, *large], a_table(cells), RULES).refusals
+        assert run_auction([*small, *large], a_table(cells), RULES).rejections
 
     def test_last_container_slot_is_kept_for_a_task_that_fills_the_memory(self) -> None:
         cells = [a_cell("a", memory_mb=1000), a_cell("b", memory_mb=1000)]
@@ -74,6 +74,6 @@ class TestStartingMax:
         plan = run_auction(ordered([instance("web", n, 1) for n in range(9)]), table, rules)
         assert len(plan.placements) == 3
         assert (
-            plan.refusals[0].text
+            plan.rejections[0].text
             == "too many containers are starting: 5 (see [brain] starting_max)"
         )

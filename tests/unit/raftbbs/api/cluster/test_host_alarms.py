@@ -14,7 +14,7 @@ from diegod.raftbbs.api.cluster.service import ClusterService
 from diegod.raftbbs.api.internal.clones import CloneGuard
 from diegod.raftbbs.api.internal.routers import RouterService
 from diegod.raftbbs.cell_checks import CellChecks
-from diegod.scheduler.core.alerts.alerting import MemberReport, signs
+from diegod.scheduler.core.alerts.alerting import MemberReport, find_problems
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.status.health import ClusterHealth
 from diegod.v1.cluster_pb2 import Alarm, GetStatusRequest
@@ -50,7 +50,9 @@ async def test_an_alarm_reaches_status_and_alerts_and_expires(bbs):
         "cell c1: it drops packets. To fix, run on c1: nft add rule",
     )
     assert [each.line for each in health.problems] == health.status.bbs.alarms == [line]
-    alerts = signs(ClusterSnapshot(), 0, [MemberReport("m1", health.status.bbs.known_alarms)])
+    alerts = find_problems(
+        ClusterSnapshot(), 0, [MemberReport("m1", health.status.bbs.known_alarms)]
+    )
     assert alerts == {("DiegodHostFault", "cell/c1 forwarding"): line}
     clock.now += REPORT_TTL_S
     assert (await health_of(bbs)).is_healthy

@@ -99,7 +99,7 @@ class Stream:
 
     async def until(self, condition: Callable[[ServiceDirectory], object]) -> None:
         async with asyncio.timeout(10):
-            while not (self.directory.is_whole and condition(self.directory)):
+            while not (self.directory.has_snapshot and condition(self.directory)):
                 await self.next()
 
     async def catch_up(self) -> None:

@@ -43,7 +43,7 @@ class Reconnecting:
         except DomainError as error:
             if error.reason is not Reason.COMPACTED:
                 raise
-            self.directory.forget_place()
+            self.directory.expect_snapshot()
             self.position.from_revision = 0
             await self._read(watch or self._cluster.watch)
             return False

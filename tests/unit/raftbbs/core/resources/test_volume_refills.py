@@ -6,7 +6,7 @@ import pytest
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.definitions.features import CELL_FEATURES
-from diegod.models.definitions.volume_places import generation_of
+from diegod.models.definitions.volume_locations import generation_of
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.epochs import carried_over
 from diegod.raftbbs.core.view import Opening

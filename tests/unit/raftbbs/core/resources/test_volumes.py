@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.definitions.volume_places import generation_of
+from diegod.models.definitions.volume_locations import generation_of
 from diegod.v1.record_pb2 import Cell, PlacementNeeds, Volume, VolumeUse
 from tests.unit.raftbbs.core.lrp_scenario import Web
 from tests.unit.raftbbs.core.replica_board import ReplicaBoard

@@ -4,9 +4,9 @@ import pytest
 
 from diegod.scheduler.core.alerts.problems import (
     RECOVERED_AFTER_S,
-    LastWork,
+    LastRunOutcome,
     is_looping,
-    last_work,
+    last_run_outcome,
     missing_instances,
     why_failed,
 )
@@ -43,19 +43,23 @@ def test_missing_instances_of_replicated_stopped_and_global_lrps() -> None:
 @pytest.mark.parametrize(
     ("task", "retries_left", "expected"),
     [
-        ({"state": Task.RUNNING}, 0, LastWork.UNKNOWN),
-        ({"state": Task.COMPLETED}, 0, LastWork.SUCCEEDED),
-        ({"state": Task.COMPLETED, "failed": True}, 0, LastWork.FAILED),
-        ({"state": Task.RESOLVING, "failed": True}, 0, LastWork.FAILED),
-        ({"state": Task.COMPLETED, "failed": True}, 1, LastWork.UNKNOWN),  # a retry is pending
+        ({"state": Task.RUNNING}, 0, LastRunOutcome.UNKNOWN),
+        ({"state": Task.COMPLETED}, 0, LastRunOutcome.SUCCEEDED),
+        ({"state": Task.COMPLETED, "failed": True}, 0, LastRunOutcome.FAILED),
+        ({"state": Task.RESOLVING, "failed": True}, 0, LastRunOutcome.FAILED),
+        (
+            {"state": Task.COMPLETED, "failed": True},
+            1,
+            LastRunOutcome.UNKNOWN,
+        ),  # a retry is pending
     ],
 )
 def test_schedule_outcome_follows_its_last_task_and_retries(
-    task: dict[str, object], retries_left: int, expected: LastWork
+    task: dict[str, object], retries_left: int, expected: LastRunOutcome
 ) -> None:
     schedule = TaskSchedule(name="nightly", last_task_guid="n1", retries_left=retries_left)
     row = a_task("n1", completed_at=at(NOW - 5), failure_reason="exit status 1", **task)  # type: ignore[arg-type]
-    outcome, ended_at = last_work(a_snapshot(schedule, row), schedule)
+    outcome, ended_at = last_run_outcome(a_snapshot(schedule, row), schedule)
     assert outcome is expected
     assert ended_at == (0 if task["state"] == Task.RUNNING else NOW - 5)
 

@@ -31,7 +31,7 @@ def test_cell_with_a_cpu_or_pid_limit_is_not_overcommitted(name, error):
     table = a_table(cells, {"b": CellLoad(**{name: 200})})
     plan = run_auction([task(f"t{n}", 1, **{name: 100}) for n in range(4)], table, RULES)
     assert Counter(each.cell_id for each in plan.placements) == {"a": 2, "b": 1}
-    assert [(r.text, r.obstacle) for r in plan.refusals] == [(error, PlacementObstacle.NO_ROOM)]
+    assert [(r.text, r.obstacle) for r in plan.rejections] == [(error, PlacementObstacle.NO_ROOM)]
 
 
 def test_cell_without_a_cpu_limit_accepts_any_request():
@@ -46,7 +46,7 @@ def test_host_port_is_used_by_at_most_one_workload_per_cell():
     table = a_table([a_cell("a"), a_cell("b")], {"b": CellLoad(host_ports=(443,))})
     plan = run_auction([*batch, instance("z", 0, 1, host_ports=(81,))], table, RULES)
     assert len(plan.placements) == 5
-    assert [(each.work_item.title, each.text) for each in plan.refusals] == [
+    assert [(each.work_item.title, each.text) for each in plan.rejections] == [
         ("y/0", "0/2 cells available: 2 with a host port in use (80 on a)")
     ]
 

@@ -7,7 +7,7 @@ from tests.unit.scheduler.core.worlds import BrainWorld
 def with_cells(*memories_mb):
     world = BrainWorld()
     for number, memory_mb in enumerate(memories_mb):
-        world.people.cell(f"cell-{number}", memory_mb=memory_mb)
+        world.actors.cell(f"cell-{number}", memory_mb=memory_mb)
     return world
 
 
@@ -17,33 +17,33 @@ def crash_on(world, bad_cells, times):
         world.settle_in_time()
         for row in world.board.instances("web"):
             if row.state == ActualLrp.RUNNING and row.cell_id in bad_cells:
-                world.people.crash(row)
+                world.actors.crash(row)
     world.settle_in_time()
     return sorted(row.cell_id for row in world.board.instances("web"))
 
 
 def test_crashing_instance_gets_past_two_empty_broken_cells():
     world = with_cells(9000, 8000, 1000)
-    world.people.lrp("web", 1)
+    world.actors.lrp("web", 1)
     assert crash_on(world, {"cell-0", "cell-1"}, 4) == ["cell-2"]
 
 
 def test_crashing_instance_prefers_a_siblings_cell_to_a_broken_one():
     world = with_cells(4096, 4096)
-    world.people.lrp("web", 2)
+    world.actors.lrp("web", 2)
     assert crash_on(world, {"cell-0"}, 4) == ["cell-1", "cell-1"]
 
 
 def test_the_only_cell_is_tried_again():
     world = with_cells(4096)
-    world.people.lrp("web", 1)
+    world.actors.lrp("web", 1)
     assert crash_on(world, {"cell-0"}, 8) == ["cell-0"]
     assert len(world.instance("web", 0).crashed_on_cell_ids) == 5
 
 
 def test_instances_stay_spread_if_all_of_them_crash():
     world = with_cells(4096, 4096, 4096)
-    world.people.lrp("web", 3)
+    world.actors.lrp("web", 3)
     cells = {"cell-0", "cell-1", "cell-2"}
     for _ in range(6):
         assert crash_on(world, cells, 1) == sorted(cells)
@@ -51,7 +51,7 @@ def test_instances_stay_spread_if_all_of_them_crash():
 
 def test_after_a_long_run_earlier_crashes_are_forgotten():
     world = with_cells(4096)
-    world.people.lrp("web", 1)
+    world.actors.lrp("web", 1)
     crash_on(world, {"cell-0"}, 3)
     world.wait(3600)
     crash_on(world, {"cell-0"}, 1)

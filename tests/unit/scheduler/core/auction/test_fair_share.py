@@ -66,7 +66,7 @@ def test_exhausted_memory_quota_blocks_only_its_own_domain() -> None:
     brain = Brain(a_snapshot(small_cell(9), quota("a", 2 * memory_mb), *rows))
     (plan,) = brain.round(everything=True)
     assert sorted(placed([plan])) == ["a0", "a1", "b0", "b1", "b2"]
-    (refusal,) = plan.refusals
+    (refusal,) = plan.rejections
     assert refusal.text == (
         f"waiting for quota in domain a: {2 * memory_mb} of {2 * memory_mb} MB are "
         f"in use, and the task needs {memory_mb} MB"

@@ -39,20 +39,20 @@ def test_order_does_not_depend_on_input_order(pending: list[PendingWork]) -> Non
 
 def test_unwanted_and_outdated_instances_are_not_pending() -> None:
     world = BrainWorld()
-    world.people.lrp("web", 2)
-    world.people.lrp("old", 1)
-    world.people.task("backup")
+    world.actors.lrp("web", 2)
+    world.actors.lrp("old", 1)
+    world.actors.task("backup")
     world.converge()
-    world.people.scale("web", 1)
-    world.people.lrp("old", 1, definition="v2")
+    world.actors.scale("web", 1)
+    world.actors.lrp("old", 1, definition="v2")
     assert titles(pending_work(world.snapshot(), world.board.now)) == ["web/0", "backup"]
 
 
 def test_placed_workloads_are_not_pending() -> None:
     world = BrainWorld()
-    world.people.cell("cell-1")
-    world.people.lrp("web")
-    world.people.task("backup")
+    world.actors.cell("cell-1")
+    world.actors.lrp("web")
+    world.actors.task("backup")
     world.converge()
     world.auction()
     assert pending_work(world.snapshot(), world.board.now) == []
@@ -60,11 +60,11 @@ def test_placed_workloads_are_not_pending() -> None:
 
 def test_replacements_can_be_held_back() -> None:
     world = BrainWorld()
-    world.people.cell("cell-1")
-    world.people.lrp("web", 1)
+    world.actors.cell("cell-1")
+    world.actors.lrp("web", 1)
     world.settle()
-    world.people.lose("cell-1")
-    world.people.lrp("new", 1)
+    world.actors.lose("cell-1")
+    world.actors.lrp("new", 1)
     world.converge()
     snapshot, now = world.snapshot(), world.board.now
     assert titles(pending_work(snapshot, now)) == ["new/0", "web/0"]

@@ -103,7 +103,7 @@ def work_items(batch: list[tuple[str, int, int, int, frozenset[str]]]) -> list[P
 def summary(plan: PlacementPlan) -> tuple[list[tuple[str, str]], list[str]]:
     return (
         [(each.cell_id, each.reason) for each in plan.placements],
-        [each.work_item.row_guid for each in plan.refusals],
+        [each.work_item.row_guid for each in plan.rejections],
     )
 
 
@@ -228,4 +228,4 @@ def test_raising_filter_affects_only_its_own_workloads_on_the_fast_path(auction,
     with many(few):
         plan = by_name(auction, "ax", 3)
     assert [each.cell_id for each in plan.placements] == [*"aaa"]
-    assert [each.fault.plugin for each in plan.refusals] == ['filter "by-name"'] * 3
+    assert [each.fault.plugin for each in plan.rejections] == ['filter "by-name"'] * 3

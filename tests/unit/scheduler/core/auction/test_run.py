@@ -35,7 +35,7 @@ def cells_of(plan: PlacementPlan) -> list[str]:
 
 
 def refusal_of(work_item: PendingWork, *cells: Cell, rules: PlacementRules = RULES) -> str:
-    (refusal,) = run_auction([work_item], a_table(cells), rules).refusals
+    (refusal,) = run_auction([work_item], a_table(cells), rules).rejections
     return refusal.text
 
 
@@ -100,7 +100,7 @@ class TestPlacements:
     def test_each_placement_is_booked_before_the_next(self) -> None:
         plan = run_auction([task(f"t{n}", 400) for n in range(3)], a_table([a_cell("c")]), RULES)
         assert cells_of(plan) == ["c", "c"]
-        assert [refusal.work_item.title for refusal in plan.refusals] == ["t2"]
+        assert [refusal.work_item.title for refusal in plan.rejections] == ["t2"]
 
     def test_workload_can_choose_its_strategy(self) -> None:
         rules = PlacementRules({"spread": Spread(), "last": Last()}, BUILTIN, "spread")
@@ -169,7 +169,7 @@ class TestRefusals:
     def test_unmet_dependency_is_reported_and_reserves_no_capacity(self) -> None:
         waits = replace(task("t", 1024), waits_for="waits for lrp db: 0 of 1 healthy")
         plan = run_auction([waits, task("u", 1024)], a_table([a_cell("cell-1")]), RULES)
-        assert [refusal.text for refusal in plan.refusals] == [waits.waits_for]
+        assert [refusal.text for refusal in plan.rejections] == [waits.waits_for]
         assert [placement.work_item.title for placement in plan.placements] == ["u"]
 
     def test_error_reports_a_cluster_without_cells(self) -> None:
@@ -208,7 +208,7 @@ class TestRefusals:
         self, fields: dict[str, object], cells: list[str], obstacle: PlacementObstacle
     ) -> None:
         table = a_table([a_cell(f"c-{zone}", zone) for zone in cells])
-        (refusal,) = run_auction([task("t", **fields)], table, RULES).refusals
+        (refusal,) = run_auction([task("t", **fields)], table, RULES).rejections
         assert refusal.obstacle == obstacle
 
 
@@ -245,7 +245,7 @@ class TestPluginsAtFault:
     ) -> None:
         rules = PlacementRules({"bad": Broken(answer), "spread": Spread()}, BUILTIN, "spread")
         plan = run_auction([task("a", strategy="bad"), task("b")], a_table([a_cell("c")]), rules)
-        assert [refusal.text for refusal in plan.refusals] == [text]
+        assert [refusal.text for refusal in plan.rejections] == [text]
         assert [placement.work_item.title for placement in plan.placements] == ["b"]
 
     def test_plugin_cannot_modify_the_columns(self) -> None:
@@ -305,7 +305,7 @@ def test_auction_matches_a_naive_search(
     plan = run_auction(pending, a_table(cells), RULES)
     expected = PlainAuction(cells).run_auction(pending)
     assert [(p.work_item, p.cell_id) for p in plan.placements] == expected
-    assert len(plan.placements) + len(plan.refusals) == len(pending)
+    assert len(plan.placements) + len(plan.rejections) == len(pending)
 
 
 @settings(max_examples=100, deadline=None)
@@ -320,7 +320,7 @@ def test_no_cell_is_overfilled_and_every_error_counts_all_cells(
         assert sum(work.memory_mb for work in works) <= cell.capacity.memory_mb
         assert sum(work.disk_mb for work in works) <= cell.capacity.disk_mb
         assert sum(work.containers for work in works) <= cell.capacity.containers
-    for refusal in plan.refusals:
+    for refusal in plan.rejections:
         assert counted(refusal.text) == len(cells)
 
 

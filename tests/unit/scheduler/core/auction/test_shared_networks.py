@@ -17,7 +17,7 @@ CELLS = [rows.a_cell(f"cell-{number}") for number in (1, 2, 3)]
 def outcomes(snapshot: ClusterSnapshot) -> list[str]:
     """Return the cell of each placement, and the text of each rejection."""
     plan = run_auction(pending_work(snapshot, rows.NOW), CellTable.of(snapshot), RULES)
-    return [*(each.cell_id for each in plan.placements), *(each.text for each in plan.refusals)]
+    return [*(each.cell_id for each in plan.placements), *(each.text for each in plan.rejections)]
 
 
 def a_guest(**fields: object) -> list[rows.Row]:

@@ -74,7 +74,7 @@ def test_round_does_not_scan_all_waiting_tasks() -> None:
     assert brain.round(task_key("t00500"), task_key("gone")) == []
     (plan,) = brain.round(capacity_grew=True)  # the snapshot has no placements, so two more fit
     assert [each.work_item.title for each in plan.placements] == ["t00002", "t00003"]
-    assert len(plan.refusals) <= 50
+    assert len(plan.rejections) <= 50
 
 
 def test_task_that_joins_a_closed_line_gets_a_placement_error() -> None:
@@ -82,8 +82,8 @@ def test_task_that_joins_a_closed_line_gets_a_placement_error() -> None:
     brain.round(everything=True)
     brain.snapshot.apply_changes([a_change(a_task("new", created_at=at(NOW)), 8)])
     (plan,) = brain.round(task_key("new"))
-    assert [each.work_item.title for each in plan.refusals] == ["new"]
-    assert plan.refusals[0].text.startswith("0/1 cells available: 1 short of containers")
+    assert [each.work_item.title for each in plan.rejections] == ["new"]
+    assert plan.rejections[0].text.startswith("0/1 cells available: 1 short of containers")
 
 
 def test_tasks_are_placed_in_order_of_arrival() -> None:
@@ -102,7 +102,7 @@ def test_unmet_dependency_is_reported_once_and_not_auctioned() -> None:
     later = a_task("later", depends_on=[Dependency(task="seed")])
     brain = Brain(a_snapshot(small_cell(2), later))
     (plan,) = brain.round(everything=True)
-    assert [each.text for each in plan.refusals] == ["waits for task seed: it does not exist"]
+    assert [each.text for each in plan.rejections] == ["waits for task seed: it does not exist"]
     assert brain.round(capacity_grew=True) == []
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from diegod.models.lifecycle.dependencies import first_gates
+from diegod.models.lifecycle.dependencies import initial_dependencies
 from diegod.scheduler.core.auction.pending_work import pending_work
 from diegod.scheduler.core.convergence.dependencies import unmet
 from diegod.scheduler.core.convergence.repairs import Deadline
@@ -166,7 +166,7 @@ class TestAnLrp:
         self, rollout: Rollout, is_gated: bool
     ) -> None:
         desired = an_lrp("web", depends_on=[on_lrp("db")], rollout=rollout)
-        assert bool(list(first_gates(desired))) == is_gated
+        assert bool(list(initial_dependencies(desired))) == is_gated
 
     def test_lrp_keeps_waiting_if_its_dependency_failed(self) -> None:
         seed = a_task("seed", Task.COMPLETED, failed=True, failure_reason="exit status 3")

@@ -13,7 +13,7 @@ from tests.unit.scheduler.core.worlds import BrainWorld
 
 def a_creation() -> tuple[BrainWorld, InFlight]:
     world = BrainWorld()
-    world.people.lrp("web", 1)
+    world.actors.lrp("web", 1)
     in_flight = InFlight(timeout_s=10, retry_s=1)
     (decision,) = world.repairs().decisions
     in_flight.sent(decision, None, now=0)
@@ -34,10 +34,10 @@ def test_sent_decision_stays_in_flight_until_seen_in_the_snapshot() -> None:
 
 def test_watch_can_show_a_change_before_its_response_arrives() -> None:
     world = BrainWorld()
-    world.people.cell("cell-1")
-    world.people.lrp("web", 1)
+    world.actors.cell("cell-1")
+    world.actors.lrp("web", 1)
     world.settle()
-    world.people.scale("web", 0)
+    world.actors.scale("web", 0)
     (decision,) = world.repairs().decisions
     in_flight = InFlight()
     in_flight.sent(decision, None, now=0)
@@ -65,8 +65,8 @@ def test_decision_with_unknown_outcome_is_retried_after_a_timeout() -> None:
 
 def test_placement_reserves_capacity_until_known_to_have_failed() -> None:
     world = BrainWorld()
-    world.people.cell("cell-1", memory_mb=500)
-    world.people.task("backup", memory_mb=400)
+    world.actors.cell("cell-1", memory_mb=500)
+    world.actors.task("backup", memory_mb=400)
     (placement,) = hold_auction(world)
     decision = placement.decision()
     in_flight = InFlight()
@@ -76,7 +76,7 @@ def test_placement_reserves_capacity_until_known_to_have_failed() -> None:
     def refused() -> bool:
         cells = CellTable.of(world.snapshot())
         in_flight.book_into(cells)
-        return bool(run_auction([other], cells, RULES).refusals)
+        return bool(run_auction([other], cells, RULES).rejections)
 
     assert refused()
     in_flight.note_not_applied(decision, now=0)
@@ -91,8 +91,8 @@ def hold_auction(world: BrainWorld) -> tuple[Placement, ...]:
 
 def test_rows_returns_the_guids_with_a_decision_in_flight() -> None:
     world = BrainWorld()
-    world.people.cell("cell-1")
-    world.people.task("backup")
+    world.actors.cell("cell-1")
+    world.actors.task("backup")
     (placement,) = hold_auction(world)
     in_flight = InFlight()
     in_flight.sent(placement.decision(), placement, now=0)
@@ -102,11 +102,11 @@ def test_rows_returns_the_guids_with_a_decision_in_flight() -> None:
 
 def test_lrp_decision_stays_in_flight_until_its_row_changes() -> None:
     world = BrainWorld()
-    world.people.cell("cell-1")
-    world.people.lrp("web", 1)
+    world.actors.cell("cell-1")
+    world.actors.lrp("web", 1)
     world.converge()
     world.auction()
-    world.people.run_cells()
+    world.actors.run_cells()
     (decision,) = world.repairs().decisions
     assert decision.about.action == "FinishRollout"
     assert decision.about.guid == "web"
@@ -115,7 +115,7 @@ def test_lrp_decision_stays_in_flight_until_its_row_changes() -> None:
     assert in_flight.new(world.repairs().decisions) == []
     in_flight.prune(world.snapshot(), now=0)
     assert len(in_flight) == 1
-    world.people.scale("web", 2)  # a user's change makes the decision obsolete
+    world.actors.scale("web", 2)  # a user's change makes the decision obsolete
     in_flight.prune(world.snapshot(), now=0)
     assert len(in_flight) == 0
 

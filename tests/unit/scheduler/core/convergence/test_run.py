@@ -1,6 +1,6 @@
 """A full pass consists of slices, whose size and order do not change the decisions."""
 
-from diegod.scheduler.core.convergence.run import all_keys, converge, sliced
+from diegod.scheduler.core.convergence.run import all_keys, converge, slice_keys
 from diegod.scheduler.core.snapshot import CELL, PROCESS, TASK, ClusterSnapshot, Key
 from diegod.v1.definition_pb2 import LrpDefinition
 from tests.unit.scheduler.core.worlds import BrainWorld
@@ -12,20 +12,20 @@ NOW = 1_000_000.0
 def a_busy_world() -> BrainWorld:
     world = BrainWorld()
     for number in range(4):
-        world.people.cell(f"cell-{number}")
+        world.actors.cell(f"cell-{number}")
     for number in range(6):
-        world.people.lrp(f"web-{number}", number)
-        world.people.task(f"task-{number}")
+        world.actors.lrp(f"web-{number}", number)
+        world.actors.task(f"task-{number}")
     world.settle()
-    world.people.lose("cell-1")
-    world.people.scale("web-5", 2)
-    world.people.lrp("web-4", 4, definition="v2")
-    world.people.lrp("agent", mode=LrpDefinition.GLOBAL)
+    world.actors.lose("cell-1")
+    world.actors.scale("web-5", 2)
+    world.actors.lrp("web-4", 4, definition="v2")
+    world.actors.lrp("agent", mode=LrpDefinition.GLOBAL)
     return world
 
 
 def slices(snapshot: ClusterSnapshot, rows: int) -> list[list[Key]]:
-    return list(sliced(snapshot, all_keys(snapshot), lambda: rows))
+    return list(slice_keys(snapshot, all_keys(snapshot), lambda: rows))
 
 
 def test_slices_give_the_same_decisions_as_one_full_pass() -> None:
@@ -58,7 +58,7 @@ def test_slice_ends_at_the_row_limit() -> None:
 def test_lrp_on_many_cells_is_reviewed_once() -> None:
     snapshot = a_busy_world().snapshot()
     cells = [Key(CELL, cell_id) for cell_id in snapshot.cells]
-    keys = [key for part in sliced(snapshot, cells, lambda: 1) for key in part]
+    keys = [key for part in slice_keys(snapshot, cells, lambda: 1) for key in part]
     assert len(keys) == len(set(keys))
     assert Key(PROCESS, "agent") in keys
 
@@ -82,7 +82,7 @@ def test_new_brain_makes_the_same_decisions() -> None:
 
 def test_empty_slice_still_detects_a_mass_loss() -> None:
     world = a_busy_world()
-    world.people.lose("cell-2", "cell-3")
+    world.actors.lose("cell-2", "cell-3")
     snapshot = world.snapshot()
-    (part,) = sliced(snapshot, [], lambda: 10)
+    (part,) = slice_keys(snapshot, [], lambda: 10)
     assert converge(snapshot, part, world.board.now).mass_loss is not None

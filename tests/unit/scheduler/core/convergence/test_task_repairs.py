@@ -10,8 +10,8 @@ from tests.unit.scheduler.core.worlds import BrainWorld, described
 def a_world_with(cells: int = 1, **task: int) -> BrainWorld:
     world = BrainWorld()
     for number in range(1, cells + 1):
-        world.people.cell(f"cell-{number}")
-    world.people.task("backup", **task)
+        world.actors.cell(f"cell-{number}")
+    world.actors.task("backup", **task)
     return world
 
 
@@ -44,7 +44,7 @@ def test_outage_does_not_count_against_the_start_deadline() -> None:
     world.wait(50)
     world.simulate_outage(8 * 3600.0)
     assert world.converge() == []
-    world.people.cell("cell-1")
+    world.actors.cell("cell-1")
     assert len(world.auction().placements) == 1
     world = a_world_with(cells=0, start_deadline_ms=60_000)
     world.wait(50)
@@ -57,7 +57,7 @@ def test_task_past_its_start_deadline_is_not_auctioned() -> None:
     world = a_world_with(start_deadline_ms=60_000)
     world.wait(61)
     plan = world.auction()
-    assert (plan.placements, plan.refusals) == ((), ())
+    assert (plan.placements, plan.rejections) == ((), ())
 
 
 def test_placement_not_claimed_in_10_s_is_withdrawn() -> None:
@@ -84,7 +84,7 @@ def test_placement_stays_while_its_cell_downloads_its_files() -> None:
 def test_a_placement_on_a_cell_that_is_lost_is_withdrawn_at_once() -> None:
     world = a_world_with()
     world.auction()
-    world.people.lose("cell-1")
+    world.actors.lose("cell-1")
     assert world.converge() == ["WithdrawTask backup"]
     assert world.board.history[-1].cause == "its assigned cell cell-1 is missing"
 
@@ -93,7 +93,7 @@ def test_a_placement_on_a_cell_that_registered_again_is_withdrawn() -> None:
     world = a_world_with()
     world.auction()
     world.wait(1)
-    world.people.cell("cell-1")
+    world.actors.cell("cell-1")
     assert world.converge() == ["WithdrawTask backup"]
 
 
@@ -101,7 +101,7 @@ def test_a_running_task_on_a_lost_cell_fails_with_its_outcome_unknown() -> None:
     world = a_world_with()
     world.settle()
     assert state_of(world) == "RUNNING"
-    world.people.lose("cell-1")
+    world.actors.lose("cell-1")
     assert world.converge() == ["FailTask backup"]
     task = world.board.task("backup")
     assert task.failure_reason == "cell disappeared before completion"
@@ -112,7 +112,7 @@ def test_a_running_task_survives_the_restart_of_its_cells_agent() -> None:
     world = a_world_with()
     world.settle()
     world.wait(5)
-    world.people.cell("cell-1")
+    world.actors.cell("cell-1")
     assert world.board.cell("cell-1").incarnation == 2
     assert world.converge() == []
     assert state_of(world) == "RUNNING"
@@ -121,7 +121,7 @@ def test_a_running_task_survives_the_restart_of_its_cells_agent() -> None:
 def test_a_task_that_was_started_is_never_placed_again() -> None:
     world = a_world_with(cells=2)
     world.settle()
-    world.people.lose("cell-1")
+    world.actors.lose("cell-1")
     world.settle()
     assert state_of(world) == "COMPLETED"
     assert not any(t.cell_id == "cell-2" for t in world.board.all(Task))
@@ -130,7 +130,7 @@ def test_a_task_that_was_started_is_never_placed_again() -> None:
 def test_completed_task_expires_after_its_retention() -> None:
     world = a_world_with(retention_ms=60_000)
     world.settle()
-    world.people.complete_task("backup")
+    world.actors.complete_task("backup")
     world.wait(59)
     assert world.converge() == []
     world.wait(1)
@@ -140,11 +140,11 @@ def test_completed_task_expires_after_its_retention() -> None:
 
 def test_converging_again_finds_nothing_new() -> None:
     world = a_world_with(retention_ms=1000)
-    world.people.task("late", start_deadline_ms=1000)
-    world.people.task("lost")
+    world.actors.task("late", start_deadline_ms=1000)
+    world.actors.task("lost")
     world.auction()
-    world.people.start_task("lost")
-    world.people.lose("cell-1")
+    world.actors.start_task("lost")
+    world.actors.lose("cell-1")
     world.wait(2)
     assert world.converge() == ["WithdrawTask backup", "FailTask late", "FailTask lost"]
     assert world.converge() == []

@@ -167,7 +167,7 @@ def test_choice_and_error_match_the_auction() -> None:
             assert view.refusal == ""
         else:
             refused += 1
-            assert (view.choice, view.refusal) == ("", plan.refusals[0].text)
+            assert (view.choice, view.refusal) == ("", plan.rejections[0].text)
             for count in view.filters:
                 expected = f"{count.first} {count.text}"
                 assert count.name == PRESENCE or not count.first or expected in view.refusal

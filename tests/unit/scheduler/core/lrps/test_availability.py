@@ -11,16 +11,16 @@ def _a_world() -> BrainWorld:
     """Two instances on three cells, one of which is empty."""
     world = BrainWorld()
     for number in (1, 2, 3):
-        world.people.cell(f"cell-{number}", zone=f"z{number}")
-    world.people.lrp("web", 2, update=_STOPS_FIRST)
+        world.actors.cell(f"cell-{number}", zone=f"z{number}")
+    world.actors.lrp("web", 2, update=_STOPS_FIRST)
     world.settle()
     return world
 
 
 def test_retired_instance_keeps_serving_while_another_is_down() -> None:
     world = _a_world()
-    world.people.retire("web", 0)
-    world.people.crash(world.instance("web", 1))
+    world.actors.retire("web", 0)
+    world.actors.crash(world.instance("web", 1))
     assert "RetireInstance web" not in world.converge()
     assert world.states("web")[0].startswith("0 RUNNING")
     world.settle()
@@ -30,18 +30,18 @@ def test_retired_instance_keeps_serving_while_another_is_down() -> None:
 def test_drain_waits_while_another_instance_is_unroutable() -> None:
     world = _a_world()
     other = world.instance("web", 1)
-    world.people.run_again(other, routable=False)
-    world.people.control_cell("DRAIN", world.instance("web", 0).cell_id)
+    world.actors.run_again(other, routable=False)
+    world.actors.control_cell("DRAIN", world.instance("web", 0).cell_id)
     assert world.converge() == []
-    world.people.run_again(world.instance("web", 1), routable=True)
+    world.actors.run_again(world.instance("web", 1), routable=True)
     assert world.converge() == ["RetireInstance web"]
 
 
 def test_unroutable_instance_leaves_a_draining_cell_at_once() -> None:
     world = _a_world()
     row = world.instance("web", 0)
-    world.people.run_again(row, routable=False)
-    world.people.control_cell("DRAIN", row.cell_id)
+    world.actors.run_again(row, routable=False)
+    world.actors.control_cell("DRAIN", row.cell_id)
     assert world.converge() == ["RetireInstance web"]
 
 
@@ -49,11 +49,11 @@ def test_update_stops_an_unroutable_old_instance_first() -> None:
     """That instance is already unavailable, so the update must not stop a second one."""
     world = BrainWorld()
     for number in (1, 2, 3):
-        world.people.cell(f"cell-{number}", zone=f"z{number}")
-    world.people.lrp("web", 3, update=_STOPS_FIRST)
+        world.actors.cell(f"cell-{number}", zone=f"z{number}")
+    world.actors.lrp("web", 3, update=_STOPS_FIRST)
     world.settle()
-    world.people.run_again(world.instance("web", 0), routable=False)
-    world.people.lrp("web", 3, definition="v2", update=_STOPS_FIRST)
+    world.actors.run_again(world.instance("web", 0), routable=False)
+    world.actors.lrp("web", 3, definition="v2", update=_STOPS_FIRST)
     assert world.converge() == ["RetireInstance web"]
     stopping = [row.index for row in world.board.instances("web") if row.stopping]
     assert stopping == [0]
@@ -64,7 +64,7 @@ def test_update_stops_an_unroutable_old_instance_first() -> None:
 def test_in_flight_retirement_counts_as_unavailable() -> None:
     """Otherwise a pass during the first command would choose another instance to stop."""
     world = _a_world()
-    world.people.lrp("web", 2, definition="v2", update=_STOPS_FIRST)
+    world.actors.lrp("web", 2, definition="v2", update=_STOPS_FIRST)
     world.sent = {_about(world, "RetireInstance", 0)}
     assert world.converge() == []
     world.sent = set()
@@ -74,7 +74,7 @@ def test_in_flight_retirement_counts_as_unavailable() -> None:
 def test_in_flight_evacuation_counts_against_max_in_flight() -> None:
     world = _a_world()
     update = UpdatePolicy(max_in_flight=1, min_healthy_ms=0)
-    world.people.lrp("web", 2, definition="v2", update=update)
+    world.actors.lrp("web", 2, definition="v2", update=update)
     world.sent = {_about(world, "EvacuateInstance", 0)}
     assert world.converge() == []
     world.sent = set()
@@ -85,13 +85,13 @@ def test_instance_with_a_retirement_in_flight_is_not_reinstated() -> None:
     """If a rollback comes at that moment, only the replacement is left to serve."""
     world = _a_world()
     update = UpdatePolicy(max_in_flight=1, min_healthy_ms=0)
-    world.people.lrp("web", 2, definition="v2", update=update)
+    world.actors.lrp("web", 2, definition="v2", update=update)
     world.converge()
     world.auction()
-    world.people.run_cells()
+    world.actors.run_cells()
     ending = world.evacuating("web", 1)
     world.sent = {RowVersion("RetireInstance", ending.instance_guid, ending.provenance.revision)}
-    world.people.control("web", "ROLLBACK")
+    world.actors.control("web", "ROLLBACK")
     new = [each for each in world.repairs().decisions if each.about not in world.sent]
     serving = world.instance("web", 1).instance_guid
     assert [each for each in new if each.about.guid in (serving, ending.instance_guid)] == []

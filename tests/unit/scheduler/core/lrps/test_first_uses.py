@@ -30,7 +30,7 @@ def cells(world: BrainWorld, *guids: str) -> set[str]:
 def run(world: BrainWorld, *groups: str) -> None:
     """Each LRP is named after its volumes."""
     for names in groups:
-        world.people.lrp(names, 1, volumes=uses(names))
+        world.actors.lrp(names, 1, volumes=uses(names))
     world.settle()
 
 
@@ -57,7 +57,7 @@ def test_a_placed_container_counts_before_its_cell_has_recorded_the_volume() -> 
 
 def test_a_pending_task_ties_volumes_too() -> None:
     world = with_volumes("ab", a={"cell_id": "cell-3"})
-    world.people.task("both", memory_mb=10**6, volumes=uses("ab"))
+    world.actors.task("both", memory_mb=10**6, volumes=uses("ab"))
     run(world, "b")
     assert cells(world, "b") == {"cell-3"}
 
@@ -71,7 +71,7 @@ def test_placed_with_applies_before_any_workload_needs_both() -> None:
 
 def test_a_first_use_waits_for_the_cell_of_its_partner_and_reports_why() -> None:
     world = with_volumes("ab", a={"cell_id": "cell-3"})
-    world.people.lose("cell-3")
+    world.actors.lose("cell-3")
     run(world, "b", "ab")
     assert cells(world, "b") == {""}
     assert "volume b must be on cell-3 with volume a" in world.instance("b", 0).placement_error
@@ -79,14 +79,14 @@ def test_a_first_use_waits_for_the_cell_of_its_partner_and_reports_why() -> None
 
 def test_placed_with_does_not_wait_for_a_missing_cell() -> None:
     world = with_volumes("ab", a={"cell_id": "cell-3"}, b={"placed_with": "a"})
-    world.people.lose("cell-3")
+    world.actors.lose("cell-3")
     run(world, "b")
     assert cells(world, "b") < {"cell-1", "cell-2"}
 
 
 def test_first_use_goes_where_all_of_the_volumes_workloads_can_run() -> None:
     world = with_volumes("a")
-    world.people.lrp("pinned", 1, memory_mb=10**6, volumes=uses("a"))
+    world.actors.lrp("pinned", 1, memory_mb=10**6, volumes=uses("a"))
     row = world.board.desired_lrp("pinned")
     row.needs.cell_id = "cell-3"
     world.board.do("user/alice", desire_lrp=c.DesireLrp(desired_lrp=row, definition=b"pinned"))
@@ -96,7 +96,7 @@ def test_first_use_goes_where_all_of_the_volumes_workloads_can_run() -> None:
 
 def test_replicas_are_spread_unless_they_also_share_a_volume() -> None:
     world = with_volumes("abc")
-    world.people.lrp("own", 3, volumes=uses("a", per_instance=True))
-    world.people.lrp("tied", 3, volumes=[*uses("b", per_instance=True), *uses("c")])
+    world.actors.lrp("own", 3, volumes=uses("a", per_instance=True))
+    world.actors.lrp("tied", 3, volumes=[*uses("b", per_instance=True), *uses("c")])
     world.settle()
     assert (len(cells(world, "own")), len(cells(world, "tied"))) == (3, 1)

@@ -19,7 +19,7 @@ def grant(world: BrainWorld, value: str, *cell_ids: str) -> None:
 def new_world(count: int) -> BrainWorld:
     world = BrainWorld()
     for number in range(1, count + 1):
-        world.people.cell(f"cell-{number}", zone=f"z{number}", features=sorted(CELL_FEATURES))
+        world.actors.cell(f"cell-{number}", zone=f"z{number}", features=sorted(CELL_FEATURES))
     return world
 
 
@@ -32,7 +32,7 @@ def granted_world(value: str = "path=/srv") -> BrainWorld:
 def desire(world: BrainWorld, names: str, **needs: object) -> None:
     """The LRP is named after its directories."""
     uses = [HostFolderUse(folder=f"/srv/{each}", domain="default") for each in names]
-    world.people.lrp(names, 1, more_needs=PlacementNeeds(host_folders=uses, **needs))
+    world.actors.lrp(names, 1, more_needs=PlacementNeeds(host_folders=uses, **needs))
 
 
 def cells(world: BrainWorld, *guids: str) -> set[str]:
@@ -61,7 +61,7 @@ def test_only_a_shared_path_lets_instances_spread_and_move(value: str, count: in
     world = granted_world(value)
     desire(world, "a")
     world.settle()
-    world.people.scale("a", 2)
+    world.actors.scale("a", 2)
     found = cells(world, "a")
     assert (len(found), found <= {"cell-2", "cell-3"}) == (count, True)
     assert bool(movable_rows(world.snapshot(), "a")) == (count == 2)

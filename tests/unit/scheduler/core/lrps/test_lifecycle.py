@@ -12,10 +12,10 @@ FINISH = CrashPolicy(on_success=CrashPolicy.FINISH)
 
 def start(world: BrainWorld, definition: str, health: str = "UNCHECKED", **fields: object) -> None:
     """Desire a version, and start its instance with this health."""
-    world.people.lrp("web", 1, definition=definition, crash_policy=FINISH, **fields)
+    world.actors.lrp("web", 1, definition=definition, crash_policy=FINISH, **fields)
     world.converge()
     world.auction()
-    world.people.claim(world.instance("web", 0))
+    world.actors.claim(world.instance("web", 0))
     report(world, health)
 
 
@@ -35,7 +35,7 @@ def finish(world: BrainWorld) -> None:
 def world() -> BrainWorld:
     world = BrainWorld()
     for name in ("cell-1", "cell-2"):
-        world.people.cell(name)
+        world.actors.cell(name)
     return world
 
 
@@ -76,11 +76,11 @@ def test_finished_instance_completes_an_update(world: BrainWorld) -> None:
 
 def test_an_update_tolerates_crashes_up_to_max_crashes(world: BrainWorld) -> None:
     policy = CrashPolicy(immediate_restarts=0, backoff_ms=0)
-    world.people.lrp("web", 1, crash_policy=policy, update=UpdatePolicy(max_crashes=3))
+    world.actors.lrp("web", 1, crash_policy=policy, update=UpdatePolicy(max_crashes=3))
     states = []
     for _ in range(3):
         world.settle()
-        world.people.crash(world.instance("web", 0))
+        world.actors.crash(world.instance("web", 0))
         world.converge()
         states.append(world.rollout("web"))
     assert states == ["ROLLING", "ROLLING", "PAUSED"]

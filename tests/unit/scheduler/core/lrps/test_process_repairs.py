@@ -20,19 +20,19 @@ NOW = 1_000_000
 class TestScaling:
     def test_a_desired_lrp_gets_its_instances(self) -> None:
         world = BrainWorld()
-        world.people.lrp("web", 3)
+        world.actors.lrp("web", 3)
         assert world.converge() == ["CreateInstance web"] * 3
         assert world.states("web") == ["0 UNCLAIMED", "1 UNCLAIMED", "2 UNCLAIMED"]
         assert world.converge() == []
 
     def test_scaling_up_creates_the_missing_instances(self) -> None:
         world = a_world(instances=1)
-        world.people.scale("web", 3)
+        world.actors.scale("web", 3)
         assert world.converge() == ["CreateInstance web"] * 2
 
     def test_scaling_down_stops_the_highest_indexes(self) -> None:
         world = a_world(instances=3)
-        world.people.scale("web", 1)
+        world.actors.scale("web", 1)
         assert world.converge() == ["RetireInstance web"] * 2
         assert world.states("web")[1:] == ["1 RUNNING cell-2 stopping", "2 RUNNING cell-1 stopping"]
         assert world.converge() == []
@@ -41,24 +41,24 @@ class TestScaling:
 
     def test_index_is_reused_only_after_its_old_instance_has_stopped(self) -> None:
         world = a_world(instances=2)
-        world.people.scale("web", 1)
+        world.actors.scale("web", 1)
         world.converge()
-        world.people.scale("web", 2)
+        world.actors.scale("web", 2)
         assert world.converge() == []
-        world.people.run_cells()
+        world.actors.run_cells()
         assert world.converge() == ["CreateInstance web"]
 
     def test_stopping_instance_is_removed_when_its_cell_is_lost(self) -> None:
         world = a_world(instances=2)
-        world.people.scale("web", 1)
+        world.actors.scale("web", 1)
         world.converge()
-        world.people.lose("cell-2")
+        world.actors.lose("cell-2")
         assert world.converge() == ["RetireInstance web"]
         assert world.states("web") == ["0 RUNNING cell-1"]
 
     def test_removal_deletes_all_instances_and_the_lrp(self) -> None:
         world = a_world(instances=2)
-        world.people.remove_lrp("web")
+        world.actors.remove_lrp("web")
         assert world.converge() == ["RetireInstance web"] * 2
         world.settle()
         assert world.states("web") == []
@@ -66,9 +66,9 @@ class TestScaling:
 
     def test_unplaced_instance_is_removed_immediately(self) -> None:
         world = BrainWorld()
-        world.people.lrp("web", 1)
+        world.actors.lrp("web", 1)
         world.converge()
-        world.people.remove_lrp("web")
+        world.actors.remove_lrp("web")
         world.converge()
         assert world.states("web") == []
 
@@ -76,8 +76,8 @@ class TestScaling:
 class TestPlacements:
     def test_placement_not_claimed_in_10_s_is_withdrawn(self) -> None:
         world = BrainWorld()
-        world.people.cell("cell-1")
-        world.people.lrp("web")
+        world.actors.cell("cell-1")
+        world.actors.lrp("web")
         world.converge()
         world.auction()
         old = world.instance("web", 0).instance_guid
@@ -87,21 +87,21 @@ class TestPlacements:
 
     def test_placement_claimed_in_time_stays(self) -> None:
         world = BrainWorld()
-        world.people.cell("cell-1")
-        world.people.lrp("web")
+        world.actors.cell("cell-1")
+        world.actors.lrp("web")
         world.converge()
         world.auction()
-        world.people.claim(world.instance("web", 0))
+        world.actors.claim(world.instance("web", 0))
         world.wait(60)
         assert world.converge() == []
 
     def test_placement_on_a_lost_cell_is_withdrawn_at_once(self) -> None:
         world = BrainWorld()
-        world.people.cell("cell-1")
-        world.people.lrp("web")
+        world.actors.cell("cell-1")
+        world.actors.lrp("web")
         world.converge()
         world.auction()
-        world.people.lose("cell-1")
+        world.actors.lose("cell-1")
         assert world.converge() == ["WithdrawInstance web"]
 
 
@@ -109,10 +109,10 @@ class TestCrashes:
     def test_two_immediate_restarts_then_back_off(self) -> None:
         world = a_world(cells=1, instances=1)
         for _ in range(2):
-            world.people.crash(world.instance("web", 0))
+            world.actors.crash(world.instance("web", 0))
             assert world.converge() == ["UnclaimInstance web"]
             world.settle()
-        world.people.crash(world.instance("web", 0))
+        world.actors.crash(world.instance("web", 0))
         repairs = world.repairs()
         assert repairs.decisions == ()
         assert repairs.next_deadline == world.board.now + 30
@@ -122,7 +122,7 @@ class TestCrashes:
 
     def test_restarts_stop_at_max_restarts(self) -> None:
         world = a_world(cells=1, instances=1, crash_policy=CrashPolicy(max_restarts=1))
-        world.people.crash(world.instance("web", 0))
+        world.actors.crash(world.instance("web", 0))
         repairs = world.repairs()
         assert (repairs.decisions, repairs.next_deadline) == ((), None)
         world.wait(1e6)
@@ -130,8 +130,8 @@ class TestCrashes:
 
     def test_crashed_instance_is_removed_when_scaled_down(self) -> None:
         world = a_world(cells=1, instances=1, crash_policy=CrashPolicy(max_restarts=1))
-        world.people.crash(world.instance("web", 0))
-        world.people.scale("web", 0)
+        world.actors.crash(world.instance("web", 0))
+        world.actors.scale("web", 0)
         world.converge()
         assert world.states("web") == []
 
@@ -217,8 +217,8 @@ class TestTheOrder:
 
 def test_a_pass_over_one_process_leaves_the_others_alone() -> None:
     world = BrainWorld()
-    world.people.lrp("web", 1)
-    world.people.lrp("api", 1)
+    world.actors.lrp("web", 1)
+    world.actors.lrp("api", 1)
     touched = world.snapshot().apply_changes([world.board.history[-1]])
     assert [d.key.guid for d in world.repairs(touched.keys).decisions] == ["api"]
 
@@ -226,7 +226,7 @@ def test_a_pass_over_one_process_leaves_the_others_alone() -> None:
 @pytest.mark.parametrize("instances", [0, 1, 7])
 def test_every_decision_has_a_one_line_reason(instances: int) -> None:
     world = a_world(instances=3)
-    world.people.scale("web", instances)
+    world.actors.scale("web", instances)
     for decision in world.repairs().decisions:
         assert decision.reason
         assert "\n" not in decision.reason

@@ -33,9 +33,9 @@ def world() -> BrainWorld:
     for index, cell_id in enumerate("ab"):
         use = c.UseVolume(name="data", index=index, work_domain="default", folder_id=cell_id)
         world.board.do(f"cell/{cell_id}", use_volume=use)
-    world.people.lose("a")
+    world.actors.lose("a")
     needs = PlacementNeeds(constraints=["cell != excluded"])
-    world.people.lrp("db", 2, volumes=[USE], max_per_cell=1, more_needs=needs)
+    world.actors.lrp("db", 2, volumes=[USE], max_per_cell=1, more_needs=needs)
     world.board.do("user/alice", recover_volume=c.RecoverVolume(name="data"))
     world.settle()
     return world

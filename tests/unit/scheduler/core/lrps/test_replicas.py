@@ -34,7 +34,7 @@ def add_database(world, name, instances=1, *, written=True):
         report(world, "ACTIVATE", name, index, generation=1)
     use = VolumeUse(volume=name, per_instance=True, written=written, domain="default")
     needs = PlacementNeeds(constraints=["cell != excluded"])
-    world.people.lrp(name, instances, volumes=[use], more_needs=needs)
+    world.actors.lrp(name, instances, volumes=[use], more_needs=needs)
     world.settle_in_time()
 
 
@@ -84,7 +84,7 @@ def test_a_cell_that_returns_after_the_promotion_does_not_get_its_instance_back(
     join(world, "b")
     assert replicas(world) == ["b"]
     report(world, "REPLICAS", replicas=[{"cell_id": "b", "state": "CURRENT"}])
-    world.people.lose("a")
+    world.actors.lose("a")
     world.settle()
     attempt = world.board.volume("data").folders[0].replication.failover.attempt
     offer = c.OfferPromotion(name="data", attempt=attempt, offer={"snapshot": {"generation": 1}})
@@ -114,7 +114,7 @@ def test_promoted_volume_moves_again_if_its_instance_cannot_run_there(world):
     assert replicas(world) == ["b"]
     report(world, "REPLICAS", replicas=[{"cell_id": "b", "state": "CURRENT"}])
     world.board.do("user/alice", control_cell=c.ControlCell(cell_id="b", verb="CORDON"))
-    world.people.lose("a")
+    world.actors.lose("a")
     world.settle()
     attempt = world.board.volume("data").folders[0].replication.failover.attempt
     offer = c.OfferPromotion(name="data", attempt=attempt, offer={"snapshot": {"generation": 1}})
@@ -137,13 +137,13 @@ def test_the_brain_stops_the_instance_of_a_plain_volume_and_undoes_a_stuck_move(
     world.board.do("user/alice", create_volume=c.CreateVolume(volume=volume))
     use = c.UseVolume(name="plain", work_domain="default", folder_id="f")
     world.board.do("cell/a", use_volume=use)
-    world.people.lrp("plain", 1, volumes=[VolumeUse(volume="plain", domain="default")])
+    world.actors.lrp("plain", 1, volumes=[VolumeUse(volume="plain", domain="default")])
     world.settle_in_time()
     move = c.MoveVolume(name="plain", cell_id="b", stop_instances=True)
     world.board.do("user/alice", move_volume=move)
     world.settle_in_time()
     assert world.instance("plain", 0).cell_id == ""
-    world.people.lose("b")
+    world.actors.lose("b")
     assert targets(world, "plain") == ["b"]
     world.wait(121)
     world.settle_in_time()
@@ -155,7 +155,7 @@ def test_the_first_use_needs_a_cell_with_btrfs(world):
     control(world, "CORDON")
     volume = Volume(name="new", domain="default", size_mb=9, replicas=2)
     world.board.do("user/alice", create_volume=c.CreateVolume(volume=volume))
-    world.people.lrp("new", 1, volumes=[VolumeUse(volume="new", domain="default")])
+    world.actors.lrp("new", 1, volumes=[VolumeUse(volume="new", domain="default")])
     world.settle()
     assert "cannot store replicated volumes" in world.instance("new", 0).placement_error
 
@@ -163,7 +163,7 @@ def test_the_first_use_needs_a_cell_with_btrfs(world):
 def test_two_replicated_volumes_that_passed_the_api_are_not_mounted_together(world):
     add_database(world, "wal")
     uses = [VolumeUse(volume=name, domain="default") for name in ("data", "wal")]
-    world.people.lrp("both", 1, volumes=uses)
+    world.actors.lrp("both", 1, volumes=uses)
     world.settle()
     assert "cannot be mounted together" in world.instance("both", 0).placement_error
 
@@ -204,7 +204,7 @@ def test_only_a_manual_rebalance_moves_a_volume(world):
 
 
 def test_a_rebalance_prefers_instances_without_data(world):
-    world.people.lrp("web", 1)
+    world.actors.lrp("web", 1)
     world.settle_in_time()
     join(world, "b")
     [move] = rebalancing(world.snapshot(), RULES, world.board.now).moves

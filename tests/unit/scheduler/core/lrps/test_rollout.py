@@ -14,15 +14,15 @@ def updated(instances: int = 2, cells: int = 2, **update: object) -> BrainWorld:
     """Return a world in which v1 runs and v2 has just been requested."""
     policy = UpdatePolicy(**(AT_ONCE | update))
     world = a_world(cells=cells, instances=instances, update=policy)
-    world.people.lrp("web", instances, definition="v2", update=policy)
+    world.actors.lrp("web", instances, definition="v2", update=policy)
     return world
 
 
 def start_new(world: BrainWorld, index: int) -> None:
     if not world.instance("web", index).placed_cell_id:
         world.auction()
-    world.people.claim(world.instance("web", index))
-    world.people.run(world.instance("web", index))
+    world.actors.claim(world.instance("web", index))
+    world.actors.run(world.instance("web", index))
 
 
 def versions(world: BrainWorld) -> list[str]:
@@ -39,7 +39,7 @@ class TestStartFirst:
             start_new(world, index)
             next_step = MOVED if index else ["FinishRollout web"]
             assert world.converge() == ["RetireInstance web", *next_step]
-            world.people.remove_row(world.evacuating("web", index))
+            world.actors.remove_row(world.evacuating("web", index))
         wanted = world.board.desired_lrp("web").definition_revision
         assert {row.definition_revision for row in world.board.instances("web")} == {wanted}
         assert (world.rollout("web"), versions(world)) == ("DONE", ["STABLE", "STABLE"])
@@ -64,18 +64,18 @@ class TestStartFirst:
         world = updated(instances=2)
         world.converge()
         world.auction()
-        world.people.claim(world.instance("web", 1))
-        world.people.run(world.instance("web", 1), routable=False)
+        world.actors.claim(world.instance("web", 1))
+        world.actors.run(world.instance("web", 1), routable=False)
         assert world.converge() == []
-        world.people.run_again(world.instance("web", 1), routable=True)
+        world.actors.run_again(world.instance("web", 1), routable=True)
         assert world.converge() == ["RetireInstance web", *MOVED]
 
     def test_crashed_old_instances_are_replaced_at_once(self) -> None:
         policy = CrashPolicy(max_restarts=1)
         world = a_world(instances=3, crash_policy=policy)
         for index in (0, 1):
-            world.people.crash(world.instance("web", index))
-        world.people.lrp("web", 3, definition="v2", crash_policy=policy)
+            world.actors.crash(world.instance("web", index))
+        world.actors.lrp("web", 3, definition="v2", crash_policy=policy)
         assert world.converge() == ["RetireInstance web", "CreateInstance web"] * 2
         assert [row.crash_count for row in world.board.instances("web")] == [0, 0, 0]
         world.settle()
@@ -83,13 +83,13 @@ class TestStartFirst:
 
     def test_starting_old_instances_are_replaced_at_once(self) -> None:
         world = BrainWorld()
-        world.people.cell("cell-1")
-        world.people.lrp("web", 2)
+        world.actors.cell("cell-1")
+        world.actors.lrp("web", 2)
         world.converge()
         world.auction()
         for index in (0, 1):
-            world.people.claim(world.instance("web", index))
-        world.people.lrp("web", 2, definition="v2")
+            world.actors.claim(world.instance("web", index))
+        world.actors.lrp("web", 2, definition="v2")
         assert world.converge() == ["RetireInstance web"] * 2
         assert world.converge() == []
 
@@ -97,7 +97,7 @@ class TestStartFirst:
         world = updated(instances=1, min_healthy_ms=10_000)
         world.converge()
         start_new(world, 0)
-        world.people.lrp("web", 1, definition="v3", update=UpdatePolicy(min_healthy_ms=10_000))
+        world.actors.lrp("web", 1, definition="v3", update=UpdatePolicy(min_healthy_ms=10_000))
         assert world.converge() == ["RetireInstance web"]
         assert not world.evacuating("web", 0).stopping
         world.settle_in_time()
@@ -106,7 +106,7 @@ class TestStartFirst:
 
     def test_scaling_replaces_nothing(self) -> None:
         world = a_world(instances=2)
-        world.people.scale("web", 3)
+        world.actors.scale("web", 3)
         world.settle()
         assert not any(row.stopping for row in world.board.instances("web"))
         assert len(world.states("web")) == 3
@@ -114,14 +114,14 @@ class TestStartFirst:
     def test_restart_replaces_all_instances_with_the_same_definition(self) -> None:
         world = a_world(instances=2)
         before = {row.instance_guid for row in world.board.instances("web")}
-        world.people.control("web", "RESTART")
+        world.actors.control("web", "RESTART")
         world.settle()
         assert not before & {row.instance_guid for row in world.board.instances("web")}
         assert world.rollout("web") == "DONE"
 
     def test_mass_loss_pauses_a_rollout(self) -> None:
         world = updated(instances=5, cells=5)
-        world.people.lose("cell-1", "cell-2", "cell-3")
+        world.actors.lose("cell-1", "cell-2", "cell-3")
         assert world.converge() == []
 
 
@@ -132,7 +132,7 @@ class TestStopFirst:
             assert world.converge() == ["RetireInstance web"]
             assert world.instance("web", index).stopping
             assert world.converge() == []
-            world.people.run_cells()
+            world.actors.run_cells()
             assert world.converge() == ["CreateInstance web"]
             assert world.converge() == []
             start_new(world, index)
@@ -153,18 +153,18 @@ class TestStopFirst:
     def test_no_instance_stops_while_another_is_down(self) -> None:
         world = updated(instances=3, order=UpdatePolicy.STOP_FIRST)
         for _ in range(3):
-            world.people.crash(world.instance("web", 0))
+            world.actors.crash(world.instance("web", 0))
             world.converge()
             world.auction()
-            world.people.claim(world.instance("web", 0))
+            world.actors.claim(world.instance("web", 0))
         assert not any(row.stopping for row in world.board.instances("web"))
 
     def test_retired_instance_stops_before_its_replacement_is_created(self) -> None:
         update = UpdatePolicy(order=UpdatePolicy.STOP_FIRST, min_healthy_ms=0)
         world = a_world(instances=1, update=update)
-        world.people.retire("web", 0)
+        world.actors.retire("web", 0)
         assert world.converge() == []
-        world.people.run_cells()
+        world.actors.run_cells()
         assert world.converge() == ["CreateInstance web"]
 
 
@@ -172,18 +172,18 @@ class TestRecreate:
     def test_all_old_instances_stop_before_new_ones_are_created(self) -> None:
         world = updated(instances=2, strategy=UpdatePolicy.RECREATE)
         assert world.converge() == ["RetireInstance web"] * 2
-        world.people.remove_row(world.instance("web", 0))
+        world.actors.remove_row(world.instance("web", 0))
         assert world.converge() == []
-        world.people.run_cells()
+        world.actors.run_cells()
         assert world.converge() == ["CreateInstance web"] * 2
         world.settle()
         assert world.rollout("web") == "DONE"
 
     def test_recreate_also_waits_for_old_instances_beyond_the_count(self) -> None:
         world = updated(instances=2, strategy=UpdatePolicy.RECREATE)
-        world.people.scale("web", 1)
+        world.actors.scale("web", 1)
         world.converge()
-        world.people.remove_row(world.instance("web", 0))
+        world.actors.remove_row(world.instance("web", 0))
         assert world.converge() == []
 
 
@@ -196,7 +196,7 @@ class TestCanaries:
         assert self.new_count(world) == 1
         world.wait(3600)
         assert world.converge() == []
-        world.people.control("web", "PROMOTE")
+        world.actors.control("web", "PROMOTE")
         world.settle()
         assert (world.rollout("web"), self.new_count(world)) == ("DONE", 3)
 
@@ -223,7 +223,7 @@ class TestCanaries:
         world = updated(instances=3, canaries=1)
         world.settle()
         assert world.rollout("web") == "CANARIES"
-        world.people.control("web", "ROLLBACK")
+        world.actors.control("web", "ROLLBACK")
         world.settle()
         assert (world.rollout("web"), self.new_count(world)) == ("DONE", 3)
 
@@ -237,7 +237,7 @@ def crash_until_it_waits(world: BrainWorld, index: int) -> None:
     for number in range(3):
         if world.instance("web", index).state != ActualLrp.RUNNING:
             start_new(world, index)
-        world.people.crash(world.instance("web", index))
+        world.actors.crash(world.instance("web", index))
         if number < 2:
             world.converge()
 
@@ -264,7 +264,7 @@ class TestAFailure:
         world.converge()
         for _ in range(2):
             start_new(world, 0)
-            world.people.crash(world.instance("web", 0))
+            world.actors.crash(world.instance("web", 0))
             assert world.converge() == ["UnclaimInstance web"]
         assert world.rollout("web") == "ROLLING"
 
@@ -274,9 +274,9 @@ class TestAFailure:
         world.wait(60)
         world.settle()
         assert world.instance("web", 1).crash_count == 3
-        world.people.lrp("web", 2, definition="v2")
+        world.actors.lrp("web", 2, definition="v2")
         world.converge()
-        world.people.control("web", "ROLLBACK")
+        world.actors.control("web", "ROLLBACK")
         world.settle()
         assert world.rollout("web") == "DONE"
         assert "FAILED" not in versions(world)
@@ -323,12 +323,12 @@ class TestAFailure:
 
     def test_rollback_can_use_a_serving_version_that_was_never_stable(self) -> None:
         world = BrainWorld()
-        world.people.cell("cell-1")
-        world.people.lrp("web", 1)
+        world.actors.cell("cell-1")
+        world.actors.lrp("web", 1)
         world.converge()
         start_new(world, 0)
         old = world.instance("web", 0).instance_guid
-        world.people.lrp("web", 1, definition="v2")
+        world.actors.lrp("web", 1, definition="v2")
         world.converge()
         crash_until_it_waits(world, 0)
         assert world.converge() == ["FailRollout web"]
@@ -338,8 +338,8 @@ class TestAFailure:
 
     def test_failure_without_a_rollback_target_pauses_with_a_reason(self) -> None:
         world = BrainWorld()
-        world.people.cell("cell-1")
-        world.people.lrp("web", 1)
+        world.actors.cell("cell-1")
+        world.actors.lrp("web", 1)
         world.converge()
         crash_until_it_waits(world, 0)
         assert world.converge() == ["FailRollout web"]
@@ -362,12 +362,12 @@ class TestAFailure:
     def test_pause_stops_replacements_and_resume_continues_them(self) -> None:
         world = updated(instances=2)
         world.converge()
-        world.people.control("web", "PAUSE")
+        world.actors.control("web", "PAUSE")
         start_new(world, 1)
         assert world.converge() == ["RetireInstance web"]
         world.settle()
         assert world.rollout("web") == "PAUSED"
         world.wait(3600)
-        world.people.control("web", "RESUME")
+        world.actors.control("web", "RESUME")
         world.settle()
         assert world.rollout("web") == "DONE"

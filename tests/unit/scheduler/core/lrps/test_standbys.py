@@ -24,14 +24,14 @@ class Database:
         self.failovers = self.fewest_running = 0
         self.broken_revision = 0
         for number in range(cells):
-            self.world.people.cell(f"cell-{number}", zone=f"z{number}")
+            self.world.actors.cell(f"cell-{number}", zone=f"z{number}")
         self.desire("v1")
         self.world.settle()
         for row in self.running():
-            self.world.people.run_again(row, routable=row.index == primary)
+            self.world.actors.run_again(row, routable=row.index == primary)
 
     def desire(self, definition: str) -> None:
-        self.world.people.lrp("db", self.instances, definition=definition, update=self.update)
+        self.world.actors.lrp("db", self.instances, definition=definition, update=self.update)
         self.fewest_running = self.instances
 
     def running(self) -> list[ActualLrp]:
@@ -39,7 +39,7 @@ class Database:
         return [row for row in rows if row.state == ActualLrp.RUNNING and not row.stopping]
 
     def settle(self) -> None:
-        board, people = self.world.board, self.world.people
+        board, actors = self.world.board, self.world.actors
         for _ in range(50):
             revision = board.revision
             self.world.converge()
@@ -48,10 +48,10 @@ class Database:
             for row in board.instances("db"):
                 if row.stopping:
                     self.stopped.append(row.index)
-                    people.remove_row(row)
+                    actors.remove_row(row)
                 elif row.state == ActualLrp.UNCLAIMED and row.placed_cell_id:
-                    people.claim(row)
-                    people.run(row, routable=False)
+                    actors.claim(row)
+                    actors.run(row, routable=False)
             self._elect()
             if board.revision == revision:
                 return
@@ -60,7 +60,7 @@ class Database:
     def _elect(self) -> None:
         able = [row for row in self.running() if row.definition_revision != self.broken_revision]
         if able and not any(row.routable for row in able):
-            self.world.people.run_again(min(able, key=lambda row: row.index), routable=True)
+            self.world.actors.run_again(min(able, key=lambda row: row.index), routable=True)
             self.failovers += 1
 
 
@@ -114,9 +114,9 @@ def test_unhealthy_instance_does_not_count_as_a_standby() -> None:
     db.world.converge()
     db.world.auction()
     new = db.world.instance("db", 0)
-    db.world.people.claim(new)
-    db.world.people.run(new, routable=False)
-    db.world.people.is_unhealthy(db.world.instance("db", 0), "status 500")
+    db.world.actors.claim(new)
+    db.world.actors.run(new, routable=False)
+    db.world.actors.is_unhealthy(db.world.instance("db", 0), "status 500")
     db.world.converge()
     assert not db.world.evacuating("db", 0).stopping
 
@@ -124,8 +124,8 @@ def test_unhealthy_instance_does_not_count_as_a_standby() -> None:
 @ORDERS
 def test_a_drain_moves_the_standby_first_and_one_instance_at_a_time(order: str) -> None:
     db = Database(2, cells=1, order=order)
-    db.world.people.cell("spare")
-    db.world.people.control_cell("DRAIN", "cell-0")
+    db.world.actors.cell("spare")
+    db.world.actors.control_cell("DRAIN", "cell-0")
     db.settle()
     assert [row.cell_id for row in db.running()] == ["spare", "spare"]
     assert (db.stopped, db.failovers) == ([1, 0], 1)
@@ -147,10 +147,10 @@ def test_a_dependency_needs_all_instances_healthy_and_one_ready() -> None:
         return unmet(db.world.snapshot(), [Dependency(lrp="db")], "default")
 
     assert lacks() == ""
-    db.world.people.run_again(db.world.instance("db", 0), routable=False)
+    db.world.actors.run_again(db.world.instance("db", 0), routable=False)
     assert lacks() == "waits for lrp db: all its instances are standbys"
-    db.world.people.run_again(db.world.instance("db", 0), routable=True)
-    db.world.people.crash(db.world.instance("db", 1))
+    db.world.actors.run_again(db.world.instance("db", 0), routable=True)
+    db.world.actors.crash(db.world.instance("db", 1))
     assert lacks() == "waits for lrp db: 1 of 2 healthy"
 
 

@@ -11,7 +11,7 @@ PROVEN = UpdatePolicy(min_healthy_ms=5000, watch_ms=60_000)
 
 def all_unhealthy(world: BrainWorld) -> None:
     for row in world.board.instances("web"):
-        world.people.is_unhealthy(row, "no answer within 1 s")
+        world.actors.is_unhealthy(row, "no answer within 1 s")
 
 
 def serving(world: BrainWorld) -> int:
@@ -35,12 +35,12 @@ class TestRestarts:
         all_unhealthy(world)
         world.converge()
         (first,) = (row for row in world.board.instances("web") if row.stopping)
-        world.people.remove_row(first)
+        world.actors.remove_row(first)
         assert world.instance("web", first.index).state == ActualLrp.CRASHED
         assert world.converge() == ["UnclaimInstance web"]
         world.auction()
         assert world.converge() == []
-        world.people.run_cells()
+        world.actors.run_cells()
         assert world.converge() == ["RetireInstance web"]
 
     def test_recovered_instance_is_not_restarted(self) -> None:
@@ -48,7 +48,7 @@ class TestRestarts:
         all_unhealthy(world)
         world.converge()
         (other,) = (row for row in world.board.instances("web") if not row.stopping)
-        world.people.is_unhealthy(other, "")
+        world.actors.is_unhealthy(other, "")
         world.settle()
         assert world.instance("web", other.index).instance_guid == other.instance_guid
 
@@ -65,14 +65,14 @@ class TestNewVersionMonitoring:
     def updated(self) -> BrainWorld:
         """Return a world in which the first new instance runs, and no other was replaced."""
         world = a_world(instances=3, cells=3, update=PROVEN)
-        world.people.lrp("web", 3, definition="v2", update=PROVEN)
+        world.actors.lrp("web", 3, definition="v2", update=PROVEN)
         world.settle()
         return world
 
     def test_first_unhealthy_new_instance_rolls_back_the_update(self) -> None:
         world = self.updated()
         old = {row.instance_guid for row in world.board.instances("web") if row.index < 2}
-        world.people.is_unhealthy(world.instance("web", 2), "status 500")
+        world.actors.is_unhealthy(world.instance("web", 2), "status 500")
         world.settle_in_time()
         rollout = world.board.desired_lrp("web").rollout
         assert rollout.rolled_back
@@ -89,28 +89,28 @@ class TestNewVersionMonitoring:
             world.wait(1)
             world.settle()
         world.wait(after_s)
-        world.people.crash(world.instance("web", 0))
+        world.actors.crash(world.instance("web", 0))
         world.settle()
         assert world.board.desired_lrp("web").rollout.rolled_back == goes_back
 
     def test_unhealthy_instance_rolls_back_to_a_version_that_was_never_stable(self) -> None:
         """The previous version still serves, so it is a valid rollback target."""
         world = BrainWorld()
-        world.people.cell("cell-1")
-        world.people.lrp("web", 2, update=PROVEN)
+        world.actors.cell("cell-1")
+        world.actors.lrp("web", 2, update=PROVEN)
         world.settle()
-        world.people.lrp("web", 2, definition="v2", update=PROVEN)
+        world.actors.lrp("web", 2, definition="v2", update=PROVEN)
         world.settle()
         assert not world.board.desired_lrp("web").rollout.way_back_revision
         new = world.instance("web", 1)
-        world.people.is_unhealthy(new, "status 500")
+        world.actors.is_unhealthy(new, "status 500")
         world.settle()
         assert world.board.desired_lrp("web").rollout.rolled_back
 
     def test_first_version_is_not_rolled_back(self) -> None:
         world = a_world(instances=2, update=PROVEN)
         world.wait(10)
-        world.people.crash(world.instance("web", 0))
+        world.actors.crash(world.instance("web", 0))
         world.settle()
         assert world.board.desired_lrp("web").version == 1
         assert world.rollout("web") == "DONE"

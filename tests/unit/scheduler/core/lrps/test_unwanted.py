@@ -15,7 +15,7 @@ ADOPTED, ASKED_BEFORE, ASKED_AFTER = 50, 40, 60
 class TestStopped:
     def test_stop_retires_all_instances_and_creates_none(self) -> None:
         world = a_world(instances=2)
-        world.people.control("web", "STOP")
+        world.actors.control("web", "STOP")
         assert world.converge() == ["RetireInstance web"] * 2
         world.settle()
         assert world.states("web") == []
@@ -23,23 +23,23 @@ class TestStopped:
 
     def test_start_recreates_the_instances(self) -> None:
         world = a_world(instances=2)
-        world.people.control("web", "STOP")
+        world.actors.control("web", "STOP")
         world.settle()
-        world.people.control("web", "START")
+        world.actors.control("web", "START")
         world.settle()
         assert [state[:9] for state in world.states("web")] == ["0 RUNNING", "1 RUNNING"]
 
     def test_stop_during_an_update_suspends_the_rollout(self) -> None:
         world = a_world(instances=2)
-        world.people.lrp("web", 2, definition="v2")
+        world.actors.lrp("web", 2, definition="v2")
         world.converge()
-        world.people.control("web", "STOP")
+        world.actors.control("web", "STOP")
         world.settle()
         assert world.states("web") == []
         world.wait(3600)
         assert world.converge() == []
         assert world.rollout("web") == "ROLLING"
-        world.people.control("web", "START")
+        world.actors.control("web", "START")
         world.settle()
         assert world.rollout("web") == "DONE"
 
@@ -47,26 +47,26 @@ class TestStopped:
 class TestRemoved:
     def test_lrp_row_is_deleted_after_the_last_instance(self) -> None:
         world = a_world(instances=2)
-        world.people.remove_lrp("web")
+        world.actors.remove_lrp("web")
         assert world.converge() == ["RetireInstance web"] * 2
         assert world.converge() == []
-        world.people.run_cells()
+        world.actors.run_cells()
         assert world.converge() == ["ForgetLrp web"]
         assert world.board.desired_lrp("web") is None
 
     def test_lrp_with_only_unplaced_instances_is_deleted_in_one_pass(self) -> None:
         world = BrainWorld()
-        world.people.lrp("web", 2)
+        world.actors.lrp("web", 2)
         world.converge()
-        world.people.remove_lrp("web")
+        world.actors.remove_lrp("web")
         assert world.converge() == ["RetireInstance web"] * 2 + ["ForgetLrp web"]
 
     def test_mass_loss_delays_removal_only_on_lost_cells(self) -> None:
         world = a_world(cells=3, instances=3)
-        world.people.lose("cell-1", "cell-2")
-        world.people.remove_lrp("web")
+        world.actors.lose("cell-1", "cell-2")
+        world.actors.remove_lrp("web")
         assert world.converge() == ["RetireInstance web"]
-        world.people.run_cells()
+        world.actors.run_cells()
         assert world.converge() == []
         assert len(world.states("web")) == 2
 

@@ -16,7 +16,7 @@ def world() -> BrainWorld:
     volume = Volume(name="data", domain="default", size_mb=9)
     world.board.do("user/alice", create_volume=c.CreateVolume(volume=volume))
     use = VolumeUse(volume="data", per_instance=True, written=True, domain="default")
-    world.people.lrp("db", 2, volumes=[use])
+    world.actors.lrp("db", 2, volumes=[use])
     world.settle_in_time()
     for index in (0, 1):
         cell_id = world.instance("db", index).cell_id
@@ -27,7 +27,7 @@ def world() -> BrainWorld:
 
 def test_instance_waits_while_its_volumes_cell_is_missing(world: BrainWorld) -> None:
     before = world.instance("db", 0)
-    world.people.lose(before.cell_id)
+    world.actors.lose(before.cell_id)
     world.settle()
     waiting = world.instance("db", 0)
     assert not waiting.placed_cell_id
@@ -45,10 +45,10 @@ def test_instance_waits_while_its_volumes_cell_is_missing(world: BrainWorld) -> 
 
 def test_instance_waits_until_its_removed_volume_is_recreated(world: BrainWorld) -> None:
     before = world.instance("db", 0)
-    world.people.lose(before.cell_id, world.instance("db", 1).cell_id)
+    world.actors.lose(before.cell_id, world.instance("db", 1).cell_id)
     world.board.do("user/alice", remove_volume=c.RemoveVolume(name="data", accept_loss=True))
     for cell_id in (before.cell_id, world.instance("db", 1).cell_id):
-        world.people.control_cell("ACCEPT_LOSS", cell_id)
+        world.actors.control_cell("ACCEPT_LOSS", cell_id)
     world.settle()
     assert (
         "it does not exist; create it with diegod volume create"
@@ -62,12 +62,12 @@ def test_instance_waits_until_its_removed_volume_is_recreated(world: BrainWorld)
 
 def test_update_stops_the_old_instance_first_and_stays_on_its_cell(world: BrainWorld) -> None:
     where = world.instance("db", 0).cell_id
-    world.people.lrp("db", 2, "v2", volumes=world.board.desired_lrp("db").needs.volumes)
+    world.actors.lrp("db", 2, "v2", volumes=world.board.desired_lrp("db").needs.volumes)
     for _ in range(20):
         world.converge()
         world.auction()
         assert len(world.states("db")) <= 2, "never two of one index"
-        world.people.run_cells()
+        world.actors.run_cells()
         world.wait(10)
     rows = [world.instance("db", index) for index in (0, 1)]
     assert rows[0].cell_id == where
@@ -76,7 +76,7 @@ def test_update_stops_the_old_instance_first_and_stays_on_its_cell(world: BrainW
 
 def test_drain_leaves_an_instance_with_data_until_the_deadline(world: BrainWorld) -> None:
     cell_id = world.instance("db", 0).cell_id
-    world.people.control_cell("DRAIN", cell_id, DRAINED_S)
+    world.actors.control_cell("DRAIN", cell_id, DRAINED_S)
     world.settle()
     assert world.instance("db", 0).cell_id == cell_id
     world.wait(DRAINED_S + 1)
@@ -86,14 +86,14 @@ def test_drain_leaves_an_instance_with_data_until_the_deadline(world: BrainWorld
 
 def test_an_lrp_that_only_reads_its_volume_is_updated(world: BrainWorld) -> None:
     reads = [VolumeUse(volume="data", domain="default")]
-    world.people.lrp("site", 1, volumes=reads)
+    world.actors.lrp("site", 1, volumes=reads)
     world.settle_in_time()
     before = world.instance("site", 0)
-    world.people.lrp("site", 1, "v2", volumes=reads)
+    world.actors.lrp("site", 1, "v2", volumes=reads)
     for _ in range(10):
         world.converge()
         world.auction()
-        world.people.run_cells()
+        world.actors.run_cells()
         world.wait(10)
     assert len(world.states("site")) == 1
     assert world.instance("site", 0).definition_revision > before.definition_revision
@@ -105,11 +105,11 @@ def test_new_instance_does_not_take_the_cell_of_a_restarting_instance() -> None:
     volume = Volume(name="data", domain="default", size_mb=9)
     world.board.do("user/alice", create_volume=c.CreateVolume(volume=volume))
     use = VolumeUse(volume="data", per_instance=True, written=True, domain="default")
-    world.people.lrp("db", 2, volumes=[use], max_per_cell=1)
+    world.actors.lrp("db", 2, volumes=[use], max_per_cell=1)
     world.settle()
     begin = c.UseVolume(name="data", index=0, work_domain="default", folder_id="f0")
     world.board.do("cell/cell-1", use_volume=begin)
-    world.people.crash(world.instance("db", 0))
+    world.actors.crash(world.instance("db", 0))
     world.auction()
     assert not world.instance("db", 1).placed_cell_id
     world.settle()

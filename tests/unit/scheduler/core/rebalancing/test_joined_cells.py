@@ -14,9 +14,9 @@ class Sharing:
         self.world = BrainWorld()
         self.joined = JoinedCells(moves_max)
         for number in range(cells):
-            self.world.people.cell(f"cell-{number}")
+            self.world.actors.cell(f"cell-{number}")
         for number in range(apps):
-            self.world.people.lrp(f"app-{number}", 2)
+            self.world.actors.lrp(f"app-{number}", 2)
         self.world.settle_in_time()
         self.world.wait(3600)
         self.observe()
@@ -26,7 +26,7 @@ class Sharing:
         self.joined.detect(self.world.snapshot(), keys, self.world.board.now)
 
     def join(self, cell_id: str) -> None:
-        self.world.people.cell(cell_id)
+        self.world.actors.cell(cell_id)
         self.observe(cell_id)
 
     def plan(self) -> int:
@@ -81,7 +81,7 @@ def test_instances_changed_since_the_plan_are_not_moved() -> None:
     sharing.join("cell-2")
     assert sharing.plan()
     for number in range(10):
-        sharing.world.people.retire(f"app-{number}", 0)
+        sharing.world.actors.retire(f"app-{number}", 0)
     assert sharing.joined.next_move(sharing.world.snapshot(), ()) is None
 
 

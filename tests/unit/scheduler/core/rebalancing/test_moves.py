@@ -12,12 +12,12 @@ def grown(cells: int, more: int, apps: int, instances: int = 2, **lrp: object) -
     """Return a cluster to which `more` cells were added after its LRPs were placed."""
     world = BrainWorld()
     for number in range(cells):
-        world.people.cell(f"cell-{number}", zone=f"z{number % 2}")
+        world.actors.cell(f"cell-{number}", zone=f"z{number % 2}")
     for number in range(apps):
-        world.people.lrp(f"app-{number}", instances, **lrp)
+        world.actors.lrp(f"app-{number}", instances, **lrp)
     world.settle_in_time()
     for number in range(cells, cells + more):
-        world.people.cell(f"cell-{number}", zone=f"z{number % 2}")
+        world.actors.cell(f"cell-{number}", zone=f"z{number % 2}")
     return world
 
 
@@ -36,7 +36,7 @@ def test_new_cells_get_their_share_with_nearly_minimal_moves() -> None:
 def test_the_brain_makes_the_moves_as_planned() -> None:
     world = grown(2, 2, 10)
     for move in plan(world).moves:
-        world.people.retire(move.process_guid, move.index)
+        world.actors.retire(move.process_guid, move.index)
         world.settle_in_time()
         assert world.instance(move.process_guid, move.index).cell_id == move.to_cell_id
     after = plan(world)
@@ -46,11 +46,11 @@ def test_the_brain_makes_the_moves_as_planned() -> None:
 
 def test_returned_zone_gets_its_share_of_each_lrp() -> None:
     world = BrainWorld()
-    world.people.cell("cell-0", zone="z0")
+    world.actors.cell("cell-0", zone="z0")
     for number in range(6):
-        world.people.lrp(f"app-{number}", 4)
+        world.actors.lrp(f"app-{number}", 4)
     world.settle_in_time()
-    world.people.cell("cell-1", zone="z1")
+    world.actors.cell("cell-1", zone="z1")
     found = plan(world)
     assert (found.crowded_before, found.crowded_after) == (6, 0)
     assert len(found.moves) == found.moves_min == 12
@@ -84,11 +84,11 @@ def test_plan_never_worsens_spread_or_balance(
 def test_fuller_of_two_equally_crowded_cells_is_relieved_first() -> None:
     world = BrainWorld()
     for number in range(2):
-        world.people.cell(f"cell-{number}", zone=f"z{number}")
+        world.actors.cell(f"cell-{number}", zone=f"z{number}")
     for number in range(4):
-        world.people.lrp(f"app-{number}", 4)
+        world.actors.lrp(f"app-{number}", 4)
     world.settle_in_time()
-    world.people.cell("cell-2", zone="z2")
+    world.actors.cell("cell-2", zone="z2")
     assert (
         sorted(move.from_cell_id for move in plan(world).moves) == ["cell-0"] * 2 + ["cell-1"] * 2
     )
@@ -100,7 +100,7 @@ def test_a_new_zone_takes_its_share_of_lrps_with_one_instance() -> None:
     assert len(found.moves) == found.moves_min == 9
     assert found.imbalance_after < 0.1 < found.imbalance_before
     for move in found.moves:
-        world.people.retire(move.process_guid, move.index)
+        world.actors.retire(move.process_guid, move.index)
         world.settle_in_time()
         assert world.instance(move.process_guid, move.index).cell_id == move.to_cell_id
     assert not plan(world).moves

@@ -50,7 +50,7 @@ def urgent(memory_mb: int, **fields: Any) -> Task:
 def movers(snapshot: ClusterSnapshot) -> list[str]:
     (plan,) = Brain(snapshot).round(everything=True)
     assert not plan.placements
-    decisions = preemption(snapshot, plan.refusals, RULES, lambda: CellTable.of(snapshot, NOW))
+    decisions = preemption(snapshot, plan.rejections, RULES, lambda: CellTable.of(snapshot, NOW))
     evacuated = [each.action for each in decisions if isinstance(each.action, EvacuateInstance)]
     assert len(decisions) == 2 * len(evacuated), "each has its replacement"
     assert {each.makes_way_for for each in evacuated} <= {"urgent"}
@@ -109,7 +109,7 @@ def test_no_instance_moves_if_a_filter_fails_after_the_auction() -> None:
     snapshot = a_snapshot(cell("c1"), cell("c2"), urgent(650), *rows)
     (plan,) = Brain(snapshot).round(everything=True)
     rules = replace(RULES, filters={**RULES.filters, "failing": Failing()})
-    assert preemption(snapshot, plan.refusals, rules, lambda: CellTable.of(snapshot, NOW)) == []
+    assert preemption(snapshot, plan.rejections, rules, lambda: CellTable.of(snapshot, NOW)) == []
 
 
 def test_task_that_can_never_fit_does_not_block_preemption_for_others() -> None:
@@ -132,11 +132,11 @@ def test_lrp_blocked_by_max_per_cell_does_not_block_an_equal_sized_one() -> None
     waiting = [an_instance("full", 1, ActualLrp.UNCLAIMED), urgent(650)]
     waiting[0].needs.CopyFrom(waiting[1].needs)
     snapshot = a_snapshot(cell("c1"), cell("c2"), *rows, *waiting)
-    refusals = [
+    rejections = [
         PlacementRejection(replace(each, work=work), "", PlacementObstacle.NO_ROOM)
         for each in pending_instances(snapshot, "full")
         for guid in ("full", "other")
         for work in [replace(each.work, guid=guid, max_per_cell=1)]
     ]
-    evacuate, _ = preemption(snapshot, refusals, RULES, lambda: CellTable.of(snapshot, NOW))
+    evacuate, _ = preemption(snapshot, rejections, RULES, lambda: CellTable.of(snapshot, NOW))
     assert snapshot.instances[evacuate.action.instance_guid].process_guid == "a"

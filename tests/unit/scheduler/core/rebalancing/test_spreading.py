@@ -26,9 +26,9 @@ def counts(world: BrainWorld) -> list[int]:
 def moved_together(instances: int, update: UpdatePolicy = POLICIES[0]) -> BrainWorld:
     """Return a world in which a cancelled drain has left all instances on one cell."""
     world = a_world(2, instances, update=update)
-    world.people.control_cell("DRAIN", "cell-2")
+    world.actors.control_cell("DRAIN", "cell-2")
     world.settle_in_time()
-    world.people.control_cell("UNCORDON", "cell-2")
+    world.actors.control_cell("UNCORDON", "cell-2")
     world.settle_in_time()
     assert counts(world) == [instances]
     return world
@@ -41,7 +41,7 @@ def test_each_restart_spreads_the_instances_over_both_cells(
 ) -> None:
     world = moved_together(instances, update)
     for _ in range(3):
-        world.people.control("web", "RESTART")
+        world.actors.control("web", "RESTART")
         world.settle_in_time()
         assert counts(world) == [instances - instances // 2, instances // 2]
 
@@ -50,7 +50,7 @@ def test_crowding_is_reported_with_a_fix_that_works() -> None:
     world = moved_together(2)
     found = crowding(world.snapshot(), RULES, "web")
     assert found == Crowding("web", 1, "cell-1", 2, "cell-2")
-    world.people.retire("web", found.index)
+    world.actors.retire("web", found.index)
     world.settle_in_time()
     assert counts(world) == [1, 1]
     assert crowding(world.snapshot(), RULES, "web") is None
@@ -58,7 +58,7 @@ def test_crowding_is_reported_with_a_fix_that_works() -> None:
 
 def test_no_crowding_is_reported_without_another_eligible_cell() -> None:
     world = moved_together(2)
-    world.people.control_cell("CORDON", "cell-2")
+    world.actors.control_cell("CORDON", "cell-2")
     assert crowding(world.snapshot(), RULES, "web") is None
 
 
@@ -70,15 +70,15 @@ def test_random_events_leave_instances_spread_or_report_crowding(seed: int) -> N
         apply_random_event(world, rng)
         world.settle_in_time()
     for cell in ("cell-1", "cell-2", "cell-3"):
-        world.people.control_cell("UNCORDON", cell)
+        world.actors.control_cell("UNCORDON", cell)
     world.settle_in_time()
     for _ in range(10):
         if (found := crowding(world.snapshot(), RULES, "web")) is None:
             break
-        world.people.retire("web", found.index)
+        world.actors.retire("web", found.index)
         world.settle_in_time()
     assert is_even(world)
-    world.people.control("web", "RESTART")
+    world.actors.control("web", "RESTART")
     world.settle_in_time()
     assert is_even(world)
 
@@ -87,17 +87,17 @@ def apply_random_event(world: BrainWorld, rng: Random) -> None:
     cell_id = f"cell-{rng.randint(1, 3)}"
     match rng.choice(["drain", "back", "scale", "restart", "crash", "new"]):
         case "drain" if cell_id != "cell-1":
-            world.people.control_cell("DRAIN", cell_id)
+            world.actors.control_cell("DRAIN", cell_id)
         case "back":
-            world.people.control_cell("UNCORDON", cell_id)
+            world.actors.control_cell("UNCORDON", cell_id)
         case "scale":
-            world.people.scale("web", rng.randint(1, 7))
+            world.actors.scale("web", rng.randint(1, 7))
         case "restart":
-            world.people.control("web", "RESTART")
+            world.actors.control("web", "RESTART")
         case "crash":
-            world.people.crash(rng.choice(world.board.instances("web")))
+            world.actors.crash(rng.choice(world.board.instances("web")))
         case "new":
-            world.people.lrp("web", rng.randint(1, 7), definition=f"v{rng.random()}")
+            world.actors.lrp("web", rng.randint(1, 7), definition=f"v{rng.random()}")
 
 
 def is_even(world: BrainWorld) -> bool:

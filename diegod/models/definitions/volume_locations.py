@@ -33,7 +33,9 @@ class VolumePlace(NamedTuple):
     cell_id: str = ""  # empty: any cell
     problem: str = ""  # why the directory is unavailable on every cell
     driver: str = ""  # the driver that the cell needs; empty: the local driver
-    is_made: bool = False  # `cell_id` is creating the data; another cell takes over if it is lost
+    is_being_created: bool = (
+        False  # `cell_id` is creating the data; another cell takes over if it is lost
+    )
     needs_pool: bool = False  # it is the first use of a replicated volume
 
 
@@ -48,7 +50,7 @@ def place_of(volumes: Mapping[str, Volume], need: VolumeNeed) -> VolumePlace:
     folder = next((each for each in volume.folders if each.index == need.index), None)
     if volume.shared:
         if folder is not None and not folder.begun:
-            return VolumePlace(folder.cell_id, driver=volume.driver, is_made=True)
+            return VolumePlace(folder.cell_id, driver=volume.driver, is_being_created=True)
         return VolumePlace(driver=volume.driver)
     if folder is None:
         return VolumePlace(volume.cell_id, driver=volume.driver, needs_pool=volume.replicas > 1)
@@ -140,7 +142,7 @@ def generation_of(folder: VolumeFolder) -> str:
     return (folder.first_folder_id or folder.folder_id)[:_GENERATION_DIGITS]
 
 
-def intact_folders(status: VolumeStatus) -> list[VolumeFolder]:
+def intact_directories(status: VolumeStatus) -> list[VolumeFolder]:
     """Return the directories that may still have their data.
 
     A cell that has lost one directory is listed in `absent_cells`, although it may be present and

@@ -3,7 +3,7 @@
 import pytest
 from diegod.contracts.backend import BackendError, ProgramNotExecutable, ProgramNotFound
 
-from diegod_docker.refusals import error_message, explain_error
+from diegod_docker.api_errors import error_message, explain_error
 
 _RUNC = "OCI runtime create failed: runc create failed: unable to start container process: "
 _CONNECTIVITY = "driver failed programming external connectivity on endpoint a (b): "

@@ -2,9 +2,9 @@
 
 import pytest
 
+from diegod_docker.docker_log import Message
 from diegod_docker.frames import STDERR, STDOUT
-from diegod_docker.heard import LiveOutputBuffer
-from diegod_docker.own_log import Message
+from diegod_docker.live_output import LiveOutputBuffer
 
 _LINES = b"".join(b"line %d\n" % number for number in range(2000))
 

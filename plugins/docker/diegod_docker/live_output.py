@@ -8,7 +8,7 @@ are seconds of the wall clock, which the engine shares.
 from collections.abc import Mapping
 from datetime import datetime
 
-from diegod_docker.own_log import MATCH_BYTES, STREAMS, Message, output_after
+from diegod_docker.docker_log import MATCH_BYTES, STREAMS, Message, output_after
 
 _KEPT_BYTES = 64 * 1024
 #: The buffer size for a stream that is not matched yet: reading Docker's log takes a while.

@@ -37,10 +37,10 @@ RECREATE = UpdatePolicy(strategy=UpdatePolicy.RECREATE, min_healthy_ms=0)
 class Story:
     def __init__(self, update: UpdatePolicy) -> None:
         self.world, self.update = BrainWorld(), update
-        self.people = self.world.people
+        self.actors = self.world.actors
         self.came_back: set[str] = set()
         for number in range(CELLS):
-            self.people.cell(f"cell-{number}", zone=f"z{number % 2}")
+            self.actors.cell(f"cell-{number}", zone=f"z{number % 2}")
         self._desire("v0", 3)
         self.world.settle_in_time()
 
@@ -61,12 +61,12 @@ class Story:
         for number in range(CELLS):
             cell = self.world.board.cell(f"cell-{number}")
             if cell is None or cell.state != Cell.PRESENT:
-                self.people.cell(f"cell-{number}", zone=f"z{number % 2}")
-            self.people.control_cell("UNCORDON", f"cell-{number}")
+                self.actors.cell(f"cell-{number}", zone=f"z{number % 2}")
+            self.actors.control_cell("UNCORDON", f"cell-{number}")
         self._desire("the last one", 3)
         self.world.settle_in_time()
         if self.desired.rollout.state == Rollout.CANARIES:
-            self.people.control("web", "PROMOTE")
+            self.actors.control("web", "PROMOTE")
             self.world.settle_in_time()
         rows = self.world.board.instances("web")
         assert [(row.index, row.state, row.presence) for row in rows] == [
@@ -144,7 +144,7 @@ class Story:
         return cell is not None and cell.state == Cell.PRESENT
 
     def _desire(self, definition: str, instances: int) -> None:
-        self.people.lrp(
+        self.actors.lrp(
             "web",
             instances,
             definition=definition,
@@ -159,49 +159,49 @@ class Story:
         is_missing = cell is not None and cell.state == Cell.MISSING
         match event:
             case "crash" if running:
-                self.people.crash(running[number % len(running)])
+                self.actors.crash(running[number % len(running)])
             case "lose" if cell is not None and not is_missing:
-                self.people.lose(cell_id)
+                self.actors.lose(cell_id)
             case "return":
                 rows = self.world.board.instances("web")
                 self.came_back |= {r.instance_guid for r in rows if r.cell_id == cell_id}
-                self.people.cell(cell_id, zone=f"z{number % 2}")
+                self.actors.cell(cell_id, zone=f"z{number % 2}")
             case "remove-cell" if is_missing:
-                self.people.control_cell("REMOVE", cell_id)
+                self.actors.control_cell("REMOVE", cell_id)
             case "accept-loss" if is_missing:
-                self.people.control_cell("ACCEPT_LOSS", cell_id)
+                self.actors.control_cell("ACCEPT_LOSS", cell_id)
             case "drain" if cell is not None:
-                self.people.control_cell("DRAIN", cell_id, deadline_s=20.0 * (number + 1))
+                self.actors.control_cell("DRAIN", cell_id, deadline_s=20.0 * (number + 1))
             case "uncordon" | "cordon" if cell is not None:
-                self.people.control_cell(event.upper(), cell_id)
+                self.actors.control_cell(event.upper(), cell_id)
             case "scale":
-                self.people.scale("web", 1 + number % INSTANCES_MAX)
+                self.actors.scale("web", 1 + number % INSTANCES_MAX)
             case "update":
                 self._desire(f"v{number}", self.desired.instances)
             case "restart":
-                self.people.control("web", "RESTART")
+                self.actors.control("web", "RESTART")
             case "rollback" if self._has_stable_before():
-                self.people.control("web", "ROLLBACK")
+                self.actors.control("web", "ROLLBACK")
             case "pause" if rollout in (Rollout.ROLLING, Rollout.CANARIES):
-                self.people.control("web", "PAUSE")
+                self.actors.control("web", "PAUSE")
             case "resume" if rollout == Rollout.PAUSED:
-                self.people.control("web", "RESUME")
+                self.actors.control("web", "RESUME")
             case "promote" if rollout == Rollout.CANARIES:
-                self.people.control("web", "PROMOTE")
+                self.actors.control("web", "PROMOTE")
             case "retire" if running:
                 row = running[number % len(running)]
                 if row.presence == ActualLrp.ORDINARY:
-                    self.people.retire("web", row.index)
+                    self.actors.retire("web", row.index)
             case "wait":
                 self.world.wait(number * 3)
             case "obey":
-                self.people.run_cells()
+                self.actors.run_cells()
             case "start-some":
                 self._claim(range(number))
             case "unroutable" if running:
                 row = running[number % len(running)]
                 if row.presence == ActualLrp.ORDINARY:
-                    self.people.run_again(row, routable=bool(number % 2))
+                    self.actors.run_again(row, routable=bool(number % 2))
 
     def _on_present_cells(self) -> list[ActualLrp]:
         rows = self.world.board.instances("web")
@@ -217,7 +217,7 @@ class Story:
         for row in self.world.board.instances("web"):
             placed = row.state == ActualLrp.UNCLAIMED and self._is_present(row.placed_cell_id)
             if placed and row.index in indexes:
-                self.people.claim(row)
+                self.actors.claim(row)
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from diegod.process import folder
-from diegod.process.folder import FolderInUse
-from diegod.process.statuses import FAILED, NOT_CURABLE, StartError
+from diegod.process import directory_lock
+from diegod.process.directory_lock import DirectoryInUse
+from diegod.process.statuses import FAILED, PERMANENT_FAILURE, StartError
 
 HOLDER = (
     "import sys; from diegod.process import folder; folder.hold({!r}); print(); sys.stdin.read()"
@@ -18,16 +18,16 @@ HOLDER = (
 
 
 def test_locking_creates_a_private_directory_and_records_the_pid(tmp_path: Path) -> None:
-    held = folder.hold(tmp_path / "deep" / "data")
+    held = directory_lock.hold(tmp_path / "deep" / "data")
     assert held.path.stat().st_mode & 0o777 == 0o700
-    assert (held.path / folder.LOCK_FILE).read_text() == f"{os.getpid()}\n"
+    assert (held.path / directory_lock.LOCK_FILE).read_text() == f"{os.getpid()}\n"
     held.release()
 
 
 def test_second_lock_fails_until_the_first_is_released(tmp_path: Path) -> None:
-    held = folder.hold(tmp_path)
-    with pytest.raises(FolderInUse) as raised:
-        folder.hold(tmp_path)
+    held = directory_lock.hold(tmp_path)
+    with pytest.raises(DirectoryInUse) as raised:
+        directory_lock.hold(tmp_path)
     assert (raised.value.pid, raised.value.status) == (os.getpid(), FAILED)
     assert re.fullmatch(
         rf"data directory {tmp_path} is in use by pid {os.getpid()} \(started \d\d:\d\d\)\. "
@@ -35,14 +35,14 @@ def test_second_lock_fails_until_the_first_is_released(tmp_path: Path) -> None:
         raised.value.message,
     )
     held.release()
-    folder.hold(tmp_path).release()
+    directory_lock.hold(tmp_path).release()
 
 
 def test_in_use_error_reports_when_the_lock_was_acquired(tmp_path: Path) -> None:
-    held = folder.hold(tmp_path)
-    os.utime(tmp_path / folder.LOCK_FILE, (1_000_000, 1_000_000))
-    with pytest.raises(FolderInUse) as raised:
-        folder.hold(tmp_path)
+    held = directory_lock.hold(tmp_path)
+    os.utime(tmp_path / directory_lock.LOCK_FILE, (1_000_000, 1_000_000))
+    with pytest.raises(DirectoryInUse) as raised:
+        directory_lock.hold(tmp_path)
     assert raised.value.since_s == 1_000_000
     held.release()
 
@@ -55,20 +55,20 @@ def test_lock_is_released_when_its_process_is_killed(tmp_path: Path) -> None:
     try:
         assert other.stdout is not None
         other.stdout.readline()
-        with pytest.raises(FolderInUse) as raised:
-            folder.hold(tmp_path)
+        with pytest.raises(DirectoryInUse) as raised:
+            directory_lock.hold(tmp_path)
         assert raised.value.pid == other.pid
     finally:
         other.kill()
         other.communicate()
-    folder.hold(tmp_path).release()
+    directory_lock.hold(tmp_path).release()
 
 
 def test_empty_lock_file_reports_an_unknown_pid(tmp_path: Path) -> None:
-    held = folder.hold(tmp_path)
+    held = directory_lock.hold(tmp_path)
     os.ftruncate(held.descriptor, 0)
-    with pytest.raises(FolderInUse, match="in use by pid unknown"):
-        folder.hold(tmp_path)
+    with pytest.raises(DirectoryInUse, match="in use by pid unknown"):
+        directory_lock.hold(tmp_path)
     held.release()
 
 
@@ -78,27 +78,27 @@ def test_regular_file_is_rejected_as_a_data_directory(tmp_path: Path) -> None:
     with pytest.raises(
         StartError, match=r"cannot use data directory .+ \(File exists\)\. Make it writable"
     ) as raised:
-        folder.hold(file)
-    assert raised.value.status == NOT_CURABLE
+        directory_lock.hold(file)
+    assert raised.value.status == PERMANENT_FAILURE
     assert file.read_text() == "mine\n"
 
 
 def test_unwritable_lock_file_fails_without_leaking_a_descriptor(tmp_path: Path) -> None:
-    (tmp_path / folder.LOCK_FILE).symlink_to("/dev/full")
+    (tmp_path / directory_lock.LOCK_FILE).symlink_to("/dev/full")
     before = sorted(os.listdir("/proc/self/fd"))
     with pytest.raises(
         StartError, match=r"cannot use data directory .+ \(.+\)\. .+, or choose another\."
     ):
-        folder.hold(tmp_path)
+        directory_lock.hold(tmp_path)
     assert sorted(os.listdir("/proc/self/fd")) == before
 
 
 def test_directory_stays_clean_until_locked_again(tmp_path: Path) -> None:
-    assert not folder.is_clean(tmp_path)
-    held = folder.hold(tmp_path)
-    assert not folder.is_clean(tmp_path)
-    folder.note_clean(tmp_path)
+    assert not directory_lock.is_clean(tmp_path)
+    held = directory_lock.hold(tmp_path)
+    assert not directory_lock.is_clean(tmp_path)
+    directory_lock.mark_clean(tmp_path)
     held.release()
-    assert folder.is_clean(tmp_path)
-    folder.hold(tmp_path).release()
-    assert not folder.is_clean(tmp_path)
+    assert directory_lock.is_clean(tmp_path)
+    directory_lock.hold(tmp_path).release()
+    assert not directory_lock.is_clean(tmp_path)

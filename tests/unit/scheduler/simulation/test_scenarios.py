@@ -9,9 +9,9 @@ import pytest
 from diegod.scheduler.core.auction.filters import BUILTIN
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.scheduler.simulation.description import DescriptionError, read
-from diegod.scheduler.simulation.generated import generated
-from diegod.scheduler.simulation.outcome import Outcome, of_cluster, of_description
-from diegod.scheduler.simulation.picture import svg
+from diegod.scheduler.simulation.generated import generate_description
+from diegod.scheduler.simulation.outcome import Outcome, simulate_cluster, simulate_description
+from diegod.scheduler.simulation.svg import svg
 from diegod.scheduler.strategies.binpack import Binpack
 from diegod.scheduler.strategies.spread import Spread
 from diegod.v1.definition_pb2 import DomainQuota
@@ -30,7 +30,7 @@ def cells(count: int, zones: int = 2, **fields: Any) -> list[dict[str, Any]]:
 
 
 def outcome(**document: Any) -> Outcome:
-    return of_description(read(document, STRATEGIES), STRATEGIES, BUILTIN)
+    return simulate_description(read(document, STRATEGIES), STRATEGIES, BUILTIN)
 
 
 def placed(found: Outcome) -> list[tuple[str, str]]:
@@ -94,30 +94,30 @@ def test_running_instance_is_not_placed_again() -> None:
 def test_simulation_of_a_cluster_matches_the_real_auction() -> None:
     world = BrainWorld()
     for number in range(5):
-        world.people.cell(f"cell-{number}", zone=f"z{number % 2}")
-    world.people.lrp("web", 3)
+        world.actors.cell(f"cell-{number}", zone=f"z{number % 2}")
+    world.actors.lrp("web", 3)
     world.settle()
-    world.people.lrp("api", 4)
-    world.people.task("backup")
+    world.actors.lrp("api", 4)
+    world.actors.task("backup")
     world.converge()
-    found = of_cluster(_copy(world), world.board.now, (), RULES)
+    found = simulate_cluster(_copy(world), world.board.now, (), RULES)
     assert found.plan.placements
     assert found.plan == world.auction()
 
 
 def test_simulation_of_a_cluster_applies_quotas_and_skips_running_instances() -> None:
     world = BrainWorld()
-    world.people.cell("cell-1")
-    world.people.lrp("web", 2)
+    world.actors.cell("cell-1")
+    world.actors.lrp("web", 2)
     world.settle()
     for guid in ("first", "second"):
-        world.people.task(guid)
+        world.actors.task(guid)
         world.wait(1)
     more = read({"work": [{"process_guid": "web", "instances": 3}]}, STRATEGIES).work
     rules = replace(RULES, quota=DomainQuota(memory_mb=3 * 128))
-    plan = of_cluster(_copy(world), world.board.now, more, rules).plan
+    plan = simulate_cluster(_copy(world), world.board.now, more, rules).plan
     assert sorted(each.work_item.title for each in plan.placements) == ["first", "web/2"]
-    assert [(each.work_item.title, each.obstacle) for each in plan.refusals] == [
+    assert [(each.work_item.title, each.obstacle) for each in plan.rejections] == [
         ("second", PlacementObstacle.OVER_QUOTA)
     ]
 
@@ -160,13 +160,13 @@ def test_malformed_description_is_rejected(document: object) -> None:
 
 def test_generated_cluster_is_deterministic_for_the_same_options() -> None:
     words = "cells=9,instances=200,tasks=5,seed=4"
-    described = generated(words)
-    assert described == generated(words)
-    assert described != generated(words.replace("seed=4", "seed=5"))
-    found = of_description(described, STRATEGIES, BUILTIN)
+    described = generate_description(words)
+    assert described == generate_description(words)
+    assert described != generate_description(words.replace("seed=4", "seed=5"))
+    found = simulate_description(described, STRATEGIES, BUILTIN)
     assert found.summary()["placed"] == 205
     with pytest.raises(DescriptionError) as caught:
-        generated("cels=9,seed=x")
+        generate_description("cels=9,seed=x")
     assert len(caught.value.problems) == 2
 
 

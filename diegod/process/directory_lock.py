@@ -11,7 +11,7 @@ from datetime import datetime
 from pathlib import Path
 
 from diegod.process import file_lock
-from diegod.process.statuses import FAILED, NOT_CURABLE, StartError
+from diegod.process.statuses import FAILED, PERMANENT_FAILURE, StartError
 
 LOCK_FILE = ".lock"
 _CLEAN_FILE = ".clean"
@@ -21,7 +21,7 @@ _FULL = (errno.ENOSPC, errno.EDQUOT)
 _DISK_ERRORS = (errno.EROFS, errno.EIO)
 
 
-class FolderInUse(StartError):  # noqa: N818  # named for the condition
+class DirectoryInUse(StartError):  # noqa: N818  # named for the condition
     """Another process has locked the data directory. `pid` is 0 if it is not yet known."""
 
     def __init__(self, path: Path, pid: int, since_s: float) -> None:
@@ -35,7 +35,7 @@ class FolderInUse(StartError):  # noqa: N818  # named for the condition
 
 
 @dataclass(frozen=True)
-class HeldFolder:
+class LockedDirectory:
     """A locked data directory. The lock is released when the process exits, even if it crashes."""
 
     path: Path
@@ -45,7 +45,7 @@ class HeldFolder:
         os.close(self.descriptor)
 
 
-def hold(path: Path) -> HeldFolder:
+def hold(path: Path) -> LockedDirectory:
     """Create the directory if necessary, and lock it against all other processes."""
     descriptor = -1
     try:
@@ -58,16 +58,16 @@ def hold(path: Path) -> HeldFolder:
         if descriptor >= 0:
             os.close(descriptor)
         raise start_error from None
-    return HeldFolder(path, descriptor)
+    return LockedDirectory(path, descriptor)
 
 
-def note_clean(path: Path) -> None:
+def mark_clean(path: Path) -> None:
     """Record that the role left nothing outside its directory. The caller must hold the lock."""
     (path / _CLEAN_FILE).touch()
 
 
 def is_clean(path: Path) -> bool:
-    """Return whether no process has locked the directory since `note_clean`.
+    """Return whether no process has locked the directory since `mark_clean`.
 
     Each holder writes to the lock file, which updates its modification time.
     """
@@ -87,10 +87,10 @@ def _start_error(path: Path, descriptor: int, error: OSError) -> StartError:
     if isinstance(error, BlockingIOError):
         holder = os.read(descriptor, 64).decode(errors="replace").strip()
         since_s = os.fstat(descriptor).st_mtime
-        return FolderInUse(path, int(holder) if holder.isdigit() else 0, since_s)
+        return DirectoryInUse(path, int(holder) if holder.isdigit() else 0, since_s)
     is_full = error.errno in _FULL
     what_to_do = "Free disk space" if is_full else "Make it writable"
     return StartError(
         f"cannot use data directory {path} ({error.strerror}). {what_to_do}, or choose another.",
-        FAILED if is_full or error.errno in _DISK_ERRORS else NOT_CURABLE,
+        FAILED if is_full or error.errno in _DISK_ERRORS else PERMANENT_FAILURE,
     )

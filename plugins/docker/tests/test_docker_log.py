@@ -4,8 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from diegod_docker.frames import STDERR, STDOUT, Frames
-from diegod_docker.own_log import (
+from diegod_docker.docker_log import (
     STREAMS,
     DockerLogPass,
     DockerLogPosition,
@@ -15,6 +14,7 @@ from diegod_docker.own_log import (
     parse_terminal_messages,
     since,
 )
+from diegod_docker.frames import STDERR, STDOUT, Frames
 
 _LINES = st.lists(
     st.tuples(st.sampled_from(STREAMS), st.integers(0, 2), st.sampled_from([b"a\n", b"aa", b"\n"]))
