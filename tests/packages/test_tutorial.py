@@ -98,7 +98,7 @@ def read(site, name):
     """Create the files that a page shows, and run all its commands on the laptop."""
     page = f"docs/tutorial/{name}.md"
     text = (tree.ROOT / page).read_text()
-    for path, content in re.findall(r"(?ms)^`(\S+)`:\n\n```\w+\n(.*?)^```", text):
+    for path, content in re.findall(r"(?ms)^\*\*(\S+)\*\*\n\n```\w+\n(.*?)^```", text):
         site.hosts["laptop"].run(f"mkdir -p $(dirname {path}); cat > {path}", input=content)
     for heading in re.findall(r"(?m)^## .*", text):
         if "```console" in section(page, heading):

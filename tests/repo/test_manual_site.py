@@ -31,6 +31,8 @@ def count_tags(html):
     return {tag: len(re.findall(rf"<{tag}[ >]", html)) for tag in TAGS}
 
 
+@pytest.mark.long
+@pytest.mark.ci
 def test_each_page_renders_as_in_commonmark(site):
     parser, different = MarkdownIt().enable("table"), {}
     for path in [*manual_pages(), *tree.ROOT.glob("*.md"), *tree.ROOT.glob("plugins/*/README.md")]:
@@ -44,6 +46,8 @@ def test_each_page_renders_as_in_commonmark(site):
     assert different == {}
 
 
+@pytest.mark.long
+@pytest.mark.ci
 @pytest.mark.cluster
 async def test_search_works_without_a_server_or_a_network(site, tmp_path):
     async with browser.chromium(tmp_path) as tab:

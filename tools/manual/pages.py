@@ -12,17 +12,20 @@ _ENTRY = re.compile(r"^(?:(##+) (.*)|- \[(.*)\]\((.*)\))$", re.MULTILINE)
 
 
 def convert(page: str) -> str:
-    """Indent the content of list items by four spaces, and omit diagrams, which need a CDN."""
+    """Adapt lists to Python-Markdown, and omit diagrams, which need a CDN.
+
+    The content of an item needs four spaces, and an item with several blocks a blank line after it.
+    """
     lines: list[str] = []
-    padding, in_code = "", False
+    padding, in_code, has_blocks = "", False, False
     for line in _DIAGRAM.sub("", page).splitlines():
         if line[:1].strip() and not in_code:
-            item = _ITEM.match(line)
-            if item and padding and lines[-1].startswith(" ") and "```" in lines[-1]:
+            if padding and has_blocks:
                 lines.append("")
-            padding = " " * (4 - len(item[1])) if item else ""
-        if line.startswith("```"):
-            in_code = not in_code
+            item = _ITEM.match(line)
+            padding, has_blocks = " " * (4 - len(item[1])) if item else "", False
+        has_blocks |= not line
+        in_code ^= line.startswith("```")
         lines.append(padding + line if line.startswith(" ") else line)
     return "\n".join(lines) + "\n"
 

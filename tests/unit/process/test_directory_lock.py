@@ -13,7 +13,8 @@ from diegod.process.directory_lock import DirectoryInUse
 from diegod.process.statuses import FAILED, PERMANENT_FAILURE, StartError
 
 HOLDER = (
-    "import sys; from diegod.process import folder; folder.hold({!r}); print(); sys.stdin.read()"
+    "import sys; from diegod.process import directory_lock; directory_lock.hold({!r});"
+    "print(); sys.stdin.read()"
 )
 
 

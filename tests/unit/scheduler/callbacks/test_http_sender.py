@@ -136,8 +136,8 @@ class TestOneRequest:
         assert not answer.give_up
 
     async def test_unresolvable_host_is_a_retryable_error(self) -> None:
-        answer = await post("http://nobody.test/")
-        assert answer.error.startswith("cannot resolve nobody.test")
+        answer = await post("http://missing.internal/")
+        assert answer.error.startswith("cannot resolve missing.internal")
         assert not answer.give_up
 
     async def test_unsupported_url_scheme_is_a_final_error(self) -> None:
