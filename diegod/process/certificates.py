@@ -1,4 +1,4 @@
-"""Raises a member's alarms for expiring certificates, both its own and its callers'.
+"""Raises a BBS member's alarms when its own certificate or a client's is about to expire.
 
 `security.credentials.IdentitySource` logs the expiry of each process's own certificate.
 """

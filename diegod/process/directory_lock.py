@@ -62,7 +62,10 @@ def hold(path: Path) -> LockedDirectory:
 
 
 def mark_clean(path: Path) -> None:
-    """Record that the role left nothing outside its directory. The caller must hold the lock."""
+    """Record that the role left no resources, such as containers, outside its data directory.
+
+    The caller must hold the directory's lock.
+    """
     (path / _CLEAN_FILE).touch()
 
 

@@ -26,7 +26,7 @@ def keyring_from(files: KeyFiles, active: str = "") -> Keyring:
 
 
 def describe_missing_keys(needed: Iterable[str], files: KeyFiles) -> str:
-    """Return a message that lists the keys of a backup that are not configured, or ""."""
+    """Return a message that lists the keys that a backup needs but the settings lack, or ""."""
     missing = [f'"{name}"' for name in needed if name not in files]
     if not missing:
         return ""

@@ -27,7 +27,10 @@ _CHECK_LEADER_EVERY_S = 2.0
 
 
 def known_endpoints(configured: Sequence[str], directory: Path) -> list[str]:
-    """Return the saved members first, because the configured ones may have been replaced."""
+    """Return the BBS endpoints saved by the last poll, followed by the other configured ones.
+
+    The saved endpoints come first, because the configured members may have been replaced.
+    """
     try:
         saved = (directory / _FILE).read_text("utf-8").split()
     except (OSError, UnicodeDecodeError):
@@ -68,7 +71,10 @@ async def poll_endpoints(
 
 
 async def _wait_for_next_poll(cluster: ClusterClient) -> None:
-    """Return early after a redirect to an unknown leader: the known members may be gone soon."""
+    """Wait for the poll interval, or until the client is redirected to an unknown leader.
+
+    An unknown leader means that the members are changing, so the known ones may be gone soon.
+    """
     before = cluster.leader_address
     for _ in range(math.ceil(_POLL_EVERY_S / _CHECK_LEADER_EVERY_S)):
         await asyncio.sleep(min(_POLL_EVERY_S, _CHECK_LEADER_EVERY_S))

@@ -1,4 +1,4 @@
-"""Detects a host shutdown, in which a stopping cell also stops its containers."""
+"""Detects whether the host is shutting down. If it is, a stopping cell stops its containers too."""
 
 from collections.abc import Awaitable, Callable, Sequence
 

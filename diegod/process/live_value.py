@@ -28,7 +28,7 @@ class LiveValue(Generic[T]):
         self._listeners.append(listener)
 
     def select(self, part: Callable[[T], P]) -> "LiveValue[P]":
-        """Return a value that changes only when this part does."""
+        """Return a `LiveValue` of `part(value)`, which changes only when that result changes."""
         selected = LiveValue(part(self.current))
         self.on_change(lambda value: selected.set(part(value)))
         return selected

@@ -22,9 +22,9 @@ def notify_ready() -> None:
 
 
 def notify_serving() -> None:
-    """Report readiness to systemd only, so that a machine's boot does not wait for the cluster.
+    """Report readiness to systemd early, so that a machine's boot does not wait for the cluster.
 
-    The role may not be able to accept workloads yet.
+    The role may not be able to accept workloads yet, so diegod's own supervisor is not notified.
     """
     if not os.environ.get(VARIABLE, "").endswith(_OWN_SUFFIX):
         _send(_READY + b"\nSTATUS=waits for the cluster")

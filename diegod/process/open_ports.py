@@ -1,6 +1,7 @@
-"""Each cell and router records what it makes reachable, in a file that `diegod doctor` reads.
+"""Records the ports and host names that a cell or router exposes, in a file for `diegod doctor`.
 
-The file is as old as the role's rules and proxy, so it is also right while the role is down.
+The file is updated together with the role's forwarding rules and proxy, so it is also correct while
+the role is down.
 """
 
 import json
@@ -32,8 +33,9 @@ class OpenPortsFile:
         self._written: OpenPorts | None = None
 
     def write(self, ports: OpenPorts) -> None:
-        """Write the file if the ports changed (blocking). After an error, the next call tries
-        again.
+        """Write the file if the ports have changed. This call blocks.
+
+        A write error is ignored, and the next call tries again.
         """
         if ports != self._written:
             with suppress(OSError):
@@ -46,7 +48,7 @@ class OpenPortsFile:
 
 
 def read_open_ports(run_dir: Path) -> Iterator[OpenPorts]:
-    """Yield the records of all roles on this machine. It needs root."""
+    """Yield the open ports that each role on this machine has recorded. Requires root."""
     for path in sorted(run_dir.glob(f"*/{FILE_NAME}")):
         with suppress(FileNotFoundError):  # the role was removed
             stored = json.loads(path.read_text())

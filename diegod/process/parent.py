@@ -17,7 +17,10 @@ _POLL_S = 1.0
 
 @cache
 def supervisor_pid() -> int:
-    """Return 0 unless a diegod supervisor started this role. Its children do not inherit this."""
+    """Return the pid of the diegod supervisor that started this role, or 0 if there is none.
+
+    The pid is removed from the environment, so that the role's children do not inherit it.
+    """
     return int(os.environ.pop(VARIABLE, "0"))
 
 
@@ -35,7 +38,10 @@ def follow() -> "asyncio.Task[None] | None":
 
 
 async def _watch(parent: int) -> None:
-    """Poll the parent's pid, in case there is no death signal or the parent exited too early."""
+    """Poll the parent's pid, and send SIGTERM to this process when the parent has exited.
+
+    Only Linux has a parent-death signal, and the parent may exit before that signal is set up.
+    """
     while os.getppid() == parent:  # noqa: ASYNC110  # there is no event to wait for
         await asyncio.sleep(_POLL_S)
     os.kill(os.getpid(), signal.SIGTERM)

@@ -27,7 +27,7 @@ _TABLES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))
 
 
 def unusable(host: str, port: int) -> StartError:
-    """Return an error that explains why gRPC cannot listen here. gRPC itself gives no reason."""
+    """Return an error that explains why gRPC cannot listen on an address. gRPC gives no reason."""
     error, address = _bind_error(host, port), join_host_port(host, port)
     if error is None:
         return StartError(
@@ -124,8 +124,8 @@ def _first_ephemeral() -> int:
 def free_ports(count: int, host: str = "127.0.0.1") -> list[int]:
     """Return ports that are currently free for both TCP and UDP. Each call returns different ones.
 
-    A port that the kernel assigns could be used by an outgoing connection before the server starts,
-    so these are outside the ephemeral range. Concurrent processes get different ports.
+    The ports are outside the ephemeral range, so that no outgoing connection takes one before the
+    server starts. Concurrent processes get different ports.
     """
     found: list[int] = []
     for _ in _PORT_RANGE:
@@ -138,9 +138,10 @@ def free_ports(count: int, host: str = "127.0.0.1") -> list[int]:
 
 
 def hold_name(name: str) -> socket.socket | None:
-    """Lock a name until the returned socket is closed or the process exits. Linux only.
+    """Lock a name by binding an abstract Unix socket, and return the socket. Linux only.
 
-    Return None if the name is already locked.
+    The lock lasts until the socket is closed or the process exits. Return None if the name is
+    already locked.
     """
     held = socket.socket(socket.AF_UNIX)
     try:
@@ -166,7 +167,10 @@ def _claim(block: int) -> bool:
 
 
 def _is_unused(host: str, port: int) -> bool:
-    """Return whether no socket uses the port, even in TIME_WAIT. Some servers lack SO_REUSEADDR."""
+    """Return whether no socket uses the port, not even one in TIME_WAIT.
+
+    A server that does not set SO_REUSEADDR cannot bind a port that is in TIME_WAIT.
+    """
     try:
         for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
             with socket.socket(_family(host), kind) as probe:
@@ -190,7 +194,7 @@ def _find_listening_process(port: int) -> tuple[int, str] | None:
 
 
 def _descriptor_target(descriptor: Path) -> str:
-    """Return a descriptor's target, or "" if it was closed, so that the search can continue."""
+    """Return the target of a file descriptor's link in /proc, or "" if it cannot be read."""
     try:
         return os.readlink(descriptor)
     except OSError:

@@ -22,7 +22,10 @@ def restart_in_place() -> NoReturn:
 
 
 def inherited_children() -> set[int]:
-    """Return the children from before a restart. Call it before the process starts any."""
+    """Return the pids of the child processes that were started before this process restarted.
+
+    Call this before starting any new child process.
+    """
     try:
         return set(map(int, Path(f"/proc/self/task/{os.getpid()}/children").read_text().split()))
     except OSError:

@@ -1,8 +1,7 @@
 """Authentication: identities in certificates, the cluster's CA, TLS credentials and TLS diagnosis.
 
 This package is the only importer of `cryptography`. A certificate only states an identity.
-Permissions are records in the BBS. Does not belong here: permissions, and channels and servers
-(`rpc`).
+Permissions are records in the BBS. gRPC channels and servers are in `rpc`.
 
 These checks are made when a client connects to a server:
 

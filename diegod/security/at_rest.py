@@ -8,8 +8,8 @@ at once. An encrypted value consists of
 
     salt (16 bytes), number (8), ciphertext and tag (16 more than the payload)
 
-and GCM's associated data binds it to its location. Does not belong here: how a location is named,
-and which key a store needs (`raftbbs.store`).
+and GCM's associated data binds it to its location. `raftbbs.store` names the locations, and records
+which keys a store needs.
 """
 
 import base64

@@ -245,7 +245,10 @@ def _names(request: Request) -> x509.SubjectAlternativeName:
 
 
 def _issuer_key(authority: Authority) -> x509.AuthorityKeyIdentifier:
-    """Distinguish CAs with the same name, so the error is 'another CA', not 'bad signature'."""
+    """Return the extension that identifies the CA by its key, and not only by its name.
+
+    If two CAs have the same name, verification then reports an unknown CA, not a bad signature.
+    """
     return x509.AuthorityKeyIdentifier.from_issuer_public_key(authority.key.public_key())
 
 

@@ -28,7 +28,7 @@ def machine_identities(directory: Path) -> list[RoleTlsFiles]:
 
 
 def create_request(files: RoleTlsFiles) -> bytes:
-    """Stage a new key. Return its CSR, which has the names of the current certificate."""
+    """Write a new key to a staging file, and return a CSR with the current certificate's names."""
     current = parse_certificate(_read(files.certificate_file))
     hosts = hosts_of(alternative_names(current))
     key, csr = new_request(files.role, principal_from_certificate(current).id, hosts)
@@ -37,7 +37,10 @@ def create_request(files: RoleTlsFiles) -> bytes:
 
 
 def trust_new_ca(files: RoleTlsFiles, ca_pem: bytes, certificate_pem: bytes, now: float) -> None:
-    """Trust the new CA in addition to the others, and stage and validate the new certificate."""
+    """Add the new CA to the trusted CAs, and write the new certificate to a staging file.
+
+    The staged certificate and key are then validated.
+    """
     trust_also(files.ca_file, ca_pem)
     write_over(_staged(files).certificate_file, certificate_pem, PUBLIC)
     load_from(_staged(files), now)

@@ -1,6 +1,6 @@
 """Reads the names, dates and issuer of a certificate.
 
-Does not belong here: the principal that a certificate identifies (`identity`).
+`identity` determines which user or machine a certificate identifies.
 """
 
 from collections.abc import Iterable, Sequence

@@ -1,4 +1,4 @@
-"""Encrypts the dashboard's session cookie, so that every member can read it and no one else."""
+"""Encrypts the dashboard's session cookie, so that only the BBS members can read it."""
 
 from base64 import urlsafe_b64encode
 from collections.abc import Sequence
@@ -19,12 +19,12 @@ def cookie_key(authority: Authority) -> str:
 
 
 def encrypt_cookie(key: str, parts: Sequence[bytes]) -> str:
-    """Encrypt the parts. The padding is omitted, because a cookie would need quotes for it."""
+    """Encrypt byte strings into a cookie value, without base64 padding, which needs quotes."""
     return Fernet(key).encrypt(pack_word(parts).encode()).decode().rstrip("=")
 
 
 def decrypt_cookie(key: str, cookie: str) -> tuple[bytes, ...]:
-    """Return no parts if the cookie was not made with this key."""
+    """Return the byte strings in a cookie, or () if it was not encrypted with this key."""
     try:
         return tuple(unpack_word(Fernet(key).decrypt(f"{cookie}==").decode()))
     except (InvalidToken, ValueError):

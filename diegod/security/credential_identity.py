@@ -47,7 +47,10 @@ def to_der_parts(key_pem: bytes, certificate_pem: bytes, ca_pem: bytes) -> tuple
 
 
 def load_credential(parts: Sequence[bytes], now: float) -> MemoryIdentity:
-    """Load the result of `to_der_parts`. Raise SecurityError if a server would reject it."""
+    """Build an identity from the byte strings that `to_der_parts` returned.
+
+    Raise SecurityError if they are damaged, or the certificate is expired or not yet valid.
+    """
     try:
         identity = _parse(parts)
     except _PARSE_ERRORS:
@@ -64,7 +67,10 @@ def load_credential(parts: Sequence[bytes], now: float) -> MemoryIdentity:
 
 
 def expiry_warnings(identity: MemoryIdentity, now: float) -> list[str]:
-    """Warn during the last week, or during the last quarter of a shorter lifetime."""
+    """Return a warning if the credential expires soon, or else an empty list.
+
+    The warning period is one week or a quarter of the credential's lifetime, whichever is shorter.
+    """
     left_s, lifetime_s = identity.not_after_s - now, identity.not_after_s - identity.not_before_s
     if not expires_soon(identity.not_after_s, now) or left_s > lifetime_s / 4:
         return []

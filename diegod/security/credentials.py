@@ -166,9 +166,9 @@ def server_credentials(source: "IdentitySource") -> grpc.ServerCredentials:
 
 
 def client_context(identity: Identity | MemoryIdentity) -> ssl.SSLContext:
-    """Return an `ssl` context that acts like a gRPC client.
+    """Return an `ssl` context with the TLS settings of a gRPC client.
 
-    For a `MemoryIdentity`, it sends no certificate.
+    For a `MemoryIdentity`, the context sends no client certificate.
     """
     context = verifying_context(identity.ca_pem.decode("ascii"))
     context.set_alpn_protocols(["h2"])
@@ -272,7 +272,10 @@ class IdentitySource:
 def replace_identity(
     files: RoleTlsFiles, certificate_pem: bytes, key_pem: bytes, ca_pem: bytes
 ) -> None:
-    """Replace all three files. After a crash, `finish_replacement` restores a matching key pair."""
+    """Replace the CA, certificate and key files.
+
+    After a crash, `finish_replacement` ensures that the key matches the certificate.
+    """
     trust(files.ca_file, ca_pem)
     replace_key_pair(files, certificate_pem, key_pem)
 
@@ -285,7 +288,11 @@ def replace_key_pair(files: RoleTlsFiles, certificate_pem: bytes, key_pem: bytes
 
 
 def finish_replacement(files: RoleTlsFiles) -> None:
-    """Install a staged key if it matches the current certificate. Otherwise delete it."""
+    """Finish or undo an interrupted `replace_identity`.
+
+    If a new key file is left over, install it if it matches the current certificate, and otherwise
+    delete it.
+    """
     staged_key = _staged_key_file(files)
     if not staged_key.exists():
         return
@@ -338,7 +345,10 @@ def _configuration(identity: Identity) -> grpc.ServerCertificateConfiguration:
 
 
 def _read(files: RoleTlsFiles) -> tuple[bytes, bytes, bytes]:
-    """Return the CA, certificate and key. Read the certificate first, because new users lack it."""
+    """Return the contents of the CA, certificate and key files.
+
+    The certificate is read first, so that a new user's error explains how to get a certificate.
+    """
     certificate = read_file(
         files.certificate_file, "your certificate", files.how_to_renew.replace("a new one", "one")
     )

@@ -1,8 +1,8 @@
 """Warns about certificates a week before they expire.
 
 A server sees the certificates of its callers, so a BBS member knows those of every cell and brain.
-Users are warned only about their own. Does not belong here: rejecting an expired certificate
-(`identity.require_unexpired`).
+Users are warned only about their own certificates. `identity.require_unexpired` rejects an expired
+certificate.
 """
 
 from collections.abc import Iterator, Mapping
@@ -75,7 +75,7 @@ class ExpiryTracker:
         return dict(self._expiries)
 
     def soon(self, now: float) -> Iterator[tuple[Principal, str]]:
-        """Yield each caller whose certificate expires soon with its warning, sorted by name."""
+        """Yield (caller, warning) for each certificate that expires soon, sorted by caller."""
         for caller, not_after_s in sorted(self._expiries.items(), key=lambda each: str(each[0])):
             if now - not_after_s > _FORGOTTEN_AFTER_S:
                 del self._expiries[caller]

@@ -26,7 +26,10 @@ SECRET = 0o600
 
 
 def read_file(path: Path, what: str, what_to_do: str) -> bytes:
-    """Read and normalize a file. Errors call it `what`, and add `what_to_do` if it is missing."""
+    """Read a file, and pass it through `normalize_text`.
+
+    `what` describes the file in errors. `what_to_do` is the advice for a missing file.
+    """
     try:
         return normalize_text(path.read_bytes())
     except FileNotFoundError as error:
@@ -56,7 +59,10 @@ def normalize_text(data: bytes) -> bytes:
 
 
 def require_absent(paths: Iterable[Path]) -> None:
-    """Raise SecurityError if a path exists. Call this first, so that no partial pair is written."""
+    """Raise SecurityError if one of the paths exists.
+
+    Call this before writing a key and its certificate or CSR, so that both or neither are written.
+    """
     for path in paths:
         if path.exists():
             raise SecurityError(
@@ -81,7 +87,10 @@ def write_new(path: Path, content: bytes, mode: int) -> None:
 
 
 def write_over(path: Path, content: bytes, mode: int, owned_as: Path | None = None) -> None:
-    """Replace a file atomically. If run as root, keep its owner, or use the owner of `owned_as`."""
+    """Replace a file atomically.
+
+    When run as root, give the new file the owner of `owned_as`, or by default of the old file.
+    """
     try:
         owner = None
         if hasattr(os, "geteuid") and os.geteuid() == 0:
@@ -96,7 +105,7 @@ def write_over(path: Path, content: bytes, mode: int, owned_as: Path | None = No
 
 
 def _set_mode(descriptor: int, mode: int) -> None:
-    """Override the umask, because the roles of a machine run as different users."""
+    """Set a file's mode regardless of the umask: a machine's roles run as different users."""
     if hasattr(os, "fchmod"):
         with suppress(OSError):  # some file systems have no modes
             os.fchmod(descriptor, mode)

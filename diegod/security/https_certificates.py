@@ -1,4 +1,7 @@
-"""Reads the public facts of an HTTPS certificate, and creates the routers' placeholder."""
+"""Reads the host names, issuer and dates of an HTTPS certificate.
+
+It also creates the self-signed placeholder certificate of the routers.
+"""
 
 import re
 from dataclasses import dataclass
@@ -46,7 +49,10 @@ class CertificateFacts:
 
 @lru_cache(maxsize=16_384)
 def facts_of(pem: str) -> CertificateFacts:
-    """Read the first certificate. Its key may precede it. Raises SecurityError."""
+    """Describe the first certificate in PEM text, which may start with a private key.
+
+    Raises SecurityError.
+    """
     certificate = parse_certificate(pem[max(0, pem.find(_BEGIN)) :].encode(), "it")
     try:
         organization = _attribute(certificate.issuer, x509.NameOID.ORGANIZATION_NAME)
@@ -85,7 +91,10 @@ def new_placeholder() -> str:
 
 
 def _hostnames(certificate: x509.Certificate) -> tuple[str, ...]:
-    """Return the valid host names. Like clients, use the common name only without a DNS SAN."""
+    """Return the certificate's valid host names.
+
+    As in TLS clients, the common name counts only if there is no DNS subject alternative name.
+    """
     alternatives = alternative_names(certificate)
     names = hosts_of(alternatives)
     if not any(isinstance(each, x509.DNSName) for each in alternatives):

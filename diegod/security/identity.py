@@ -1,10 +1,11 @@
 """Principals: the identity in a certificate, written as `spiffe://CLUSTER/ROLE/ID`.
 
-A user's revocable credential appends `/credential/ID`. Earlier releases, which cannot check its
-revocation, reject that form.
+The URI of a user's revocable credential ends in `/credential/ID`. Earlier releases, which cannot
+check its revocation, reject that form.
 
-A certificate identifies exactly one principal, in its only URI SAN. Common names, organizational
-units and all other fields are ignored. Does not belong here: a principal's permissions.
+A certificate identifies exactly one principal, in its only URI subject alternative name. Common
+names, organizational units and all other fields are ignored. A principal's permissions are stored
+in the BBS.
 """
 
 import re
@@ -150,7 +151,7 @@ def principal_from_auth_context(auth_context: Mapping[str, Iterable[bytes]]) -> 
 
 @lru_cache(_CACHE_SIZE)
 def _principal_among(names: tuple[bytes, ...], pems: tuple[bytes, ...]) -> Principal:
-    """Return the principal in these names. Cached, because each call on a connection needs it."""
+    """Return the principal in a certificate's alternative names. Cached, as every RPC needs it."""
     # A non-ASCII byte becomes a character that no valid name contains.
     texts = [name.decode("ascii", errors="replace") for name in names]
     principal = _parse_single_uri(text for text in texts if not is_host(text))

@@ -83,7 +83,10 @@ def verified_identity(
 
 
 def _identity(claims: Mapping[str, Any], details: Mapping[str, Any]) -> OidcIdentity:
-    """Build the identity. Some providers put all claims except the subject only in `details`."""
+    """Build a person's identity from the ID token's `claims` and the userinfo reply, `details`.
+
+    Some providers put only the subject in the ID token.
+    """
     source = claims if {"email", "email_verified"} <= claims.keys() else details or claims
     email, groups = _text(source.get("email")), claims.get("groups", details.get("groups"))
     is_verified = source.get("email_verified") in (True, "true") and email.isascii()

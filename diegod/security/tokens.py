@@ -2,7 +2,8 @@
 
 A token contains the CA certificate, so the joining machine trusts only that CA from the first
 connection. It also contains a short-lived certificate and its key, which authenticate the holder.
-The cluster never has that key. It stores a digest, an expiry time and a use count. The format is
+The cluster never has that private key: it stores only a digest of the public key, an expiry time
+and a use count. A token's format is
 
     DGJ1-ROLES-DATA        ROLES: cell, or bbs.brain …; DATA: base64url, compressed, with a checksum
 """

@@ -37,7 +37,10 @@ def trust_also(ca_file: Path, ca_pem: bytes) -> None:
 
 
 def trust_only(ca_file: Path, ca_pem: bytes) -> None:
-    """Revoke all other CAs, even those the cluster never sent: an attacker may have added one."""
+    """Trust only the CAs in `ca_pem`, and record all other CAs in `ca.crt` as revoked.
+
+    Even CAs that the cluster never sent are revoked, because an attacker may have added one.
+    """
     new, revoked_file = parse_authorities(ca_pem, "the new CA"), ca_file.with_name(_REVOKED)
     known = dict.fromkeys([*_authorities(revoked_file), *_authorities(ca_file)])
     write_over(revoked_file, pem_of(each for each in known if each not in new), PUBLIC)

@@ -4,13 +4,14 @@ A step takes the inputs and returns the outputs that may be sent. The caller of 
 four rules:
 
 * Call it from one thread for the life of the process: the store binds a transaction to its thread.
-* Put all received frames in `inbox` before timeouts are checked, or a pause causes an election.
+* Put all received frames in `inbox` before timeouts are checked. Otherwise a member that was paused
+  starts an election.
 * Send the frames of a result in order, on the connections that existed when the step ran. Never
   skip a frame: if one cannot be sent, close its connection (`disconnected`).
-* Exit the process after an exception. The step has released nothing and is not retried. After
+* Exit the process after an exception. The step has returned no outputs and is not retried. After
   `Replaced` the process restarts immediately. After `Quarantined` it needs an operator.
 
-Does not belong here: the implementation, and names from the library that it uses.
+The implementation is in `engine`. This module uses no names from PySyncObj.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -217,7 +218,7 @@ class Leadership:
 
 @dataclass(slots=True)
 class StepResult:
-    """The outputs of a step. The state that they depend on is already durable."""
+    """The outputs of a step. All writes that these outputs depend on are already on disk."""
 
     leadership: Leadership
     outbox: list[tuple[str, RaftFrame]] = field(default_factory=list)
@@ -265,10 +266,10 @@ class ReplicatedLog(Protocol):
         """Request a leadership check in the next step. The result appears in `confirmations`."""
 
     def request_transfer(self, id: int, peer: str) -> None:  # noqa: A002 - the request id
-        """Request a leadership transfer to a voter, or with "" to the most up-to-date one.
+        """Request a transfer of leadership to a voter. "" selects the most up-to-date voter.
 
-        The transfer starts in the next step, and its result appears in `transfers`. Proposals are
-        rejected in the meantime.
+        The transfer starts in the next step, and its result appears in `StepResult.transfers`.
+        Proposals are rejected while the transfer is in progress.
         """
 
     @property
@@ -276,10 +277,10 @@ class ReplicatedLog(Protocol):
         """The member list that this member currently uses."""
 
     def delay_campaigns(self, delay_s: float) -> None:
-        """Campaign only after this long without contact with a leader."""
+        """Start an election only after `delay_s` without contact with a leader."""
 
     def stretch_timeouts(self, factor: int) -> None:
-        """Use this multiple of the initial timeouts. Safety does not depend on them."""
+        """Set the timeouts to `factor` times their initial values. No factor violates safety."""
 
     def request_shrinking(self) -> None:
         """Replace the store with a compacted copy at the start of the next step.
@@ -288,7 +289,10 @@ class ReplicatedLog(Protocol):
         """
 
     def next_deadline(self) -> float:
-        """Return when the next step is due without new input; the last `now` if already due."""
+        """Return the time at which the next step must run, even if no input arrives.
+
+        If a step is already due, return the `now` of the last step.
+        """
 
     def leadership(self) -> Leadership:
         """Return this member's view of the cluster at the end of the last step."""

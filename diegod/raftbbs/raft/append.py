@@ -1,12 +1,13 @@
-"""Decides which entries of an append a follower may accept: a pure function of log and message.
+"""Decides which entries of an AppendEntries message a follower may accept. It does no I/O.
 
-The library truncates its log after the previous entry of every message, even if the two logs match,
-and reports its own last index as matching (F3). So it is given a message that can only truncate a
-real conflict, and its reply is corrected to the index that the message proved.
+PySyncObj truncates its log after the message's previous index, even if its log matches the
+leader's, and then reports its own last index as matching (flaw F3 in the package docstring). So
+PySyncObj receives a rewritten message that truncates only conflicting entries. Its reply is
+corrected to the last index that the message shows to match.
 
 The start of a log may have been compacted. Compacted entries were applied, so they were committed
-and are in every later leader's log. They are treated as matching, unless their term
-is known to differ (`Journal.require_compacted`).
+and are in every later leader's log. They are treated as matching, unless their term is known to
+differ (`Journal.require_compacted`).
 """
 
 from collections.abc import Sequence
@@ -29,7 +30,11 @@ class LogView(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Accept:
-    """An accepted append. The logs match up to `match` once `entries` follow `previous_index`."""
+    """The decision to accept an AppendEntries message.
+
+    After `entries` are written behind `previous_index`, the follower's log matches the leader's up
+    to the index `match`.
+    """
 
     previous_index: int
     previous_term: int
@@ -81,7 +86,7 @@ def _accept(log: LogView, commit_index: int, message: AppendEntries) -> Accept:
 
 
 def _count_existing(log: LogView, entries: Sequence[LogEntry]) -> int:
-    """Return how many of the leading entries are already in the log."""
+    """Return how many entries at the start of the message are already in the log."""
     known = 0
     for entry in entries:
         is_compacted = entry.index < log.first_index
@@ -94,7 +99,10 @@ def _count_existing(log: LogView, entries: Sequence[LogEntry]) -> int:
 
 
 def _start_of_term(log: LogView, index: int, commit_index: int) -> int:
-    """Return the first uncommitted index of the term at `index`, so a retry skips that term."""
+    """Return the index of the first uncommitted entry that has the same term as entry `index`.
+
+    The leader retries from there, and so skips the whole conflicting term at once.
+    """
     term = log.term_at(index)
     while index - 1 > commit_index and log.term_at(index - 1) == term:
         index -= 1

@@ -1,11 +1,12 @@
 """Confirms leadership with rounds of heartbeats, for linearizable reads on any member and leases.
 
-Every append carries its round number, and the follower's reply echoes it. When a majority has
-echoed a round, the leader was still the leader at some time after that round started. So requests
-that arrived before the round can be answered:
+Every AppendEntries frame carries the number of its heartbeat round, and the follower's reply echoes
+that number. When a majority has echoed a round, the leader was still the leader at some time after
+that round started. So requests that arrived before the round can be answered:
 
-* A read on the leader uses the commit index at the time of the request, and at least the leader's
-  own first entry. Until that is committed, the leader may not know what earlier leaders committed.
+* A read on the leader uses the commit index at the time of the request, or the index of the
+  leader's first entry if that is higher. Until that entry is committed, the leader may not know
+  what earlier leaders committed.
 * A read on a follower requests that index from the leader, and waits until it has applied it.
 * A confirmation is for callers that must not act after leadership is lost, such as leases.
 
@@ -27,7 +28,7 @@ Send = Callable[[str, RaftFrame], bool]
 
 @value
 class LeadershipView:
-    """The engine's Raft state at one point in a step."""
+    """The engine's Raft state, such as its role and applied index, at one point in a step."""
 
     now: float
     leads: bool
@@ -120,7 +121,7 @@ class Confirmations:
             self._send(peer, frames.read_index_reply(request.id, ok=False))
 
     def on_reply(self, peer: str, reply: ReadIndexReply) -> None:
-        """Handle a read index reply. Ignore it unless the request was sent to this peer."""
+        """Handle a read index reply. Ignore it unless it comes from the peer that was asked."""
         shared = self._shared_requests.get(reply.id)
         if shared is None or shared.leader_id != peer:
             return
@@ -133,15 +134,15 @@ class Confirmations:
     # Heartbeat rounds and peers.
 
     def begin_leadership(self) -> None:
-        """Discard the echoes of earlier terms, which do not confirm the new leadership."""
+        """Discard the heartbeat replies of earlier terms: they do not confirm the new leader."""
         self._echoed.clear()
 
     def echoed(self, peer: str, round_: int) -> None:
-        """Record that a peer echoed a heartbeat round of the current term."""
+        """Record that a peer replied to this heartbeat round of the current term."""
         self._echoed[peer] = max(self._echoed.get(peer, 0), round_)
 
     def confirmed_round(self, view: LeadershipView) -> int:
-        """Return the last round confirmed by a majority, or 0 if this member is not the leader."""
+        """Return the last heartbeat round that a majority has answered, or 0 on a non-leader."""
         if not view.leads:
             return 0
         voters = self._peers.voters
@@ -164,7 +165,7 @@ class Confirmations:
                 del self._shared_requests[request_id]
 
     def needs_round(self, view: LeadershipView) -> bool:
-        """Return whether a request waits for the heartbeat round of this step."""
+        """Return whether a pending request needs this step to send a round of heartbeats."""
         return any(waiting.round == view.round for waiting in self._waiting)
 
     def next_deadline(self) -> float:
@@ -244,5 +245,5 @@ class Confirmations:
 
 
 def _is_applied(waiting: _Waiting, view: LeadershipView) -> bool:
-    """Return whether the request may proceed: only a local read waits for the applied index."""
+    """Return False for a read on the leader whose index is not yet applied, otherwise True."""
     return waiting.purpose is not _Purpose.READ or view.applied_index >= waiting.index

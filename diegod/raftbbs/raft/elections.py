@@ -1,7 +1,7 @@
 """Leader election: pre-votes, counting each vote once, and not disrupting a working leader.
 
-The library campaigns and raises the term whenever its deadline passes, and counts votes without
-checking the sender (F8, F9). This module adds these rules:
+PySyncObj (the library) starts an election (campaigns) and raises the term whenever its deadline
+passes, and counts votes without checking the sender (F8, F9). This module adds these rules:
 
 * A member whose deadline has passed first requests pre-votes. The library sees the deadline only
   if a majority grants them, so a partitioned member does not disrupt the others.
@@ -132,7 +132,11 @@ class Elections:
             self._timeout_now = message.term, now + self.timing.election_max_s
 
     def on_busy(self, peer: str, busy: Busy, now: float) -> None:
-        """Restart the timeout for a peer whose step is slow."""
+        """Handle a peer's report that it is alive, but delayed by a slow step.
+
+        A leader counts the report as a response. A follower restarts its election timeout if the
+        report comes from its leader.
+        """
         library = self._library
         if busy.term != library.term:
             return
@@ -145,7 +149,7 @@ class Elections:
     # Outgoing messages.
 
     def vote_request(self, message: Message) -> RaftFrame:
-        """Convert the library's vote request to a frame, and flag it if a transfer caused it."""
+        """Convert PySyncObj's vote request to a frame. Flag it if a leader transfer caused it."""
         return frames.vote_request(message, transfer=message["term"] == self._transfer_term)
 
     # Timeouts.
@@ -172,12 +176,15 @@ class Elections:
             self._start_pre_vote(now)
 
     def after_tick(self, now: float) -> None:
-        """Restart an expired election timeout. The library does not if no peer is connected."""
+        """Restart an expired election timeout, which PySyncObj omits if no peer is connected."""
         if not self._library.leads:
             self._restart_expired_timeout(now)
 
     def _suppress_campaign(self, now: float) -> None:
-        """Prevent a campaign in this step. A voter may campaign as soon as it has caught up."""
+        """Prevent PySyncObj from starting an election in this step.
+
+        A voter's timeout stays expired, so it can start one as soon as it has applied its log.
+        """
         if self._peers.votes:
             self._library.election_deadline = max(self._library.election_deadline, now)
         else:
@@ -190,13 +197,17 @@ class Elections:
     def _may_campaign(self) -> bool:
         """Return whether this member is a voter and has applied all committed entries.
 
-        With unapplied entries, it may not know the current voters.
+        An unapplied entry may change the member list, so the member may not know the current
+        voters.
         """
         library = self._library
         return self._peers.votes and library.applied_index == library.commit_index
 
     def _has_timeout_now(self, now: float) -> bool:
-        """Return whether an unexpired TimeoutNow of the current term is pending."""
+        """Return whether the current leader has asked this member to start an election at once.
+
+        The request (a TimeoutNow frame) is discarded when it expires or the term changes.
+        """
         request, library = self._timeout_now, self._library
         if request is not None and (request[0] != library.term or now > request[1]):
             request = self._timeout_now = None

@@ -1,10 +1,13 @@
-"""One member of the replicated log. `step` releases no acknowledgement before it is on disk.
+"""One member of the replicated log. It acknowledges an entry only after the entry is on disk.
 
-One step is one write transaction, and so one disk flush: new entries, term and vote, commit and
-applied index, and the state changes of applied entries. The step collects its outputs (frames,
-answers, reads, results) and returns them only when that transaction is durable. A step that fails
-returns nothing and the process exits, leaving the result of an earlier step on disk. The only
-exception is `before_flush`, for outputs that remain true if the step is lost.
+One step is one write transaction, and so one disk flush. The transaction holds the new entries, the
+term and vote, the commit and applied indexes, and the state changes of applied entries. The step
+collects its outputs (frames, answers, reads, results) and returns them only when the transaction is
+durable. If a step fails, it returns nothing and the process exits; the store then holds the result
+of an earlier step.
+
+Only the `before_flush` hook receives outputs earlier: a leader's AppendEntries frames and its
+answers for committed proposals, which remain valid even if the step is lost.
 """
 
 from collections.abc import Sequence
@@ -114,7 +117,7 @@ class Engine:
     def _build_components(
         self, environment: Environment, identity: StoreIdentity, now: float
     ) -> None:
-        """Build the components, and persist the state that is written at startup."""
+        """Build the remaining components, and persist the state that they write at startup."""
         members = self._load_members()
         self._peers = Peers(identity.member_id, identity.store_id, members)
         # Request ids start at a random number, so replies to a previous process do not match.
@@ -229,7 +232,7 @@ class Engine:
         self._is_due = True
 
     def request_transfer(self, id: int, peer: str) -> None:  # noqa: A002 - the request id
-        """Request a leadership transfer to a voter, or with "" to the most up-to-date one."""
+        """Request a transfer of leadership to a voter. "" selects the most up-to-date voter."""
         self._transferring.append((id, peer))
         self._is_due = True
 
@@ -245,7 +248,7 @@ class Engine:
         self._library.set_election_timeouts(timing)
 
     def delay_campaigns(self, delay_s: float) -> None:
-        """Campaign only after this long without contact with a leader."""
+        """Start an election only after `delay_s` without contact with a leader."""
         self._elections.campaign_delay_s = delay_s
 
     def request_shrinking(self) -> None:
@@ -253,7 +256,10 @@ class Engine:
         self._shrinking = self._is_due = True
 
     def next_deadline(self) -> float:
-        """Return when the next step is due without new input; the last `now` if already due."""
+        """Return the time at which the next step must run, even if no input arrives.
+
+        If a step is already due, return the `now` of the last step.
+        """
         library = self._library
         if self._is_due or self._has_work():
             return self._now
@@ -359,7 +365,11 @@ class Engine:
                 raise Replaced("the store was replaced by a compacted copy")
 
     def _compact_log(self) -> None:
-        """Compact one batch of applied entries, except recent ones and those a snapshot pins."""
+        """Remove one batch of applied entries from the start of the log.
+
+        Recent entries are retained, and so are the entries that follow a snapshot that is being
+        served, because its receiver needs them.
+        """
         self._upload.poll(self._now)
         journal, limits = self._journal, self._limits
         retain_from = journal.state.applied_index - limits.log_kept_entries
@@ -371,7 +381,11 @@ class Engine:
             self._library.begin_log_at(batch_end)
 
     def _is_leadership_durable(self) -> bool:
-        """Return whether this member leads with a durable term, member list and committed log."""
+        """Return whether this member is the leader, and a crash in this step could not undo that.
+
+        It must have led in the same term in the last step, its member list must be unchanged, and
+        all committed entries must be applied and already on disk.
+        """
         library, durable = self._library, self._leadership
         return (
             library.leads
@@ -484,7 +498,7 @@ class Engine:
             self._answers.append(ProposalAnswer(id_, AnswerStatus.UNKNOWN))
 
     def _expire(self) -> None:
-        """Answer timed-out proposals as unknown. Open proposals are ordered by deadline."""
+        """Answer timed-out proposals with UNKNOWN. Pending proposals are sorted by deadline."""
         for id_, until in list(self._proposal_deadlines.items()):
             if until > self._now:
                 return

@@ -1,13 +1,15 @@
-"""Decides whether members of different releases are compatible. Pure.
+"""Decides whether members that run different releases are compatible. It does no I/O.
 
 The cluster format defines what is written to the log. It is part of the state, and a command raises
-it once every member can read the next format (`raftbbs.tick`). A hello states the cluster format as
-the sender knows it (`store_format`) and the highest format that it can read (`readable_format`). A
-leader of the first release uses `format_max` instead. It does not check that it can read that
-format itself, and would raise the format and then fail. So `format_max` never exceeds the format
-that the first release reads.
+it once every member can read the next format (`raftbbs.tick`). The first frame of a connection (the
+hello) states the cluster format as the sender knows it (`store_format`), and the highest format
+that the sender can read (`readable_format`).
 
-Does not belong here: the format of a store's own file, which no other member reads.
+A leader that runs diegod's first release reads the field `format_max` instead of `readable_format`.
+Such a leader would raise the cluster format even beyond what it can read itself, and then fail. So
+`format_max` never exceeds the format that the first release reads.
+
+The file format of a store is independent of the cluster format (`store.migration`).
 """
 
 from diegod.internal.v1.raft_pb2 import RaftHello

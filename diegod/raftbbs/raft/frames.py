@@ -45,7 +45,7 @@ class FrameRejected(ValueError):  # noqa: N818 - rejected input, not a local err
 
 
 def append_entries(message: Mapping[str, Any], entries: Sequence[Entry], round_: int) -> RaftFrame:
-    """Build an AppendEntries frame from the library's message and the given entries and round."""
+    """Build an AppendEntries frame from PySyncObj's message, entries and a heartbeat round."""
     return RaftFrame(
         append_entries=AppendEntries(
             term=message["term"],

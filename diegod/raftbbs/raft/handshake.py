@@ -89,7 +89,11 @@ class Handshake:
         )
 
     def expected_store_id(self, peer: str) -> str:
-        """Return a member's store id: from the member list, or else the first one it reported."""
+        """Return the store id that a peer must have.
+
+        The id comes from the member list. If the list has none, it is the id that the peer reported
+        when it first connected.
+        """
         recorded = self._peers.store_id(peer)
         return recorded or known_store(self._transaction.reader, self._meta, peer)
 
@@ -98,7 +102,10 @@ class Handshake:
         return peer in self._members
 
     def readable_format(self, peer: str) -> int:
-        """Return the highest format that a peer can read, or the first release's if unknown."""
+        """Return the highest cluster format that a peer can read.
+
+        Without an accepted hello from the peer, assume the format of diegod's first release.
+        """
         return (
             formats.readable_format(self._hellos[peer])
             if self.is_verified_member(peer)
@@ -175,7 +182,10 @@ class Handshake:
         return self._store_starts.duplicate_error(hello)
 
     def _membership_error(self, peer: str, hello: RaftHello) -> str:
-        """Return why the peer is not a known member, or "". Persist a valid member's store id."""
+        """Return an error if the peer is not a member or has an unexpected store, otherwise "".
+
+        The store id of an accepted peer is saved, so that later hellos can be compared with it.
+        """
         if peer not in self._peers:
             return NOT_A_MEMBER
         known = self.expected_store_id(peer) or hello.store_id

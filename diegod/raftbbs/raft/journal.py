@@ -121,10 +121,11 @@ class Journal:
         return self._last[1] - self.first_index + 1
 
     def __getitem__(self, item: int | slice) -> Entry | list[Entry]:
-        """Return one entry or a size-limited slice, by position. Position -1 is the last entry.
+        """Return one entry or a list of entries, by position. Position -1 is the last entry.
 
-        The library reads a slice with an end to apply it, and a slice without one to send it. Both
-        are limited to what one step may handle; the library requests the rest later.
+        PySyncObj reads `log[a:b]` to apply entries, and `log[a:]` to send them. Both results are
+        limited to the entries and bytes that one step may handle; PySyncObj requests the rest
+        later.
         """
         if isinstance(item, slice):
             start = self.first_index + item.start
@@ -154,11 +155,17 @@ class Journal:
         return self.entry(index)[2]
 
     def has(self, index: int, term: int) -> bool:
-        """Return whether the log has this index and term. If so, all earlier entries match too."""
+        """Return whether the log has an entry with this index and term.
+
+        By Raft's log matching property, two logs that share such an entry match up to that entry.
+        """
         return self.first_index <= index <= self.last_index and self.term_at(index) == term
 
     def require_compacted(self, index: int, term: int) -> None:
-        """Raise Diverged if this entry precedes the log, but cannot have been compacted from it."""
+        """Raise Diverged if this member compacted the entry at `index`, and it had another term.
+
+        The compacted entry's term is inferred from the term history and the log's first entry.
+        """
         if FIRST_INDEX < index < self.first_index:
             known = start_at(self.terms, index)
             if term > self._first[2] or (known is not None and known.term != term):
@@ -246,7 +253,10 @@ class Journal:
     # Reading and checking.
 
     def _read(self, start: int, stop: int, entries_max: int, bytes_max: int) -> list[Entry]:
-        """Return the entries in [start, stop) within the limits, but at least two if available."""
+        """Return the entries in [start, stop), up to `entries_max` entries and `bytes_max` bytes.
+
+        The first two entries are returned even if they exceed these limits.
+        """
         found: list[Entry] = []
         size = 0
         for index in range(start, stop):

@@ -48,7 +48,7 @@ class LeadershipTransfer:
         return "" if self._pending is None else self._pending.to
 
     def begin(self, id_: int, to: str, rejection: str, now: float) -> None:
-        """Start a transfer. Answer with an error if it is invalid or `rejection` is set."""
+        """Start a transfer, or answer with an error if `to` is invalid or `rejection` is set."""
         to = to or self._most_up_to_date_voter()
         if rejection := rejection or self._rejection_reason(to):
             self.answers.append(TransferAnswer(id_, False, rejection))
@@ -77,7 +77,7 @@ class LeadershipTransfer:
         self._pending = None
 
     def _most_up_to_date_voter(self) -> str:
-        """Return the connected voter with the highest match index (then lowest id), or ""."""
+        """Return the connected voter with the highest match index (lowest id on a tie), or ""."""
         library = self._library
         voters = [each for each in self._peers.voters if library.is_connected(each)]
         if not library.leads or not voters:

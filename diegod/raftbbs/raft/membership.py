@@ -1,4 +1,4 @@
-"""Membership changes: each member follows the member list in its state once it has applied it.
+"""Membership changes: a member uses a new member list as soon as it has applied the change.
 
 These rules make that safe, with one change of one member at a time:
 
@@ -10,7 +10,7 @@ These rules make that safe, with one change of one member at a time:
   their majorities overlap.
 * A leader that is no longer a voter steps down.
 
-Does not belong here: which changes are valid (`raftbbs/core/cluster/membership.py`).
+`raftbbs/core/cluster/membership.py` decides which changes are valid.
 """
 
 from collections.abc import Callable
@@ -61,7 +61,10 @@ class Membership:
             self._library.resign()
 
     def rejection_reason(self) -> str:
-        """Return why this leader cannot propose a change now, or "". A non-leader gets ""."""
+        """Return why this leader cannot propose a membership change now, or "" if it can.
+
+        On a member that is not the leader, always return "".
+        """
         if not self._library.leads or self._is_settled():
             return ""
         return "another membership change is in progress, or this member has just become leader"
@@ -71,13 +74,20 @@ class Membership:
         self._proposed = self._library.term, _NEVER
 
     def end_step(self) -> None:
-        """Use the last log index as the upper bound for a change proposed in this step."""
+        """If this step proposed a membership change, record the last log index.
+
+        The change is at or before that index, so it is complete once that index is applied.
+        """
         term, index = self._proposed
         if index == _NEVER:
             self._proposed = term, self._journal.last_index
 
     def ready_learners(self) -> tuple[str, ...]:
-        """Return the learners that can be promoted: they have this term's no-op and little lag."""
+        """Return the learners that can be promoted to voters.
+
+        Such a learner has the leader's first entry of this term, and is close to the end of the
+        log.
+        """
         if not self._peers.learners or not self._library.leads or not self._is_settled():
             return ()
         return tuple(each for each in self._peers.learners if self._has_caught_up(each))

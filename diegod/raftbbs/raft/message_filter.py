@@ -1,9 +1,9 @@
-"""Validates, corrects and limits every message between the library and its peers.
+"""Validates, corrects and limits every message between PySyncObj (the library) and its peers.
 
 An incoming frame is rejected, answered here, or passed to the library in a safe form. An outgoing
-message gets the fields that the library omits (the term and round of an acknowledgement), and is
-corrected if it claims too much. Outgoing frames are collected here, and the engine releases them
-after the commit.
+acknowledgement gets the fields that the library omits (the term and the heartbeat round), and is
+corrected if it acknowledges entries that are not known to match the leader's. Outgoing frames are
+queued here, and the engine returns them after the step's transaction is committed.
 """
 
 from collections.abc import Callable
@@ -56,7 +56,10 @@ class OutgoingFrames:
         return taken
 
     def take_appends(self) -> list[tuple[str, RaftFrame]]:
-        """Remove and return each peer's leading appends. Later ones stay, to preserve order."""
+        """Remove and return the AppendEntries frames at the front of each peer's queue.
+
+        Those behind a frame of another kind stay queued, so that the order of frames is preserved.
+        """
         appends: list[tuple[str, RaftFrame]] = []
         held: set[str] = set()
         for peer, frame in self.take():
@@ -142,9 +145,10 @@ class MessageFilter:
         self._state_comparison.forget(peer)
 
     def readable_format(self) -> int:
-        """Return the highest format that all members can read.
+        """Return the highest cluster format that all members can read.
 
-        A peer that is disconnected or has sent no valid hello is treated as the first release.
+        A peer that is disconnected or has sent no valid hello is assumed to run diegod's first
+        release.
         """
         known = [
             self._handshake.readable_format(peer)
@@ -252,7 +256,7 @@ class MessageFilter:
             self._handling = None
 
     def _on_offer(self, peer: str, offer: SnapshotOffer, now: float) -> None:
-        """Accept a snapshot offer only from the leader of the current term. Others are stale."""
+        """Accept a snapshot offer from the leader of the current term. Ignore other offers."""
         if offer.term == self.library.term and peer == self.library.leader_id:
             self._download.on_offer(peer, offer, now)
 
@@ -287,9 +291,10 @@ class MessageFilter:
             self._advance(peer, reply)
 
     def _rewind(self, peer: str, reply: AppendReply) -> None:
-        """Move the peer's next index back after a failed consistency check.
+        """Move the peer's next index back after the peer rejected an AppendEntries frame.
 
-        Every append that was in flight gets such a reply, so only the first one takes effect.
+        The peer also rejects all other appends that were in flight. Those replies are ignored, so
+        the entries are resent only once.
         """
         self._needing_snapshot.discard(peer)
         repeated = reply.round <= self._rewound.get(peer, -1)
@@ -313,7 +318,7 @@ class MessageFilter:
             self._outbox.send(peer, offer)
 
     def _advance(self, peer: str, reply: AppendReply) -> None:
-        """Process an acknowledgement without resending the later entries that are in flight."""
+        """Process a peer's acknowledgement, without resending entries that are still in flight."""
         library, flow = self.library, self._flows[peer]
         self._needing_snapshot.discard(peer)
         sent_up_to, had_capacity = library.next_index(peer), flow.has_capacity
@@ -357,7 +362,10 @@ class MessageFilter:
         return True
 
     def _reply_out(self, message: Message) -> RaftFrame:
-        """Build the reply to the current append. Acknowledge only what that append proved (F3)."""
+        """Build the reply to the AppendEntries frame that is being handled.
+
+        It acknowledges only the entries that the frame shows to match the leader's log (flaw F3).
+        """
         if self._handling is None:
             raise Fatal("PySyncObj sent a reply without an append to reply to")
         append, verdict = self._handling
@@ -376,7 +384,7 @@ class MessageFilter:
             flow.clear()
 
     def _hold(self, peer: str, next_index: int) -> None:
-        """Send the peer no more entries in this step, and undo the advance of its next index."""
+        """Stop sending entries to the peer until the end of this step, and reset its next index."""
         self.library.set_next_index(peer, next_index)
         self.library.disconnect(peer)
         self._held.append(peer)
@@ -384,7 +392,7 @@ class MessageFilter:
     # Steps.
 
     def end_step(self) -> None:
-        """Finish this step's heartbeat round, and reconnect the held peers in the library."""
+        """Finish this step's heartbeat round, and resume sending to peers paused by `_hold`."""
         if self._round_used:
             self.round += 1
             self._round_used = False
@@ -394,7 +402,10 @@ class MessageFilter:
 
 
 def _for_library(message: AppendEntries, verdict: Accept | Retry) -> Message:
-    """Build the library's message for an append. For `Retry`, the library rejects it itself."""
+    """Convert an AppendEntries frame and the decision about it to a PySyncObj message.
+
+    For a `Retry`, the message has no entries and fails PySyncObj's own consistency check.
+    """
     if isinstance(verdict, Retry):
         verdict = Accept(message.previous_index, message.previous_term, (), 0, commit_index=0)
     return {

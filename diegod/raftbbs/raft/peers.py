@@ -1,8 +1,8 @@
-"""The member list that this member uses: the voters, the learners, and the store of each.
+"""The member list that this member uses: the voters, the learners, and the store id of each.
 
-The whole engine shares one value, which changes when a new member list is applied. Votes,
-acknowledgements and echoes are all counted here. Only voters count, also when this member is not a
-voter.
+All components of the engine share one `Peers` object, which is updated when a new member list is
+applied. It decides whether votes, acknowledgements and heartbeat replies form a majority. Only
+voters count, so this member counts itself only if it is a voter.
 
 A member is identified by its id and its store. A node that returns with the same id and another
 store is a different member, which has not voted or acknowledged anything yet.
@@ -55,7 +55,10 @@ class Peers:
         return peer in self._stores
 
     def store_id(self, peer: str) -> str:
-        """Return the peer's store id in the member list. If "", its first reported id applies."""
+        """Return the peer's store id from the member list.
+
+        "" means that the list has none, so the id that the peer first reported applies.
+        """
         return self._stores[peer]
 
     def is_majority(self, supporters: Container[str]) -> bool:

@@ -217,7 +217,7 @@ class PySyncObjAdapter:
         self._core.doTick(0.0)
 
     def enter_term(self, term: int) -> None:
-        """Become a follower in a higher term, via a vote request that is never granted."""
+        """Become a follower in a higher term, by giving PySyncObj a vote request to reject."""
         self.deliver(
             "", {"type": "request_vote", "term": term, "last_log_term": -1, "last_log_index": 0}
         )
@@ -261,7 +261,10 @@ class _Transport(Transport):  # type: ignore[misc]  # the library has no types
         return self.send_message(node.id, message)
 
     def _reject_forwarding(self, message: Message) -> None:
-        """Fail a proposal instead of forwarding it, which hangs if the reply is lost (F7)."""
+        """Fail a proposal that PySyncObj wants to forward to the leader.
+
+        A forwarded proposal would never be answered if the leader's reply were lost (flaw F7).
+        """
         done: Done = self.core._SyncObj__commandsWaitingReply.pop(message["request_id"])
         done(None, syncobj.FAIL_REASON.NOT_LEADER)
 
@@ -311,10 +314,10 @@ class _NoSockets:
 
 
 class _NoSnapshots:
-    """A stub for the library's serializer.
+    """A stub for the library's snapshot serializer.
 
-    The library never needs it, because the next entry to send is always in the log. This package
-    implements compaction and snapshots itself (`snapshot`).
+    The library never takes or sends a snapshot, because the next entry that it sends is always in
+    the log. This package implements compaction and snapshots itself (`snapshot`).
     """
 
     def checkSerializing(self) -> tuple[int, None]:  # noqa: N802

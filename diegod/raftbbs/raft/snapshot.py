@@ -1,8 +1,9 @@
 """Creates, verifies and installs snapshots: file copies of a member's full state.
 
-A member needs a snapshot when the other members' logs start after its last entry. The library's own
-snapshots are not used: it moves commit indexes (F1), acknowledges snapshots that did not load (F6),
-clears the log after a crash (F13), floods the peer (F14), has no digest (F16), and forks.
+A member needs a snapshot when the other members' logs start after its last entry. PySyncObj's own
+snapshots are not used, because it advances commit indexes wrongly (F1), acknowledges snapshots that
+did not load (F6), clears the log after a crash (F13), floods the peer (F14), has no digest (F16),
+and forks.
 
 A snapshot is a copy of the sender's LMDB environment. The state tables, the term history and the
 last applied entry belong to the cluster, and the receiver adopts them. The `meta` table (store
@@ -15,7 +16,7 @@ the values that are not under its active key.
     install   in a step of the receiver: writes its own `meta`, then one rename makes the copy the
               store. The old store is intact before the rename, and the new one after it.
 
-Does not belong here: serving snapshots (`snapshot_upload`) and fetching them (`snapshot_download`).
+`snapshot_upload` serves snapshots, and `snapshot_download` fetches them.
 """
 
 import hashlib

@@ -71,10 +71,11 @@ class SnapshotDownload:
         self._keep_only(_is_part)
 
     def is_needed(self, snapshot: StoreSnapshot) -> bool:
-        """Return whether the snapshot is past the commit index and its last entry is not logged.
+        """Return whether this member needs the snapshot.
 
-        If that entry is in this member's log, the leader may count on the entries after it, which
-        installing the snapshot would discard.
+        It does not if the snapshot's last entry is at or below the commit index, or is already in
+        this member's log. In the second case, this member may have acknowledged later entries,
+        which installing the snapshot would discard.
         """
         journal = self._journal
         if snapshot.index <= journal.state.commit_index:
@@ -157,7 +158,7 @@ class SnapshotDownload:
         )
 
     def _advance(self, now: float) -> None:
-        """Request chunks until the window is full, or prepare the snapshot if it is complete."""
+        """Request more chunks up to the in-flight limit, or prepare a complete snapshot."""
         transfer, limits = self._transfer, self._limits
         if transfer is None:
             return
@@ -194,7 +195,7 @@ class SnapshotDownload:
         self.notices.append(f"discarded the leader's snapshot: {why}")
 
     def _keep_only(self, wanted: Callable[[str], bool]) -> None:
-        """Delete the leftovers of earlier downloads, except files whose names are wanted."""
+        """Delete the leftovers of earlier downloads, except files whose name `wanted` accepts."""
         if not self.directory.is_dir():
             return
         for entry in sorted(self.directory.iterdir()):

@@ -1,9 +1,9 @@
-"""Serves a snapshot of this member's state to peers that need entries from before its log starts.
+"""Serves a snapshot of this member's state to peers that need entries that it has compacted.
 
-One snapshot serves all such peers. It is created when the first peer needs it, offered with each
-heartbeat that such a peer answers, read in chunks on request, and retained for a while after its
-last use. The log is retained from the snapshot's index for the same time, so a peer that has
-installed the snapshot can continue from there.
+One snapshot serves all such peers. It is created when the first peer needs it, and offered whenever
+such a peer answers a heartbeat. Peers request it in chunks. It is retained for a while after its
+last use, and so are the log entries that follow it, so that a peer that has installed the snapshot
+can continue with the log.
 """
 
 import os
@@ -86,7 +86,7 @@ class SnapshotUpload:
             self._drop()
 
     def drop(self) -> None:
-        """Discard the current or pending snapshot: it needs keys that are being removed."""
+        """Discard the current or pending snapshot: its encryption keys are being removed."""
         self._is_outdated = self._creating is not None
         if self._snapshot is not None:
             self._drop()
@@ -124,7 +124,10 @@ class SnapshotUpload:
         return now - self._used_at > self._timing.snapshot_kept_s
 
     def _is_log_half_full(self) -> bool:
-        """Return whether the log is over half full. A snapshot's pin must not let it fill up."""
+        """Return whether the log has more than half of its maximum number of entries.
+
+        A snapshot prevents log compaction, so it must be deleted before the log is full.
+        """
         return len(self._journal) > self._limits.log_entries // 2
 
     def _drop(self) -> None:

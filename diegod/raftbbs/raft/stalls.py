@@ -1,8 +1,8 @@
-"""Decides when a member reports to its peers that it is alive, but busy. Pure.
+"""Decides when a member reports to its peers that it is alive, but busy. It does no I/O.
 
-A step sends nothing while it flushes, and a flush takes over a second when containers write
-heavily. Without these reports, peers would start an election. The reports affect only timeouts:
-reads and leases still need a confirmed round of heartbeats.
+A member sends nothing while its step flushes to disk, and a flush takes over a second when
+containers write heavily. Without these reports, peers would start an election. The reports affect
+only timeouts: reads and leases still need a round of heartbeats that a majority has answered.
 """
 
 from diegod.internal.v1.raft_pb2 import Busy, RaftFrame
@@ -22,7 +22,10 @@ class StallReports:
         self._credit_s = CREDIT_MAX_S
 
     def check(self, leadership: Leadership, step_s: float) -> RaftFrame | None:
-        """Return a frame for all peers, if one is due. `step_s` is the age of the current step."""
+        """Return a Busy frame to send to all peers, or None if no report is due.
+
+        `step_s` is how long the current step has been running.
+        """
         if step_s < STALL_S:
             self._credit_s = min(CREDIT_MAX_S, self._credit_s + _REFILL_RATE * CHECK_INTERVAL_S)
             return None

@@ -1,13 +1,13 @@
 """Compares the members' state hashes, and quarantines a member whose state differs.
 
-With each acknowledgement, a follower reports its state hash at the last comparison index. The
-leader adds its own hash and decides (`raftbbs.core.cluster.agreement`). It instructs a follower
-that differs from the majority to stop, and stops itself if its own hash differs. A member stops by
-raising an exception that ends the step and the process, so the wrong state is neither served nor
-replicated.
+Every member saves its state hash at the same regularly spaced log indexes, the comparison indexes.
+A follower reports its latest saved hash with each acknowledgement. The leader compares these hashes
+and its own (`raftbbs.core.cluster.agreement`). It instructs a follower that differs from the
+majority to stop, and stops itself if its own hash differs. A member stops by raising an exception
+that ends the step and the process, so the wrong state is neither served nor replicated.
 
-No member is instructed to stop until the cluster has a format in which all members compute the same
-hash. Before that, the state has no comparison hash. Does not belong here: the contents of a state.
+In early cluster formats, members may compute different hashes for the same state. In those formats,
+no hash is compared and no member is instructed to stop.
 """
 
 from collections.abc import Callable, Sequence
@@ -25,10 +25,10 @@ class ReplicatedState(Protocol):
     """The queries that the log makes on the replicated state machine."""
 
     def cluster_format(self, transaction: ReadTransaction) -> int:
-        """Return the cluster format, which every member can read."""
+        """Return the current cluster format. Every member supports this format."""
 
     def last_comparison(self, transaction: ReadTransaction) -> Comparison | None:
-        """Return the state hash at the last comparison index, or None if there is none."""
+        """Return the latest state hash that was saved for comparison between members, or None."""
 
     def comparison(self, transaction: ReadTransaction, index: int) -> Comparison | None:
         """Return the state hash at `index`, or None if it is not stored."""
@@ -93,7 +93,10 @@ class StateComparison:
         return reply
 
     def on_quarantine(self, order: Quarantine) -> None:
-        """Handle the leader's quarantine order. Raise Quarantined if the hashes really differ."""
+        """Handle the leader's instruction to stop, which contains the majority's state hash.
+
+        Raise Quarantined if this member has a different hash for the same log index.
+        """
         own = self._state.comparison(self._transaction.reader, order.hash_index)
         if own is not None and own.state_hash != order.hash:
             raise Quarantined(own.index, own.state_hash, order.hash)

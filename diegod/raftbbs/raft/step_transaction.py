@@ -36,7 +36,7 @@ class StepTransaction:
         return self._writer is not None
 
     def commit(self) -> None:
-        """Commit the step's writes, if there are any, and end the transaction."""
+        """Commit the step's writes and end the transaction. A read transaction is only closed."""
         if self._writer is not None:
             self._writer.commit()
             self._writer = self._reader = None

@@ -2,12 +2,14 @@
 
 A lock stops two processes from sharing a directory, but nothing stops a machine from being cloned.
 Both clones have the name, certificate and store id of one voter. If both were accepted, that voter
-could vote twice in a term. So the store counts its starts, and a hello contains that count and a
-random number chosen by the process. A member that has seen a later start of a store rejects the
-earlier one. Of two processes with the same count, it rejects the one that it saw second.
+could vote twice in a term. So the store counts how often a process has started on it. The first
+frame of a connection (the hello) contains that count and a random number chosen by the process. A
+member that has seen a higher count for a store rejects a process with a lower one. Of two processes
+with the same count, it rejects the one that it saw second.
 
-This knowledge is held only in memory. An older copy replaces its original if it starts later. A
-store that was restored from a file copy has forgotten its votes, and must never be started.
+A member remembers its peers' counts only in memory. An outdated copy is accepted instead of its
+original if it starts later. A store that was restored from a file copy has forgotten its votes, and
+must never be started.
 """
 
 from diegod.internal.v1.raft_pb2 import RaftHello
@@ -35,9 +37,10 @@ class StoreStarts:
         self._latest_starts[hello.store_id] = hello.life, hello.process
 
     def duplicate_error(self, hello: RaftHello) -> str:
-        """Return an error if the hello is from an earlier or duplicate start of a store, or "".
+        """Return an error if another process has started on the sender's store, otherwise "".
 
-        The first release does not count starts, so its hellos are accepted.
+        The other process must have been seen with the same start count or a higher one. diegod's
+        first release does not count starts, so its hellos are always accepted.
         """
         life, process = self._latest_starts.get(hello.store_id, (0, 0))
         is_same = (hello.life, hello.process) == (life, process)

@@ -1,8 +1,8 @@
-"""The first entry of each term, which a member retains after it has compacted its log.
+"""The term history: the index of the first entry of each term, retained after log compaction.
 
-In Raft, every leader has all committed entries. That no longer holds if a disk is rolled back,
-since its member forgets what it has acknowledged. The history lets another member detect such a
-leader.
+In Raft, every leader has all committed entries. If a disk is rolled back, its member forgets
+entries that it has acknowledged, so a leader without those entries can be elected. The history lets
+another member detect such a leader.
 """
 
 import struct
@@ -24,7 +24,11 @@ TermHistory = tuple[TermStart, ...]
 
 
 def decode_history(stored: bytes | None, index: int, term: int) -> TermHistory:
-    """Return the history up to this entry, or none if release 0.3 has added a term meanwhile."""
+    """Decode the term history up to the log entry with this index and term.
+
+    Return an empty history if it does not end in `term`. That happens after the member has run
+    release 0.3, which does not record terms.
+    """
     starts = (TermStart(*each) for each in _START.iter_unpack(stored or b""))
     history = tuple(each for each in starts if each.entry <= index)
     return history if history and history[-1].term == term else ()
@@ -35,13 +39,16 @@ def encode_history(history: TermHistory) -> bytes:
 
 
 def start_at(history: TermHistory, index: int) -> TermStart | None:
-    """Return the start of this entry's term, or None if the history begins later."""
+    """Return the start of the term that contains `index`, or None if the history begins later."""
     at = bisect_right(history, index, key=lambda each: each.entry)
     return history[at - 1] if at else None
 
 
 def may_contain(history: TermHistory, own: TermHistory, index: int, term: int) -> bool:
-    """Return whether a log with this history can contain an entry of this member's log."""
+    """Return whether another member's log can contain our entry with this index and term.
+
+    `history` is the term history of the other log, and `own` is the history of this member's.
+    """
     found = start_at(history, index)
     if found is not None:
         return found.term == term and start_at(own, index) in (None, found)

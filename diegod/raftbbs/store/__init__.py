@@ -2,6 +2,6 @@
 
 `environment` is the only module that imports `lmdb`. It provides tables, transactions, and one
 exception for disk failures. `envelope` is the format of every stored value. `identity` records
-which cluster and member a store belongs to. Does not belong here: the meaning of the values
-(`raftbbs.core`) and the replicated log (`raftbbs.raft`).
+which cluster and member a store belongs to. The rules that interpret the values are in
+`raftbbs.core`, and the replicated log is in `raftbbs.raft`.
 """

@@ -1,4 +1,4 @@
-"""Stores the outcomes of the elements of task arrays, which outlive the rows of the elements.
+"""Stores the outcome of each task (element) of a task array, even after the task is deleted.
 
 Each element has one byte (`ElementOutcome`), in chunks that are keyed by the array's guid and the
 chunk's first position. Finishing an element therefore costs the same in an array of any size.
@@ -25,7 +25,7 @@ def read_outcomes(tables: Tables, transaction: ReadTransaction, array: Task) -> 
 
 
 def record_outcome(tables: Tables, transaction: WriteTransaction, task: Task) -> None:
-    """Do nothing unless the task is a finished element."""
+    """Store the task's outcome if it belongs to a task array and has finished."""
     if not task.HasField("element") or (outcome := outcome_of(task)) is ElementOutcome.UNFINISHED:
         return
     offset = task.element.position % _CHUNK_BYTES
@@ -49,7 +49,10 @@ def guids_like_elements(tables: Tables, transaction: ReadTransaction, guid: str)
 
 
 class OutcomeCheck:
-    """Compares the stored outcomes with the task rows, which it receives in order of creation."""
+    """Checks the stored outcomes of task arrays against the task records.
+
+    Pass each task to `matches_row` in order of creation, and then call `matches_chunks`.
+    """
 
     def __init__(self, tables: Tables, transaction: ReadTransaction) -> None:
         self._tables = tables
@@ -69,7 +72,10 @@ class OutcomeCheck:
         return position < len(outcomes) and outcomes[position] == outcome_of(task)
 
     def matches_chunks(self, chunks: Iterator[tuple[bytes, bytes]]) -> bool:
-        """Call this after the last row."""
+        """Return whether all outcome chunks are valid, and every unfinished element has a task.
+
+        Call this after all tasks were passed to `matches_row`.
+        """
         return not self._unseen and all(
             key.partition(b"\0")[0].decode() in self._outcomes
             and len(chunk) == _CHUNK_BYTES

@@ -1,6 +1,7 @@
-"""The audit log: which user changed what, including removed rows and unwatched records.
+"""The audit log, which records which user changed what.
 
-Similar changes in one log entry, such as the creation of thousands of tasks, share one audit entry.
+It also covers deleted records, and records that are not sent to watchers, such as secrets. Similar
+changes in one Raft log entry, such as the creation of thousands of tasks, share one audit entry.
 """
 
 from diegod.internal.v1.command_pb2 import Command
@@ -53,7 +54,7 @@ class AuditTrail:
 
 
 def _name(decision: Decision) -> str:
-    """Return the name of the record that a command changed. For an instance, return its LRP's."""
+    """Return the name of the record that a command changed, or the LRP's guid for an instance."""
     match decision:
         case Changed(records=[*_, record]):  # the rows changed because of this record
             return key_of(record)

@@ -1,8 +1,9 @@
-"""The index of claims (`models.network.claims`): which domains hold a name, and through what.
+"""An index from each claimed name, such as a host name, to the domains and workloads that use it.
 
-A key is the digest of the claim, the domain, a NUL and the holder's guid. The guid is empty if an
-admin granted the host name to the domain. A digest is used because keys are not encrypted. The
-index is empty before cluster format 4, and is built when the cluster reaches that format.
+`models.network.claims` defines the claims. A key consists of the digest of the claim, the domain, a
+NUL and the guid of the task or LRP that holds the claim. The guid is empty if an admin granted the
+host name to the domain. A digest is used because keys are not encrypted. The index is empty before
+cluster format 4, and is built when the cluster reaches that format.
 """
 
 import hashlib
@@ -21,7 +22,7 @@ _NOTHING = b"\0"
 
 
 def claimants(tables: Tables, transaction: ReadTransaction, claim: str) -> list[Claimant]:
-    """Return one holder from each domain that has the claim. It costs one seek per domain."""
+    """Return one holder of the claimed name from each domain, with one seek per domain."""
     prefix, found = _digest(claim), []
     start, stop = prefix, prefix + b"\xff"
     while entry := next(transaction.scan(tables.claims, start=start, stop=stop), None):
@@ -32,7 +33,7 @@ def claimants(tables: Tables, transaction: ReadTransaction, claim: str) -> list[
 
 
 def holders(tables: Tables, transaction: ReadTransaction, claim: str) -> list[Claimant]:
-    """Return every holder of the claim."""
+    """Return every task, LRP or domain that holds the claimed name."""
     keys = (key[_DIGEST_BYTES:] for key, _ in transaction.scan(tables.claims, _digest(claim)))
     return [Claimant(*key.decode().split("\0", 1)) for key in keys]
 
@@ -55,7 +56,10 @@ def update(
     old: Holder | None,
     new: Holder | None,
 ) -> None:
-    """Update the index for one changed row. Keys are sorted, because writes are hashed in order."""
+    """Update the index after an LRP, a task or a domain changed from `old` to `new`.
+
+    Keys are written in sorted order, because the state hash depends on the order of writes.
+    """
     before, after = keys_of(old), keys_of(new)
     for key in sorted(before - after):
         transaction.delete(tables.claims, key)
@@ -64,7 +68,7 @@ def update(
 
 
 def build(tables: Tables, transaction: WriteTransaction) -> None:
-    """Index every row."""
+    """Add the claims of all LRPs, tasks and domains to the index."""
     for key in sorted(expected_keys(tables, transaction)):
         transaction.put(tables.claims, key, _NOTHING)
 

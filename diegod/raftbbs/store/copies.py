@@ -1,7 +1,7 @@
 """Opens a copy of a store as a context manager. All code opens copies through this module.
 
-A copy has the encryption key names of its source, and may have an earlier format. Does not belong
-here: opening a member's own store (`opening`), and what a copy is used for.
+A copy needs the same encryption keys as its source, and may have an earlier file format. A member's
+own store is opened by `opening`.
 """
 
 from collections.abc import Iterator
@@ -23,9 +23,10 @@ def open_copy(
     durable: bool = True,
     map_size: int = MAP_SIZE_BYTES,
 ) -> Iterator[Environment]:
-    """Open a copy. With `to_write`, migrate it to this format, and encrypt with the active key.
+    """Open a copy of a store.
 
-    Raises KeysRefused, StoreFailed or StoreMissing, or ValueError if it cannot be migrated.
+    With `to_write`, migrate it to the current file format, and encrypt later writes with the active
+    key. Raises KeysRefused, StoreFailed or StoreMissing, or ValueError if the migration fails.
     """
     environment = Environment.open(directory, durable=durable, map_size=map_size)
     try:

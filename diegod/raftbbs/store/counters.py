@@ -1,4 +1,4 @@
-"""Counters of the whole state, in one record that every log entry rewrites."""
+"""The state's global counters, such as the revision, in one record that every log entry updates."""
 
 import struct
 from dataclasses import dataclass

@@ -1,6 +1,6 @@
 """Flushes files and directory entries to disk with fsync.
 
-Does not belong here: the store's own commits, which LMDB flushes automatically.
+The store's own commits do not need this module, because LMDB flushes them automatically.
 """
 
 import os

@@ -1,11 +1,11 @@
 """The envelope of every stored value: its format, its key label and an integrity check.
 
-    plain       format (1 byte), label 0, CRC-32 of the place and the payload (4), payload
+    plain       format (1 byte), label 0, CRC-32 of the location and the payload (4), payload
 
-The place is the value's table and key. It is part of the checksum, so that a misplaced value or a
-damaged key is detected. Label 0 means not encrypted; any other label identifies the encryption key.
-Code that reads and writes rows never sees an envelope: the transactions of `environment` add and
-remove it. Does not belong here: the meaning of a payload.
+The location (`place` in the code) is the value's table and key. It is part of the checksum, so that
+a misplaced value or a damaged key is detected. Label 0 means not encrypted; any other label
+identifies the encryption key. Code that reads and writes rows never sees an envelope: the
+transactions of `environment` add and remove it.
 """
 
 import struct

@@ -1,9 +1,9 @@
 """Wraps one LMDB environment: tables, transactions, and a single exception for store failures.
 
 This is the only module that imports `lmdb`, and it treats keys and values as bytes. `put` wraps
-every value in an envelope, and `get` and `scan` unwrap it, so callers cannot forget to. Does not
-belong here: the lock on the data directory (the caller takes it first), the envelope's format
-(`envelope`), and which encryption keys a store needs (`key_registry`).
+every value in an envelope, and `get` and `scan` unwrap it, so that no caller can skip the checksum
+or the encryption. The caller must lock the data directory first. `envelope` defines the envelope's
+format, and `key_registry` records which encryption keys a store needs.
 
 Constraints:
 
@@ -137,8 +137,8 @@ class ReadTransaction:
     ) -> Iterator[tuple[bytes, bytes]]:
         """Yield keys and values in key order, either under a prefix or in the range [start, stop).
 
-        If the same transaction changes a row that the scan has passed, the row is not yielded
-        again. A row that it adds ahead of the scan is yielded. Raises EnvelopeError.
+        The transaction may write during the scan. A key behind the cursor is not yielded again if
+        it changes, and a key that is added ahead of the cursor is yielded. Raises EnvelopeError.
         """
         unwrap, place = self._envelope_in(table).unwrap, table.place
         for key, stored in self.scan_stored(table, prefix, start=start, stop=stop, reverse=reverse):
@@ -376,10 +376,11 @@ class Environment:
         return cls(path, environment, durable, map_size)
 
     def table(self, name: str, *, hashed: bool = False) -> Table:
-        """Return a table, and create it if it is missing. Once a call sets `hashed`, it stays set.
+        """Return a table, and create it if it is missing.
 
-        Call this before starting a transaction that uses the table. A transaction can access only
-        the tables that were open when it started.
+        With `hashed`, writes to the table are added to the transaction's digest, even if later
+        calls omit the flag. Call this before starting a transaction that uses the table: a
+        transaction can access only the tables that were open when it started.
         """
         if name not in self._tables:
             self._prevent_self_deadlock()
@@ -402,7 +403,7 @@ class Environment:
 
     @property
     def tables(self) -> tuple[Table, ...]:
-        """The tables that were opened with `table`, in that order."""
+        """The tables that were opened with `table`, in the order in which they were opened."""
         return tuple(self._tables.values())
 
     def begin_read(self) -> ReadTransaction:
@@ -473,7 +474,8 @@ class Environment:
 def _with_headroom(path: Path, map_size: int) -> int:
     """Return LMDB's map size, with headroom so that a full store can be opened and cleaned up.
 
-    `core.cluster.load_limits` enforces the limit earlier, by rejecting new data.
+    `core.cluster.load_limits` enforces the configured size limit, by rejecting new data before the
+    map is full.
     """
     if sys.maxsize <= 2**32:
         return min(map_size, 1 << 30)

@@ -1,8 +1,9 @@
-"""Detects outdated rows by comparing them with the change history.
+"""Detects outdated records by comparing them with the change history.
 
-An envelope proves that a value belongs under its key, but not that it is the latest value there.
-The history can show that, because each change carries the resulting row. This does not detect rows
-that are older than the history, or a whole store that was replaced by an older copy.
+A value's checksum or authentication tag proves that the value belongs under its key, but not that
+it is the latest value of that key. Each change in the history contains the resulting record, so the
+two revisions can be compared. This check does not cover records whose last change is older than the
+history, or a whole store that was replaced by an older copy.
 """
 
 from itertools import islice
@@ -21,7 +22,7 @@ NEWEST = 1000
 
 
 def outdated_row(tables: Tables, transaction: ReadTransaction, newest: int | None = NEWEST) -> str:
-    """Describe the first row that does not match its last change, or return "" if all do."""
+    """Describe the first record that does not match its last change, or return ""."""
     state = StateView(tables, transaction)
     seen: set[tuple[str, str]] = set()
     changes = transaction.scan(tables.changes, reverse=True)

@@ -2,8 +2,7 @@
 
 A store is created once, for example by `diegod bbs init` or `diegod dev`; a starting member only
 loads it. So a member whose disk was lost or swapped cannot return as a voter that has forgotten its
-votes. Does not belong here: comparing identities between members (`raftbbs.raft.handshake`), and
-the lock on the directory.
+votes. Members compare their identities in `raftbbs.raft.handshake`. The caller locks the directory.
 """
 
 import json
@@ -37,7 +36,10 @@ class StoreRefused(Exception):  # noqa: N818  # named for the condition
 
 @dataclass(frozen=True)
 class Voter:
-    """A member and its addresses. If `store_id` is empty, the first ID it reports is accepted."""
+    """A member and its addresses.
+
+    If `store_id` is empty, the first store ID that the member reports is accepted.
+    """
 
     id: str
     api_address: str
@@ -49,8 +51,9 @@ class Voter:
 class StoreIdentity:
     """The record that is written when a store is created. It does not change while a member runs.
 
-    Later membership changes are in the state, which takes precedence (`store/members.py`). A member
-    that joined has the member list of that time here, because its state starts at an earlier point.
+    Later membership changes are in the state, which takes precedence (`store/members.py`). For a
+    member that joined an existing cluster, this record holds the member list at the time of
+    joining, because the member's state has an older list until it has caught up.
     """
 
     cluster_id: str
@@ -102,10 +105,11 @@ def load(
     map_size: int = MAP_SIZE_BYTES,
     keyring: Keyring = NO_KEYS,
 ) -> tuple[Environment, StoreIdentity]:
-    """Return an open store and its identity. Raise StoreRefused if it is missing or foreign.
+    """Open a store, and return it with its identity.
 
-    A store of an earlier format is migrated. The identity must match `member_id` and `cluster_id`,
-    unless they are None. All later writes are encrypted with the active key of `keyring`.
+    Raise StoreRefused if the store is missing, or if its identity does not match `member_id` and
+    `cluster_id` (None matches any). A store of an earlier format is migrated. All later writes are
+    encrypted with the active key of `keyring`.
     """
     try:
         environment = Environment.open(directory, durable=durable, map_size=map_size)
@@ -197,7 +201,7 @@ def _no_store_message(directory: Path) -> str:
 
 
 def _to_json(identity: StoreIdentity) -> bytes:
-    """Encode the record. Omit the newer fields if they are empty, as earlier releases did."""
+    """Encode the record. Omit empty fields that earlier releases lack, so that they can read it."""
     record = asdict(identity)
     for name in _NEWER_FIELDS:
         if not record[name]:

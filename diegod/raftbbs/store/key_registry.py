@@ -3,10 +3,11 @@
     label (1 byte)   the key's name and check value; label 0 is for unencrypted values
     `pass`           the progress of a re-encryption, while one is in progress
 
-A store without rows in this table is not encrypted. Snapshots and backups include the rows, so that
-a reader knows which keys it needs. Labels are local to a store: two members may number the same key
-differently. A value is decrypted only if its label is listed here, and a label is removed only when
-no value uses it (`rekeying`).
+A label is the number by which a stored value refers to its encryption key. A store without rows in
+this table is not encrypted. Snapshots and backups include the rows, so that a reader knows which
+keys it needs. Labels are local to a store: two members may number the same key differently. A value
+is decrypted only if its label is listed here, and a label is removed only when no value uses it
+(`rekeying`).
 
     open_to_read     opens with the available keys, or names the missing one; writes nothing
     unlock           does the same, and encrypts all later writes with the active key
@@ -45,7 +46,7 @@ class KeyRow:
 
 @dataclass(frozen=True)
 class Pass:
-    """The progress of a re-encryption pass, after which all values have the label `target`."""
+    """The progress of a re-encryption pass. `target` is the label of the new key."""
 
     target: int
     table: str = ""  # the table in which the pass continues
@@ -121,7 +122,7 @@ def write_pass(transaction: WriteTransaction, table: Table, walk: Pass | None) -
 
 
 def finished(registry: Registry, target: int) -> Registry:
-    """Return the registry that remains once all values have the label `target`."""
+    """Return the registry with only the key `target`, for use when re-encryption has finished."""
     return Registry({} if target == PLAIN else {target: registry.rows[target]})
 
 

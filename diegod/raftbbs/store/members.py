@@ -1,8 +1,8 @@
-"""Reads and writes the member list: one record in the state, or else the store's identity record.
+"""Reads and writes the member list, which is stored in the state and in the identity record.
 
-A member that joins has the member list of that time in its identity record, and then replays the
-cluster's earlier history. So the newer of the two lists applies: an old record must not make a
-member forget its current peers.
+A joining member's identity record holds the member list at the time of joining. The member then
+replays the cluster's log, which contains older lists. The newer of the two lists applies, so that
+the replay does not make the member forget its current peers.
 """
 
 from diegod.internal.v1.command_pb2 import Member, Members

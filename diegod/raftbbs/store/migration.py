@@ -1,12 +1,12 @@
 """Migrates a store from an earlier file format when it is opened, in one transaction.
 
 A store format defines the file's tables, keys and envelopes. Adding fields to the stored messages
-does not need a new one. `STEPS` has one step from each format to the next. A store goes through all
-the steps that it needs, or is left unchanged. A migration cannot be undone: an earlier release
-rejects the identity record. Does not belong here: compatibility between members of different
-releases (`raftbbs.raft.formats`).
+does not need a new format. `STEPS` has one step from each format to the next. A store goes through
+all the steps that it needs, or is left unchanged. A migration cannot be undone: an earlier release
+rejects the identity record. `raftbbs.raft.formats` decides whether members of different releases
+are compatible.
 
-Format 2 is that of the first release, so there are no steps yet.
+The first release used format 2, which is still current, so there are no steps yet.
 """
 
 from collections.abc import Callable, Mapping
@@ -20,7 +20,7 @@ _META_TABLE, _IDENTITY_KEY = "meta", b"birth"
 
 @dataclass(frozen=True)
 class Step:
-    """Migrates to the next format by rewriting these tables and the identity record."""
+    """A migration to the next format: `write` rewrites `tables` and the identity record."""
 
     tables: tuple[str, ...]
     write: Callable[[WriteTransaction, Mapping[str, Table]], None]

@@ -1,9 +1,9 @@
 """Opens a member's store, provided that it is the member's own, intact, and not quarantined.
 
-The checks run in this order, so that nothing is trusted before it is checked: the quarantine mark,
-the file's pages, and only then LMDB, the identity record and the rows. All of them finish before
-the member sends anything. They can run in this process, because a file that passes the page check
-cannot crash it. The file is read sequentially.
+Nothing is trusted before it is checked. So the quarantine marker file is checked first, and then
+the pages of the data file, which is read sequentially. Only then does LMDB open the file, and the
+identity record and the rows are checked. All checks finish before the member sends anything. They
+need no subprocess, because a file that passes the page check cannot make LMDB crash.
 """
 
 from pathlib import Path

@@ -1,7 +1,7 @@
-"""Stores the most recent cluster outages, in one record next to the counters.
+"""Stores the most recent cluster outages (times without a quorum), in the table of counters.
 
-The record is not part of the state hash, because members of earlier releases do not write it. So no
-rule may depend on it. It is reported to the brain and to users.
+The outages are not part of the state hash, because members of earlier releases do not write them.
+So the result of a command must not depend on them. They are reported to the brain and to users.
 """
 
 import struct
@@ -24,7 +24,10 @@ def read(tables: Tables, transaction: ReadTransaction) -> list[Standstill]:
 
 
 def note(tables: Tables, transaction: WriteTransaction, began_ns: int, ended_ns: int) -> None:
-    """Record an outage. Several entries may report the same one, so add only the new part."""
+    """Record an outage, without the part that overlaps the last stored outage.
+
+    Several log entries may report the same outage.
+    """
     stored = transaction.get(tables.counters, _KEY) or b""
     if stored:
         began_ns = max(began_ns, _PAIR.unpack(stored[-_PAIR.size :])[1])

@@ -1,10 +1,10 @@
 """Parses the pages of a store's file one by one, without using LMDB.
 
 The layout is liblmdb's format version 1 on a 64-bit little-endian machine (`mdb.c`). A page starts
-with its number, its type and the offsets of its nodes. A node is a key with either a value or the
-child page for keys that are not less. No byte is trusted: anything inconsistent raises
-`PagesDamaged` and never causes an out-of-bounds read. Does not belong here: how the pages fit
-together (`structure`), and the meaning of values.
+with its number, its type and the offsets of its nodes. A node in a leaf page is a key and a value.
+A node in a branch page is a key and the child page whose keys start at that key. No byte is
+trusted: anything inconsistent raises `PagesDamaged` and never causes an out-of-bounds read. The
+references between pages are checked in `structure`.
 """
 
 import os
@@ -70,7 +70,7 @@ class Page:
     sizes: list[int]
 
     def value(self, position: int) -> bytes:
-        """Return the bytes after a key in this page: a value, or a big value's page number."""
+        """Return a node's value, or the page number of a value that is stored in overflow pages."""
         begin = self.offsets[position] + _NODE.size + len(self.keys[position])
         size = _NUMBER.size if self.flags[position] & BIG_VALUE else self.sizes[position]
         return self.content[begin : begin + size]
@@ -134,7 +134,7 @@ class PageFile:
     def _check_filled(
         self, number: int, offsets: tuple[int, ...], ends: list[int], free_end: int
     ) -> None:
-        """Check that the nodes fill the page after its free space, without gaps or overlaps."""
+        """Check that the nodes cover all bytes behind the page's free space, and do not overlap."""
         begins = {*offsets, self.page_bytes}
         rounded = {end + (end & 1) for end in ends}
         if len(begins) != len(offsets) + 1 or begins != rounded | {free_end}:

@@ -1,8 +1,9 @@
-"""The quarantine mark, which stops a member from using a store whose state was found to be wrong.
+"""The quarantine marker file, which stops a member from using a store whose state is wrong.
 
-The mark is a separate file next to the data, so that it survives any damage to the data. A member
-writes it when it leaves the cluster (`raftbbs.raft.state_comparison` decides when), and diegod
-never removes it. The store is retained for investigation, and the member must be replaced.
+The marker is a separate file next to the data, so that it survives any damage to the data. A member
+writes it when it leaves the cluster because its state differs (`raftbbs.raft.state_comparison`),
+and diegod never removes it. The store is retained for investigation, and the member must be
+replaced.
 """
 
 import json
@@ -19,7 +20,7 @@ MARK_FILE = "quarantined"
 
 @dataclass(frozen=True)
 class Mark:
-    """The mismatch that was found, and the time on this machine's clock."""
+    """The contents of the marker file: the log index, the differing hashes, and the local time."""
 
     index: int
     own_hash: str
@@ -33,7 +34,7 @@ class Mark:
 
 
 def put(directory: Path, mark: Mark) -> None:
-    """Write the quarantine mark durably. Raises OSError."""
+    """Write the quarantine marker file durably. Raises OSError."""
     descriptor = os.open(
         directory / MARK_FILE, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600
     )
@@ -46,7 +47,7 @@ def put(directory: Path, mark: Mark) -> None:
 
 
 def reject_if_marked(directory: Path) -> None:
-    """Raise StoreRefused if the store has a quarantine mark, even an unreadable one."""
+    """Raise StoreRefused if the store has a quarantine marker file, even an unreadable one."""
     try:
         content = (directory / MARK_FILE).read_bytes()
     except FileNotFoundError:

@@ -1,8 +1,11 @@
 """Stores the outcomes of users' recent writes, so that a retry is not applied again.
 
-A row records only its last request (`core.requests`). This table also recognizes a retry after
-another write has changed or removed the row. Its limits are part of cluster format 4.
-The outcomes are not a record kind: they have no commands, and a restore deletes them.
+A task, an LRP or a similar record stores only the last request that changed it (`core.requests`).
+This table also recognizes a retry after another write has changed or removed the record. The
+table's retention time and size limit are fixed by cluster format 4.
+
+The outcomes are not declared as a `RecordKind`: no command changes them directly, and a restore
+deletes them.
 """
 
 import hashlib
@@ -35,7 +38,7 @@ def outcome_of(
 def add(
     tables: Tables, transaction: WriteTransaction, command: Command, outcome: Outcome, now_ns: int
 ) -> None:
-    """Store an outcome. It replaces any other with the same ID, so a client may reuse its IDs."""
+    """Store a request's outcome. It replaces one with the same request ID, so IDs can be reused."""
     key = _key(command)
     if (replaced := _read(tables, transaction, key)) is not None:
         transaction.delete(tables.requests_by_expiry, expiry_key(key, replaced))
@@ -60,9 +63,10 @@ def expiry_key(key: bytes, stored: RecentRequest) -> bytes:
 
 
 def _key(command: Command) -> bytes:
-    """Hash the user and the request ID.
+    """Return the table key for a request: a hash of the user and the request ID.
 
-    Keys are not encrypted, so they exclude the request's digest: it may contain a password.
+    Keys are not encrypted, so they exclude the digest of the request, which may be derived from a
+    password.
     """
     text = f"{command.by}\0{command.request_id}"
     return hashlib.blake2b(text.encode(), digest_size=_KEY_BYTES).digest()

@@ -1,10 +1,11 @@
-"""Re-encrypts a whole store with the active key, in small slices while the member keeps serving.
+"""Re-encrypts a whole store with the active key, in small batches while the member keeps serving.
 
-A pass goes through all tables in name order and rewraps every value that does not have the target
-label. Its position is written in the same transaction as each slice, so a crash leaves both
-consistent. Values that are written meanwhile already use the target key. At the end, all other
-labels are removed from the store's table of keys. Does not belong here: when a pass starts
-(`key_registry.unlock`), and providing its transaction (the engine's step).
+A pass goes through all tables in name order, and re-encrypts every value that does not use the
+target key. The position of the pass is written in the same transaction as each batch (a `Slice`),
+so the position and the values are consistent after a crash. Values that are written meanwhile
+already use the target key. At the end, all other keys are removed from the store's table of keys.
+
+`key_registry.unlock` starts a pass, and the Raft engine's step provides the transaction.
 """
 
 from contextlib import closing
@@ -33,7 +34,10 @@ DONE_PERCENT = 100
 
 @dataclass(frozen=True, slots=True)
 class Slice:
-    """The limits of one step: about 2 ms of work every 20 ms, so writes slow by at most a tenth."""
+    """The limits of one re-encryption batch.
+
+    A batch takes about 2 ms and runs every 20 ms, so it slows other writes by at most a tenth.
+    """
 
     values: int = 200  # values re-encrypted
     bytes: int = 256 << 10  # bytes re-encrypted; the last value may exceed this
@@ -43,7 +47,7 @@ class Slice:
 
 @dataclass(frozen=True, slots=True)
 class RekeyingProgress:
-    """The progress of a pass. `key_names` lists the keys that stored values may still need."""
+    """The progress of re-encryption. `key_names` lists the keys that are still needed."""
 
     percent: int = DONE_PERCENT
     active_key: str = ""
@@ -69,11 +73,11 @@ class Rekeying:
         """The current progress. It is replaced atomically, so any thread can read it."""
 
     def due_at(self) -> float:
-        """Return when the next slice is due, or `NEVER`."""
+        """Return when the next batch of values is due for re-encryption, or `NEVER`."""
         return self._due_at
 
     def run_slice(self, transaction: WriteTransaction, now: float) -> None:
-        """Re-encrypt the next slice in the caller's transaction."""
+        """Re-encrypt the next batch of values in the caller's transaction."""
         walk = self._walk
         if walk is None:
             return
@@ -93,7 +97,7 @@ class Rekeying:
         self._due_at = now + self._limits.pause_s
 
     def committed(self) -> bool:
-        """Record that the last slice was committed. Return whether that finished the pass."""
+        """Record that a batch was committed. Return whether re-encryption is now finished."""
         if self._walk is None:
             return False
         self.progress = self._progress()
@@ -132,7 +136,7 @@ class Rekeying:
 
 
 class _Budget:
-    """The remaining budget of a slice."""
+    """The number of values and bytes that the current batch may still process."""
 
     def __init__(self, limits: Slice) -> None:
         self._values, self._bytes = limits.values, limits.bytes
@@ -152,7 +156,7 @@ class _Budget:
 
 
 def _rekey_table(transaction: WriteTransaction, table: Table, walk: Pass, budget: _Budget) -> Pass:
-    """Re-encrypt values in this table until the budget is spent, and return the new position."""
+    """Re-encrypt values in this table up to the batch's limits, and return the new position."""
     last_key = bytes.fromhex(walk.key) if table.name == walk.table else b""
     start, key, visited = last_key + b"\0" if last_key else b"", b"", 0
     others: list[tuple[bytes, bytes]] = []

@@ -1,4 +1,4 @@
-"""Stores a schedule's row and its two encoded definitions: its own and that of its tasks."""
+"""Stores a task schedule's record, its encoded definition, and the definition of its tasks."""
 
 from diegod.raftbbs.core.decision import RowChange
 from diegod.raftbbs.store.environment import WriteTransaction

@@ -3,8 +3,8 @@
     sealed      format (1 byte), key label (1), and the payload as `security.at_rest` encrypts it
 
 The store's table of keys (`key_registry`) lists the valid labels, and an envelope accepts only
-those. So a plain value in a fully encrypted store is rejected like a value from another store.
-Does not belong here: cryptography (`security.at_rest`), and re-encryption (`rekeying`).
+those. So a plain value in a fully encrypted store is rejected like a value from another store. The
+cryptography is in `security.at_rest`, and re-encryption is in `rekeying`.
 """
 
 from collections.abc import Mapping
@@ -20,7 +20,10 @@ from diegod.security.at_rest import MasterKey, NotOpened, Opener, Sealer
 
 
 class SealedEnvelope:
-    """Encrypts with one key label and decrypts with several. Label 0 means not encrypted."""
+    """Encrypts with the active key, and decrypts with the key that a value's label selects.
+
+    Label 0 means that the value is not encrypted.
+    """
 
     def __init__(self, active: int, keys: Mapping[int, MasterKey], *, opens_plain: bool) -> None:
         self._header = bytes([FORMAT, active])
@@ -52,7 +55,7 @@ class SealedEnvelope:
             ) from None
 
     def of_active_key_only(self) -> "SealedEnvelope":
-        """Return a copy that accepts only the active key, for use once no value needs another."""
+        """Return a copy that decrypts only with the active key, for use after re-encryption."""
         narrowed = object.__new__(SealedEnvelope)
         narrowed._header, narrowed._active = self._header, self._active
         # Share the sealer and its nonce counter, because both envelopes may be in use for a while.

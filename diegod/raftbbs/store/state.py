@@ -92,7 +92,7 @@ class StateView:
         return standstills.read(self.tables, self.transaction)
 
     def last_comparison(self) -> Comparison | None:
-        """Return the latest stored hash that can be compared with another member's."""
+        """Return the latest state hash that was saved for comparison between members, or None."""
         key = self.transaction.last_key(self.tables.comparisons)
         return None if key is None else self.comparison(number_of(key))
 
@@ -139,10 +139,10 @@ class StateView:
         return self.transaction.get(self.tables.schedule_task_definitions, name.encode())
 
     def story(self, row: Row) -> list[Transition]:
-        """Return a row's story, oldest first. For an instance, return the story of its index.
+        """Return the story (the recent state transitions) of a record, oldest first.
 
-        Only the key fields of `row` are used. The story is empty if the row has not changed since
-        its creation, or never existed.
+        All instances with the same LRP and index share one story. Only the key fields of `row` are
+        used. The story is empty if the record has not changed since its creation, or never existed.
         """
         return stories.read(self.tables, self.transaction, row)
 
@@ -283,7 +283,7 @@ class StateView:
 
 
 class StateWriter(StateView):
-    """The state while one log entry is being applied. `close` writes the counters."""
+    """Reads and writes the state while one log entry is applied. `close` writes the counters."""
 
     transaction: WriteTransaction
 
@@ -305,7 +305,10 @@ class StateWriter(StateView):
         return self.now.cluster_format  # an earlier command of this entry may have raised it
 
     def raise_format(self, cluster_format: int) -> None:
-        """Set the cluster format, and restart the hash chain to ignore earlier differences."""
+        """Set the cluster format, and restart the state hash from a fixed value.
+
+        Differences between the members' hashes in earlier formats are therefore ignored.
+        """
         if cluster_format > CLUSTER_FORMAT:
             raise FormatUnknown(
                 f"the cluster has format {cluster_format}, but this version of diegod supports "
@@ -320,17 +323,17 @@ class StateWriter(StateView):
             claim_index.build(self.tables, self.transaction)
 
     def record(self, changes: Sequence[RowChange], provenance: Provenance) -> list[Change]:
-        """Write the changes of one command under the revision of its provenance."""
+        """Write the changes of one command, and advance the revision to `provenance.revision`."""
         self.now.revision = provenance.revision
         return [self._record(change, provenance, ordinal) for ordinal, change in enumerate(changes)]
 
     def record_members(self, record: Members) -> None:
-        """Write a new member list under its own revision."""
+        """Write a new member list, and advance the revision to that of the list."""
         self.now.revision = record.revision
         members.write(self.tables, self.transaction, record)
 
     def write_records(self, records: Sequence[Record], revision: int) -> None:
-        """Write records of kinds that are not watched."""
+        """Write records that are not sent to watchers, such as secrets."""
         self.now.revision = revision
         for record in records:
             self._put_plain(record)
@@ -345,7 +348,7 @@ class StateWriter(StateView):
         self.now.collected_tasks += 1
 
     def close(self, index: int) -> None:
-        """Finish the log entry with this index."""
+        """Finish applying the log entry: update the state hash, change history and counters."""
         self.transaction.digest = None
         self._finish_hash(index)
         self._compact()
@@ -387,7 +390,7 @@ class StateWriter(StateView):
         return change
 
     def _index_claims(self, row: claim_index.Holder, *, is_removed: bool) -> None:
-        """Update the index of claims. Call this before writing the row: it needs the old one."""
+        """Update the index of claimed names. Call this while the old record is still stored."""
         old: claim_index.Holder | None
         if isinstance(row, Task):
             if not row.name and not row.app:  # most tasks claim nothing

@@ -1,10 +1,12 @@
-"""Stores each row's story: its most recent state transitions, which `diegod story` shows.
+"""Stores stories: the most recent state transitions of a record, which `diegod story` shows.
 
-A key consists of the kind, the row's name and a sequence number. An instance's name is its LRP and
-index, so its story continues when the index gets a new instance. A newly created row has no stored
-story and costs nothing: its creation is recorded with its first change. A story is removed together
-with the reserved guid of a deleted task, the last instance of a removed LRP, or a removed cell or
-schedule.
+Tasks, LRPs, instances, cells and schedules have stories. A key consists of the record's kind, its
+name and a sequence number. An instance is named by its LRP and index, so its replacement continues
+the same story. A new record has no stored story and costs nothing: its creation is recorded
+together with its first change.
+
+A deleted task's story is removed when its guid is no longer reserved. A removed LRP's stories are
+removed with its last instance. The story of a cell or a schedule is removed with the record.
 """
 
 import struct
@@ -44,14 +46,14 @@ class StoryState(Protocol):
 
 @dataclass(frozen=True)
 class StoryWriter:
-    """A `StoryState` for code that writes rows without a command."""
+    """A `StoryState` for code that writes records directly, without applying a command."""
 
     tables: Tables
     transaction: WriteTransaction
 
 
 def prefix_of(row: Row) -> bytes:
-    """Return the key prefix of a row's story, or b"" if its kind has no stories."""
+    """Return the key prefix of a record's story, or b"" if such records have no stories."""
     match row:
         case Task():
             return b"t" + _name(row.task_guid)
@@ -77,9 +79,9 @@ def read(tables: Tables, transaction: ReadTransaction, row: Row) -> list[Transit
 
 
 def record_change(state: StoryState, verb: Change.Verb.ValueType, row: Row, at: Timestamp) -> None:
-    """Append a change to the row's story. Call this before writing the row.
+    """Append a change to a record's story. Call this before writing the record.
 
-    If the story is empty, first add the row's creation.
+    If the story is empty, first add a line for the record's creation.
     """
     prefix = prefix_of(row)
     is_new = verb == Change.CREATED
@@ -105,12 +107,15 @@ def record_change(state: StoryState, verb: Change.Verb.ValueType, row: Row, at: 
 
 
 def _is_array_progress(row: Row, at: Timestamp) -> bool:
-    """Return whether only an array's counts changed. Such updates would crowd out its story."""
+    """Return whether a task array changed only its counts of tasks, and not its state.
+
+    Such changes are not recorded, because they would push all other lines out of the story.
+    """
     return isinstance(row, Task) and row.HasField("array") and row.since != at
 
 
 def began_at(row: Row) -> Timestamp:
-    """Return when a row entered its current state, as far as its own fields show."""
+    """Return the record's `since` time, or else its creation time, or else a zero timestamp."""
     match row:
         case Task() | ActualLrp() | Cell() if row.HasField("since"):
             return row.since
@@ -124,7 +129,10 @@ def forget(tables: Tables, transaction: WriteTransaction, row: Row) -> None:
 
 
 def forget_removed(state: StoryState, row: Row) -> None:
-    """Delete the story of a removed row, unless users can still request it."""
+    """Delete the story of a removed cell, schedule or LRP.
+
+    An LRP's stories are retained until its last instance is removed too.
+    """
     tables, transaction = state.tables, state.transaction
     match row:
         case Cell() | TaskSchedule():
@@ -156,7 +164,7 @@ def _last_ordinal(state: StoryState, prefix: bytes) -> int | None:
 
 
 def _stored_row(state: StoryState, row: Row) -> Row | None:
-    """Return the stored version of the row, from before this change."""
+    """Return the currently stored version of a record that is about to be changed."""
     tables, transaction = state.tables, state.transaction
     match row:
         case Task():

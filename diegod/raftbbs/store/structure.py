@@ -90,10 +90,10 @@ def newest(file: PageFile) -> Meta:
 
 
 def _check_transaction(file: PageFile, meta: Meta) -> None:
-    """Check that the last key of the free list is the meta page's transaction.
+    """Check that the free list's last key equals the transaction number in the meta page.
 
-    Each transaction records the pages that it replaces under its own number. Only the first
-    transaction of a file replaces none.
+    Each transaction adds the pages that it frees to the free list, with its number as the key. Only
+    the first transaction of a file frees no pages.
     """
     if meta.transaction & 1 != meta.number and meta.transaction:
         raise PagesDamaged(f"meta page {meta.number} cannot hold transaction {meta.transaction}")

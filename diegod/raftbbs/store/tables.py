@@ -1,7 +1,8 @@
 """The tables of the state, and how each kind of record is keyed.
 
-Rows with guids are stored under a short sequential number, so that bulk inserts append. A second
-table maps each guid to its number. Definitions are stored separately from their rows, encoded.
+Tasks, LRPs and instances are stored under a short sequential number, so that bulk inserts append to
+the table. A second table maps each guid to its number. The encoded definitions of tasks and LRPs
+are stored in separate tables.
 """
 
 import hashlib
@@ -132,7 +133,8 @@ class NumberedRows(Generic[R]):
 class Tables:
     """All tables of the state. Open them once, outside any transaction.
 
-    Each record kind that is not `indexed` gets its table automatically: see `of`.
+    A record kind gets one table automatically (see `of`), unless `RecordKind.indexed` declares that
+    the kind has its own code and tables here.
     """
 
     tasks: NumberedRows[Task]
@@ -203,11 +205,11 @@ class Tables:
         )
 
     def of(self, message: type[R]) -> KeyedRows[R]:
-        """Return the table of a record kind that is not `indexed`."""
+        """Return the automatically created table of a record kind (one without `indexed`)."""
         return self.plain[message]
 
     def of_any_kind(self, message: type[R]) -> KeyedRows[R] | NumberedRows[R]:
-        """Return the table that holds the records of a kind, whether it is `indexed` or not."""
+        """Return the table of any record kind, including tasks, LRPs and instances."""
         if message in self.plain:
             return self.plain[message]
         indexed: tuple[KeyedRows[Any] | NumberedRows[Any], ...] = (

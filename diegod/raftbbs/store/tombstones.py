@@ -1,7 +1,7 @@
 """Stores the reserved guids of deleted tasks, indexed by guid and by expiry time.
 
-The rules reject a new task with a reserved guid (`core.tasks.commands`). Each task deletion also
-removes a few expired reservations, so that no log entry has to remove many.
+`core.tasks.commands` rejects a new task with a reserved guid. Each task deletion also removes a few
+expired reservations, so that no log entry has to remove many.
 """
 
 import struct

@@ -1,6 +1,7 @@
-"""Builds one line of a story from a row: its state, its cell, and the reason for that state.
+"""Builds one line of `diegod story` from a record: its state, its cell, and the reason.
 
-Stories go into the state hash, so their wording is fixed (`core.stored_text`).
+These lines are stored and are part of the state hash, so their wording must not change
+(`core.stored_text`).
 """
 
 from google.protobuf.timestamp_pb2 import Timestamp
@@ -22,7 +23,7 @@ _TASK_STATES = {number: name for name, number in Task.State.items()}
 
 
 def transition_of(row: Row, verb: Change.Verb.ValueType, at: Timestamp) -> Transition:
-    """Return the story line for a row that was created, changed or removed at this time."""
+    """Return the story line for a record that was created, changed or removed at the time `at`."""
     source, line = row.provenance, Transition()  # setting fields is faster than passing keywords
     line.revision, line.verb, line.by, line.cause = source.revision, verb, source.by, source.cause
     line.at.CopyFrom(at)

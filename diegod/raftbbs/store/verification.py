@@ -2,7 +2,7 @@
 
     verify                   before a member uses a store: raises on the first problem
     Verification.problems    for an offline store (`raftbbs.backup.checking`): the first problem
-                             of each part
+                             of each check
 
 The file's structure was checked before LMDB opened it (`structure`), so a lookup finds everything
 that a scan finds. This module unwraps every value, parses every row, and cross-checks the tables:
@@ -10,7 +10,7 @@ rows match their guid index, definitions belong to rows, instances are indexed u
 counters are not behind the data, and rows match their last change (`freshness`). Tables that map to
 each other are compared by sums of hashes, which takes one scan of each and constant memory.
 
-The journal verifies the log when it opens. Does not belong here: the meaning of the rows.
+The Raft log is verified by `raftbbs.raft.journal` when it is opened.
 """
 
 import struct
@@ -74,8 +74,8 @@ class _Sum:
 def verify(environment: Environment, names: Sequence[str] = ()) -> int:
     """Verify a store, and return its number of values. Raises RowsDamaged.
 
-    `names` lists all tables in the file. For those outside the state, only the envelopes are
-    checked.
+    `names` lists all tables in the file. In tables that are not part of the state, such as the Raft
+    log, each value is only checked against its checksum or decrypted.
     """
     tables = Tables.open(environment)
     named = [environment.table(name) for name in names]
@@ -105,9 +105,9 @@ class Verification:
         self.values = 0
 
     def problems(self, named: Iterable[Table] = ()) -> Iterator[str]:
-        """Yield the first problem in each part, and skip the rest of that part.
+        """Run all consistency checks, and yield the first problem that each check finds.
 
-        For the `named` tables that no part reads, check only that each value can be unwrapped.
+        For the `named` tables that no check reads, verify only each value's checksum or encryption.
         """
         for part in self._parts():
             yield from self._first_problem(part)
@@ -214,7 +214,8 @@ class Verification:
     def _check_desired_lrps(self) -> None:
         """Check each LRP's definitions, version, address and routes.
 
-        The definitions are sorted like their LRPs, so both tables are scanned in step.
+        The definitions are sorted in the same order as their LRPs, so one parallel scan of both
+        tables is enough.
         """
         tables, transaction = self._tables, self._transaction
         addresses, routes = _Sum(), _Sum()
@@ -270,7 +271,7 @@ class Verification:
         _require(found == expected, tables.claims, "does not match the LRPs, tasks and domains")
 
     def _check_lrp_versions(self) -> None:
-        """Check that each LRP has its recent versions in sequence, each with its definition.
+        """Check that an LRP's recent versions have consecutive numbers, and each has a definition.
 
         One older version may precede them: the one that a failed update would roll back to.
         """
@@ -300,7 +301,11 @@ class Verification:
         )
 
     def _kept_versions(self, number: bytes) -> tuple[int, int, int]:
-        """Return an LRP's current version, the last dropped version, and the stable definition."""
+        """Return three numbers of an LRP, for checking its stored versions.
+
+        They are its current version, the newest version beyond the retention limit, and the
+        revision of the definition that a failed update would roll back to.
+        """
         row = self._tables.desired_lrps.at(self._transaction, number)
         _require(row is not None, self._tables.lrp_versions, "has an entry that belongs to no LRP")
         latest = row.version if row is not None else 0
@@ -346,7 +351,7 @@ class Verification:
             _require(name_of(row).encode() == key, rows.rows, "has a row under the wrong key")
 
     def _check_changes(self) -> None:
-        """Check the number of changes, and that none has a future or compacted revision."""
+        """Check the change history's length, and that it has no future or compacted revision."""
         changes, counters = self._tables.changes, self._counters
         first = self._transaction.first_key(changes)
         is_kept = first is None or number_of(first) > counters.compacted

@@ -1,7 +1,7 @@
-"""Stores an LRP's recent versions, and removes the definitions that it does not need.
+"""Stores an LRP's recent versions, and removes the definitions that the LRP no longer needs.
 
-A definition is retained while a retained or waiting version uses it, a failed update would roll
-back to it, or an instance runs it. Does not belong here: what a version is (`core.lrps.versions`).
+A definition is retained while a stored version or a waiting update uses it, a failed update would
+roll back to it, or an instance runs it. `core.lrps.versions` defines what a version is.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -33,7 +33,7 @@ def write(
     row: DesiredLrp,
     versions: Sequence[LrpVersion],
 ) -> None:
-    """Write an LRP's new or changed versions, and delete those beyond the limit.
+    """Write an LRP's new or changed versions, and delete all but the last `VERSIONS_KEPT`.
 
     The version that a failed update would roll back to is retained, however old it is.
     """
@@ -49,7 +49,7 @@ def write(
 
 
 def _rollback_key(old: Sequence[tuple[bytes, bytes]], stable: int) -> bytes:
-    """Return the key of the latest of these versions that has the stable definition, or b""."""
+    """Return the key of the latest version in `old` with definition revision `stable`, or b""."""
     for key, stored in reversed(old):
         if stable and LrpVersion.FromString(stored).definition_revision == stable:
             return key

@@ -94,7 +94,7 @@ def test_unwritable_lock_file_fails_without_leaking_a_descriptor(tmp_path: Path)
     assert sorted(os.listdir("/proc/self/fd")) == before
 
 
-def test_directory_stays_clean_until_locked_again(tmp_path: Path) -> None:
+def test_directory_marked_as_clean_is_not_clean_after_it_is_locked_again(tmp_path: Path) -> None:
     assert not directory_lock.is_clean(tmp_path)
     held = directory_lock.hold(tmp_path)
     assert not directory_lock.is_clean(tmp_path)

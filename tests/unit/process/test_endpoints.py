@@ -34,7 +34,7 @@ class Members:
         self.updated.set()
 
 
-async def test_poll_updates_endpoints_removed_machines_and_has_users(tmp_path: Path) -> None:
+async def test_poll_saves_the_endpoints_and_updates_the_access_rules(tmp_path: Path) -> None:
     rules = CallerRules()
     assert rules.has_users  # the default until the first reply
     reply = ListEndpointsReply(endpoints=["m1:1", "m2:1"])

@@ -20,7 +20,9 @@ from diegod.process.host_shutdown import is_shutting_down
         ("", "", False),
     ],
 )
-async def test_is_shutting_down(systemctl: str, runlevel: str, expected: bool) -> None:
+async def test_shutdown_is_detected_from_systemctl_or_the_run_level(
+    systemctl: str, runlevel: str, expected: bool
+) -> None:
     async def run(argv: Sequence[str]) -> str:
         return {"systemctl": systemctl, "runlevel": runlevel}[argv[0]]
 

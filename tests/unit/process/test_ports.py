@@ -42,7 +42,7 @@ def test_port_in_time_wait_is_not_free(monkeypatch) -> None:
         free_ports(1)
 
 
-def test_another_process_does_not_get_a_claimed_port() -> None:
+def test_free_ports_does_not_return_the_same_port_to_another_process() -> None:
     [port] = free_ports(1)
     script = (
         "import itertools; from diegod.process import ports;"
@@ -53,13 +53,13 @@ def test_another_process_does_not_get_a_claimed_port() -> None:
 
 
 @pytest.mark.root
-def test_port_claims_are_separate_for_each_network_namespace(monkeypatch) -> None:
+def test_port_reservations_are_separate_for_each_network_namespace(monkeypatch) -> None:
     monkeypatch.setattr(ports, "_next_index", itertools.count())
     with new_namespace() as first, new_namespace() as second:
         with first.entered():
             free_ports(1)
         with second.entered():
-            test_another_process_does_not_get_a_claimed_port()
+            test_free_ports_does_not_return_the_same_port_to_another_process()
 
 
 def test_port_in_use_error_names_the_listening_process() -> None:

@@ -56,7 +56,7 @@ def test_replaced_certificate_is_used_immediately(directory: Path) -> None:
 
 
 @pytest.mark.parametrize("renames", [0, 1, 2, 3, 4])
-def test_a_power_cut_leaves_the_old_pair_or_the_new_one(
+def test_power_failure_during_renewal_leaves_a_matching_key_and_certificate(
     directory: Path, monkeypatch: pytest.MonkeyPatch, renames: int
 ) -> None:
     """Each file is installed by one rename. The power fails after `renames` of them."""

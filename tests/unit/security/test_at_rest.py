@@ -139,7 +139,7 @@ def test_every_truncation_is_detected() -> None:
             opener.open(PLACE, sealed[:length])
 
 
-def test_decryption_fails_with_another_key_or_place() -> None:
+def test_decryption_fails_with_another_key_or_another_storage_location() -> None:
     sealed = Sealer(KEY).seal(PLACE, b"a payload")
     with pytest.raises(NotOpened):
         Opener(MasterKey("2026-11", bytes(32))).open(PLACE, sealed)

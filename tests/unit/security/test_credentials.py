@@ -196,7 +196,9 @@ def test_certificate_is_accepted_while_its_ca_is_in_the_bundle(user: UserDirecto
         user.load()
 
 
-def test_client_context_does_not_read_the_changed_files(user: UserDirectory) -> None:
+def test_client_context_uses_the_loaded_identity_even_if_its_files_changed(
+    user: UserDirectory,
+) -> None:
     identity = user.load()
     other_key(user)
     assert client_context(identity).verify_mode == ssl.CERT_REQUIRED
@@ -385,7 +387,7 @@ async def test_running_server_uses_renewed_files_for_the_next_connection(
     assert await call(port, channel_credentials(user.load())) == "user/alice"
 
 
-async def test_server_uses_a_certificate_that_another_caller_reloaded(
+async def test_server_uses_a_new_certificate_that_other_code_in_the_process_reloaded(
     user: UserDirectory, cell: Cell, port: int
 ) -> None:
     """The channels of the same process also reload the files."""

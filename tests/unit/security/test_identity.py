@@ -32,7 +32,7 @@ def test_principal_has_a_uri_and_a_short_form() -> None:
 
 
 @given(st.sampled_from(ISSUED_ROLES), ids)
-def test_a_uri_reads_back_as_its_principal(role: Role, principal_id: str) -> None:
+def test_parsing_a_principals_uri_returns_the_same_principal(role: Role, principal_id: str) -> None:
     principal = Principal("prod-2", role, principal_id)
     assert parse_uri(principal.uri) == principal
 
@@ -156,7 +156,9 @@ def auth_context(*names: bytes) -> dict[str, list[bytes]]:
 @pytest.mark.parametrize(
     "hosts", [(), (b"localhost", b"bbs-1.example.com", b"10.0.0.11", b"::1", b"fe80::1")]
 )
-def test_caller_is_identified_by_the_only_uri_among_host_names(hosts: tuple[bytes, ...]) -> None:
+def test_caller_is_identified_by_its_uri_even_if_it_also_has_host_names(
+    hosts: tuple[bytes, ...],
+) -> None:
     context = auth_context(b"localhost", ALICE.uri.encode(), *hosts)
     assert principal_from_auth_context(context) == ALICE
 

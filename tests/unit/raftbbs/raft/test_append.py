@@ -79,7 +79,7 @@ def summary(verdict: Accept | Retry) -> tuple[int, ...]:
         "but never below what is committed",
     ],
 )
-def test_follower_accepts_only_entries_that_the_append_proves(
+def test_follower_acknowledges_only_entries_known_to_match_the_leaders(
     terms: list[int], commit: int, sent: AppendEntries, expected: tuple[int, ...]
 ) -> None:
     assert summary(reconcile(Log(terms), commit, sent)) == expected
@@ -115,7 +115,7 @@ def test_compacted_entries_are_treated_as_matching(
     assert summary(reconcile(log, 5, sent)) == expected
 
 
-def test_raw_resent_range_removes_acknowledged_entries() -> None:
+def test_unpatched_pysyncobj_loses_acknowledged_entries_on_a_resent_append() -> None:
     """F3: with one lost connection and two outstanding resets, 14 committed entries vanish."""
     with raw_cluster(appendEntriesBatchSizeBytes=400) as raw:
         raw.elect("A", "BC")
@@ -153,7 +153,7 @@ def test_raw_resent_range_removes_acknowledged_entries() -> None:
         assert len(set(acknowledged) - set(raw["C"].applied)) > 10
 
 
-def test_resent_range_does_not_truncate_the_log() -> None:
+def test_resent_entries_do_not_truncate_the_followers_log() -> None:
     with lab() as cluster:
         cluster.elect("A", "BC")
         cluster.settle()
@@ -208,7 +208,7 @@ def _conflict(entries: int) -> int:
         raise AssertionError(cluster.leadership("A"))
 
 
-def test_raw_conflict_backtracks_one_entry_per_heartbeat() -> None:
+def test_unpatched_pysyncobj_resolves_one_conflicting_entry_per_heartbeat() -> None:
     """F12d: 100 conflicting entries take more than 100 heartbeats to resolve."""
     with raw_cluster() as raw:
         raw.elect("A", "BC")
@@ -230,5 +230,5 @@ def test_raw_conflict_backtracks_one_entry_per_heartbeat() -> None:
         assert raw["A"].applied != raw["B"].applied
 
 
-def test_conflict_backtracks_one_term_per_heartbeat() -> None:
+def test_log_conflict_is_resolved_one_term_per_heartbeat() -> None:
     assert _conflict(100) < 10

@@ -78,7 +78,7 @@ def test_follower_that_lacks_only_retained_entries_needs_no_snapshot() -> None:
         assert cluster.notices == cluster.replaced == []
 
 
-def test_raw_follower_two_entries_behind_needs_a_snapshot() -> None:
+def test_unpatched_pysyncobj_follower_two_entries_behind_needs_a_snapshot() -> None:
     """F16: compaction keeps two entries."""
     with raw_cluster() as raw:
         raw.elect("A", "BC")
@@ -116,7 +116,7 @@ def test_unused_snapshot_is_deleted_and_compaction_resumes(lagging: Lab) -> None
     assert lagging.leadership("A").log_first > pinned
 
 
-def test_snapshot_stops_pinning_a_half_full_log() -> None:
+def test_snapshot_does_not_block_compaction_once_the_log_is_half_full() -> None:
     limits = LogLimits(40, 4, 2, snapshot_chunk_bytes=8 << 10)
     with lab(limits=limits) as cluster:
         leave_behind(cluster)

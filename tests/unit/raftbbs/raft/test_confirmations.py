@@ -37,7 +37,7 @@ def _exchange(cluster: Lab, who: str, among: str = "ABC") -> None:
         cluster.step(each)
 
 
-def test_raw_partitioned_leader_serves_stale_reads() -> None:
+def test_unpatched_pysyncobj_serves_stale_reads_on_a_partitioned_leader() -> None:
     """F8: the library reads only the local state of a node that believes it is the leader."""
     with raw_cluster() as raw:
         raw.elect("A", "BC")
@@ -62,7 +62,7 @@ def test_read_on_the_leader_waits_for_a_later_heartbeat_round(stable: Lab) -> No
     assert stable.reads[number].index == stable.leadership("A").applied_index
 
 
-def test_echo_of_an_earlier_round_does_not_confirm_a_read(stable: Lab) -> None:
+def test_reply_to_an_earlier_heartbeat_round_does_not_confirm_a_read(stable: Lab) -> None:
     stable.step("A", seconds=0.1)
     _exchange(stable, "B")  # B's and C's echoes of that heartbeat are in flight
     number = _read(stable, "A")
@@ -84,7 +84,7 @@ def test_read_on_a_partitioned_leader_fails(stable: Lab) -> None:
 
 
 def test_read_on_a_new_leader_waits_for_its_noop_entry(stable: Lab) -> None:
-    """Until then, the leader may not know what its predecessor committed."""
+    """Until its no-op is committed, a new leader may not know what its predecessor committed."""
     stable.step("A", b"acknowledged")
     _exchange(stable, "BC")
     stable.pump("B", "A")
@@ -130,7 +130,7 @@ def test_follower_read_waits_until_the_read_index_is_applied(stable: Lab) -> Non
     assert stable.applied("B") == [b"written"]
 
 
-def test_reads_of_one_step_share_one_request(stable: Lab) -> None:
+def test_follower_reads_in_one_step_share_one_read_index_request(stable: Lab) -> None:
     stable.step("B", reads=50)
     assert stable.kinds("B", "A") == ["read_index_request"]
     stable.settle()
@@ -192,7 +192,7 @@ def test_unsolicited_read_index_reply_is_ignored(stable: Lab, sender: str) -> No
     assert number not in stable.reads
 
 
-def test_leadership_is_confirmed_by_a_round_that_began_after_the_request(stable: Lab) -> None:
+def test_leadership_is_confirmed_only_by_heartbeats_sent_after_the_request(stable: Lab) -> None:
     stable["A"].request_confirmation(7)
     stable.step("A")
     assert stable.confirmations == {}

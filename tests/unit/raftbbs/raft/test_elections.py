@@ -20,7 +20,7 @@ from tests.unit.raftbbs.raft.scenarios import (
 )
 
 
-def test_raw_partitioned_leader_stays_leader_for_30_seconds() -> None:
+def test_unpatched_pysyncobj_keeps_a_partitioned_leader_for_30_seconds() -> None:
     """Demonstrate flaw F8."""
     with raw_cluster() as raw:
         raw.elect("A", "BC")
@@ -45,7 +45,7 @@ def test_partitioned_leader_steps_down() -> None:
         assert cluster.now - start <= 1.2
 
 
-def test_raw_duplicate_and_non_member_votes_are_counted() -> None:
+def test_unpatched_pysyncobj_counts_duplicate_and_non_member_votes() -> None:
     """Demonstrate flaw F9."""
     for voters in (["B", "B"], ["stranger", "another"]):
         with raw_cluster("ABCDE") as raw:
@@ -127,7 +127,7 @@ def test_vote_request_with_an_old_term_gets_the_current_term() -> None:
         assert (peer, frame.stale_term.term) == ("C", 1)
 
 
-def test_longer_log_and_higher_term_do_not_deadlock_an_election() -> None:
+def test_election_succeeds_if_the_member_with_the_longer_log_has_the_lower_term() -> None:
     """A pre-vote of a lower term is answered, and the sender adopts the term."""
     with lab() as cluster:
         assert elect_with_longer_log_in_lower_term(cluster) < 10
@@ -157,7 +157,7 @@ def test_isolated_member_waits_for_its_next_election_timeout() -> None:
 
 
 @pytest.mark.parametrize(("last", "granted"), [(3, False), (4, True)])
-def test_a_shorter_log_gets_no_pre_vote(last: int, granted: bool) -> None:
+def test_candidate_with_a_shorter_log_gets_no_pre_vote(last: int, granted: bool) -> None:
     """A candidate that cannot win would raise the term needlessly."""
     with lab() as cluster:
         cluster.elect("A", "BC")

@@ -162,7 +162,7 @@ def until_done(engine: Engine, now: float) -> tuple[float, int]:
     raise AssertionError
 
 
-def test_key_rotation_runs_in_slices_and_leaves_the_member_idle(
+def test_key_rotation_runs_in_batches_and_the_member_is_idle_afterwards(
     alone: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(rekeying, "Slice", lambda: Slice(values=10))

@@ -62,7 +62,7 @@ def test_engine_implements_the_replicated_log_protocol(stable: Lab) -> None:
 # The cost of a step.
 
 
-def test_raw_single_write_waits_for_a_heartbeat() -> None:
+def test_unpatched_pysyncobj_delays_a_single_write_until_a_heartbeat() -> None:
     """F18: the unmodified leader sends entries and the commit index only with heartbeats."""
     with raw_cluster() as raw:
         raw.elect("A", "BC")
@@ -222,7 +222,7 @@ def test_proposal_fails_immediately_without_a_leader() -> None:
         assert cluster.answers[1].status is AnswerStatus.NOT_LEADER
 
 
-def test_raw_forwarded_command_can_hang_forever() -> None:
+def test_unpatched_pysyncobj_may_never_answer_a_forwarded_command() -> None:
     """F7: the command is lost with a connection while the leader stays the same."""
     with raw_cluster() as raw:
         raw.elect("A", "BC")
@@ -351,8 +351,8 @@ def test_next_deadline_is_the_heartbeat_or_the_election_timeout(stable: Lab) -> 
     assert 0.5 <= stable["B"].next_deadline() - stable.now <= 1.0
 
 
-def test_step_exactly_at_the_deadline_runs_the_due_action(stable: Lab) -> None:
-    """Otherwise a virtual clock would never advance past the deadline."""
+def test_step_exactly_at_the_deadline_sends_the_heartbeat_or_pre_vote(stable: Lab) -> None:
+    """If such a step did nothing, a virtual clock would never advance past the deadline."""
     stable.step("A", seconds=0.1)
     stable.queues["A", "B"].clear()
     stable.now = stable["A"].next_deadline()
@@ -452,7 +452,7 @@ def test_a_new_leader_sends_nothing_before_the_flush(stable: Lab) -> None:
     assert set(leads_on_disk) == {True}
 
 
-def test_no_append_overtakes_the_hello_of_a_new_connection(stable: Lab) -> None:
+def test_hello_is_sent_before_any_append_on_a_new_connection(stable: Lab) -> None:
     peers, _ = _record_early_outputs(stable, "A")
     stable.cut("A", "B")
     stable.link("A", "B")

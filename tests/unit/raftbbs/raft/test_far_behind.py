@@ -90,7 +90,7 @@ def test_snapshot_receiver_is_not_counted_until_it_acknowledges_entries(lagging:
     assert lagging.applied("C")[-1] == b"alone"
 
 
-def test_snapshot_does_not_acknowledge_uncommitted_writes() -> None:
+def test_installing_a_snapshot_does_not_acknowledge_uncommitted_writes() -> None:
     """F1: test_message_filter shows this flaw in the unmodified library."""
     with lab(limits=SMALL) as cluster:
         cluster.elect("A", "BC")
@@ -167,7 +167,7 @@ def test_one_snapshot_serves_several_members() -> None:
         assert cluster.applied("D") == cluster.applied("E") == WRITTEN
 
 
-def test_raw_peer_is_flooded_while_the_snapshot_is_not_ready(
+def test_unpatched_pysyncobj_floods_a_peer_while_its_snapshot_is_not_ready(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """F14: the library keeps sending until the heartbeat period is over."""

@@ -3,7 +3,7 @@
 from diegod.raftbbs.raft.flow import Flow
 
 
-def test_window_closes_at_the_limit_and_reopens_on_acknowledgement() -> None:
+def test_sending_stops_at_the_in_flight_limit_and_resumes_on_acknowledgement() -> None:
     flow = Flow(100)
     flow.sent(5, 60)
     assert flow.has_capacity

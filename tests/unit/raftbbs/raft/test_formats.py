@@ -55,7 +55,7 @@ def test_hello_reports_the_cluster_format_and_the_readable_format(cluster: Lab) 
     assert reported_formats() == (2, LATEST)
 
 
-def test_readable_format_requires_all_members_to_be_connected(cluster: Lab) -> None:
+def test_cluster_format_can_be_raised_only_while_all_members_are_connected(cluster: Lab) -> None:
     assert cluster.leadership("A").readable_format == LATEST
     cluster.isolate("C")
     cluster.step("A")
@@ -65,7 +65,7 @@ def test_readable_format_requires_all_members_to_be_connected(cluster: Lab) -> N
     assert cluster.leadership("A").readable_format == LATEST
 
 
-def test_first_release_member_limits_the_format_and_is_rejected_once_raised(cluster: Lab) -> None:
+def test_first_release_member_blocks_a_newer_format_and_is_rejected_under_one(cluster: Lab) -> None:
     hello = RaftHello(
         cluster_id="cluster", member_id="B", store_id="store-B", store_format=2, format_max=2
     )
@@ -82,7 +82,7 @@ def test_first_release_member_limits_the_format_and_is_rejected_once_raised(clus
     )
 
 
-def test_readable_format_never_exceeds_the_leaders_own(cluster: Lab) -> None:
+def test_reported_readable_format_never_exceeds_what_the_leader_can_read(cluster: Lab) -> None:
     for peer in "BC":
         later = RaftHello(
             cluster_id="cluster", member_id=peer, store_id=f"store-{peer}", store_format=2

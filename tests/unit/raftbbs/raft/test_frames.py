@@ -114,7 +114,7 @@ def test_invalid_frames_are_rejected(frame: RaftFrame, error: str) -> None:
         check(frame)
 
 
-def test_append_frame_contains_the_librarys_fields_and_the_round() -> None:
+def test_append_frame_contains_pysyncobjs_fields_and_the_heartbeat_round() -> None:
     message = {"term": 3, "commit_index": 4, "prevLogIdx": 5, "prevLogTerm": 2}
     frame = append_entries(message, [(b"\0x", 6, 3)], 9)
     assert frame == append(entry(6), commit_index=4, round=9)

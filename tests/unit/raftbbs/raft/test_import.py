@@ -13,7 +13,7 @@ def _python(program: str) -> "subprocess.CompletedProcess[str]":
     )
 
 
-def test_raw_import_breaks_inet_ntop() -> None:
+def test_importing_unpatched_pysyncobj_breaks_inet_ntop() -> None:
     assert "TypeError" in _python(f"import pysyncobj; {_SHOW}").stderr
 
 

@@ -178,7 +178,7 @@ def test_an_index_outside_the_log_is_an_error(full: Disk) -> None:
             full.journal.entry(index)
 
 
-def test_slices_are_bounded(full: Disk) -> None:
+def test_reading_a_range_of_entries_to_apply_is_limited_by_count_and_bytes(full: Disk) -> None:
     journal = full.reopen(apply_entries=3)
     to_apply, to_send = journal[3:9], journal[3:]
     assert [entry[1] for entry in to_apply] == [4, 5, 6]  # type: ignore[index]
@@ -246,7 +246,7 @@ def test_empty_log_of_a_member_that_has_run_fails_to_open(full: Disk) -> None:
         full.reopen()
 
 
-def test_raw_crash_during_compaction_loses_entries(tmp_path: Path) -> None:
+def test_unpatched_pysyncobj_loses_entries_in_a_crash_during_compaction(tmp_path: Path) -> None:
     """F10a: the file is emptied and written again in place."""
     journal = FileJournal(str(tmp_path / "journal"))
     for index in range(1, 101):
@@ -267,7 +267,7 @@ def test_raw_crash_during_compaction_loses_entries(tmp_path: Path) -> None:
     assert len(FileJournal(str(tmp_path / "journal"))) == 30  # 90 entries should remain
 
 
-def test_raw_damaged_journal_is_not_detected(tmp_path: Path) -> None:
+def test_unpatched_pysyncobj_does_not_detect_a_damaged_journal(tmp_path: Path) -> None:
     """F10c, F10d: there is no checksum, and an unreadable vote is treated as never cast."""
     path = tmp_path / "journal"
     journal = FileJournal(str(path))

@@ -30,7 +30,7 @@ def _add_learner(cluster: Lab, who: str, voters: str, store_id: str = "") -> Non
 # One change at a time.
 
 
-def test_second_change_is_rejected_while_one_is_in_flight() -> None:
+def test_second_membership_change_is_rejected_while_one_is_in_flight() -> None:
     """F5: the unmodified library accepts four, which leaves no overlap between the majorities."""
     with lab() as cluster:
         _elect_and_settle(cluster)
@@ -84,7 +84,7 @@ def test_alarm_is_cleared_when_its_member_is_removed_or_replaced(learners: dict[
         assert len(cluster.leadership("A").alarms) == len(learners)
 
 
-def test_a_change_takes_effect_when_it_is_applied() -> None:
+def test_membership_change_takes_effect_when_it_is_applied() -> None:
     with lab() as cluster:
         _elect_and_settle(cluster)
         cluster.change("A", "AB")
@@ -151,7 +151,7 @@ def _campaign(cluster: Lab, who: str, voter: str) -> None:
 SLOW = LogLimits(apply_entries=2)
 
 
-def test_member_two_changes_behind_does_not_campaign() -> None:
+def test_member_two_membership_changes_behind_does_not_start_an_election() -> None:
     with lab(limits=SLOW) as cluster:
         _campaign_two_changes_behind(cluster)
         assert cluster.leadership("B").role is RaftRole.FOLLOWER
@@ -173,7 +173,7 @@ def test_campaigning_with_unapplied_changes_would_elect_two_leaders(
         assert cluster.leadership("A").leads
 
 
-def test_uncommitted_change_does_not_block_an_election() -> None:
+def test_uncommitted_membership_change_does_not_block_an_election() -> None:
     """A majority has the change in its log when all crash. One of them must be able to lead."""
     with lab() as cluster:
         _elect_and_settle(cluster)
@@ -217,7 +217,7 @@ def test_leader_that_reaches_only_learners_steps_down() -> None:
         assert not cluster.leadership("A").leads
 
 
-def test_learner_echoes_do_not_confirm_leadership() -> None:
+def test_heartbeat_replies_from_learners_do_not_confirm_leadership() -> None:
     with lab("ABC", initial="AB") as cluster:
         _elect_and_settle(cluster, voters="B")
         _add_learner(cluster, "C", "AB")
@@ -280,7 +280,7 @@ def test_learner_unaware_of_its_promotion_still_votes() -> None:
         assert cluster.voters("B") == "AB"
 
 
-def test_a_learner_is_ready_when_it_has_caught_up() -> None:
+def test_learner_is_ready_for_promotion_when_it_has_caught_up() -> None:
     with lab("ABC", initial="AB", limits=LogLimits(learner_lag_entries=3)) as cluster:
         _elect_and_settle(cluster, voters="B")
         cluster.change("A", "AB", "C", C="store-C")
@@ -327,7 +327,7 @@ def _replace_disk_of_b(cluster: Lab) -> None:
     assert cluster.voters("A") == cluster.voters("C") == "AC"
 
 
-def test_the_old_disk_of_a_replaced_voter_does_not_vote() -> None:
+def test_voter_restarted_on_its_replaced_old_disk_cannot_vote() -> None:
     with lab() as cluster:
         _replace_disk_of_b(cluster)
         (cluster.directory / "B-old").rename(cluster.directory / "B")
@@ -385,7 +385,7 @@ def _new_disk_unknown_to_e() -> Iterator[Lab]:
         yield cluster
 
 
-def test_outdated_member_does_not_count_votes_from_a_new_disk() -> None:
+def test_member_with_an_old_member_list_ignores_votes_of_a_peer_with_a_new_disk() -> None:
     with _new_disk_unknown_to_e() as cluster:
         cluster.crash("A")
         cluster.join("E")
@@ -400,7 +400,7 @@ def test_outdated_member_does_not_count_votes_from_a_new_disk() -> None:
         assert not [each for _, each in cluster.refused if "vote_reply" in each.reason]
 
 
-def test_outdated_member_elects_and_follows_a_peer_with_a_new_disk() -> None:
+def test_member_with_an_old_member_list_elects_and_follows_a_peer_with_a_new_disk() -> None:
     with _new_disk_unknown_to_e() as cluster:
         cluster.crash("A")
         cluster.crash("D")

@@ -36,7 +36,7 @@ def _partition_and_compact(raw: RawCluster, answers: list[tuple[bytes, int]]) ->
     raw.settle("BC")
 
 
-def test_raw_snapshot_commits_lost_entries() -> None:
+def test_unpatched_pysyncobj_acknowledges_lost_writes_after_a_snapshot() -> None:
     """F1: a follower that is sent a snapshot answers success for entries that no majority has."""
     answers: list[tuple[bytes, int]] = []
     with raw_cluster() as raw:
@@ -82,7 +82,7 @@ def test_append_without_a_previous_entry_is_rejected() -> None:
         assert result.leadership.commit_index == 2
 
 
-def test_raw_snapshot_that_fails_to_load_is_acknowledged() -> None:
+def test_unpatched_pysyncobj_acknowledges_a_snapshot_that_fails_to_load() -> None:
     """F6: the leader then commits with a majority that does not exist."""
 
     def no_space() -> None:
@@ -106,7 +106,7 @@ def test_raw_snapshot_that_fails_to_load_is_acknowledged() -> None:
         assert b"acknowledged" not in [entry[0][1:] for entry in raw["A"].get("raftLog")[:]]
 
 
-def test_raw_acknowledgement_from_an_earlier_term_is_counted() -> None:
+def test_unpatched_pysyncobj_counts_an_acknowledgement_from_an_earlier_term() -> None:
     """F2: the reply has no term, so the same leader accepts it in any later term."""
     with raw_cluster() as raw:
         raw.elect("A", "BC")
@@ -185,7 +185,7 @@ def test_frame_before_the_hello_is_rejected() -> None:
         assert cluster.step("A").refused[0].reason == "it has not sent its hello frame"
 
 
-def test_raw_entry_slightly_larger_than_a_batch_crashes_the_receiver() -> None:
+def test_unpatched_pysyncobj_crashes_on_an_entry_slightly_larger_than_a_batch() -> None:
     """F12c: the library uses the wrong length to find the end of a large entry."""
     with raw_cluster("AB", appendEntriesBatchSizeBytes=65536) as raw:
         raw.elect("A", "B")
@@ -252,7 +252,7 @@ def test_lagging_follower_catches_up_within_the_in_flight_limit(
         assert len(cluster.applied("C")) == 200
 
 
-def test_repeated_resets_cause_only_one_resend() -> None:
+def test_several_rejected_appends_cause_only_one_resend() -> None:
     """After a lost frame, the follower answers every append in flight with a reset."""
     with lab() as cluster:
         cluster.elect("A", "BC")

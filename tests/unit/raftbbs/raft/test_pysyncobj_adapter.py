@@ -30,7 +30,7 @@ class Evil:
         return os.mkdir, (str(self.directory),)
 
 
-def test_raw_command_can_execute_code(tmp_path: Path) -> None:
+def test_unpatched_pysyncobj_executes_code_in_a_pickled_command(tmp_path: Path) -> None:
     """F15: commands, large entries and snapshots are pickles."""
     with raw_cluster() as raw:
         transport = RawTransport(raw, "A")
@@ -70,7 +70,7 @@ class Poisoned(RawMember):
         return super()._SyncObj__doApplyCommand(command)
 
 
-def test_raw_entry_that_raises_is_retried_forever() -> None:
+def test_unpatched_pysyncobj_retries_an_entry_that_raises_forever() -> None:
     """F4a: later entries are never applied. The engine stops the member instead (test_engine)."""
     with raw_cluster("A", member=Poisoned) as raw:
         raw.elect("A", "")
@@ -83,7 +83,7 @@ def test_raw_entry_that_raises_is_retried_forever() -> None:
         assert b"behind" not in raw["A"].applied
 
 
-def test_raw_callback_that_raises_applies_the_entry_twice() -> None:
+def test_unpatched_pysyncobj_applies_an_entry_twice_if_its_callback_raises() -> None:
     """F4b: this affects one member only. The engine releases answers after the commit instead."""
 
     def fail(result: object, why: int) -> None:
@@ -99,7 +99,7 @@ def test_raw_callback_that_raises_applies_the_entry_twice() -> None:
         assert raw["A"].applied == [b"once", b"once"]
 
 
-def test_raw_membership_changes_are_not_serialized() -> None:
+def test_unpatched_pysyncobj_allows_concurrent_membership_changes() -> None:
     """F5: four changes are in flight, and the old and new majorities do not overlap."""
     with raw_cluster(dynamicMembershipChange=True) as raw:
         raw.elect("A", "BC")

@@ -37,7 +37,7 @@ def write(cluster, leader, among, count, prefix):
 
 
 @pytest.mark.parametrize("seed", range(24))
-def test_a_member_with_lost_entries_stops_and_retains_them(seed):
+def test_member_stops_and_retains_committed_entries_that_the_majority_lost(seed):
     """The random lengths decide whether A gets new entries, compacted ones, or a snapshot."""
     rng = random.Random(seed)
     with lab(limits=SMALL) as cluster:
@@ -57,7 +57,7 @@ def test_a_member_with_lost_entries_stops_and_retains_them(seed):
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_one_member_that_is_rolled_back_catches_up(seed):
+def test_single_member_with_a_rolled_back_disk_catches_up(seed):
     rng = random.Random(seed)
     with lab(limits=SMALL) as cluster:
         cluster.elect("A", "BC")

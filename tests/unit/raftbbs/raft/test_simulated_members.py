@@ -65,7 +65,7 @@ def test_membership_simulation_is_deterministic_for_a_seed() -> None:
     assert (first.record, first.stores, first.now) == (second.record, second.stores, second.now)
 
 
-def test_blocking_campaigns_on_uncommitted_changes_can_deadlock(
+def test_elections_would_deadlock_if_uncommitted_member_changes_blocked_them(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """This is why only entries that are known to be committed prevent a campaign."""

@@ -175,10 +175,10 @@ NEW = (HardState(7, "B", 50, 50), b"new", "store-B", 1)
         ("nowhere", NEW),
     ],
 )
-def test_a_crash_leaves_the_old_store_or_the_new_one(
+def test_crash_during_snapshot_install_leaves_the_old_store_or_the_new_one(
     stores: Stores, monkeypatch: pytest.MonkeyPatch, point: str, expected: object
 ) -> None:
-    """F13: a crash never leaves a mix of the two."""
+    """F13: a crash never leaves a mix of the old store and the new store."""
     copy = create(stores.ahead, stores.incoming)
     with monkeypatch.context() as patch:
         if point == "commit":
@@ -202,7 +202,9 @@ def test_a_crash_leaves_the_old_store_or_the_new_one(
     assert _describe(stores.behind) == expected
 
 
-def test_raw_crash_between_dump_and_log_clears_the_log(tmp_path: Path) -> None:
+def test_unpatched_pysyncobj_loses_its_log_in_a_crash_after_writing_a_snapshot(
+    tmp_path: Path,
+) -> None:
     """F13: the entries acknowledged since the dump started are lost."""
 
     class Durable(RawMember):

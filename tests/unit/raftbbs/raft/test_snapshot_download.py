@@ -15,7 +15,7 @@ from tests.unit.raftbbs.raft.behind import SMALL, WRITTEN, DeferredBackground
 from tests.unit.raftbbs.raft.lab import Lab, lab
 
 
-def test_chunk_requests_stay_within_the_window(lagging: Lab) -> None:
+def test_chunk_requests_stay_within_the_in_flight_limit(lagging: Lab) -> None:
     lagging.join("C")
     most = 0
     for _ in range(60):
@@ -148,7 +148,7 @@ def test_snapshot_at_or_below_the_commit_index_is_not_needed(lagging: Lab) -> No
     assert fetch.is_needed(StoreSnapshot(view.commit_index + 1, 1, 1, b""))
 
 
-def test_snapshot_does_not_replace_an_acknowledged_log_tail() -> None:
+def test_snapshot_is_not_needed_if_its_last_entry_is_already_in_the_log() -> None:
     """B has acknowledged entries past its commit index, and the leader may have committed them.
 
     A snapshot that ends within those entries must not be installed, although it is past B's commit

@@ -59,7 +59,7 @@ def test_no_busy_reports_are_sent_before_cluster_format_5(cluster):
     assert stall(cluster, "A", 60, {}, cluster_format=4) < 2.5
 
 
-def test_repeated_stalls_use_up_the_credit_and_quiet_times_restore_it(cluster):
+def test_busy_reports_stop_after_repeated_stalls_and_resume_after_a_pause(cluster):
     reports, leadership = StallReports(), replace(cluster.leadership("A"), cluster_format=5)
 
     def reported(step_checks, pause_checks):
@@ -73,7 +73,9 @@ def test_repeated_stalls_use_up_the_credit_and_quiet_times_restore_it(cluster):
 @pytest.mark.parametrize(
     ("peer", "terms_ago", "leads"), [("A", 1, True), ("A", 0, False), ("C", 0, True)]
 )
-def test_only_the_current_leader_delays_an_election(cluster, peer, terms_ago, leads):
+def test_busy_report_delays_an_election_only_if_the_current_leader_sent_it(
+    cluster, peer, terms_ago, leads
+):
     busy = Busy(term=cluster.leadership("B").term - terms_ago, leads=leads)
     for _ in range(11):
         cluster.members["B"].inbox.append((peer, RaftFrame(busy=busy)))

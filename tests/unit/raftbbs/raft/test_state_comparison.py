@@ -114,7 +114,7 @@ def test_diverged_leader_is_quarantined_and_the_others_elect_a_new_one(cluster: 
     assert _write_entries(cluster, "BC") == {}
 
 
-def test_tied_hashes_raise_an_alarm_without_a_quarantine(cluster: Lab) -> None:
+def test_differing_hashes_without_a_majority_raise_an_alarm_but_no_quarantine(cluster: Lab) -> None:
     cluster.crash("C")
     _bbs_member(cluster, "B").alter("t1")
     cluster.step("A", cancel_task_entry("t1"))
@@ -146,7 +146,9 @@ def test_member_with_a_faulty_state_machine_is_quarantined(cluster: Lab) -> None
     assert list(_write_entries(cluster, "ABC")) == ["C"]
 
 
-def test_quarantine_order_needs_the_current_leader_and_a_differing_hash(cluster: Lab) -> None:
+def test_quarantine_frame_is_obeyed_only_from_the_leader_and_if_the_hash_differs(
+    cluster: Lab,
+) -> None:
     _write_entries(cluster, "ABC")
     index, own = _comparison(cluster, "B")
     term = cluster.leadership("B").term

@@ -36,7 +36,7 @@ def test_each_restart_increments_the_start_count(cluster: Lab) -> None:
     assert _hello(cluster, "C") == again
 
 
-def test_original_is_rejected_after_its_copy_starts(cluster: Lab) -> None:
+def test_member_is_rejected_after_a_copy_of_its_store_starts(cluster: Lab) -> None:
     original = _hello(cluster, "C")
     cluster.crash("C")
     cluster.start("C")  # to the other members, this looks like a copy starting

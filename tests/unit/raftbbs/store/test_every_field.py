@@ -300,12 +300,14 @@ def planted_store(directory: Path, keyring: Keyring) -> tuple[set[str], set[str]
     return found_in(directory / "store" / DATA_FILE), found_in(directory / "copy" / DATA_FILE)
 
 
-def test_without_encryption_every_canary_is_found(tmp_path: Path) -> None:
+def test_without_encryption_every_fields_value_is_readable_in_the_file(tmp_path: Path) -> None:
     everything = {planted.canary for planted in PLANTED}
     assert planted_store(tmp_path, NO_KEYS) == (everything, everything)
 
 
-def test_with_encryption_only_canaries_in_keys_are_found(tmp_path: Path) -> None:
+def test_with_encryption_only_fields_used_as_table_keys_are_readable_in_the_file(
+    tmp_path: Path,
+) -> None:
     store, copy = planted_store(tmp_path, ring("A"))
     fields = {planted.canary: planted.path[-1].full_name for planted in PLANTED}
     assert {fields[canary] for canary in store} == KEYS
@@ -313,7 +315,7 @@ def test_with_encryption_only_canaries_in_keys_are_found(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("file", [command_pb2, definition_pb2, record_pb2])
-def test_every_stored_message_has_a_canary(file: Any) -> None:
+def test_plaintext_search_covers_every_stored_message(file: Any) -> None:
     """A new message must be reachable from one of the roots, or be listed in `NEVER_STORED`."""
     reached = {field.containing_type.full_name for each in PLANTED for field in each.path}
     with_text = {
@@ -324,7 +326,7 @@ def test_every_stored_message_has_a_canary(file: Any) -> None:
     assert with_text - reached <= NEVER_STORED
 
 
-def test_every_secret_field_has_a_canary() -> None:
+def test_plaintext_search_covers_every_secret_field() -> None:
     secret = {
         field.full_name
         for file in (command_pb2, definition_pb2, record_pb2)

@@ -94,7 +94,9 @@ def test_invalid_identity_is_rejected(fields: dict[str, Any], pattern: str) -> N
         replace(IDENTITY, **fields)
 
 
-def test_joining_member_stores_its_learners_and_members_revision(tmp_path: Path) -> None:
+def test_identity_of_a_joining_member_keeps_its_learners_and_member_list_revision(
+    tmp_path: Path,
+) -> None:
     learner = Voter("b3", "b3:8889", "b3:8892", "s-3")
     voters = (Voter("b1", "b1:8889", "b1:8892", "s-1"),)
     joiner = StoreIdentity(
@@ -106,7 +108,9 @@ def test_joining_member_stores_its_learners_and_members_revision(tmp_path: Path)
     assert loaded == joiner
 
 
-def test_initial_member_omits_the_newer_identity_fields(tmp_path: Path) -> None:
+def test_identity_of_an_initial_member_omits_fields_unknown_to_earlier_releases(
+    tmp_path: Path,
+) -> None:
     """An earlier release can then start from this store, as from one that it created."""
     create(tmp_path / "store", IDENTITY)
     environment = Environment.open(tmp_path / "store")

@@ -102,7 +102,7 @@ def test_each_active_key_gets_its_own_label(tmp_path: Path) -> None:
         assert [get(environment, "task", name) for name in ("v1", "v2", "v3")] == [b"1", b"2", b"3"]
 
 
-def test_changing_the_active_key_restarts_the_pass(tmp_path: Path) -> None:
+def test_changing_the_active_key_restarts_reencryption(tmp_path: Path) -> None:
     with opened(tmp_path) as environment:
         put(environment, "task", a=b"before")
     for keyring, target in ((ring("A"), 1), (ring("B", "A"), 2), (ring("", "A", "B"), 0)):

@@ -56,13 +56,13 @@ def _copy_under_another_key(board: ReplicaBoard, message: type[Any]) -> None:
 
 
 @pytest.mark.parametrize("carrier", [Change, c.Outcome])
-def test_each_row_in_the_protos_is_a_watched_kind(carrier: Any) -> None:
+def test_change_and_outcome_messages_have_one_field_per_watched_record_kind(carrier: Any) -> None:
     fields = carrier.DESCRIPTOR.oneofs_by_name["row"].fields
     declared = {kind.name: kind.message.DESCRIPTOR for kind in WATCHED_KINDS}
     assert {field.name: field.message_type for field in fields} == declared
 
 
-def test_each_stored_message_is_a_kind_or_part_of_one() -> None:
+def test_each_stored_message_is_a_declared_record_kind_or_a_field_of_one() -> None:
     declared = [kind.message.DESCRIPTOR for kind in KINDS]
     parts = [field.message_type for each in declared for field in each.fields]
     messages = c.DESCRIPTOR.message_types_by_name.values()
@@ -70,7 +70,7 @@ def test_each_stored_message_is_a_kind_or_part_of_one() -> None:
     assert stored <= {*declared, *parts}
 
 
-def test_the_type_aliases_list_every_kind() -> None:
+def test_row_and_record_type_aliases_list_every_record_kind() -> None:
     assert set(get_args(Row)) == {kind.message for kind in WATCHED_KINDS}
     assert set(get_args(Record)) == {kind.message for kind in KINDS if not kind.watched}
 
@@ -82,7 +82,7 @@ def test_no_name_message_or_command_is_declared_twice() -> None:
     assert [each for each, count in declared.items() if count > 1] == []
 
 
-def test_no_kind_shares_a_table(board: ReplicaBoard) -> None:
+def test_no_two_record_kinds_share_a_table(board: ReplicaBoard) -> None:
     others = [each for name, each in vars(board.tables).items() if name != "plain"]
     parts = [
         part
@@ -93,7 +93,9 @@ def test_no_kind_shares_a_table(board: ReplicaBoard) -> None:
 
 
 @pytest.mark.parametrize("kind", KINDS, ids=_name)
-def test_each_key_field_is_a_string_in_a_command(kind: RecordKind[Any]) -> None:
+def test_each_declared_key_field_exists_as_a_string_field_of_a_command(
+    kind: RecordKind[Any],
+) -> None:
     """A misspelled field would otherwise never be checked."""
     bodies = [c.Command.DESCRIPTOR.fields_by_name[name].message_type for name in kind.commands]
     found = set()
@@ -104,7 +106,7 @@ def test_each_key_field_is_a_string_in_a_command(kind: RecordKind[Any]) -> None:
     assert set(kind.key_fields) <= found
 
 
-def test_only_a_watched_kind_can_change_in_a_new_epoch() -> None:
+def test_on_new_epoch_hook_is_rejected_for_an_unwatched_record_kind() -> None:
     with pytest.raises(ValueError, match="watched=True"):
         replace(NOTES, on_new_epoch=lambda *_: Carried.DROPPED)
 
@@ -136,7 +138,9 @@ def _store_one(board: ReplicaBoard, kind: RecordKind[Any]) -> Any:
 
 
 @pytest.mark.parametrize("kind", PLAIN_KINDS, ids=_name)
-def test_each_kind_is_verified(board: ReplicaBoard, kind: RecordKind[Any]) -> None:
+def test_verification_detects_a_record_of_any_kind_under_the_wrong_key(
+    board: ReplicaBoard, kind: RecordKind[Any]
+) -> None:
     _store_one(board, kind)
     verify(board.environment)
     _copy_under_another_key(board, kind.message)
@@ -145,7 +149,9 @@ def test_each_kind_is_verified(board: ReplicaBoard, kind: RecordKind[Any]) -> No
 
 
 @pytest.mark.parametrize("kind", PLAIN_KINDS, ids=_name)
-def test_each_kind_is_carried_into_a_new_epoch(board: ReplicaBoard, kind: RecordKind[Any]) -> None:
+def test_records_of_every_kind_survive_into_a_new_epoch(
+    board: ReplicaBoard, kind: RecordKind[Any]
+) -> None:
     record = _store_one(board, kind)
     _restore(board)
     carried = board.state().get(kind.message, kind.key(record))

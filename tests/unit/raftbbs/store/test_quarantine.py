@@ -1,4 +1,4 @@
-"""The mark on a store whose state was found to be wrong."""
+"""The marker file that quarantines a store whose state was found to be wrong."""
 
 import json
 from pathlib import Path
@@ -12,7 +12,7 @@ from diegod.raftbbs.store.quarantine import MARK_FILE, Mark
 MARK = Mark.of(3000, b"\xaa" * 32, b"\xbb" * 32, 1_800_000_000.0)
 
 
-def test_store_without_a_mark_is_accepted(tmp_path: Path) -> None:
+def test_store_without_a_quarantine_file_is_accepted(tmp_path: Path) -> None:
     quarantine.reject_if_marked(tmp_path)
     quarantine.reject_if_marked(tmp_path / "nowhere")
 
@@ -30,7 +30,7 @@ def test_quarantine_error_gives_the_cause_and_the_fix(tmp_path: Path) -> None:
     )
 
 
-def test_mark_file_contains_json(tmp_path: Path) -> None:
+def test_quarantine_file_contains_json(tmp_path: Path) -> None:
     quarantine.put(tmp_path, MARK)
     quarantine.put(tmp_path, MARK)
     assert json.loads((tmp_path / MARK_FILE).read_text()) == {
@@ -42,7 +42,9 @@ def test_mark_file_contains_json(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("content", [b"", b"rubbish", b"[]", b'{"index": 1}'])
-def test_unreadable_mark_still_quarantines_the_store(tmp_path: Path, content: bytes) -> None:
+def test_unreadable_quarantine_file_still_quarantines_the_store(
+    tmp_path: Path, content: bytes
+) -> None:
     (tmp_path / MARK_FILE).write_bytes(content)
     with pytest.raises(StoreRefused, match="does not contain a readable reason"):
         quarantine.reject_if_marked(tmp_path)

@@ -54,14 +54,14 @@ def test_another_request_with_the_same_id_is_applied(board, other, count):
     assert stored(board) == count
 
 
-def test_a_rejected_request_is_decided_again(board):
+def test_retry_of_a_rejected_request_is_evaluated_again(board):
     remove = {"request_digest": b"digest", "remove_domain": c.RemoveDomain(domain="shop")}
     assert board.say("user/ann", "a", **remove).reason
     assert is_applied(board, "b")
     assert not board.say("user/ann", "a", **remove).reason
 
 
-def test_format_3_ignores_the_digest_as_older_members_do(tmp_path):
+def test_request_digest_is_ignored_in_cluster_format_3(tmp_path):
     hashes = set()
     for digest in ("", "digest"):
         board = ReplicaBoard.open(tmp_path / f"store-{digest}", cluster_format=3)

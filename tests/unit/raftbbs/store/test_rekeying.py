@@ -1,4 +1,4 @@
-"""Re-encrypting a store in slices, with writes, crashes and key changes between them."""
+"""Re-encrypting a store in batches, with writes, crashes and key changes between the batches."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -109,7 +109,7 @@ def test_compact_copy_has_no_plaintext_after_encryption(tmp_path: Path) -> None:
     assert any("may contain unencrypted data" in notice for notice in rekeying.notices)
 
 
-def test_slice_stays_within_its_limits(tmp_path: Path) -> None:
+def test_rekeying_batch_stays_within_its_size_limits(tmp_path: Path) -> None:
     with opened(tmp_path) as environment:
         fill(environment)
     with opened(tmp_path, ring("A")) as environment:
@@ -132,7 +132,7 @@ def stored(environment: Environment, name: str) -> list[bytes]:
         return [value for _, value in transaction.scan_stored(table)]
 
 
-def test_large_values_end_a_slice_early(tmp_path: Path) -> None:
+def test_large_values_end_a_rekeying_batch_early(tmp_path: Path) -> None:
     with opened(tmp_path) as environment:
         table = environment.table("definition")
         with environment.begin_write() as transaction:
@@ -172,7 +172,7 @@ def crash_at(number: int) -> Callable[[], None]:
 
 
 @pytest.mark.parametrize("writes_meanwhile", [False, True])
-def test_rekeying_resumes_after_a_crash_between_any_two_slices(
+def test_rekeying_resumes_after_a_crash_between_any_two_batches(
     tmp_path: Path, writes_meanwhile: bool
 ) -> None:
     slices = -(-sum(TABLES.values()) // SMALL.values)
@@ -270,7 +270,9 @@ class Interrupted:
         return getattr(self.inner, name)
 
 
-def test_read_transaction_that_races_with_the_last_slice_can_decrypt(tmp_path: Path) -> None:
+def test_read_transaction_that_races_with_the_last_rekeying_batch_can_decrypt(
+    tmp_path: Path,
+) -> None:
     """The reader and the re-encryption pass run in different threads."""
     with opened(tmp_path, ring("A")) as environment:
         fill(environment)

@@ -61,7 +61,7 @@ def _known_fields(now: Any, dumped: Any) -> Any:
     return now
 
 
-def test_store_contents_match_the_dump_of_its_release(
+def test_store_of_an_earlier_release_reads_as_that_release_dumped_it(
     environment: Environment, release: str
 ) -> None:
     dumped, tables = _read_dump(release), Tables.open(environment)
@@ -75,7 +75,9 @@ def test_store_contents_match_the_dump_of_its_release(
         assert _known_fields(one, other) == other
 
 
-def test_member_resumes_with_the_log_and_term_of_a_released_store(environment: Environment) -> None:
+def test_member_resumes_with_the_log_and_term_of_an_earlier_releases_store(
+    environment: Environment,
+) -> None:
     tables = Tables.open(environment)
     replica = Replica(tables)
     engine = Engine(environment, read(environment), replica.apply_entry, SeededIds(1), 0.0)

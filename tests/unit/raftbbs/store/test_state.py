@@ -138,7 +138,7 @@ def test_instances_are_sorted_by_index_and_age_and_filtered_by_index(store: Stor
     assert not view.instances_at("web", 2)
 
 
-def test_definition_is_retained_while_an_instance_runs_that_revision(store: Store) -> None:
+def test_old_lrp_definition_is_retained_while_an_instance_runs_it(store: Store) -> None:
     def desired(revision: int) -> DesiredLrp:
         return DesiredLrp(process_guid="web", definition_revision=revision)
 
@@ -197,7 +197,9 @@ def test_partly_compacted_revision_counts_as_compacted(tmp_path: Path) -> None:
     assert [change.revision for change in store.view().changes_after(1)] == [2]
 
 
-def test_entry_larger_than_the_history_retains_its_last_changes(tmp_path: Path) -> None:
+def test_log_entry_with_more_changes_than_the_history_limit_retains_the_last_ones(
+    tmp_path: Path,
+) -> None:
     store = Store(tmp_path, history_changes=2)
     store.record(*(created(Task(task_guid=f"t{number}")) for number in range(10)))
     assert [change.revision for change in store.view().changes_after(8)] == [9, 10]
@@ -282,7 +284,7 @@ def test_deleting_different_rows_gives_different_state_hashes(store: Store, tmp_
     assert store.view().counters().state_hash != other.view().counters().state_hash
 
 
-def test_last_state_hashes_at_comparison_indexes_are_retained(store: Store) -> None:
+def test_recent_state_hashes_are_retained_for_every_thousandth_log_index(store: Store) -> None:
     hashes = {}
     for index in range(500, 12_001, 500):
         store.record(created(Task(task_guid=f"t{index}")), index=index)

@@ -189,7 +189,7 @@ def retire(board: ReplicaBoard, row: ActualLrp) -> None:
     assert not board.say("brain/b1", retire_instance=retire).reason
 
 
-def test_story_of_an_index_continues_across_instances(board: ReplicaBoard) -> None:
+def test_replacement_instance_continues_the_story_of_its_predecessor(board: ReplicaBoard) -> None:
     board.say("user/ann", desire_lrp=c.DesireLrp(desired_lrp=an_lrp(), definition=b"v1"))
     first = create_instance(board)
     retire(board, first)
@@ -202,7 +202,7 @@ def test_story_of_an_index_continues_across_instances(board: ReplicaBoard) -> No
     assert story(board, ActualLrp(process_guid="web", index=1)) == []
 
 
-def test_cell_story_shows_loss_and_return(board: ReplicaBoard) -> None:
+def test_cell_story_shows_that_the_cell_went_missing_and_returned(board: ReplicaBoard) -> None:
     board.later(7)
     board.say("bbs/m1", expire_cell=c.ExpireCell(cell_id="c1", incarnation=1))
     board.with_cell("c1")
@@ -211,7 +211,7 @@ def test_cell_story_shows_loss_and_return(board: ReplicaBoard) -> None:
     assert nanoseconds(transitions[0].at) == BEGIN
 
 
-def test_schedule_story_shows_fired_and_skipped_slots(board: ReplicaBoard) -> None:
+def test_schedule_story_shows_started_and_skipped_runs(board: ReplicaBoard) -> None:
     row = TaskSchedule(name="nightly", domain="default", cron="* * * * *", task=a_task(""))
     desire = c.DesireSchedule(schedule=row, definition=b"s", task_definition=b"")
     seen = board.say("user/ann", desire_schedule=desire).revision
