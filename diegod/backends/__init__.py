@@ -1,4 +1,5 @@
 """Public base classes and shared code for backend authors.
 
-Does not belong here: the interface (`diegod.contracts`), and backends that users select by name.
+The backend interface is in `diegod.contracts`. The backends that users select by name are in their
+own packages.
 """

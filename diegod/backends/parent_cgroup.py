@@ -13,7 +13,7 @@ _MIB = 1024 * 1024
 
 
 def limit_memory(path: str, memory_mb: int, root: Path = _ROOT) -> None:
-    """Create the cgroup if necessary, and set its limit. Raises BackendError."""
+    """Create the cgroup if necessary, and set its limit. Raise BackendError on failure."""
     try:
         if (root / "cgroup.controllers").exists():
             _limit_v2(root, path.strip("/"), memory_mb * _MIB)
@@ -24,7 +24,7 @@ def limit_memory(path: str, memory_mb: int, root: Path = _ROOT) -> None:
 
 
 def _limit_v2(root: Path, path: str, limit_bytes: int) -> None:
-    """Enable the memory controller in every ancestor, which `memory.max` requires, and set it."""
+    """Set the cgroup's `memory.max`, which requires the memory controller in every ancestor."""
     group = root
     for name in path.split("/"):
         (group / "cgroup.subtree_control").write_text("+memory")
@@ -34,7 +34,10 @@ def _limit_v2(root: Path, path: str, limit_bytes: int) -> None:
 
 
 def _limit_v1(controller: Path, path: str, limit_bytes: int) -> None:
-    """Set the limit. Before Linux 5.11, it covers child cgroups only with `use_hierarchy`."""
+    """Set the cgroup's memory limit on cgroup v1.
+
+    Before Linux 5.11, the limit covers child cgroups only if `use_hierarchy` is enabled.
+    """
     controller.joinpath("memory.limit_in_bytes").stat()  # fails without the controller
     group = controller / path
     group.mkdir(parents=True, exist_ok=True)

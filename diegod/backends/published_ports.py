@@ -1,6 +1,7 @@
 """Port checks, rules and conntrack cleanup for backends that publish ports with nftables.
 
-A range is one rule, whatever its size. Ports on IPv6 addresses need a relay instead.
+Each port range needs one rule, whatever its size. A port that is published on an IPv6 address gets
+no rule: a TCP relay forwards its connections instead.
 """
 
 import asyncio
@@ -23,7 +24,10 @@ _FLOW = re.compile(r"src=\S+ dst=(\S+) sport=\d+ dport=(\d+)")
 
 
 def rules(published: Published, *, loopback: bool) -> str:
-    """Return the rules of the ports that are bound to a loopback address, or of all others."""
+    """Return the nftables rules that forward published IPv4 ports to their containers.
+
+    `loopback` selects either the ports that are bound to a loopback address or all other ports.
+    """
     return "; ".join(
         _rule(address, each)
         for address, ranges in sorted(published.items())
@@ -45,7 +49,10 @@ def _rule(address: str, ports: PublishedRange) -> str:
 
 
 def require_free(ranges: Sequence[PublishedRange], of_containers: Sequence[PortClaim]) -> None:
-    """Raise BackendError if the rules would take traffic from a container or a host process."""
+    """Raise BackendError if a container or a host process already uses a port in `ranges`.
+
+    Also raise it if a range is bound to an address that this host does not have.
+    """
     if taken := first_overlap(map(claim, ranges), of_containers):
         raise BackendError(f"host port {taken} is already used by another container on this cell")
     for each in ranges:
@@ -63,7 +70,10 @@ def claim(ports: PublishedRange) -> PortClaim:
 
 
 def relays(address: str, ranges: Sequence[PublishedRange]) -> Iterator[tuple[str, int, Target]]:
-    """Yield the IPv6 address and port of each listener, and its target."""
+    """Yield (host address, host port, target) for each port published on an IPv6 address.
+
+    The target is a port of the container whose IPv4 address is `address`.
+    """
     for each in ranges:
         if ":" in each.host_ip:
             for to, port in enumerate(each.host_ports, each.container_port):
@@ -71,10 +81,10 @@ def relays(address: str, ranges: Sequence[PublishedRange]) -> Iterator[tuple[str
 
 
 async def forget_udp_flows(ranges: Sequence[PublishedRange], gateway: str) -> None:
-    """Make the kernel apply the current rules to senders that it already tracks.
+    """Delete the conntrack entries of UDP flows to `ranges`, so that the current rules apply.
 
-    Otherwise a sender that never pauses keeps the destination of its first packet. Without
-    conntrack(8), that lasts until it has been silent for 2 min.
+    Otherwise the kernel keeps sending a flow to the destination of its first packet. If
+    conntrack(8) is not installed, an entry expires only after its sender has been silent for 2 min.
     """
     udp = [each for each in ranges if each.udp]
     if udp and (conntrack := find_program("conntrack")) is not None:

@@ -76,18 +76,17 @@ class SandboxBackend(ExecBackend):
         raise NotImplementedError(f"{type(self).__name__} has no method `sandbox`")
 
     def pass_variables(self, names: Sequence[str]) -> Sequence[str]:
-        """Return options that make the sandbox command pass these variables on to the process.
+        """Return options that make the sandbox command pass the variables `names` to the process.
 
-        They follow the name of the program. It is called for the container and for each exec. The
-        values are in the sandbox command's environment, because arguments are not secret.
+        The options are inserted after the first word of the sandbox command. This method is called
+        for the container and for each exec. The variables' values are in the sandbox command's
+        environment, because other users can read its arguments.
         """
         return ()
 
     @property
     def capabilities(self) -> Capabilities:
-        """Return the process backend's capabilities, with a root file system and only root
-        users.
-        """
+        """Return the process backend's capabilities, with `rootfs` on and `users` off."""
         return replace(super().capabilities, isolation=self.isolation, rootfs=True, users=False)
 
     async def open(self) -> None:

@@ -1,7 +1,6 @@
 """The agent's side of a process's standard input: attaching a client, and recovery on restart.
 
-Does not belong here: keeping the input open when the agent or supervisor dies, and its recorded
-state (`stdin_fifo`).
+`stdin_fifo` records the state of the input, and keeps it open if the agent or the supervisor dies.
 """
 
 import asyncio
@@ -27,7 +26,7 @@ _KILLED = 128 + 9
 
 
 class WaitingInputs:
-    """Holds open the inputs that no client has attached to yet, so that they do not reach EOF."""
+    """Holds each container's stdin FIFO open until a client attaches, to prevent an early EOF."""
 
     def __init__(self) -> None:
         self._held: dict[str, int] = {}
@@ -90,7 +89,7 @@ class AttachedInput:
         self._exit_task: asyncio.Task[int] | None = None
 
     def start(self, streams: StandardStreams) -> None:
-        """Start forwarding input. It is synchronous, so cancellation cannot interrupt it."""
+        """Start forwarding input. This method is synchronous, so it cannot be cancelled."""
         self._writing = self._fifo.open_to_write()
         self._fifo.set_state(InputState.OPEN)
         self._stdin, self._is_terminal = os.dup(streams.stdin), streams.is_terminal

@@ -121,7 +121,7 @@ class ExecBackend:
         files = self._files(_check_handle(handle))
 
         def recorded() -> bool:
-            """Return whether the process is recorded. If it is not, its command has never run."""
+            """Return whether the process record exists. Without it, the command has never run."""
             return files.process is not None
 
         self._waiting_inputs.hold(handle, files)
@@ -207,7 +207,7 @@ class ExecBackend:
     async def run_beside(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
     ) -> PlainExecProcess:
-        """Call `start_exec`. This is its former name."""
+        """Call `start_exec`. `run_beside` is the former name of that method."""
         return await self.start_exec(handle, argv, env, streams)
 
     async def attach(self, handle: str, streams: StandardStreams) -> AttachedInput:
@@ -309,7 +309,7 @@ def _without(env: Mapping[str, str], names: Collection[str]) -> dict[str, str]:
 
 
 def _owner_hash(owner: Owner) -> str:
-    """Return a hash of the owner's ids that is safe in a file name."""
+    """Return a hash of the cluster id and the cell id, for use in a file name."""
     ids = f"{owner.cluster_id}\0{owner.cell_id}".encode()
     return hashlib.sha256(ids).hexdigest()[:12]
 

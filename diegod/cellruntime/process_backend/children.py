@@ -29,7 +29,7 @@ class ContainerChild:
 
 
 def kill_members(table: ProcessTable, leader: int) -> list[int]:
-    """Send SIGKILL to a session's processes and their descendants. Return the live pids."""
+    """Send SIGKILL to a session's processes and their descendants, and return their pids."""
     living = members(table, leader)
     if living:
         with suppress(ProcessLookupError, PermissionError):
@@ -167,10 +167,10 @@ def _spawn(program: Program, streams: Descriptors, before_run: Callable[[int], N
 
 
 def _exited_children(known: Mapping[int, ContainerChild]) -> Iterator[tuple[int, int | None]]:
-    """Yield each exited child with its status, or with None if it is not reaped yet.
+    """Yield (pid, exit status) for each exited child. The status is None if it is not reaped.
 
-    Where `waitid` can peek without reaping, adopted orphans are included. The caller must reap each
-    child before it requests the next.
+    On systems with `waitid`, this function reaps nothing and also yields adopted orphans. The
+    caller must then reap each child before it requests the next one.
     """
     if not hasattr(os, "waitid"):  # macOS before Python 3.13
         for pid in list(known):

@@ -1,7 +1,7 @@
-"""The agent's side of the socket: sends requests to the supervisor and receives its replies.
+"""The agent's client for the process supervisor's socket: sends requests and receives replies.
 
-It connects on demand, and reconnects after the supervisor has exited. Does not belong here: what
-the requests mean for a container (`backend`).
+The client connects on demand, and reconnects after the supervisor has exited. `backend` decides
+which requests to send for a container.
 """
 
 import asyncio
@@ -119,7 +119,10 @@ class SupervisorClient:
         return answer
 
     async def open_connection(self) -> socket.socket:
-        """Open a separate connection. A process started over it is killed when it closes."""
+        """Open a dedicated connection to the supervisor.
+
+        When the connection closes, the supervisor kills the process that was started through it.
+        """
         await self._get_connection()  # starts a supervisor if necessary
         connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         connection.setblocking(False)

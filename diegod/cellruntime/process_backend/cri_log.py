@@ -1,7 +1,7 @@
 """Writes a container's output to its log file (`diegod.contracts.log_format`).
 
 A chunk that does not end in a newline is written immediately as a partial record, so a prompt is
-visible while the process waits. Does not belong here: deciding when to rotate, and reading.
+visible while the process waits. The cell reads the log and decides when to rotate it.
 """
 
 import os
@@ -32,7 +32,10 @@ class CriLog:
             raise
 
     def reopen(self) -> None:
-        """Switch to a new file of the same name, if the old file has a second hard link."""
+        """Rotate the log: continue in a new file of the same name.
+
+        Do nothing unless the cell has already saved the current file with a second hard link.
+        """
         if os.fstat(self._fd).st_nlink < 2:
             return
         temporary = self._path.with_suffix(".new")

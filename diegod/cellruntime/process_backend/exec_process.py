@@ -1,8 +1,8 @@
 """An exec process in a container of the process backend, with streams that the cell has opened.
 
-The supervisor is its parent and receives the streams as file descriptors, so no data passes through
-the supervisor. Each process has its own connection. When that closes because the agent has died,
-the supervisor kills the process.
+The supervisor is the process's parent and receives the streams as file descriptors, so no data
+passes through the supervisor. The agent opens one connection to the supervisor per exec process. If
+the agent dies, the connection closes and the supervisor kills the process.
 """
 
 import asyncio

@@ -36,7 +36,7 @@ class AgentConnection:
         return taken
 
     def reply_to(self, request: Request) -> Reply:
-        """Return a function that replies to this request. Replies to a closed client are lost."""
+        """Return a function that replies to `request`. A reply after a disconnect is dropped."""
 
         def reply(**fields: Any) -> None:
             self.to_send += json.dumps({"id": request.get("id"), **fields}).encode() + b"\n"

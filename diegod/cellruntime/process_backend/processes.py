@@ -1,7 +1,8 @@
 """Reads the process table: which processes are alive, their start times and their parents.
 
-A pid is trusted only together with its start time and boot id. Uses /proc if it exists, and `ps`
-otherwise. Does not belong here: starting and killing (`spawn`, `children`).
+Pids are reused, so a pid identifies a process only together with its start time and the boot id.
+This module uses /proc if it exists, and `ps` otherwise. `spawn` starts processes, and `children`
+kills them.
 """
 
 import os

@@ -1,7 +1,8 @@
 """The supervisor's side of a process's standard input, which may be a terminal.
 
-The input stays open until all of it has been sent. Keys for a terminal are written no faster than
-it accepts them. Does not belong here: the sender, and the state on disk (`stdin_fifo`).
+The input stays open until the agent has sent all of it. Keystrokes are written to a terminal no
+faster than the terminal accepts them. The agent's side is in `attached`, and the state on disk is
+in `stdin_fifo`.
 """
 
 import fcntl
@@ -29,7 +30,7 @@ class ProgramInput:
     def of(
         cls, selector: selectors.BaseSelector, fifo: StdinFifo, launch: Launch
     ) -> "ProgramInput | None":
-        """Open the input for a launch. Return None if the process has no standard input."""
+        """Open the standard input that `launch` requests, or return None if it requests none."""
         if not launch.standard_input:
             return None
         reading, writing = fifo.open_ends()
@@ -70,7 +71,7 @@ class ProgramInput:
 
 
 class _Keyboard:
-    """Copies keys from the FIFO to the terminal, with at most one chunk in flight."""
+    """Copies keystrokes from the stdin FIFO to the terminal, and buffers at most one chunk."""
 
     def __init__(self, selector: selectors.BaseSelector, keys: int, terminal: int) -> None:
         self._selector = selector

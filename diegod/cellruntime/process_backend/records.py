@@ -9,7 +9,7 @@
     <container directory>/exec/input.json   the state of that input (`stdin_fifo`)
     <container directory>/work/             the default working directory
 
-Does not belong here: what these files mean for a container's lifecycle (`backend`).
+`backend` derives a container's lifecycle state from these files.
 """
 
 import json
@@ -138,7 +138,7 @@ class ContainerFiles:
 
 
 class _Record:
-    """Implements `given_input.InputRecords`."""
+    """One JSON file that implements `stdin_fifo.InputRecords`."""
 
     def __init__(self, path: Path) -> None:
         self._path = path

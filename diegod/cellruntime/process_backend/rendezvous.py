@@ -1,7 +1,7 @@
 """Locates the Unix socket of a cell's supervisor, and starts a supervisor.
 
-An agent finds the supervisor only by this socket, so it also finds one that an earlier release
-started. Does not belong here: the protocol (`client`, `line_server`).
+An agent finds the supervisor only by this socket, so it also finds a supervisor that an earlier
+release started. The protocol is in `client` and `line_server`.
 """
 
 import hashlib

@@ -43,7 +43,7 @@ class Program:
 
 @dataclass
 class Forked:
-    """A forked child that waits on the gate pipe and has not run its command yet."""
+    """A forked child that blocks on a pipe (the gate) and has not run its command yet."""
 
     pid: int
     program: Program
@@ -64,7 +64,7 @@ class Forked:
             )
 
     def abandon(self) -> None:
-        """Close the gate and reap the child, which exits without running anything."""
+        """Close the pipe that the child waits on, and reap the child. Its command never runs."""
         self._close()
         os.waitpid(self.pid, 0)
 
@@ -84,7 +84,7 @@ class Descriptors:
 
 
 def fork(program: Program, streams: Descriptors) -> Forked:
-    """Fork a child that starts a new session and waits on the gate."""
+    """Fork a child that starts a new session and then waits until `Forked.release` is called."""
     gate_read, gate = os.pipe()
     error_pipe, error_pipe_write = os.pipe()
     pid = os.fork()

@@ -1,10 +1,11 @@
 """The standard input of a container's process: a FIFO on disk, and a record of its state.
 
-A FIFO reaches end of file when its last writer closes it, and the process then takes partial input
-for complete. So the supervisor holds it open until it is notified that all input was sent, and the
-agent holds it open as long as input may be incomplete; either of them can die. If both die, the
-next agent acts on the recorded state. Standard library only, because the supervisor also uses this
-module.
+A FIFO reaches end of file when its last writer closes it, and the process would then mistake
+partial input for complete input. So two writers hold the FIFO open, and either one may die: the
+supervisor, until it is notified that all input was sent, and the agent, as long as the input may be
+incomplete. If both die, the next agent acts on the recorded state.
+
+This module imports only the standard library, because the supervisor also uses it.
 """
 
 import os
@@ -22,7 +23,7 @@ class InputState(StrEnum):
 
 
 class InputRecords(Protocol):
-    """One small record that is written atomically."""
+    """Stores the state of a process's standard input. Each write is atomic."""
 
     def read(self) -> Mapping[str, Any] | None: ...
 

@@ -1,8 +1,8 @@
 """The process supervisor's request handlers and background work.
 
-It holds no state except its children. Everything that must outlive it is in the records
-(`records`), which agents read directly. Does not belong here: starting the supervisor process
-(`supervisor`), and the socket (`line_server`).
+The supervisor holds no state except its children. All state that must outlive it is in files
+(`records`), which agents read directly. `supervisor` starts the supervisor process, and
+`line_server` handles its socket.
 """
 
 import base64
@@ -121,7 +121,7 @@ class ContainerSupervisor:
         }
 
     def serve(self) -> None:
-        """Run the event loop until the idle timeout expires or a sweep finishes."""
+        """Run the event loop until the idle timeout expires or a `sweep` request has finished."""
         self._watch_children()
         while not self._done:
             for key, events in self._selector.select(self._select_timeout_s()):
@@ -227,9 +227,10 @@ class ContainerSupervisor:
         self._executions.append(execution)
 
     def _start_interactive(self, client: AgentConnection, request: Request, reply: Reply) -> None:
-        """Run this connection's one process, with the streams that came with the request.
+        """Start an interactive exec process on the file descriptors that came with the request.
 
-        It replies twice: when the process has started, and when it has exited.
+        Each connection runs one such process. The client gets two replies: one when the process has
+        started, and one when it has exited.
         """
         streams = client.take_descriptors()
         try:
@@ -331,7 +332,7 @@ class ContainerSupervisor:
         execution.reply(status=status, output=output, timed_out=execution.timed_out)
 
     def _on_gone(self, client: AgentConnection) -> None:
-        """Kill the exec processes of this client, which will not read their results."""
+        """Kill the exec processes of a disconnected client, which cannot read their results."""
         for execution in self._executions:
             if execution.client is client:
                 kill_members(process_table(), execution.pid)
@@ -385,8 +386,8 @@ class ContainerSupervisor:
 def _send_signal(launch: Launch | None, pid: int, number: int) -> None:
     """Signal the whole process group, as a terminal does, because shells do not forward signals.
 
-    In a sandbox, signal only the sandbox's first child. The signal would terminate the sandbox
-    command, and the container's process with it.
+    For a sandboxed container, signal only the first child of the sandbox command. Signalling the
+    group would terminate the sandbox command, and the container's process with it.
     """
     with suppress(ProcessLookupError):
         if launch is None or not launch.sandboxed:

@@ -4,8 +4,8 @@
 
 The command returns once a supervisor is serving. The supervisor keeps running in the background, in
 its own session, even if the agent exits. It exits after a period without containers and clients,
-and after a sweep. Its handlers are in `supervision`. Standard library only, so that it starts fast
-and stays small.
+and after a sweep. Its handlers are in `supervision`. It imports no third-party package, so that it
+starts fast and stays small.
 """
 
 import argparse
@@ -47,7 +47,10 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _lock(path: Path) -> int | None:
-    """Take the lock that allows one supervisor per cell, until exit. Return None if it is held."""
+    """Take the lock that allows one supervisor per cell, and return its file descriptor.
+
+    The lock is held until this process exits. Return None if another supervisor holds it.
+    """
     lock = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

@@ -1,4 +1,7 @@
-"""Finds the files that a root file system adds to the base that it was cloned from. Blocking."""
+"""Compares a root file system with the base that it was cloned from, to find added files.
+
+The functions in this module block.
+"""
 
 import os
 from pathlib import Path
@@ -34,9 +37,10 @@ def _entries(directory: Path) -> dict[str, os.DirEntry[str]]:
 
 
 def _identity(entry: os.DirEntry[str]) -> tuple[int, ...]:
-    """Return the values that show whether an entry differs from the base.
+    """Return the values to compare to detect whether a directory entry differs from the base.
 
-    An unchanged file is a hard link, and an unchanged directory is a copy.
+    An unchanged file is a hard link to the base's file, so it has the same inode. An unchanged
+    directory is a copy, so it has the same mode, owner and modification time.
     """
     if not entry.is_dir(follow_symlinks=False):
         return (entry.inode(),)

@@ -1,6 +1,7 @@
-"""Converts the Docker Engine's errors to one-line messages for users. Pure.
+"""Converts the Docker Engine's errors to one-line messages for users.
 
-Docker's messages are chains of wrapped errors, and the useful part is at the end.
+Docker's messages are chains of wrapped errors, and the useful part is at the end. This module does
+no I/O.
 """
 
 import json

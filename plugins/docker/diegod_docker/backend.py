@@ -153,7 +153,7 @@ class DockerBackend:
             await self.signal(record.handle, "KILL")
 
     def _offer_busybox(self) -> None:
-        """Build a default root file system from the host's busybox. Blocking."""
+        """Build a default root file system from the host's busybox. This call blocks."""
         busybox, rootfs = shutil.which("busybox"), self._state_dir / "rootfs/busybox"
         if busybox is not None and "busybox" not in self._preloaded:
             rootfs.parent.mkdir(parents=True, exist_ok=True)
@@ -317,7 +317,8 @@ class DockerBackend:
     async def _create_container(self, handle: str, config: object) -> str:
         """Create the container and return its Docker ID.
 
-        A container left by an agent that died at this step may be outdated, so it is replaced.
+        An agent that died during this step may have left a container with an outdated
+        configuration, so an existing container is removed first.
         """
         name = {"name": self.names.container(handle)}
         while True:
@@ -382,10 +383,10 @@ class DockerBackend:
         return replace(known, state=ContainerState.EXITED, exit=record.exit)
 
     async def _read_exit(self, record: DockerRecord, state: Mapping[str, Any]) -> Sequence[int]:
-        """Return the value for `DockerRecord.ended`.
+        """Return the container's exit status and OOM flag, in the format of `DockerRecord.ended`.
 
-        It is lost if the container was removed, its input was truncated, or the host or dockerd
-        stopped it.
+        Return `_LOST` if the container was removed, its standard input was truncated, or a restart
+        of the host or of dockerd stopped it.
         """
         if state["Status"] == "removed" or record.boot_id != daemon.boot_id():
             return _LOST
@@ -433,7 +434,7 @@ class DockerBackend:
         return self._settings.run_dir / f"docker-{self.names.short}" / handle
 
     def _pins_dir(self, handle: str) -> Path:
-        """Return the directory for pinned mounts.
+        """Return the directory in which `pinned_mounts` bind-mounts the container's subpaths.
 
         It must not be below `_secrets_dir`, which is deleted recursively.
         """
@@ -579,7 +580,7 @@ class DockerBackend:
 
 
 def _backend_dir(record: DockerRecord) -> Path:
-    """Return the directory for the backend's files of a container, except for its log."""
+    """Return the directory that holds all of the backend's files for a container except the log."""
     return Path(record.directory) / "docker"
 
 

@@ -1,6 +1,6 @@
-"""Computes a container's capabilities and ulimits from its request and the cell's limits. Pure.
+"""Computes a container's capabilities and ulimits from its request and the cell's limits.
 
-Each error names the setting that would allow the request.
+Each error names the setting that would allow the request. This module does no I/O.
 """
 
 import json

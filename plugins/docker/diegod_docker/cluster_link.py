@@ -53,7 +53,10 @@ class ClusterLink:
         await self.update_rules()
 
     def long_ranges(self, published: Sequence[PublishedRange]) -> list[PublishedRange]:
-        """Return the ranges to forward without Docker. Raise BackendError if a port is in use."""
+        """Return the port ranges that are too long for Docker, which our nftables rules forward.
+
+        Raise BackendError if any port in `published` is in use.
+        """
         if not published:
             return []
         others = (each for ranges in self._recorded_ranges().values() for each in ranges)
@@ -82,7 +85,10 @@ class ClusterLink:
         await self._rules.remove()
 
     async def connect(self, record: DockerRecord) -> None:
-        """Do the setup that needs a running container: Docker creates its namespace at start."""
+        """Connect a running container to the cluster network: set up its DNS and its ports.
+
+        This cannot be done earlier, because Docker creates the network namespace at the start.
+        """
         if self._cluster is None or record.is_off_bridge or record.handle in self._connected:
             return
         if (namespace_fd := await self._open_namespace(record)) is not None:
@@ -106,7 +112,10 @@ class ClusterLink:
                 await self._update_ports()
 
     async def repair(self, report: Callable[[str], None]) -> None:
-        """Loop forever, restoring the rules and connecting containers of an earlier agent."""
+        """Periodically restore the firewall rules, and connect running containers that need it.
+
+        Such containers may have been started by an earlier agent. This method never returns.
+        """
         while True:
             try:
                 if await self._rules.repair():

@@ -46,7 +46,11 @@ class ClusterRules:
             await self._write(*self._wanted)
 
     async def set_ports(self, ports: PublishedPorts, ranges: published_ports.Published) -> None:
-        """Forward `ports` for the containers on the bridge, and `ranges` for all clients."""
+        """Update the port forwarding rules.
+
+        `ports` applies only to connections from containers on the bridge. `ranges` applies to
+        connections from all clients.
+        """
         async with self._lock:
             has_new_ranges = ranges != self._ranges
             if has_new_ranges or ports != self._ports:
@@ -57,7 +61,7 @@ class ClusterRules:
                 await self._write_table(*self._wanted)
 
     async def repair(self) -> bool:
-        """Restore the rules if other software has changed them. Return whether it had."""
+        """Restore the rules if other software changed them. Return True if they were restored."""
         async with self._lock:
             return self._wanted is not None and await self._write(*self._wanted)
 
@@ -95,11 +99,14 @@ class ClusterRules:
             return ""
 
     def _table_text(self, bridge: str, interfaces: Sequence[str]) -> str:
-        """Return the nftables table.
+        """Return the text of the nftables table.
 
-        `arriving`: Docker sends a container's traffic to a host port of its own bridge through a
-        proxy. That proxy answers UDP from the wrong address, and a host's firewall may block it.
-        `forward`: before version 28, Docker relies on a FORWARD policy that it does not always set.
+        The chain `arriving` forwards a container's traffic to host ports of its own bridge. Docker
+        would send that traffic through a proxy, which answers UDP from the wrong address and which
+        a host's firewall may block.
+
+        The chain `forward` drops direct traffic from untrusted interfaces. Before version 28,
+        Docker relies for that on a FORWARD policy that it does not always set.
         """
         trusted = ", ".join(f'"{each}"' for each in (bridge, *interfaces))
         direct = "ct state new ct status & dnat == 0"
@@ -164,7 +171,11 @@ class ClusterRules:
 
 
 def _returns(rule: str) -> bool:
-    """Match a RETURN rule. The operator's deny rules precede the first one, and still apply."""
+    """Return whether `rule` is an iptables RETURN rule.
+
+    The jump to our chain is inserted before the first RETURN rule. The operator's deny rules come
+    earlier, so they still apply.
+    """
     return rule.endswith("-j RETURN")
 
 

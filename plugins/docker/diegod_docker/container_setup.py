@@ -1,6 +1,6 @@
 """Creates the host files that a container needs, and describes them to the Docker Engine.
 
-Blocking. When it is repeated after a crash, everything is created again.
+The functions in this module block. A retry after a crash creates all files again.
 """
 
 import shutil

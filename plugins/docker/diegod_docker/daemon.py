@@ -27,9 +27,10 @@ async def run_id(engine: DockerEngine) -> str:
 
 
 async def has_live_restore(engine: DockerEngine) -> bool:
-    """Return whether dockerd has `live-restore`.
+    """Return whether dockerd's `live-restore` option is enabled.
 
-    With it, containers keep running while dockerd is down, and it still learns their exit statuses.
+    With that option, containers keep running while dockerd is down, and dockerd still learns their
+    exit statuses.
     """
     info = await engine.get("/info")
     return bool(info["LiveRestoreEnabled"])

@@ -1,4 +1,7 @@
-"""Converts a container spec to the Docker Engine's container configuration. Pure."""
+"""Converts a container spec to the Docker Engine's container configuration.
+
+This module does no I/O.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -122,7 +125,10 @@ def _endpoints(spec: ContainerSpec, parts: ContainerParts, names: DockerNames) -
 
 
 def _extra_hosts(spec: ContainerSpec, parts: ContainerParts) -> list[str]:
-    """Return `ExtraHosts`. Docker's `host-gateway` is not used: it names the default bridge."""
+    """Return `ExtraHosts`, the additional entries of the container's /etc/hosts.
+
+    Docker's `host-gateway` alias is not used, because it resolves to Docker's default bridge.
+    """
     if spec.options.network_mode is NetworkMode.SHARED:
         return []  # it has the hosts file of the other container
     special = {OWN_ADDRESS: parts.address or "127.0.0.1", HOST_GATEWAY: parts.gateway}

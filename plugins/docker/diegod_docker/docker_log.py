@@ -1,9 +1,9 @@
-"""Reads Docker's own log of a container, from the position at which our log ends. Pure.
+"""Parses Docker's own log of a container, from the position at which diegod's log ends.
 
 Docker's log has one message per line; a line longer than 16 KiB is split into several messages with
-the same timestamp. A position is identified by time, because the engine drops old entries. It also
-records the bytes of each stream up to that point, so output that is already written is skipped
-exactly.
+the same timestamp. A position is identified by time, because the engine drops old entries. A
+position also counts the bytes of its stream up to that point, so that exactly the output that
+diegod's log already has is skipped. This module does no I/O.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -20,7 +20,11 @@ STREAMS = (STDOUT, STDERR)
 
 
 class DockerLogPosition(NamedTuple):
-    """A position in one stream: after all messages before `at`, and `messages` of those at `at`."""
+    """A position in one stream of Docker's log.
+
+    It follows all messages that are older than the timestamp `at`, and the first `messages`
+    messages that have exactly that timestamp.
+    """
 
     at: str = ""  # "": the start of the stream
     messages: int = ALL
@@ -35,7 +39,7 @@ class Message(NamedTuple):
 
 @dataclass
 class DockerLogPass:
-    """One pass over Docker's log, starting where the previous pass ended."""
+    """One read of Docker's log, which resumes at the positions where the previous read ended."""
 
     positions: dict[str, DockerLogPosition]
     written: Mapping[str, int]  # bytes of each stream that are already in our log
@@ -45,7 +49,10 @@ class DockerLogPass:
         self._skip = {name: self.written[name] - self.positions[name].written for name in STREAMS}
 
     def take(self, stream: str, message: Message) -> bytes | None:
-        """Return the part of a message that our log lacks, or None if it precedes the position."""
+        """Advance the stream's position past `message`, and return the bytes that our log lacks.
+
+        Return None if the message precedes the position.
+        """
         position = self.positions[stream]
         if message.at < position.at:
             return None
@@ -66,9 +73,9 @@ class DockerLogPass:
 
 
 def output_after(live: bytes, logged: bytes) -> bytes | None:
-    """Return the part of the live output that follows the end of `logged`.
+    """Return the bytes of `live` (the attached output) that follow the end of `logged`.
 
-    Return None if `logged` is too short, or its end does not occur exactly once in `live`.
+    Return None if `logged` is too short, or if its last bytes do not occur exactly once in `live`.
     """
     end = logged[-MATCH_BYTES:]
     at = live.find(end)
@@ -78,7 +85,7 @@ def output_after(live: bytes, logged: bytes) -> bytes | None:
 
 
 def since(positions: Iterable[DockerLogPosition]) -> str:
-    """Return the `since` parameter for the earliest of these positions."""
+    """Return the `since` query parameter of Docker's logs API for the earliest of `positions`."""
     earliest = min(position.at for position in positions)
     if not earliest:
         return "0"

@@ -203,7 +203,7 @@ class DockerEngine:
 
 
 def negotiate_version(newest: str, oldest: str) -> str:
-    """Return the newest API version that both sides support. Pure."""
+    """Return the newest API version that both the Docker Engine and this client support."""
     theirs, least = _numbers(newest), _numbers(oldest or newest)
     if theirs < _OLDEST:
         raise BackendError(

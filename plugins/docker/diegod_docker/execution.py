@@ -86,7 +86,7 @@ async def execute(
     is_terminal: bool = False,
     overrides: ExecOverrides = _NO_OVERRIDES,
 ) -> DockerExec:
-    """Start a process like the container's main process, except for `overrides`."""
+    """Start an exec process with the main process's user and directory, or with `overrides`."""
     config = {
         "Cmd": list(argv),
         "Env": [f"{name}={value}" for name, value in env.items()],
@@ -151,7 +151,10 @@ class DockerExecProcess:
     def __init__(
         self, program: DockerExec, pid: int, streams: StandardStreams, marker: Path
     ) -> None:
-        """Start forwarding the streams. `marker` is the file by which the next agent finds it."""
+        """Start forwarding the streams.
+
+        `marker` is a file that records the process, so that the next agent can find and kill it.
+        """
         self._program = program
         self._process = processes.find(pid)
         self._pid = pid
@@ -232,7 +235,7 @@ async def start_interactive(
 ) -> DockerExecProcess:
     """Start an interactive exec process.
 
-    It is recorded in `markers_dir`, so that the next agent can kill it if this one dies.
+    The process is recorded in `markers_dir`, so that the next agent can kill it if this agent dies.
     """
     is_terminal = streams.is_terminal
     program = await execute(

@@ -1,4 +1,4 @@
-"""Gives the cell the container's view of its files: root directory, IDs and capabilities."""
+"""Lets the cell access a container's files with its root directory, IDs and capabilities."""
 
 import os
 from pathlib import Path

@@ -75,9 +75,9 @@ async def _stat_path(engine: DockerEngine, container: str, path: str) -> tuple[i
 
 
 async def _raise_unless_unresolvable(engine: DockerEngine, container: str, path: str) -> None:
-    """Raise BackendError unless the path is merely unresolvable.
+    """Raise BackendError for a failed HEAD request, unless `path` just cannot be resolved.
 
-    A HEAD response has no error text, so this repeats the request with GET.
+    A HEAD response has no error text, so this function repeats the request with GET.
     """
     try:
         async with engine.request("GET", f"/containers/{container}/archive", {"path": path}):

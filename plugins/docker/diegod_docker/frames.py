@@ -1,7 +1,7 @@
-"""Splits the Docker Engine's multiplexed connection into a container's streams. Pure.
+"""Splits the Docker Engine's multiplexed connection into a container's streams.
 
 Each frame has an eight-byte header with the stream and the length. A terminal has only one stream,
-which is sent without headers.
+which is sent without headers. This module does no I/O.
 """
 
 from collections.abc import Iterator

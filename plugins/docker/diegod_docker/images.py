@@ -133,7 +133,10 @@ class DockerImages:
             )
 
     async def _remove_outdated(self, newest: str) -> None:
-        """Remove images whose directory is gone or has changed. The engine keeps those in use."""
+        """Remove the images whose source directory is gone or has changed.
+
+        The engine rejects the removal of an image that a container uses, so such an image remains.
+        """
         by_name = {image["RepoTags"][0]: image for image in await self._list() if image["RepoTags"]}
         source = by_name[newest]["Labels"][SOURCE] if newest in by_name else ""
         for name, image in by_name.items():
@@ -153,7 +156,10 @@ def _is_cached_image(directory: Path) -> bool:
 
 
 def fingerprint(directory: Path) -> str:
-    """Return a hash of a directory's path and file metadata, to detect changes. Blocking."""
+    """Return a hash of a directory's path and file metadata, to detect changes.
+
+    This call blocks.
+    """
     digest = hashlib.sha256(os.fsencode(directory))
     if _is_cached_image(directory):
         # the path of a cached image contains its content digest

@@ -1,8 +1,9 @@
-"""Buffers a container's live output, and finds the matching position in Docker's own log. Pure.
+"""Buffers a container's live output, and finds the matching position in Docker's own log.
 
-Both carry the same bytes, but Docker provides no offset between them. Output that does not repeat
-is matched by content. Repetitive output is matched by time, at the first bytes after a pause. Times
-are seconds of the wall clock, which the engine shares.
+Live output is what the agent receives while it is attached to the container. Docker's log has the
+same bytes, but Docker provides no offset that relates the two. Output that does not repeat is
+matched by content. Repetitive output is matched by time, at the first bytes after a pause. Times
+are wall-clock seconds, because the engine uses the same clock. This module does no I/O.
 """
 
 from collections.abc import Mapping
@@ -57,11 +58,11 @@ class LiveOutputBuffer:
         return self._buffers.get(stream, b"").endswith(b"\n")
 
     def after_logged(self, stream: str, logged: bytes, bytes_at_request: int) -> bytes | None:
-        """Return the live output that follows the end of `logged`.
+        """Return the live output of `stream` that follows `logged`, the text of Docker's own log.
 
-        `bytes_at_request` is how much had been received when Docker's log was requested. Return
-        None if too little had been received then, that part has been trimmed, or the match is not
-        unique.
+        `bytes_at_request` is the number of live bytes that had been received when Docker's log was
+        requested. Return None if that number is too small, if the buffer no longer holds the output
+        from that time, or if the end of `logged` does not occur exactly once in the buffer.
         """
         buffer = bytes(self._buffers.get(stream, b""))
         since_then = self._bytes[stream] - bytes_at_request
@@ -70,9 +71,10 @@ class LiveOutputBuffer:
         return output_after(buffer, logged)
 
     def is_logged(self, last: Message | None, requested_at: float) -> bool:
-        """Return whether Docker's own log, which ended with `last`, was complete at `requested_at`.
+        """Return whether Docker's own log contained all live output at the time `requested_at`.
 
-        After a burst the log can lag, and its timestamps are then the times of logging.
+        `last` is the last message of that log. After a burst of output the log can lag, and its
+        timestamps then show when a message was logged, not when it was printed.
         """
         if last is None or not self._last or self._last_at > requested_at:
             return False

@@ -1,8 +1,8 @@
-"""Writes one container's CRI log, and counts the bytes of each stream in it. Blocking.
+"""Writes one container's CRI log, and counts the bytes of each stream in it.
 
-The counts are read from the file itself, so they are correct whenever the agent was killed. A small
-file next to the log holds the counts of rotated files, and the position in Docker's own log at
-which the next agent must resume.
+The byte counts are read from the log itself, so they are correct no matter when the agent was
+killed. A small file next to the log holds the byte counts of rotated files, and the position in
+Docker's own log at which the next agent must resume. The methods in this module block.
 """
 
 import json
@@ -40,7 +40,11 @@ class LogFile:
         self.is_complete = bool(known.get("is_complete"))
 
     def write(self, stream: str, data: bytes, at: str) -> None:
-        """Append all records or none. `at` is a CRI timestamp; logged times never decrease."""
+        """Append `data` to the log, either completely or not at all.
+
+        `at` is a CRI timestamp. If it is older than the previous record's, that one is used
+        instead.
+        """
         self._last_at = max(at, self._last_at)
         records = rest = encode(self._last_at, stream, data)
         try:
@@ -53,7 +57,10 @@ class LogFile:
         self.written[stream] += len(data)
 
     def reopen(self) -> None:
-        """Switch to a new file, if the current one has a second hard link."""
+        """Rotate the log: continue in a new file of the same name.
+
+        Do nothing unless the cell has already saved the current file with a second hard link.
+        """
         if os.fstat(self._file).st_nlink < 2:
             return
         temporary = self._log.with_name(f"{self._log.name}.new")

@@ -1,9 +1,9 @@
 """Copies one container's output into its log without loss, even if the agent or dockerd dies.
 
-Live output arrives immediately, including a prompt without a newline. An agent that attaches before
-the start misses nothing. After an agent crash or a dockerd restart, the agent reads Docker's own
-log from where our log ends. It switches back to live output once it has matched the two
-(`live_output`).
+The agent attaches to the container and receives its output immediately (live output), including a
+prompt without a newline. An agent that attaches before the container starts misses nothing. After
+an agent crash or a dockerd restart, the agent reads Docker's own log from where our log ends. It
+switches back to live output once `live_output` has found the same position in both.
 """
 
 import asyncio
@@ -230,7 +230,11 @@ class LogKeeper:
             await changed.wait()
 
     async def _wait_until_sync_due(self, reader: "asyncio.Task[None]", pause_s: float) -> None:
-        """Wait until a sync is due or the output pauses at a line end. Then wait `pause_s` more."""
+        """Wait until Docker's log must be read again, and then wait at least `pause_s` more.
+
+        A stream that is not yet copied from the live output also ends the first wait, if it pauses
+        at the end of a line.
+        """
         unmatched = self._live_output.streams - self._live
         waits = any(self._live_output.is_at_line_end(stream) for stream in unmatched)
         changed = asyncio.create_task(self._sync_needed.wait())
@@ -264,9 +268,10 @@ class LogKeeper:
         return is_due and written - self._checkpoint_bytes > _CHECKPOINT_EVERY_BYTES
 
     async def _catch_up(self, file: LogFile) -> None:
-        """Copy the streams that are not live from Docker's own log.
+        """Copy output from Docker's own log for the streams that are not yet copied live.
 
-        A stream becomes live once its position is found in the live output.
+        Once the end of that log is found in a stream's live output, the stream switches to live
+        output.
         """
         requested_at, received_bytes = _CLOCK.wall(), self._live_output.bytes_received
         await self._copy_from_docker_log(file, {*STREAMS} - self._live)
@@ -301,10 +306,10 @@ class LogKeeper:
         file.save()
 
     def _mark_caught_up(self, file: LogFile) -> None:
-        """Advance the positions to the end of Docker's own log, which has caught up.
+        """Advance the positions to the end of Docker's own log, which now has all live output.
 
-        Streams that ended with a complete line become live. For a stream without live output, only
-        the logged data is known.
+        A stream that ends with a complete line is copied from the live output from now on. A stream
+        that has produced no live output is still copied from Docker's log.
         """
         assert self._last_logged is not None
         last_at = self._last_logged.at

@@ -1,7 +1,7 @@
-"""Builds the names and ownership labels of this backend's Docker resources. Pure.
+"""Builds the names and ownership labels of this backend's Docker resources.
 
-A cell never touches the resources of another cell or of other software: a resource belongs to an
-owner only if it has all of that owner's labels.
+A cell never touches the resources of another cell or of other software: a resource belongs to a
+cell only if it has all of that cell's labels. This module does no I/O.
 """
 
 import hashlib
@@ -26,10 +26,10 @@ class DockerNames:
 
     @classmethod
     def of(cls, owner: Owner, state_dir: Path) -> "DockerNames":
-        """Return the names for an owner.
+        """Return the Docker names and labels of the cell `owner`.
 
-        They depend on the state directory, so two agents with the same cell ID but different
-        directories are different owners.
+        The names depend on the state directory, so two agents with the same cell ID but different
+        state directories do not share resources.
         """
         text = f"{owner.cluster_id}\0{owner.cell_id}\0{state_dir}"
         short = hashlib.sha256(text.encode()).hexdigest()[:8]
@@ -64,7 +64,7 @@ class DockerNames:
         return f"diegod-{self.short}"
 
     def filters(self, **more: list[str]) -> dict[str, str]:
-        """Return the query parameter that limits a list to this owner's resources."""
+        """Return the query parameter that limits a Docker API listing to this cell's resources."""
         labels = [f"{name}={value}" for name, value in self.labels.items()]
         return {"filters": json.dumps({"label": labels, **more})}
 

@@ -38,7 +38,7 @@ class DockerNetwork:
         self.bridge = ""  # its interface on this host
 
     async def open(self, *, is_empty: bool) -> None:
-        """Find or create the network. An empty one is replaced if the host's MTU has changed."""
+        """Find or create the network. Replace it if it has no containers and an outdated MTU."""
         self._mtu = await links.uplink_mtu()
         found = await self._load()
         if is_empty and self._mtu not in (None, _mtu_of(found)):
@@ -49,10 +49,12 @@ class DockerNetwork:
         return BridgeNetwork(self.bridge, str(self._subnet), self.gateway, is_fixed)
 
     async def move(self, subnet: IPv4Network) -> bool:
-        """Replace the network, which must be empty. Return False if that is not allowed.
+        """Replace the network, which must have no containers, with one that uses `subnet`.
 
-        Docker stores the subnet. After a crash between the two steps, `open` creates a network with
-        any subnet, and the cell moves it again.
+        Return False if the network cannot be replaced, for example because the settings fix its
+        subnet. Only Docker stores the subnet. So after a crash between removing the old network and
+        creating the new one, `open` creates a network with any subnet, and the cell calls this
+        method again.
         """
         if self._wanted is not None:
             return False
@@ -106,7 +108,10 @@ class DockerNetwork:
         return str(self._subnet[1])
 
     def next_address(self, taken: Collection[str]) -> str:
-        """Return the least recently used address that is neither taken nor held."""
+        """Return the least recently used IP address that is not in `taken`.
+
+        Skip addresses for which `is_held` is true, because other cells may still route to them.
+        """
         assert self._subnet is not None
         count = self._subnet.num_addresses - _RESERVED_ADDRESSES - 1
         every = (str(self._subnet[_RESERVED_ADDRESSES + number]) for number in range(count))

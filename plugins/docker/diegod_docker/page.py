@@ -17,7 +17,10 @@ _BYTES_MAX = 64 * 1024
 
 
 def page(root: Path, backend_dir: Path, spec: ContainerSpec) -> list[Mount]:
-    """Write the page to `backend_dir`, and return its mount if there is one. Blocking."""
+    """Write the page to `backend_dir`, and return its mount if there is one.
+
+    This call blocks.
+    """
     template = within.read_beginning(root, TEMPLATE, _BYTES_MAX)
     mounted = [mount.path for mount in spec.options.mounts]
     mounted += [file.path for file in spec.secret_files]

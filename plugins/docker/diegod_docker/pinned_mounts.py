@@ -1,9 +1,10 @@
-"""Pins the subpaths of a container's mounts to paths that no container can change. Blocking.
+"""Pins the subpaths of a container's mounts: binds them to paths that no container can change.
 
-The engine accepts only paths, and resolves them when the container starts. Another container could
-replace a subpath with a symbolic link by then. So each subpath is opened safely and bind-mounted
-into a tmpfs of the container's own, and the engine gets that path. An engine that does not see this
-tmpfs reports a missing path, instead of mounting an empty directory.
+The Docker Engine accepts only paths, and resolves them when the container starts. Another container
+could replace a subpath with a symbolic link by then. So each subpath is opened safely and
+bind-mounted into a per-container tmpfs, and the engine gets the path in that tmpfs. An engine that
+does not see the tmpfs reports a missing path, instead of mounting an empty directory. The functions
+in this module block.
 """
 
 import ctypes
@@ -40,7 +41,10 @@ def pin(directory: Path, mounts: Sequence[Mount]) -> list[Mount]:
 
 
 def release(directory: Path) -> None:
-    """Unmount the tmpfs with all pins. This deletes no file, and accepts a missing directory."""
+    """Unmount the tmpfs at `directory` and the bind mounts in it, if the directory exists.
+
+    No file in a bind mount's source is deleted.
+    """
     if not directory.exists():
         return
     while _libc.umount2(os.fsencode(directory), _MNT_DETACH) == 0:
@@ -68,7 +72,11 @@ def _pin(target: Path, mount: Mount) -> Mount:
 
 
 def _pin_descriptor(target: Path, mount: Mount, source: Path) -> Mount:
-    """Assemble the mount tree privately, then bind it at once, so no engine sees a partial tree."""
+    """Bind `source` and the mounts nested in it at `target`, and return the updated mount.
+
+    The tree is assembled at a temporary path and then bound in one step, so the Docker Engine never
+    sees a partial tree.
+    """
     draft = target.with_suffix(".draft")
     for each in (draft, target):
         if source.is_dir():

@@ -65,7 +65,10 @@ def _members(leader: int) -> Iterator[ProcessInContainer]:
 
 
 def _stat(pid: int) -> list[str] | None:
-    """Return the stat fields after the name, which may itself contain parentheses."""
+    """Return the fields of /proc/PID/stat after the process name, or None if it has exited.
+
+    The name may itself contain parentheses.
+    """
     try:
         text = (_PROC / str(pid) / "stat").read_text(errors="replace")
     except (FileNotFoundError, ProcessLookupError):

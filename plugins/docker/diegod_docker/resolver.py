@@ -23,13 +23,19 @@ _SCRIPT = 'echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet && exec "$0" -f -
 
 
 def engine_settings(gateway: str) -> dict[str, list[str]]:
-    """Return the part of `HostConfig` that configures Docker's server until it is bypassed."""
+    """Return the `HostConfig` fields that make Docker's DNS server forward to `gateway`.
+
+    That server answers the container's queries until `redirect` takes effect.
+    """
     # Any option replaces those of the host. With `ndots`, Docker would not forward bare names.
     return {"Dns": [gateway], "DnsOptions": ["attempts:2"]}
 
 
 def resolv_conf(spec: ContainerSpec, directory: Path, gateway: str) -> list[Mount]:
-    """Write the file, and return its mount unless the workload has its own. Blocking."""
+    """Write a container's resolv.conf, and return the mount for it. This call blocks.
+
+    Do nothing if the workload provides its own resolv.conf.
+    """
     if _has_own_file(spec):
         return []
     file = directory / "resolv.conf"
@@ -39,9 +45,11 @@ def resolv_conf(spec: ContainerSpec, directory: Path, gateway: str) -> list[Moun
 
 
 def with_shared_file(spec: ContainerSpec, owner_dir: Path, directory: Path) -> ContainerSpec:
-    """Mount the resolv.conf of the container whose network this one shares, if the cell wrote it.
+    """Return `spec` with a mount of the resolv.conf of the container whose network it shares.
 
-    The hard link in `directory` is used by containers that in turn share this one's network.
+    `owner_dir` is that container's directory. `spec` is unchanged if the cell wrote no resolv.conf
+    there, or if the workload has its own. The file is hard-linked into `directory`, where a third
+    container that shares this container's network finds it.
     """
     source, link = owner_dir / "resolv.conf", directory / "resolv.conf"
     if _has_own_file(spec) or not source.exists():
@@ -60,9 +68,10 @@ def _has_own_file(spec: ContainerSpec) -> bool:
 
 
 async def redirect(namespace_fd: int, address: str, gateway: str) -> None:
-    """Redirect queries to 127.0.0.11 in a running container's network namespace. Idempotent.
+    """Redirect DNS queries for 127.0.0.11 to `gateway`, in a container's network namespace.
 
-    The chain `arriving` keeps the container's loopback ports private despite route_localnet.
+    The call is idempotent. The redirect needs route_localnet, so the chain `arriving` drops outside
+    packets that would otherwise reach the container's loopback ports.
     """
     rules = dedent(f"""\
         add table {_TABLE}

@@ -1,8 +1,8 @@
-"""Passes secret environment variables to a container without writing them to disk. Pure.
+"""Passes secret environment variables to a container without writing them to disk.
 
 Docker stores a container's environment on disk, so it is never given these variables. They are
 written to a file in memory. A small shell from the host, mounted into the container, reads the file
-and then executes the command.
+and then executes the command. This module does no I/O.
 """
 
 import re

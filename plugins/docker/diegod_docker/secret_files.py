@@ -1,6 +1,7 @@
-"""Keeps secret files in memory and bind-mounts them into the container. Blocking.
+"""Keeps secret files in memory and bind-mounts them into the container.
 
-They are stored under the run directory, which must be on a tmpfs.
+They are stored under the run directory, which must be on a tmpfs. The functions in this module
+block.
 """
 
 import os
@@ -18,7 +19,7 @@ _MOUNTS = Path("/proc/self/mountinfo")
 
 
 def is_in_memory(target: Path) -> bool:
-    """Return whether a directory is on an in-memory file system, which only swap writes to disk."""
+    """Return whether `target` is on an in-memory file system such as tmpfs."""
     kinds = {}
     for line in _MOUNTS.read_text(errors="surrogateescape").splitlines():
         mounted, _, source = line.partition(" - ")

@@ -69,11 +69,11 @@ class ServiceRules:
             return ""
 
     def _table_text(self, ports: ServicePorts) -> str:
-        """Return the nftables table.
+        """Return the text of the nftables table.
 
-        `passing` rejects non-TCP service traffic, which would otherwise leave by the default route.
-        `to_host` limits the proxy and DNS ports to this host and its containers, and stops one
-        container from flooding the DNS server.
+        The chain `passing` rejects non-TCP service traffic, which would otherwise leave by the
+        default route. The chain `to_host` lets only this host and its containers reach the proxy
+        and DNS ports, and stops one container from flooding the DNS server.
         """
         bridge = f'"{self._network.bridge}"'
         to_service = f"iifname {bridge} ip daddr {ports.network}"
@@ -111,7 +111,10 @@ def host_search_domains() -> list[str]:
 
 
 def search_domains(resolv_conf: str) -> list[str]:
-    """Return the service zone, followed by the domains in the last `search` or `domain` line."""
+    """Return the services' DNS zone, followed by the search domains of `resolv_conf`.
+
+    Only the last `search` or `domain` line counts.
+    """
     found: list[str] = []
     for words in map(str.split, resolv_conf.splitlines()):
         if words[:1] in (["search"], ["domain"]):

@@ -38,10 +38,10 @@ def is_truncated(backend_dir: Path) -> bool:
 
 
 def mark_truncated(backend_dir: Path) -> bool:
-    """Mark input that was in progress when the previous agent died as truncated.
+    """Mark the standard input as truncated if the previous agent died while forwarding it.
 
-    Return True if there was any. The caller must then kill the process. Its exit status is
-    meaningless, even if it has already exited.
+    Return True if the input was marked. The caller must then kill the process. The process's exit
+    status is meaningless, even if it has already exited.
     """
     if _state(backend_dir) != _OPEN:
         return False

@@ -1,4 +1,7 @@
-"""Converts the Docker Engine's statistics to a container's resource usage. Pure."""
+"""Converts the Docker Engine's statistics to a container's resource usage.
+
+This module does no I/O.
+"""
 
 from collections.abc import Mapping
 from typing import Any

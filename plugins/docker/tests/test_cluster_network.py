@@ -65,7 +65,7 @@ async def _agent(bench: Bench, owner: Owner = OWNER) -> DockerBackend:
     return backend
 
 
-async def test_empty_backend_changes_subnet_and_adopts_the_host_mtu(
+async def test_backend_without_containers_changes_subnet_and_adopts_the_host_mtu(
     bench: Bench, host: Namespace
 ) -> None:
     backend, sibling = await _agent(bench), await _agent(bench, _SIBLING)

@@ -47,7 +47,7 @@ def _set_up(root: Path, *argv: str, **changes: Any) -> ContainerSpec:
     return set_up_container(spec, root, root.parent / "beside", root.parent / "private")
 
 
-def test_page_and_secret_files_become_mounts(root: Path) -> None:
+def test_index_page_and_secret_files_become_mounts(root: Path) -> None:
     files = [SecretFile("/etc/key", b"of nobody")]
     engine_spec = _set_up(root, "sh", secret_files=files)
     page, key = engine_spec.options.mounts
@@ -70,7 +70,7 @@ def test_secret_variables_are_not_passed_to_docker(root: Path) -> None:
         secret_environment.script({"a b": ""})
 
 
-def test_variables_of_any_name_survive_the_secrets_shell(root: Path) -> None:
+def test_shell_that_exports_secrets_passes_on_variables_of_any_name(root: Path) -> None:
     names = ["discovery.type", "-ab", "found", "IFS", "PWD", "RANDOM", "db.password", "PW"]
     env = {"PATH": os.environ["PATH"], **{name: f"{name}'s" for name in names}}
     (root / "bin/printenv").hardlink_to(root / "bin/sh")

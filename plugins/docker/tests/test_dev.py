@@ -143,7 +143,7 @@ def test_doctor_can_connect_to_the_engine(diegod: Diegod) -> None:
     assert "cannot connect to the Docker Engine" not in report
 
 
-def test_shared_definitions_give_the_same_results_as_on_other_backends(
+def test_same_workload_definitions_give_the_same_results_as_on_other_backends(
     diegod: Diegod, tmp_path: Path
 ) -> None:
     def command(*args: str) -> tuple[int, str]:

@@ -31,7 +31,7 @@ def _log(lines: list[tuple[str, int, bytes]]) -> list[tuple[str, Message]]:
 
 
 @given(_LINES, st.integers(0, 20), st.integers(0, 5))
-def test_two_passes_skip_written_output_and_lose_nothing(
+def test_reading_the_docker_log_twice_neither_repeats_nor_loses_output(
     lines: list[tuple[str, int, bytes]], cut: int, ahead: int
 ) -> None:
     log = _log(lines)
@@ -46,7 +46,7 @@ def test_two_passes_skip_written_output_and_lose_nothing(
     assert ours == whole
 
 
-def test_live_output_after_the_log_needs_a_unique_match() -> None:
+def test_live_output_resumes_only_if_it_contains_the_end_of_the_log_exactly_once() -> None:
     data = b"".join(b"%d\n" % number for number in range(2000))
     assert output_after(data[500:], data[:6000]) == data[6000:]
     assert output_after(data[5000:], data[:6000]) is None  # the overlap is too short
@@ -54,7 +54,7 @@ def test_live_output_after_the_log_needs_a_unique_match() -> None:
     assert output_after(b"alive\n" * 1000, b"alive\n" * 500) is None  # the match is ambiguous
 
 
-def test_since_is_the_earliest_position() -> None:
+def test_since_parameter_is_the_time_of_the_earliest_log_position() -> None:
     assert since([DockerLogPosition(), DockerLogPosition("2026-01-01T00:00:00.000000001Z")]) == "0"
     assert since([DockerLogPosition("2026-01-01T00:00:01.000000001Z")]) == "1767225601.000000001"
 

@@ -16,7 +16,7 @@ def _at(seconds: float) -> str:
 _MINUTE = 1767225600.0
 
 
-def test_unique_output_is_matched_by_content() -> None:
+def test_non_repeating_output_is_matched_to_the_docker_log_by_content() -> None:
     live = LiveOutputBuffer()
     live.add(STDOUT, _LINES[:9000], is_unmatched=True)
     requested = live.bytes_received[STDOUT]
@@ -26,7 +26,7 @@ def test_unique_output_is_matched_by_content() -> None:
     assert live.after_logged(STDERR, b"", 0) is None
 
 
-def test_trimmed_output_is_not_matched() -> None:
+def test_output_dropped_from_the_buffer_is_not_matched_to_the_docker_log() -> None:
     live = LiveOutputBuffer()
     live.add(STDOUT, _LINES, is_unmatched=False)
     requested = live.bytes_received[STDOUT]
@@ -46,7 +46,7 @@ def test_trimmed_output_is_not_matched() -> None:
         ([1.0, 1.1], 1.101, 1.05, False),  # received after the log was requested
     ],
 )
-def test_repetitive_output_is_matched_by_its_pauses(
+def test_repetitive_output_is_matched_to_the_docker_log_by_its_timing(
     received_at: list[float], logged_at: float, requested_at: float, is_logged: bool
 ) -> None:
     live = LiveOutputBuffer()

@@ -36,7 +36,7 @@ def test_timestamps_never_decrease(tmp_path: Path) -> None:
     assert [record.at for record in records] == [_AT, _AT]
 
 
-def test_reopen_switches_files_only_if_the_log_has_a_second_link(tmp_path: Path) -> None:
+def test_reopen_rotates_the_log_only_if_it_has_a_second_hard_link(tmp_path: Path) -> None:
     path = tmp_path / "container.log"
     log = _open(tmp_path)
     log.write(STDOUT, b"old\n", _AT)
@@ -49,7 +49,7 @@ def test_reopen_switches_files_only_if_the_log_has_a_second_link(tmp_path: Path)
     assert _open(tmp_path).written[STDOUT] == 8
 
 
-def test_counts_are_correct_if_killed_before_the_new_file_is_renamed(tmp_path: Path) -> None:
+def test_byte_counts_are_correct_if_the_agent_is_killed_during_log_rotation(tmp_path: Path) -> None:
     path = tmp_path / "container.log"
     log = _open(tmp_path)
     log.write(STDOUT, b"old\n", _AT)

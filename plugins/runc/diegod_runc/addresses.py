@@ -1,7 +1,7 @@
-"""Chooses an unused subnet, and derives each slot's address within it. Pure.
+"""Chooses an unused subnet, and derives each slot's address within it.
 
 A slot is a small number that determines a container's IP address, MAC address and interface name,
-so only that number has to be stored.
+so only that number has to be stored. This module does no I/O.
 """
 
 from collections.abc import Sequence
@@ -43,15 +43,18 @@ class Subnet:
         return str(self.network[slot])
 
     def mac(self, slot: int) -> str:
-        """Derive the MAC from the IP address, so that ARP caches stay valid when it is reused."""
+        """Return the slot's MAC address, which is derived from its IP address.
+
+        ARP caches therefore stay valid when another container reuses the IP address.
+        """
         return "02:64:" + ":".join(f"{part:02x}" for part in self.network[slot].packed)
 
 
 def choose(short: str, taken: Sequence[IPv4Network]) -> Subnet:
-    """Return a free /23.
+    """Return a /23 subnet that overlaps none of the given networks.
 
-    The start of the search depends on the owner's short ID, so that two owners that search at the
-    same time are unlikely to choose the same subnet.
+    The search starts at an offset that depends on the cell's short ID, so two cells that search at
+    the same time are unlikely to choose the same subnet.
     """
     networks = sum(_count(pool) for pool in _POOLS)
     first = int(short, 16) % networks

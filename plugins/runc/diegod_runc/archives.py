@@ -1,4 +1,7 @@
-"""Unpacks root file systems from tar files, and again whenever a file changes. Blocking."""
+"""Unpacks root file systems from tar files, and unpacks a tar file again when it changes.
+
+The functions in this module block.
+"""
 
 import hashlib
 import shutil
@@ -53,7 +56,7 @@ def _extract(name: str, archive: Path, into: Path) -> None:
 
 
 def remove_outdated(directory: Path, keep: set[Path], names: str = "*") -> None:
-    """Remove the matching directories that are not in `keep`, unless a mount still uses them."""
+    """Remove the subdirectories that match the glob `names`, unless in `keep` or mounted."""
     if not directory.is_dir():
         return
     mounted = _MOUNTS.read_text(errors="surrogateescape") if _MOUNTS.exists() else ""

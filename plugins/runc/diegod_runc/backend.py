@@ -40,7 +40,10 @@ from diegod_runc.record import bundle_of
 
 
 class RuncBackend(RuncPreparation, RuncLifecycle, RuncAccess, RuncNetworking):
-    """Opens and sweeps the host. Each base class implements one part of the interface."""
+    """The runc backend. Each base class implements one part of `ContainerBackend`.
+
+    This class sets up the host (`open`) and removes the cell's resources from it (`sweep`).
+    """
 
     @property
     def capabilities(self) -> Capabilities:

@@ -1,4 +1,4 @@
-"""Manages the cell's bridge and its subnet. Blocking."""
+"""Manages the cell's bridge and its subnet. The functions in this module block."""
 
 import json
 import socket
@@ -97,12 +97,12 @@ def attach_veths(names: Names) -> None:
 
 
 def exists(short: str) -> bool:
-    """Return whether the owner with this short ID has a bridge on this host."""
+    """Return whether the cell with this short ID has a bridge on this host."""
     return netlink.has_link(f"{BRIDGE_PREFIX}{short}")
 
 
 def links(names: Names) -> list[str]:
-    """Return the names of this owner's bridge and veths, with the bridge first."""
+    """Return the names of this cell's bridge and veths, with the bridge first."""
     ours = (names.bridge, names.veth_prefix)
     return sorted(name for _, name in socket.if_nameindex() if name.startswith(ours))
 

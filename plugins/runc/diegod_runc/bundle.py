@@ -1,8 +1,8 @@
-"""Converts a container spec to an OCI runtime configuration (config.json). Pure.
+"""Converts a container spec to an OCI runtime configuration (config.json).
 
 This file defines all of a container's isolation and privileges: namespaces, capabilities, mounts,
 masked /proc paths and limits. It does not inspect the host; `Host` supplies the facts that it
-needs.
+needs. This module does no I/O.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -63,7 +63,10 @@ class Host:
 
     @cached_property
     def filter_for(self) -> Callable[[frozenset[str]], Mapping[str, Any]]:
-        """A function from capabilities to a seccomp filter. It caches, as most sets are equal."""
+        """A function that returns the seccomp filter for a set of capabilities.
+
+        It caches its results, because most containers have the same capabilities.
+        """
         resolve = partial(seccomp.resolve, self.seccomp or {}, kernel=self.kernel)
         return lru_cache(maxsize=8)(resolve)
 
@@ -164,7 +167,10 @@ def _environment(env: Mapping[str, str], home: str, hostname: str) -> list[str]:
 
 
 def _for_runc(limits: Limits) -> Limits:
-    """Raise the process limit to fit runc's threads. The real limit is set after creation."""
+    """Return `limits` with a process limit that is high enough for runc's own threads.
+
+    The backend sets the real process limit after runc has created the container.
+    """
     return replace(limits, max_pids=limits.max_pids and max(limits.max_pids, MAX_PIDS_OF_RUNC))
 
 
@@ -212,7 +218,7 @@ def _namespaces(place: Place, mode: NetworkMode) -> list[dict[str, str]]:
 
 
 def _name_files(spec: ContainerSpec, place: Place) -> Iterator[dict[str, Any]]:
-    """Yield the bind mounts of `place.name_files`, except where the workload has its own mount."""
+    """Yield the bind mounts of files such as /etc/hosts, unless the workload mounts that path."""
     own = {mount.path for mount in spec.options.mounts}
     options = ["bind", "nosuid", "nodev", "noexec", "ro" if spec.options.read_only_root else "rw"]
     for path, source in place.name_files.items():

@@ -1,8 +1,8 @@
 """Lists, kills and removes cgroups (v1 and v2) through their files, and detects OOM kills.
 
-runc creates the cgroups and writes their limits, except for the one that would otherwise block it.
-Paths have the form of runc's `cgroupsPath`, `/diegod/SHORT/HANDLE`, under the v2 root or under each
-v1 controller.
+runc creates the cgroups and writes their limits. Only the final process limit is written here,
+because a low value would stop runc from starting its own threads. Paths have the form of runc's
+`cgroupsPath`, `/diegod/SHORT_ID/HANDLE`, under the v2 root or under each v1 controller.
 """
 
 import asyncio
@@ -69,10 +69,10 @@ class Cgroups:
             (root / "cgroup.subtree_control").write_text(wanted)
 
     def hold(self, path: str) -> None:
-        """Create a cgroup, so that another cell does not find its shared parent empty.
+        """Create this cell's cgroup, so that other cells do not remove the shared parent cgroup.
 
-        Cells remove the parent when it is empty. If that happens while runc creates a container,
-        runc continues without this hierarchy.
+        Cells remove the parent when it is empty. If one did so while runc creates a container, runc
+        would create the container without a cgroup in that hierarchy.
         """
         for root in self.roots:
             for _ in range(_HOLD_TRIES_MAX):

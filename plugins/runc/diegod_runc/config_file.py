@@ -19,7 +19,10 @@ def redirect_to(directory: Path, bundle_dir: Path) -> None:
 
 
 def real_directory(bundle_dir: Path) -> Path:
-    """Return the real directory of config.json. Copies of its environment must go there too."""
+    """Return the directory that holds config.json, after resolving symbolic links.
+
+    The environment may contain secrets, so files with a copy of it must be stored there too.
+    """
     return _path(bundle_dir).resolve().parent
 
 
@@ -36,7 +39,10 @@ def bound_files(bundle_dir: Path) -> dict[str, Path]:
 
 
 def update_environment(bundle_dir: Path, env: Mapping[str, str]) -> None:
-    """Update the environment: `prepare` did not yet know the address and the fencing token."""
+    """Replace the environment in config.json.
+
+    `prepare` writes that file before the container's address and fencing token are known.
+    """
     write(bundle_dir, bundle.with_environment(json.loads(small_files.read(_path(bundle_dir))), env))
 
 

@@ -202,9 +202,10 @@ class Conmon:
                 os.close(control)
 
     async def reopen_log(self, files: Files, log: Path) -> None:
-        """Make conmon continue in a new file of the same name; see `contracts.backend.ReopensLog`.
+        """Make conmon continue the log in a new file; see `contracts.backend.ReopensLog`.
 
-        conmon replaces any file with that name, so it must get only one request per file.
+        conmon replaces the log file on every request, so a second request for the same rotation
+        would discard output.
         """
         try:
             control = os.open(files.control, os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC)

@@ -45,9 +45,9 @@ class RuncAccess(RuncState):
                 await self._wait_while_paused(handle)
 
     async def _wait_while_paused(self, handle: str) -> None:
-        """Wait until a backup, which is time-limited, resumes the container.
+        """Wait while the container is paused, because crun rejects commands during that time.
 
-        crun rejects commands while a container is paused.
+        A backup pauses a container, and resumes it within a time limit.
         """
         cgroup = self._names.container_cgroup(handle)
         while self._ready.cgroups.is_frozen(cgroup):  # noqa: ASYNC110 (cgroup v1 has no event)

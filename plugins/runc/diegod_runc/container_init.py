@@ -1,7 +1,7 @@
-"""Adds the host's tini or catatonit to a container as PID 1. Pure.
+"""Adds the host's tini or catatonit to a container as PID 1.
 
 The init process forwards signals to the main process and reaps orphans. Without it, a TERM that the
-process does not handle has no effect, and orphans remain as zombies.
+process does not handle has no effect, and orphans remain as zombies. This module does no I/O.
 """
 
 from collections.abc import Mapping, Sequence
@@ -26,6 +26,9 @@ def with_init(argv: Sequence[str]) -> list[str]:
 
 
 def has_init(process: Mapping[str, object]) -> bool:
-    """Return whether `process` of a config.json, even an earlier release's, runs under an init."""
+    """Return whether the `process` section of a config.json starts with the init program.
+
+    The config.json may have been written by an earlier release.
+    """
     arguments = process["args"]
     return isinstance(arguments, list) and arguments[:1] == [INIT]

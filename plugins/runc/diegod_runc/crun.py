@@ -44,7 +44,7 @@ class Crun(Runc):
         return ["/bin/sh", "-c", _WITHOUT_DEV_NULL, "sh", *command]
 
     async def start(self, handle: str, process: Process, log: Path) -> None:
-        """Write to the fifo that the first process reads, as `crun start` does."""
+        """Start a created container's command by writing to its FIFO, as `crun start` does."""
         fifo = self._fifo(handle)
         if not os.access(fifo, os.F_OK):
             await self._run("start", [handle], log)
@@ -72,7 +72,10 @@ class Crun(Runc):
     def _spawn(
         self, argv: list[str], streams: StandardStreams, directory: Path
     ) -> "subprocess.Popen[bytes]":
-        """Never pass the host's /dev/null as the input: see `_WITHOUT_DEV_NULL`."""
+        """Spawn crun with an empty pipe as its standard input in place of the host's /dev/null.
+
+        crun 1.8 would make the container's user the owner of /dev/null.
+        """
         if not _is_dev_null(streams.stdin):
             return super()._spawn(argv, streams, directory)
         with _empty_pipe() as stdin:

@@ -10,7 +10,10 @@ from diegod.rootfs.devices import DeviceNode, device_nodes
 
 
 def find_nodes(options: ContainerOptions) -> list[DeviceNode]:
-    """Return the container's device nodes. Raise BackendError if one is missing. Blocking."""
+    """Return the container's device nodes. Raise BackendError if one is missing.
+
+    This call blocks.
+    """
     everything = [Device("/dev", "/dev")] if options.privileged else []
     return device_nodes([*everything, *options.devices])
 
@@ -30,7 +33,7 @@ def node_entries(nodes: Sequence[DeviceNode]) -> list[dict[str, Any]]:
 
 
 def allow_rules(nodes: Sequence[DeviceNode], *, privileged: bool) -> list[dict[str, Any]]:
-    """Return the rules that follow the denial of all devices in `linux.resources.devices`."""
+    """Return the allow rules of `linux.resources.devices`, which follow its deny-all rule."""
     if privileged:
         return [{"allow": True, "access": "rwm"}]
     return [{"allow": True, **_identity(node), "access": node.permissions} for node in nodes]

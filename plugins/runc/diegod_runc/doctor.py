@@ -217,7 +217,10 @@ def _forwarding(setting: str) -> list[Finding]:
 
 
 def _can_filter_bridges() -> bool:
-    """Test with a dry run of nft. Return True if nft is missing, which is reported separately."""
+    """Return whether nftables can filter bridge traffic, by a dry run of nft.
+
+    Return True if nft is missing, because another check reports that.
+    """
     nft = host.find("nft")
     command = [nft or "", "-c", "add", "table", "bridge", f"{_TABLE_PREFIX}check"]
     return nft is None or _try_run(command) is not None

@@ -1,4 +1,7 @@
-"""Generates a container's /etc/hosts, /etc/hostname and /etc/resolv.conf. Pure."""
+"""Generates a container's /etc/hosts, /etc/hostname and /etc/resolv.conf.
+
+This module does no I/O.
+"""
 
 from collections.abc import Sequence
 from ipaddress import ip_address

@@ -78,7 +78,7 @@ class RuncExecProcess:
                 self._signal_group(os.getpgid(self._program.pid), number)
 
     def _signal_group(self, group: int, number: int) -> None:
-        """Signal a process group, except for crun itself: crun 1.8 shares it with the command."""
+        """Signal a process group, but not crun, which in 1.8 is in the command's group."""
         if group != self._child.pid:
             os.killpg(group, number)
             return
@@ -88,7 +88,10 @@ class RuncExecProcess:
                     os.kill(pid, number)
 
     async def resized(self) -> None:
-        """Copy the size of the caller's terminal to the container's. runc does so on SIGWINCH."""
+        """Copy the size of the caller's terminal to the container's terminal.
+
+        Without a terminal relay, send SIGWINCH to runc, which then copies the size.
+        """
         if self._relay is not None:
             self._relay.resize()
         elif not self._runc_exit.done():
@@ -153,7 +156,7 @@ async def start_process(
     streams: StandardStreams,
     overrides: ExecOverrides,
 ) -> RuncExecProcess:
-    """Start a process like the container's main process, except for `overrides`."""
+    """Start an exec process with the main process's settings, except for `overrides`."""
     main = await asyncio.to_thread(_process_with_overrides, target.bundle_dir, overrides)
     exec_dir = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=target.bundle_dir))
     relay = None

@@ -1,4 +1,7 @@
-"""Gives the cell the container's view of its files: root, IDs, namespace and capabilities."""
+"""Lets the cell access a container's files as the container's main process would.
+
+The access uses that process's root directory, IDs, user namespace and capabilities.
+"""
 
 import os
 from collections.abc import Iterable, Mapping

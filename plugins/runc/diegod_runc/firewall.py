@@ -22,7 +22,10 @@ class Firewall:
     def __init__(
         self, nft: str, base: Callable[[], nat.Rules], ranges: published.Published
     ) -> None:
-        """`base` returns the bridge's rules, and `ranges` has the existing containers' ports."""
+        """Create the firewall. `base` returns the bridge's rules.
+
+        `ranges` has the published ports of the existing containers.
+        """
         self._base = base
         self._published: dict[str, Sequence[PublishedRange]] = dict(ranges)  # by address
         self._ports = nat.MappedPorts(nft, self._rules())
@@ -32,7 +35,7 @@ class Firewall:
         await self._ports.change(self._rules())
 
     async def restore(self) -> bool:
-        """Restore the rules if they are missing or changed, and return whether they were."""
+        """Restore the rules if they are missing or changed. Return True if they were restored."""
         return await self._ports.restore()
 
     async def close(self) -> None:

@@ -1,10 +1,10 @@
-"""Enables IP forwarding for containers, and restores it when the last cell is done.
+"""Enables IP forwarding for containers, and restores the sysctl when no cell needs it any more.
 
-All cells on a host need the setting, even those with their own run directories, so they share one
-directory. Each cell leaves a marker file next to a record of the original value, and the last one
-to leave restores that value. A reboot clears both the directory and the setting. Every step holds
-one lock file. The setting belongs to a network namespace, so a cell outside the host's namespace
-uses its own directory.
+All cells on a host need the sysctl, even cells with different run directories, so they share one
+directory. It holds a record of the original value and one marker file per cell. The cell that
+removes the last marker restores the original value. A reboot clears both the directory and the
+sysctl. Every operation holds the same lock file. The sysctl belongs to a network namespace, so a
+cell outside the host's namespace uses a separate directory.
 """
 
 import fcntl
@@ -28,10 +28,10 @@ def directory_of_namespace(name: str = _DIRECTORY.name) -> Path:
 
 
 class Forwarding:
-    """A forwarding sysctl that all owners on a host share.
+    """An IP forwarding sysctl that all cells on a host share.
 
-    `owner_exists` checks an owner by its short ID. It is needed because an owner that crashes does
-    not remove its marker.
+    Each cell that needs forwarding creates a marker file. A cell that crashes does not remove its
+    marker, so `owner_exists` checks whether the cell with a given short ID still exists.
     """
 
     def __init__(
@@ -46,9 +46,10 @@ class Forwarding:
         self._setting = setting
 
     def need(self, owner: str) -> bool:
-        """Enable forwarding, and record that `owner` needs it.
+        """Enable forwarding, and record that the cell `owner` needs it.
 
-        Return whether it was originally off. If so, the host must forward only container traffic.
+        Return True if forwarding was off before any cell enabled it. The host must then forward
+        only container traffic.
         """
         with self._locked():
             found_off = self._directory / "was-0"
@@ -63,11 +64,14 @@ class Forwarding:
         return self._setting.read_text().strip() != "0"
 
     def is_needed_by(self, owner: str) -> bool:
-        """Return whether `owner` has a marker in any network namespace."""
+        """Return whether the cell `owner` is recorded as needing forwarding in any namespace."""
         return any(self._directory.parent.glob(f"{self._name}*/owner-{owner}"))
 
     def leave(self, owner: str) -> None:
-        """Remove the owner's marker. The last owner restores the setting and cleans up."""
+        """Record that the cell `owner` no longer needs forwarding.
+
+        If no other cell needs it, restore the sysctl and remove the shared directory.
+        """
         for marker in list(self._directory.parent.glob(f"{self._name}-*/owner-{owner}")):
             if marker.parent != self._directory:
                 Forwarding(self._owner_exists, marker.parent)._forget(owner)
@@ -82,9 +86,9 @@ class Forwarding:
             self._remove_directory()
 
     def _migrate_marker(self, owner: str) -> None:
-        """Move the owner's marker out of the host's directory.
+        """Move the cell's marker file from the host namespace's directory to this namespace's.
 
-        Older releases used that directory in every network namespace.
+        Older releases used the host namespace's directory in every network namespace.
         """
         host = Forwarding(self._owner_exists, self._directory.with_name(self._name))
         if host._directory != self._directory and host._marker(owner).exists():
@@ -93,7 +97,7 @@ class Forwarding:
             host._forget(owner)
 
     def _forget(self, owner: str) -> None:
-        """Remove a marker without changing the setting, which belongs to another namespace."""
+        """Remove a cell's marker file, but leave the sysctl, which is in another namespace."""
         with self._locked():
             self._marker(owner).unlink(missing_ok=True)
             if not any(self._directory.glob("owner-*")):
@@ -101,7 +105,7 @@ class Forwarding:
                 self._remove_directory()
 
     def _remove_directory(self) -> None:
-        """Remove the lock file, the directory and, if it is empty, its parent. Needs the lock."""
+        """Remove the lock file, the directory and its parent if empty. Call with the lock held."""
         (self._directory / _LOCK).unlink()
         with suppress(OSError):
             self._directory.rmdir()
@@ -125,7 +129,7 @@ class Forwarding:
             yield
 
     def _lock_file(self) -> TextIO | None:
-        """Return the open, locked file, or None if the last owner has just removed it."""
+        """Open and lock the lock file. Return None if another cell has just removed the file."""
         try:
             self._directory.mkdir(parents=True, exist_ok=True)
             lock = (self._directory / _LOCK).open("w")

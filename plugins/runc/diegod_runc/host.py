@@ -1,4 +1,4 @@
-"""Inspects the host's tools, DNS servers and limits. Changes nothing."""
+"""Inspects the host's tools, DNS servers and limits, without changing the host."""
 
 import errno
 import os
@@ -42,7 +42,10 @@ def find(program: str) -> str | None:
 
 
 def missing(runtime: str) -> list[str]:
-    """Return the required programs that are not in PATH. A runtime's path is not checked here."""
+    """Return the required programs that are not installed.
+
+    `runtime` is skipped if it is a path rather than a name; `runtime_choice` checks paths.
+    """
     required = (runtime, "conmon", "nft")
     return [program for program in required if program in PACKAGES and find(program) is None]
 
@@ -121,7 +124,7 @@ def links() -> list[str]:
 
 
 def is_listening(port: int) -> bool:
-    """Return whether a host process uses the port. A mapped port would take its traffic."""
+    """Return whether a host process uses the TCP port, which must then not be mapped."""
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:

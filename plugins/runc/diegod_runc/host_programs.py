@@ -1,7 +1,7 @@
-"""Builds a root file system from busybox plus host commands and their libraries. Blocking.
+"""Builds a root file system from busybox plus host commands and their libraries.
 
 `preloaded:restic` is built this way, so that volume backups run in a container like any other
-workload and need no image.
+workload and need no image. The functions in this module block.
 """
 
 import hashlib

@@ -1,4 +1,7 @@
-"""Prepares the host for containers with IPv6: forwarding and the port relay. Blocking."""
+"""Prepares the host for containers with IPv6: forwarding and the port relay.
+
+The functions in this module block.
+"""
 
 from contextlib import suppress
 from pathlib import Path
@@ -29,7 +32,10 @@ class Ipv6Host:
         self.is_enabled = False
 
     def configure(self) -> None:
-        """Set `is_enabled`, and start or stop the relay. Raises BackendError."""
+        """Decide whether IPv6 is enabled, and start or stop the IPv6 port relay accordingly.
+
+        Raise BackendError if the kernel lacks IPv6 or the relay cannot start.
+        """
         wanted = self._settings.ipv6
         self.is_enabled = uplinks.needs_ipv6(self._settings.address) if wanted is None else wanted
         if not self.is_enabled:
@@ -47,7 +53,11 @@ class Ipv6Host:
         self._closed_links = sorted(links) if was_forwarding_off else []
 
     def restore(self) -> str:
-        """Return what was repaired, or "". The rules may have changed. Raises BackendError."""
+        """Re-enable IPv6 forwarding or restart the relay. Raise BackendError on failure.
+
+        Return a message that describes the repair, or "". After a repair the caller must apply the
+        firewall rules again, because the relay's port may have changed.
+        """
         if not self._forwarding.is_on():
             self.enable_forwarding()
             return "IPv6 forwarding, which containers need, was disabled; enabled it again"

@@ -1,7 +1,8 @@
-"""Runs the HAProxy that connects IPv6 clients to the IPv4 host ports. Blocking.
+"""Runs the HAProxy that connects IPv6 clients to the IPv4 host ports.
 
 Most servers listen only on 0.0.0.0, and the kernel cannot translate between IP versions. The
-firewall selects the ports, so the configuration never changes. The process outlives the agent.
+firewall selects the ports, so the configuration never changes. The process outlives the agent. The
+functions in this module block.
 """
 
 import re
@@ -42,7 +43,10 @@ class Ipv6Relay:
         self.port = 0
 
     def ensure_running(self) -> bool:
-        """Return True if a process was started, which changes `port`. Raises BackendError."""
+        """Start HAProxy unless it is running. Raise BackendError if it cannot start.
+
+        Return True if it was started, in which case `port` has a new value.
+        """
         if background.is_one(self._pid, _PROGRAM, self._file) or self._adopt():
             return False
         program = background.find_program(_PROGRAM)

@@ -1,7 +1,7 @@
-"""Renders the IPv6 sets and chains of the backend's nftables table. Pure.
+"""Renders the IPv6 sets and chains of the backend's nftables table.
 
 A container's IPv6 address is private to its host, and is masqueraded. Containers reach one another
-only over IPv4, where the cell checks their permissions.
+only over IPv4, where the cell checks their permissions. This module does no I/O.
 """
 
 from collections.abc import Iterator, Sequence
@@ -34,7 +34,7 @@ class Ipv6Rules:
     closed_links: Sequence[str] = ()
 
     def text(self, table: str, bridge: str, uplinks: Sequence[str], published: Published) -> str:
-        """Return the commands that add to the table. The sets are empty."""
+        """Return the nft commands that add the IPv6 chains and the empty IPv6 sets to `table`."""
         lines = [
             "set relayed6 { type inet_service; }",
             "map ports6 { type inet_service : ipv6_addr . inet_service; }",
@@ -92,10 +92,10 @@ class Ipv6Rules:
             yield f"{inside} {new} ip6 saddr != @limited6 oifname != {_links(uplinks)} goto refuse"
 
     def _inbound(self, published: Published) -> dict[str, list[str]]:
-        """Return the inbound chains.
+        """Return the chains that forward inbound IPv6 traffic to containers.
 
-        They use tproxy because, unlike a redirect, it retains the port, so the host's firewall
-        rules match it.
+        TCP goes to the relay by tproxy. Unlike a redirect, tproxy retains the destination port, so
+        the host's own firewall rules still match the connection.
         """
         to_host = "meta nfproto ipv6 fib daddr type local"
         relay = f"tproxy ip6 to [::1]:{self.relay_port} accept"
@@ -126,7 +126,10 @@ def _tcp_ports(published: Published) -> Iterator[str]:
 
 
 def _bound_ports(published: Published) -> Iterator[str]:
-    """Exempt ports that are published on one IPv6 address, because they have their own listener."""
+    """Yield rules that bypass the relay for ports that are published on an IPv6 address.
+
+    Such ports have their own listener.
+    """
     for each in (each for ranges in published.values() for each in ranges):
         if ":" in each.host_ip:
             address = "" if each.host_ip == "::" else f"ip6 daddr {each.host_ip} "

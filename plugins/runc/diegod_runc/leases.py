@@ -1,8 +1,8 @@
-"""Stores slot leases on disk, as one symbolic link each: `leases/SLOT -> HANDLE`.
+"""Records which container uses which slot, as one symbolic link each: `leases/SLOT -> HANDLE`.
 
-Creating a symbolic link is atomic: it either succeeds or finds the slot taken. So no lock is
-needed, and a crash cannot leave a partial lease. (CNI's host-local plugin uses one file per address
-for the same reason.)
+A slot is the number of a container's IP address in the subnet. Creating a symbolic link is atomic:
+it either succeeds or finds the slot taken. So no lock is needed, and a crash cannot leave a partial
+lease. (CNI's host-local plugin uses one file per address for the same reason.)
 """
 
 import os

@@ -1,8 +1,8 @@
 """Serves host ports on IPv6 addresses, such as ::1, to which `localhost` often resolves first.
 
-The kernel cannot translate them to a container's IPv4 address. The agent proxies
-IPv6 connections itself. That is enough for a user on this machine, but it is unavailable while
-the agent restarts.
+The kernel cannot translate IPv6 connections to a container's IPv4 address, so the agent proxies
+them. The proxy is enough for a user on this machine, but it is unavailable while the agent
+restarts.
 """
 
 import asyncio
@@ -20,13 +20,16 @@ class Localhost:
         self._relays: set[asyncio.Task[None]] = set()
 
     async def open(self, ports: Iterable[int]) -> None:
-        """Also listen on these ports of ::1. Skip those in use, and all on a host without IPv6."""
+        """Listen on `ports` of ::1, and relay each connection to the same port of 127.0.0.1.
+
+        Skip the ports that are in use. Do nothing on a host without IPv6.
+        """
         for port in ports:
             with suppress(OSError):
                 await self.listen("::1", port, ("127.0.0.1", port))
 
     async def listen(self, host_ip: str, port: int, target: tuple[str, int]) -> None:
-        """Relay the connections to this port to `target`. Raises OSError."""
+        """Relay the connections to this port to `target`. Raise OSError on failure."""
         if (host_ip, port) not in self._servers:
             relay = partial(self._relay, target)
             self._servers[host_ip, port] = await asyncio.start_server(relay, host_ip, port)

@@ -1,7 +1,7 @@
-"""Builds the names of all host resources. Each name includes the owner's short ID. Pure.
+"""Builds the names of a cell's host resources. Each name includes the cell's short ID.
 
-Two clusters, or two cells of one cluster, can share a host because each handles only the names that
-start with its own short ID.
+Two clusters, or two cells of one cluster, can share a host because each cell handles only the names
+that start with its own short ID. This module does no I/O.
 """
 
 import hashlib
@@ -17,10 +17,10 @@ _OWN_IDS = Path("/run/diegod/userns")
 
 
 def short_id(owner: Owner, run_dir: Path) -> str:
-    """Return the owner's ID of eight hex digits. Interface names are limited to 15 characters.
+    """Return the cell's short ID: eight hex digits, as interface names allow only 15 characters.
 
-    The ID includes the run directory, so two agents with the same name but different run
-    directories, as in concurrent tests, are different owners.
+    The ID depends on the run directory, so two agents with the same name but different run
+    directories, as in concurrent tests, do not share resources.
     """
     text = f"{owner.cluster_id}\0{owner.cell_id}\0{run_dir}"
     return hashlib.sha256(text.encode()).hexdigest()[:8]
@@ -63,12 +63,15 @@ class Names:
 
     @property
     def conmon_cgroup(self) -> str:
-        """The cgroup for conmon. It is outside the agent's, so stopping that unit spares conmon."""
+        """The cgroup for conmon.
+
+        It is outside the agent's cgroup, so stopping the agent's systemd unit does not kill conmon.
+        """
         return f"{CGROUP_ROOT}/{self.short}-conmon"
 
     @property
     def cgroup_root(self) -> str:
-        """The cgroup that all owners on this host share."""
+        """The parent cgroup that all cells on this host share."""
         return CGROUP_ROOT
 
     def container_cgroup(self, handle: str) -> str:
@@ -98,7 +101,10 @@ class Names:
         return self.run_dir / "private" / handle
 
     def joined_network(self, handle: str = "") -> Path:
-        """Return the directory in which a container pins another's network namespace."""
+        """Return the mount directory for the network namespace that a container shares.
+
+        The namespace belongs to another container, and the bind mount keeps it alive.
+        """
         return self.run_dir / "joined" / handle
 
     @cached_property

@@ -1,7 +1,9 @@
-"""Creates one network namespace per slot, each with a veth pair to the bridge. Blocking.
+"""Creates one network namespace per slot, each with a veth pair to the bridge.
 
-A namespace gets its name (a bind mount in the run directory) only once it is fully configured. An
-agent that dies earlier leaves nothing behind, because the kernel removes unreferenced namespaces.
+A slot is the number of a container's IP address in the subnet. A namespace gets its name (a bind
+mount in the run directory) only once it is fully configured. An agent that dies earlier leaves
+nothing behind, because the kernel removes unreferenced namespaces. The functions in this module
+block.
 """
 
 import os
@@ -33,7 +35,7 @@ class Namespaces:
         return slots_on(self._names)
 
     def exists(self, slot: int) -> bool:
-        """Return whether the slot has a namespace or a veth. The kernel removes veths late."""
+        """Return whether the slot has a namespace or a veth. A veth outlives its namespace."""
         return os.access(f"{self._names.netns}/{slot}", os.F_OK) or self._has_veth(slot)
 
     def is_ready(self, slot: int) -> bool:
@@ -48,7 +50,7 @@ class Namespaces:
         mtu: int,
         enter_new: Callable[[], None] = syscalls.unshare_network,
     ) -> list[int]:
-        """Create the namespaces, and return the slots in which that succeeded.
+        """Create a network namespace for each of `slots`, and return the slots that got one.
 
         The calling thread stays in the last namespace permanently.
         """
@@ -63,9 +65,10 @@ class Namespaces:
         return created
 
     def update(self, slots: Sequence[int], mtu: int) -> list[int]:
-        """Apply the MTU, and add the configuration that an earlier release did not.
+        """Set the MTU in existing namespaces, and add settings that earlier releases did not make.
 
-        Return the slots in which that failed. The calling thread stays in the last namespace.
+        Return the slots whose namespace could not be updated. The calling thread stays in the last
+        namespace.
         """
         failed = []
         with netlink.Netlink() as host:
@@ -137,11 +140,12 @@ class Namespaces:
             )
 
     def _route_docker_resolver(self, inside: netlink.Netlink, slot: int) -> None:
-        """Send packets for 127.0.0.11 to the host.
+        """Route a container's packets for 127.0.0.11, Docker's DNS address, to the host.
 
-        With `route_localnet`, eth0 would also accept packets for the container's loopback services
-        (CVE-2020-8558). The bridge table drops those. Without that table, `arp_ignore` still stops
-        every neighbour that cannot forge frames: eth0 answers no ARP request for 127.0.0.1.
+        This needs `route_localnet`, with which eth0 would also accept packets for the container's
+        loopback services (CVE-2020-8558). The bridge's nftables table drops such packets. If that
+        table is missing, `arp_ignore` still stops every other container that cannot forge frames,
+        because eth0 answers no ARP request for 127.0.0.1.
         """
         _write("ipv4/conf/eth0/arp_ignore", "3")
         _write("ipv4/conf/eth0/route_localnet", "1")

@@ -1,4 +1,4 @@
-"""Manages the firewall: one nftables table per owner, with all published ports in one map.
+"""Manages the firewall: one nftables table per cell, with all published ports in one map.
 
 Other tables are never touched. A new container adds one element to the map, and the elements of
 concurrent containers are batched into one transaction. The rules are written in nft's readable
@@ -86,12 +86,13 @@ class Rules:
         return text + limit_changes(self.table, *limits, self.ipv6.unless_named, version=6)
 
     def _ipv4_text(self, ports: Mapping[int, Target], limits: Limits) -> str:
-        """Return the table without its IPv6 parts.
+        """Return the text of the table without its IPv6 parts.
 
-        `early` runs first. It drops spoofed source addresses, and packets from containers to
-        127.0.0.1. Those would otherwise pass, because the bridge has route_localnet so that the
-        host's 127.0.0.1:PORT reaches a container. `limiting` runs before port mapping, so egress
-        rules treat a mapped port as a port of the cell.
+        The chain `early` runs first. It drops packets with spoofed source addresses, and packets
+        from containers to 127.0.0.1. The kernel would otherwise accept the latter, because the
+        bridge has route_localnet so that the host's 127.0.0.1:PORT reaches a container. The chain
+        `limiting` runs before port mapping, so egress rules treat a mapped port as a port of the
+        cell.
         """
         return dedent(f"""\
             add table inet {self.table}
@@ -171,9 +172,9 @@ class Rules:
             """)
 
     def _docker_resolver(self) -> str:
-        """Accept DNS queries to 127.0.0.11, the only loopback destination that containers may use.
+        """Return the rule that accepts DNS queries to 127.0.0.11, which the cell then redirects.
 
-        The cell redirects them.
+        Containers may send to no other loopback address of the host.
         """
         if self.cluster is None or not self.cluster.resolves_names:
             return ""
@@ -194,7 +195,10 @@ class Rules:
         )
 
     def _cluster_input(self) -> str:
-        """Accept traffic that the cell redirected to this host's DNS server or exec instances."""
+        """Return the rules that accept container traffic that the cell redirected to this host.
+
+        Such traffic goes to the cell's DNS server, or to an instance of the `exec` backend.
+        """
         if self.cluster is None:
             return ""
         bridge = f'iifname "{self.bridge}"'
@@ -307,9 +311,9 @@ def _for_ip_version(limits: Limits, version: int) -> Limits:
 
 
 def _ranges(limits: Limits, inside: Sequence[IPv4Network | IPv6Network] = ()) -> list[str]:
-    """Return the set elements for the egress limits.
+    """Return the nftables set elements for the egress limits.
 
-    With `inside`, return only destinations that are entirely within one of those networks.
+    If `inside` lists networks, return only the destinations that lie entirely within one of them.
     """
     return [
         f"{address} . {_range(*protocols)} . {_addresses(address, to)} . {_range(*at)}"
@@ -432,7 +436,7 @@ class MappedPorts:
             await self._rebuild()
 
     async def restore(self) -> bool:
-        """Rebuild the table if it was changed or removed, and return whether it was."""
+        """Rebuild the table if it was changed or removed. Return True if it was rebuilt."""
         async with self._applying:
             listed = await self._listed()
             if listed == (self._rules_count, self._applied):
@@ -449,7 +453,7 @@ class MappedPorts:
         await remove_table(self._nft, self._rules.table)
 
     async def _apply(self) -> None:
-        """Apply all pending changes. The first caller to get the lock applies everyone's."""
+        """Apply the pending port mappings and egress limits of all callers in one transaction."""
         async with self._applying:
             after, limits, table = dict(self._wanted), dict(self._limits), self._rules.table
             commands = changes(table, self._applied, after)

@@ -1,9 +1,10 @@
 """Prevents containers on the bridge from spoofing each other's addresses or the gateway's.
 
-Each veth may use only the address of its slot. By default containers lack the capability to forge
-packets. These rules cover the containers that get `NET_RAW` or `NET_ADMIN`, and also protect their
-egress limits, which match by address. They also keep containers from each other's loopback
-addresses, which `route_localnet` would expose.
+Each veth may use only its own container's address. By default, containers lack the capability to
+forge packets, so the rules matter for containers that get `NET_RAW` or `NET_ADMIN`. Such a
+container could otherwise also evade its egress limits, which match by source address. The rules
+also keep containers from reaching each other's loopback addresses, which `route_localnet` would
+expose.
 """
 
 import json
@@ -74,7 +75,7 @@ class SpoofingFilter:
         self._rules_count = await self._count_rules() if result.status == 0 else 0
 
     async def restore(self) -> bool:
-        """Rebuild the table if it was changed or removed, and return whether it was."""
+        """Rebuild the table if it was changed or removed. Return True if it was rebuilt."""
         if not self._rules_count or await self._count_rules() == self._rules_count:
             return False
         await self.open()

@@ -194,7 +194,7 @@ class Netlink:
         return 0
 
     def routes(self) -> list[IPv4Network]:
-        """Return the networks of all tables' IPv4 unicast routes, except default routes."""
+        """Return the destinations of the non-default IPv4 unicast routes in all tables."""
         found = []
         for body in self._dump(_GETROUTE, _ROUTE.pack(socket.AF_INET, 0, 0, 0, 0)):
             _, prefix_length, _, _, kind = _ROUTE.unpack_from(body)

@@ -1,4 +1,4 @@
-"""A cell's bridge and its subnet. It combines the slots, the firewall and the service routing."""
+"""Manages a cell's container network: bridge, subnet, namespaces, firewall and service routing."""
 
 import asyncio
 from collections.abc import Sequence
@@ -51,9 +51,10 @@ class Network:
     async def open(
         self, nft: str, servers: Sequence[str], ranges: published.Published | None = None
     ) -> None:
-        """Create the bridge, table and directories if needed. `firewall.reopen` maps the ports.
+        """Create the bridge, the nftables table and the directories if they are missing.
 
-        `ranges` has the published ports of the existing containers.
+        `ranges` has the published ports of the existing containers. Host ports are mapped only when
+        the caller then calls `firewall.reopen`.
         """
         self._names.netns.mkdir(parents=True, exist_ok=True)
         self._leases.open()
@@ -93,9 +94,10 @@ class Network:
         )
 
     async def move_to_subnet(self, text: str) -> bool:
-        """Move the bridge to another subnet. Return False if the current one is fixed or in use.
+        """Move the bridge to another subnet.
 
-        After a crash at any step, `open` completes the move or uses the previous subnet.
+        Return False if the settings fix the subnet or a container uses it. After a crash at any
+        step, `open` completes the move or uses the previous subnet.
         """
         try:
             subnet = parse_subnet(text)
@@ -201,7 +203,7 @@ class Network:
         self.routing.remove()
 
     async def _remove_links(self) -> None:
-        """Remove the bridge, veths and namespaces. The bridge is first, to prevent new veths."""
+        """Remove the bridge first, to prevent new veths, and then the veths and namespaces."""
         for _ in range(_GONE_TRIES_MAX):
             await asyncio.to_thread(bridge.remove_links, self._names)
             left = namespaces.slots_on(self._names)
@@ -245,9 +247,7 @@ class Network:
         return Subnet(subnet)
 
     def _store_subnet(self, subnet: IPv4Network) -> None:
-        """Remove the spare namespaces, whose addresses are in the old subnet, and store the new
-        one.
-        """
+        """Store the new subnet, after removing the unused namespaces that have old addresses."""
         if not self._leases.slots():
             bridge.remove_veths(self._names)
             for slot in namespaces.slots_on(self._names):

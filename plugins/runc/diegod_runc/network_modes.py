@@ -1,4 +1,4 @@
-"""Provides the network of a container that has no slot on the bridge: host, none or shared."""
+"""Sets up the network modes that do not connect a container to the bridge: host, none, shared."""
 
 import os
 import socket
@@ -19,7 +19,7 @@ _SHARED_FILES = ("hosts", "resolv.conf")
 
 @dataclass(frozen=True)
 class Attachment:
-    """A container's network identity: its host name, address, namespace and name files."""
+    """A container's host name, address, network namespace and files such as /etc/hosts."""
 
     hostname: str
     etc: Mapping[str, str]  # the content of its files in /etc, by name
@@ -43,7 +43,11 @@ def without_network(spec: ContainerSpec, gateway: str) -> Attachment:
 
 
 def join(directory: Path, owner: Process | None, owner_root: Path) -> Attachment:
-    """Mount the owner's namespace and name files in `directory`, which pins them. Blocking."""
+    """Let a container share the network of another container, whose process is `owner`.
+
+    The other container's network namespace and name resolution files are bind-mounted in
+    `directory`, so that they remain available after it exits. This call blocks.
+    """
     leave(directory)
     directory.mkdir(mode=0o700, parents=True)
     try:
@@ -74,7 +78,7 @@ def leave(directory: Path) -> None:
 
 
 def is_any_joined(parent: Path) -> bool:
-    """Return whether any container may be pinning another's namespace below `parent`."""
+    """Return whether `parent` has a directory of any container that shares another's network."""
     return parent.is_dir() and any(parent.iterdir())
 
 

@@ -72,7 +72,10 @@ class RuncNetworking(RuncState):
         return etc.with_search(etc.with_servers(found, [self._network.gateway]), _SERVICE_DOMAIN)
 
     async def _renew_name_servers(self) -> str:
-        """Apply a change of the host's resolv.conf, except where a container has edited its own."""
+        """Update the containers' resolv.conf if the host's has changed, and return a message or "".
+
+        A file that its container has edited is left unchanged.
+        """
         found = host.resolver(self._settings.name_servers)
         if found == self._host_resolv_conf:
             return ""

@@ -73,10 +73,10 @@ def _host(settings: RuncSettings, cgroups: Cgroups) -> bundle.Host:
 
 
 def preloaded(given: Mapping[str, Path], state_dir: Path) -> Mapping[str, Path]:
-    """Return each preloaded root file system as a directory. Blocking.
+    """Return the directory of each preloaded root file system, by name. This call blocks.
 
-    This adds two that are built from the host's programs: `busybox` for a first task, and `restic`
-    for volume backups.
+    The result includes two root file systems that are built from the host's programs: `busybox`, so
+    that a new user can run a task without an image, and `restic`, for volume backups.
     """
     directories = archives.unpack_all(given, state_dir / "unpacked")
     busybox, rootfs_dir = shutil.which("busybox"), state_dir / "rootfs"

@@ -63,7 +63,7 @@ class RuncPreparation(RuncState):
         self._records.save(self._first_record(spec, address))
 
     def _attach_without_bridge(self, spec: ContainerSpec, ids: userns.IdMapping) -> Attachment:
-        """Return the attachment for the network modes host, none and shared. Blocking."""
+        """Return the attachment for the network modes host, none and shared. This call blocks."""
         mode, owner = spec.options.network_mode, spec.options.network_owner
         if isinstance(ids, userns.OwnIds):
             raise BackendError(f"user_namespace cannot be used with network_mode {mode.name}")
@@ -88,7 +88,7 @@ class RuncPreparation(RuncState):
     def _build_bundle(
         self, spec: ContainerSpec, lower: Path, network: Attachment, ids: userns.IdMapping
     ) -> None:
-        """Set up the root file system and write config.json. Blocking: disks may be slow."""
+        """Set up the root file system and write config.json. This call blocks on disk I/O."""
         ready, bundle_dir = self._ready, bundle_of(spec.directory)
         bundle_dir.mkdir(mode=0o700, exist_ok=True)
         spec = network_modes.with_hostname(spec, network)

@@ -1,7 +1,8 @@
-"""Keeps the values of a container's secrets off the disk. Blocking.
+"""Keeps the values of a container's secrets off the disk.
 
 Each container with secrets gets a small tmpfs, outside any directory that might be backed up.
-config.json contains the environment, so it is stored there too, and the bundle links to it.
+config.json contains the environment, so it is stored there too, and the bundle links to it. The
+functions in this module block.
 """
 
 import errno

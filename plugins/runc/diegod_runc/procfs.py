@@ -39,7 +39,10 @@ class Process:
         return stat is not None and not int(stat[1][6]) & _PF_FORKNOEXEC
 
     def has_children(self) -> bool:
-        """Return whether the process has children, or True without CONFIG_PROC_CHILDREN."""
+        """Return whether the process has children, or True if the kernel cannot list them.
+
+        The list requires CONFIG_PROC_CHILDREN.
+        """
         try:
             return bool((_PROC / f"{self.pid}/task/{self.pid}/children").read_text())
         except OSError:
@@ -118,7 +121,10 @@ def _uses_directory(directory: Path, pid: int) -> bool:
 
 
 def _working_directory(pid: int) -> str:
-    """Return the working directory, or "" if access is denied, as it never is for our processes."""
+    """Return a process's working directory, or "" if access is denied.
+
+    Access is never denied for the processes that this backend starts.
+    """
     try:
         return os.readlink(_PROC / str(pid) / "cwd")
     except PermissionError:

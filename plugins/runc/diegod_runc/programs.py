@@ -26,7 +26,10 @@ PROGRAMS = (
 
 
 def used_with(runtime: str, kind: str) -> list[OutsideProgram]:
-    """Return the programs for a value of the setting `runtime`, whose kind is runc or crun."""
+    """Return the external commands that the backend needs with the OCI runtime `runtime`.
+
+    `runtime` is a name or a path, and `kind` is "runc" or "crun".
+    """
     return [
         replace(each, name=runtime, purpose="running containers") if each.name == kind else each
         for each in PROGRAMS

@@ -78,12 +78,15 @@ def mount_rootfs(lower: Path, bundle: Path, etc: Mapping[str, str], root_id: int
 
 
 def mount_layers(target: Path, lower: Path, upper: Path, work: Path, *more: str) -> None:
-    """Mount an overlay. `more` are additional overlayfs options. Raises OSError."""
+    """Mount an overlay. `more` are additional overlayfs options. Raise OSError on failure."""
     syscalls.mount_overlay(target, ",".join([_options(lower, upper, work), *more]))
 
 
 def mount_lower(target: Path, owners: Path, lower: Path) -> None:
-    """Mount `lower` with the file owners from the metadata layer `owners`. Raises OSError."""
+    """Mount `lower` at `target` with the file owners from the metadata-only layer `owners`.
+
+    Raise OSError on failure.
+    """
     layers = ":".join(map(_escaped, (owners, lower)))
     syscalls.mount_overlay(target, f"lowerdir={layers},metacopy=on")
 
@@ -99,10 +102,10 @@ def tear_down(bundle: Path) -> None:
 
 
 def _release_mount_point(rootfs: Path) -> None:
-    """Remove the mount point, or unmount everything below it, so no host file is deleted later.
+    """Remove the mount point `rootfs`. If that fails, unmount everything below it.
 
-    Host directories may have been mounted there. Once the mount point is removed, nothing more can
-    be mounted below it.
+    Host directories may be mounted there, and deleting the bundle would delete their files. Once
+    the mount point is removed, nothing more can be mounted below it.
     """
     try:
         rootfs.rmdir()

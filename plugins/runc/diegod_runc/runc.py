@@ -213,7 +213,10 @@ def last_error(log: Path) -> str:
 
 
 def readable_message(message: str) -> str:
-    """Return the message as one line without runc's prefixes. A failed command is named first."""
+    """Return runc's error message as one line, without runc's prefixes.
+
+    If the container's command could not be run, the line is `cannot run COMMAND: REASON`.
+    """
     line = _strip_prefixes(message)
     program = _NO_PROGRAM.match(line)
     return f"cannot run {program['program']}: {program['why']}" if program else line

@@ -16,7 +16,10 @@ _FIX = 'set runtime under [backends.runc] to "runc", "crun" or the path of eithe
 
 
 def kind_of(runtime: str) -> str:
-    """Return "runc" or "crun", or "" if the program at a path is neither. Blocking."""
+    """Return "runc" or "crun", or "" if the program at a path is neither.
+
+    This call blocks.
+    """
     if runtime in RUNTIMES:
         return runtime
     with suppress(OSError):
@@ -26,7 +29,11 @@ def kind_of(runtime: str) -> str:
 
 
 def problem(runtime: str) -> Finding | None:
-    """Return why the runtime cannot be used. `host.missing` covers names in PATH. Blocking."""
+    """Return a finding that explains why the OCI runtime cannot be used, or None if it can.
+
+    `host.missing`, not this function, reports a plain `runc` or `crun` that is not installed. This
+    call blocks.
+    """
     if runtime not in RUNTIMES and host.find(runtime) is None:
         what = f"the runtime {runtime} is missing or not executable"
         return Finding(what, "the runc backend requires it", _FIX)

@@ -23,7 +23,7 @@ _STATE, _SETTING = "state", "setting"
 
 class Runtimes:
     def __init__(self, names: Names, setting: str) -> None:
-        """Create the state directory of the selected runtime. Raises BackendError."""
+        """Create the state directory of the selected runtime. Raise BackendError on failure."""
         if found := runtime_choice.problem(setting):
             raise BackendError(f"{found.what} ({found.why}): {found.cure}")
         default = Runc(host.find(Runc.name) or Runc.name, names.runc_root)
@@ -33,9 +33,9 @@ class Runtimes:
         self._all = [default, *(_load(state.parent) for state in others)]
 
     def of(self, handle: str) -> Runc:
-        """Return the runtime that created a container, or the selected one if none has.
+        """Return the OCI runtime that created a container, or the configured one for a new handle.
 
-        If its program was removed, a program of the same kind in PATH replaces it.
+        If that runtime's executable was removed, use the runc or crun in PATH instead.
         """
         runtime = next((each for each in self._all if each.knows(handle)), self.selected)
         if runtime.is_installed():
@@ -46,7 +46,7 @@ class Runtimes:
         return [handle for runtime in self._all for handle in runtime.handles()]
 
     def unmount(self) -> None:
-        """Call this only after all containers have been destroyed."""
+        """Unmount crun's state directories. All containers must have been destroyed first."""
         for runtime in self._all:
             if isinstance(runtime, Crun):
                 private.remove(runtime.root)

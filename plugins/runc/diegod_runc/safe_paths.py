@@ -36,7 +36,7 @@ def _require_regular_file(descriptor: int, path: str) -> int:
 
 
 def open_to_read(root: Path, path: str) -> int:
-    """Return a descriptor of a regular file. Raises OSError."""
+    """Return a descriptor of a regular file. Raise OSError on failure."""
     return _open(root, path, os.O_RDONLY)
 
 

@@ -1,7 +1,8 @@
-"""Converts a seccomp profile from Docker's format to runc's. Pure.
+"""Converts a seccomp profile from Docker's format to runc's.
 
 Docker's format specifies the capabilities, architectures and kernels that each rule applies to;
 runc needs only the applicable rules. A profile that is already in runc's format is not changed.
+This module does no I/O.
 """
 
 import re

@@ -19,7 +19,7 @@ from diegod_runc import processes
 
 class StoredRouting:
     def __init__(self, state_dir: Path, apply: Callable[[], Awaitable[None]]) -> None:
-        """`apply` updates the firewall after a change."""
+        """Create an empty routing state. `apply` updates the firewall after a change."""
         self._apply = apply
         self._services_file = state_dir / "services.json"
         self._datagrams_file = state_dir / "datagrams.json"
@@ -43,7 +43,11 @@ class StoredRouting:
         return self.cluster is not None and self.cluster.resolves_names
 
     async def join(self, cluster: ClusterNetwork) -> None:
-        """Switch to the cluster network. conntrack preserves connections redirected before that."""
+        """Route service traffic through the cluster network instead of the service proxy.
+
+        Connections that were already redirected to the proxy stay open, because conntrack tracks
+        them.
+        """
         write_atomically(
             self._cluster_file, json.dumps({**asdict(cluster), "interfaces": [*cluster.interfaces]})
         )

@@ -40,7 +40,10 @@ async def _wait_until_ready(init: Process) -> None:
 
 
 def signal_number(name: str) -> int:
-    """Return the number of a signal such as TERM, SIGTERM or RTMIN+3. Raises BackendError."""
+    """Return the number of a signal such as TERM, SIGTERM or RTMIN+3.
+
+    Raise BackendError on failure.
+    """
     found = _NAME.fullmatch(name.removeprefix("SIG"))
     base = getattr(signal, f"SIG{found[1]}", None) if found else None
     if found is None or not isinstance(base, signal.Signals):

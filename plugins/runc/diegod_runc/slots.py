@@ -1,6 +1,7 @@
-"""The network namespaces of a cell's containers, one in each slot of its subnet.
+"""Manages a pool of network namespaces for a cell's containers, one namespace per slot.
 
-They are created in advance. A container leases a slot for its lifetime.
+A slot is the number of an IP address in the cell's subnet. Namespaces are created in advance, and
+one that no container uses yet is a spare. A container leases a slot for its lifetime.
 """
 
 import asyncio
@@ -53,7 +54,7 @@ class SlotPool:
         self._subnet, self._namespaces = subnet, Namespaces(self._names, subnet)
 
     def forget_spares(self) -> None:
-        """Forget the spare and released slots. The caller removes their namespaces."""
+        """Forget the unused and released slots. The caller removes their namespaces."""
         self._spare.clear()
         self._released.clear()
         self._cursor = 0
@@ -68,7 +69,11 @@ class SlotPool:
             self._refill = None
 
     def avoid_addresses(self, is_held: Callable[[str], bool]) -> None:
-        """Avoid held addresses. The cell may use one itself, so no spare namespace may have it."""
+        """Stop assigning the addresses for which `is_held` is true.
+
+        Unused namespaces with such an address are removed, because the cell may use the address
+        itself.
+        """
         self._is_held = is_held
         for slot in [each for each in self._spare if is_held(self.address(each))]:
             self._discard_spare(slot)
@@ -87,7 +92,7 @@ class SlotPool:
                 return slot
 
     async def acquire_own(self, handle: str, enter_new: Callable[[], None]) -> int:
-        """Like `acquire`, for a namespace that cannot be created in advance.
+        """Lease a slot to a container whose network namespace cannot be created in advance.
 
         `enter_new` creates the namespace and moves the calling thread into it.
         """
@@ -114,7 +119,7 @@ class SlotPool:
         return self._namespaces.path(slot)
 
     async def follow_mtu(self) -> bool:
-        """Update all namespaces if the MTU is new or has changed, and return whether it was."""
+        """Set the uplinks' MTU in all namespaces if it has changed. Return True if it was set."""
         if (mtu := uplinks.smallest_mtu(self.mtu_links)) == self.mtu:
             return False
         async with self.creation_lock:
@@ -138,7 +143,10 @@ class SlotPool:
         self._namespaces.remove(slot)
 
     def _has_spare(self) -> bool:
-        """Return whether a spare is available. First discard leading spares with held addresses."""
+        """Return whether a namespace that was created in advance is available.
+
+        First discard namespaces from the front of the queue while their address must be avoided.
+        """
         while self._spare and self._is_held(self.address(self._spare[0])):
             self._discard_spare(self._spare[0])
         return bool(self._spare)
@@ -170,7 +178,7 @@ class SlotPool:
         self._spare.extend(await _create_in_thread(lambda: self._namespaces.make(slots, self.mtu)))
 
     def _free_slots(self, count: int) -> list[int]:
-        """Return up to `count` slots that have no lease, no namespace and no held address."""
+        """Return up to `count` slots without a lease, a namespace or an address to avoid."""
         leased, slots = self.leases.slots(), self._subnet.slots
         free: list[int] = []
         held = 0
@@ -203,8 +211,9 @@ class SlotPool:
         yield from (slot for slot in self._released if slot in slots)
 
     def find_spares(self) -> None:
-        """Adopt the unleased namespaces that are ready as spares, and remove the other unleased
-        ones.
+        """Add the existing namespaces that no container leases to the pool of unused namespaces.
+
+        Remove those that are incomplete or outside the subnet.
         """
         leased = self.leases.all()
         for slot in self._namespaces.all():

@@ -32,7 +32,10 @@ def write_kernel_file(path: str, value: object) -> None:
 
 
 def overwrite_json(path: str | Path, data: bytes) -> None:
-    """Overwrite a JSON file in one write, padded with spaces, as ext4 flushes a truncated file."""
+    """Overwrite a JSON file in one write, and pad the data with spaces to the old length.
+
+    The file is not truncated, because that would make ext4 flush it to disk.
+    """
     file = os.open(path, os.O_WRONLY | os.O_CREAT, 0o600)
     try:
         write_all(file, data.ljust(os.lseek(file, 0, os.SEEK_END)))

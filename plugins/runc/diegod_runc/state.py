@@ -83,7 +83,10 @@ class RuncState:
         return replace(known, state=ContainerState.EXITED, exit=self._exit(handle, status))
 
     def _exit(self, handle: str, status: int) -> Exit:
-        """Return the exit. Status 0 is never an OOM kill, even if a child process was killed."""
+        """Return the `Exit` for an exit status, including whether the OOM killer caused it.
+
+        Status 0 is never reported as an OOM kill, even if a child process was killed.
+        """
         cgroup = self._names.container_cgroup(handle)
         return Exit(status, status != 0 and self._ready.cgroups.oom_kills(cgroup) > 0)
 

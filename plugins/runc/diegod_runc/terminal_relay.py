@@ -35,7 +35,10 @@ class TerminalRelay:
         self._copies: list[asyncio.Task[None]] = []  # the output, then the input
 
     def start(self) -> None:
-        """Call this once the process runs. The runtime has sent the terminal by then."""
+        """Start copying between the terminals.
+
+        Call this once the process runs, because the runtime has sent its terminal by then.
+        """
         with self._listener.accept()[0] as connection:
             [inner] = socket.recv_fds(connection, _CHUNK_BYTES, 1)[1]
         self._descriptors.callback(os.close, inner)

@@ -1,7 +1,8 @@
-"""Finds the host interfaces that outbound container traffic may use. Blocking, but fast.
+"""Finds the host interfaces that outbound container traffic may use.
 
 The host's other interfaces can connect to a management network, an office VPN or the bridges of
-other software. Containers must not reach those.
+other software. Containers must not reach those networks. The functions in this module block, but
+only briefly.
 """
 
 import socket
@@ -17,9 +18,10 @@ _DEFAULT_MTU = 1500
 
 
 def find(own_address: str, wanted: Sequence[str] = (), *, ipv6: bool = False) -> list[str]:
-    """Return the allowed interfaces. An empty list allows all.
+    """Return the interfaces that containers may send through. An empty list allows all.
 
-    These are `wanted`, or else the interface to the internet and the one that has `own_address`.
+    The result is `wanted` if that is given. Otherwise it is the interface to the internet and the
+    interface that has `own_address`.
     """
     if wanted:
         return [] if EVERY in wanted else sorted(set(wanted))
@@ -32,7 +34,10 @@ def find(own_address: str, wanted: Sequence[str] = (), *, ipv6: bool = False) ->
 
 
 def others(allowed: Sequence[str]) -> list[str]:
-    """Return the interfaces with an address that `find` omits, except bridges and our tunnels."""
+    """Return the interfaces that have an address but that containers may not send through.
+
+    Bridges, loopback and diegod's tunnels are omitted.
+    """
     with netlink.Netlink() as kernel:
         addressed = {each.link_index for each in kernel.addresses()}
         links = [
@@ -57,10 +62,11 @@ def needs_ipv6(own_address: str) -> bool:
 
 
 def for_mtu(own_address: str, wanted: Sequence[str] = (), *, ipv6: bool = False) -> list[str]:
-    """Return the interfaces whose MTU limits that of containers.
+    """Return the host interfaces whose MTU limits the containers' MTU.
 
-    These are the ones in `wanted`, the one to the internet and the one to the cluster. A host
-    without any of them uses all interfaces that have an address, except bridges.
+    The result has the interfaces in `wanted`, the interface to the internet and the interface to
+    the cluster. If the host has none of those, it has all interfaces with an address, except
+    bridges.
     """
     with netlink.Netlink() as kernel:
         found = {*wanted, kernel.outgoing_link(_OUTSIDE), kernel.link_with(_ipv4(own_address))}

@@ -62,7 +62,10 @@ def _read_v1(groups: list[Path]) -> Usage:
 
 
 async def written_mb(bundle: Path) -> int:
-    """Return the size of the written files. `du` counts hard links once, and skips mounts."""
+    """Return the MiB that a container has written to its overlay and its anonymous volumes.
+
+    `du` counts hard links once, and skips mounts.
+    """
     directories = [
         str(directory) for name in ("upper", "volumes") if (directory := bundle / name).is_dir()
     ]

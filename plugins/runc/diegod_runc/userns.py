@@ -1,9 +1,10 @@
-"""Maps a container's user and group IDs to the same or to unprivileged host IDs. Blocking.
+"""Maps a container's user and group IDs to the same or to unprivileged host IDs.
 
 With a user namespace, the container's root has no privileges outside it. All such containers share
 one ID range. Image files are not changed on disk: an ID-mapped mount presents them with IDs from
 that range. If the kernel or the file system lacks such mounts, a layer shared by all containers
-holds an entry with the new owner for each file, while the contents stay in place.
+holds an entry with the new owner for each file, while the contents stay in place. The functions in
+this module block.
 """
 
 import errno
@@ -47,7 +48,10 @@ class IdMapping(Protocol):
         """Mount the container's root file system; see `rootfs.mount_rootfs`."""
 
     def bind(self, source: Path, target: Path) -> None:
-        """Mount a host directory without changing the owners on disk. Raises OSError."""
+        """Mount a host directory without changing the owners on disk.
+
+        Raise OSError on failure.
+        """
 
     def chown_for_bind(self, copy: Path) -> None:
         """Give files that were copied from the container the owners that `bind` expects on disk."""
@@ -116,7 +120,10 @@ class OwnIds:
 
     @contextmanager
     def _mapped_view(self, lower: Path, view: Path) -> Iterator[Path]:
-        """Mount `lower` with mapped owners. An overlay mounted meanwhile retains them."""
+        """Temporarily mount `lower` at `view`, with file owners mapped into the user namespace.
+
+        An overlay that is mounted on `view` keeps the mapped owners after `view` is unmounted.
+        """
         syscalls.unmount(view)  # a crashed agent may have left it mounted
         view.mkdir(exist_ok=True)
         try:
@@ -201,7 +208,7 @@ def remove(directory: Path) -> None:
 
 
 def remove_all(directories: Path, layers: Path) -> None:
-    """Remove all of an owner's user namespace directories and owner layers, found by path."""
+    """Remove all of a cell's user namespace directories and metadata-only overlay layers."""
     if directories.exists():
         for directory in directories.iterdir():
             remove(directory)

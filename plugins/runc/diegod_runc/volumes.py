@@ -1,9 +1,10 @@
-"""Mounts anonymous volumes, host directories and tmpfs over a container's overlay. Blocking.
+"""Mounts anonymous volumes, host directories and tmpfs over a container's overlay.
 
 Each is mounted into the root file system on the host side, so code that reads the container's files
 there sees what the container sees. An anonymous volume is a directory in the bundle, for heavy
 writing or for writing under a read-only root. It starts as a copy of that path in the root file
-system, with owner and mode preserved, and is removed with the bundle.
+system, with owner and mode preserved, and is removed with the bundle. The functions in this module
+block.
 """
 
 import os
@@ -89,7 +90,11 @@ def _attach_tmpfs(mount: Mount, rootfs: Path, ids: IdMapping) -> None:
 
 
 def _attach_source(mount: Mount, source: Path, rootfs: Path, ids: IdMapping) -> None:
-    """Bind a host path. Both ends are descriptors, as other containers can change the paths."""
+    """Bind-mount a host path into the container's root file system.
+
+    The source and the target are passed as file descriptors, because other containers could replace
+    the paths meanwhile.
+    """
     with _closing(_open_source(mount, source)) as opened:
         wanted = os.fstat(opened)
         target_at = _directory_at if stat.S_ISDIR(wanted.st_mode) else _file_at

@@ -20,7 +20,7 @@ def test_subnet_with_prefix_23_has_509_slots() -> None:
     assert len(Subnet(IPv4Network("10.0.0.0/23")).slots) == 509
 
 
-def test_search_for_a_subnet_starts_at_an_offset_per_owner() -> None:
+def test_subnet_search_starts_at_an_offset_derived_from_the_cells_short_id() -> None:
     assert choose("00000000", []).network == IPv4Network("10.0.0.0/23")
     assert choose("00000001", []).network == IPv4Network("10.0.2.0/23")
     assert choose("00008000", []).network == IPv4Network("172.16.0.0/23")

@@ -128,7 +128,7 @@ def test_containers_do_not_inherit_the_agents_oom_protection(a_spec: MakeSpec) -
     assert "oomScoreAdj" not in config(spec, ROOT, PLACE, VERSION_1)["process"]
 
 
-def test_a_later_environment_replaces_the_first(a_spec: MakeSpec) -> None:
+def test_with_environment_replaces_all_variables_of_an_existing_config(a_spec: MakeSpec) -> None:
     """The result equals a config that had the later environment from the start."""
     spec = replace(a_spec(Path("/data/l-web-0")), env={"TOKEN": "0", "OLD": "a=b"})
     later = replace(spec, env={"TOKEN": "42"})

@@ -57,7 +57,9 @@ def test_oom_kills_are_counted_on_cgroup_v2(tmp_path: Path) -> None:
 
 @pytest.mark.root
 @pytest.mark.parametrize("version", [1, 2])
-def test_a_cgroup_that_is_removed_during_a_read_is_absent(version: int, tmp_path: Path) -> None:
+def test_cgroup_removed_during_a_read_reports_no_usage_and_no_oom_kills(
+    version: int, tmp_path: Path
+) -> None:
     """The symbolic links point to an open file of a real cgroup that has been removed."""
     group = Cgroups.detect().roots[-1] / f"diegod-test-{os.getpid()}"
     group.mkdir()
@@ -95,7 +97,9 @@ def test_controllers_are_delegated_only_inside_a_container(tmp_path: Path) -> No
     assert (tmp_path / "cgroup.subtree_control").read_text() == "+cpu +memory +pids"
 
 
-def test_shared_cgroup_is_not_removed_while_another_cell_holds_it(tmp_path: Path) -> None:
+def test_parent_cgroup_is_not_removed_while_it_contains_another_cells_cgroup(
+    tmp_path: Path,
+) -> None:
     cgroups = Cgroups(1, (tmp_path / "pids", tmp_path / "unified"), False)
     cgroups.hold("/diegod/ab")
     cgroups.remove_if_empty("/diegod")

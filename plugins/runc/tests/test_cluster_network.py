@@ -174,7 +174,9 @@ async def test_cluster_traffic_passes_and_other_traffic_is_still_filtered(
 
 
 @pytest.mark.usefixtures("machines")
-async def test_redirected_connections_survive_the_join(cell: Cell, host: Namespace) -> None:
+async def test_proxied_connections_stay_open_when_the_cell_joins_the_cluster_network(
+    cell: Cell, host: Namespace
+) -> None:
     backend = await cell.open(subnet=SUBNET)
     await backend.configure_service_routing(ServicePorts(SERVICE_RANGE, 9999, 9998))
     container, _ = await cell.start()
@@ -264,7 +266,7 @@ async def test_a_containers_loopback_is_closed_to_its_neighbours(
     assert arrives()
 
 
-async def test_an_empty_backend_moves_to_another_subnet(
+async def test_backend_without_containers_moves_to_another_subnet(
     cell: Cell, bench: Bench, host: Namespace, run_dir: Path
 ) -> None:
     backend = await cell.open()
@@ -292,7 +294,7 @@ async def test_an_empty_backend_moves_to_another_subnet(
     assert (await cell.open()).bridge_network() == moved
 
 
-async def test_a_subnet_in_the_settings_is_fixed_and_replaces_the_spares(
+async def test_configured_subnet_is_fixed_and_replaces_namespaces_of_the_old_subnet(
     cell: Cell, host: Namespace, run_dir: Path
 ) -> None:
     await cell.open()
@@ -307,7 +309,7 @@ async def test_a_subnet_in_the_settings_is_fixed_and_replaces_the_spares(
     assert source_seen(host, (address, 7000), container, 7000) == GATEWAY
 
 
-async def test_a_crash_during_a_move_leaves_a_working_network(
+async def test_crash_during_a_subnet_change_leaves_a_working_network(
     cell: Cell, host: Namespace, run_dir: Path
 ) -> None:
     backend = await cell.open()
@@ -334,7 +336,7 @@ async def test_a_crash_during_a_move_leaves_a_working_network(
     assert len(subnets) > 1
 
 
-async def test_held_addresses_are_avoided_and_the_oldest_is_reused_first(
+async def test_reserved_addresses_are_skipped_and_the_least_recently_used_is_assigned(
     cell: Cell, bench: Bench, run_dir: Path
 ) -> None:
     backend = await cell.open(subnet="10.213.4.0/29")
@@ -386,7 +388,7 @@ async def test_containers_get_the_mtu_of_the_host(
 
 
 @pytest.mark.usefixtures("machines")
-async def test_containers_and_spares_follow_a_change_of_the_mtu(
+async def test_used_and_unused_network_namespaces_follow_a_change_of_the_host_mtu(
     cell: Cell, host: Namespace, run_dir: Path
 ) -> None:
     host.run("ip link set office mtu 1280")  # containers do not use this interface
@@ -458,7 +460,7 @@ async def test_ipv6_traffic_is_filtered_like_ipv4_traffic(
                     assert accepted.recv(16) == b"request"
 
 
-async def test_only_a_change_on_the_host_is_reported_as_new_dns_servers(
+async def test_dns_server_change_is_reported_only_if_the_hosts_resolv_conf_changed(
     cell: Cell, bench: Bench, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     resolv_conf = tmp_path / "resolv.conf"

@@ -33,7 +33,9 @@ def configured(runtime: object):
 
 
 @pytest.mark.root
-async def test_containers_keep_their_runtime(bench: Bench, make_backend, run_dir, tmp_path) -> None:
+async def test_existing_containers_keep_their_runtime_when_the_setting_changes(
+    bench: Bench, make_backend, run_dir, tmp_path
+) -> None:
     await (await bench.agent()).close()  # the bench now cleans up after this owner
     copy = Path(shutil.copy(shutil.which("crun"), tmp_path / "custom"))
     handles = []
@@ -95,7 +97,7 @@ def test_an_invalid_setting_is_rejected(value: object) -> None:
 
 
 @pytest.mark.parametrize(("path", "text"), [("/nope", "is missing"), ("/bin/true", "is neither")])
-def test_doctor_reports_a_wrong_path(path: str, text: str) -> None:
+def test_doctor_reports_an_invalid_runtime_path(path: str, text: str) -> None:
     assert any(f"{path} {text}" in each.what for each in configured(path).problems())
 
 
@@ -111,7 +113,9 @@ def test_hybrid_cgroups_are_a_problem_only_for_crun(tmp_path: Path, monkeypatch)
 
 
 @pytest.mark.root
-def test_only_the_selected_runtime_raises_an_alarm(crun: str, tmp_path: Path) -> None:
+def test_missing_program_alarm_covers_only_the_configured_runtime(
+    crun: str, tmp_path: Path
+) -> None:
     copy = Path(shutil.copy(shutil.which(crun), tmp_path / "custom"))
     programs = configured(copy).programs
     assert not {"runc", "crun"} & {each.name for each in programs}

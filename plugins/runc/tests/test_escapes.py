@@ -12,7 +12,9 @@ from diegod_runc import doctor
         *((each, False) for each in ("1.2.8", "1.3.3", "1.4.0")),
     ],
 )
-def test_only_affected_versions_get_a_note(tmp_path, version, is_noted):
+def test_doctor_warns_about_the_escape_cve_only_for_affected_runc_versions(
+    tmp_path, version, is_noted
+):
     runc = tmp_path / "runc"
     runc.write_text(f"#!/bin/sh\necho runc version {version}\n")
     runc.chmod(0o755)

@@ -18,7 +18,7 @@ from diegod_runc.backend import RuncBackend
         ("run_beside", "start_exec", ["handle", "argv", "env", "streams"]),
     ],
 )
-async def test_a_former_name_calls_the_current_one(
+async def test_former_method_name_calls_the_current_method(
     tmp_path: Path, former: str, current: str, keywords: list[str]
 ) -> None:
     backend, method = RuncBackend(Owner("c", "cell-1"), tmp_path, {}), AsyncMock()

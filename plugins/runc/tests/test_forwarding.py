@@ -19,7 +19,9 @@ def setting(tmp_path: Path) -> Path:
     return file
 
 
-def test_last_owner_to_leave_restores_the_setting(tmp_path: Path, setting: Path) -> None:
+def test_sysctl_is_restored_when_the_last_cell_stops_needing_forwarding(
+    tmp_path: Path, setting: Path
+) -> None:
     forwarding = Forwarding(always_exists, tmp_path / "run", setting)
     forwarding.need("a")
     forwarding.need("b")
@@ -39,7 +41,9 @@ def test_forwarding_stays_enabled_if_it_was_enabled_before(tmp_path: Path, setti
     assert setting.read_text() == "1\n"
 
 
-def test_leaving_twice_does_not_undo_a_later_external_change(tmp_path: Path, setting: Path) -> None:
+def test_second_leave_call_does_not_disable_forwarding_that_other_software_enabled(
+    tmp_path: Path, setting: Path
+) -> None:
     forwarding = Forwarding(always_exists, tmp_path / "run", setting)
     forwarding.leave("a")
     forwarding.need("a")
@@ -49,7 +53,7 @@ def test_leaving_twice_does_not_undo_a_later_external_change(tmp_path: Path, set
     assert setting.read_text() == "1\n"
 
 
-def test_crashed_owner_does_not_keep_forwarding_enabled(tmp_path: Path, setting: Path) -> None:
+def test_crashed_cell_does_not_keep_forwarding_enabled(tmp_path: Path, setting: Path) -> None:
     forwarding = Forwarding(lambda owner: owner != "dead", tmp_path / "run", setting)
     for owner in ("dead", "a"):
         forwarding.need(owner)
@@ -57,7 +61,9 @@ def test_crashed_owner_does_not_keep_forwarding_enabled(tmp_path: Path, setting:
     assert setting.read_text() == "0"
 
 
-def test_last_owner_to_leave_removes_the_directory(tmp_path: Path, setting: Path) -> None:
+def test_shared_directory_is_removed_when_the_last_cell_stops_needing_forwarding(
+    tmp_path: Path, setting: Path
+) -> None:
     for found in ("0", "1"):
         setting.write_text(found)
         forwarding = Forwarding(always_exists, tmp_path / "run" / "ip_forward", setting)
@@ -69,7 +75,7 @@ def test_last_owner_to_leave_removes_the_directory(tmp_path: Path, setting: Path
         assert sorted(tmp_path.iterdir()) == [setting]
 
 
-def test_concurrent_owners_recreate_a_removed_lock_directory(tmp_path: Path, setting: Path) -> None:
+def test_concurrent_cells_recreate_a_removed_lock_directory(tmp_path: Path, setting: Path) -> None:
     forwardings = [Forwarding(always_exists, tmp_path / "run" / "f", setting) for _ in range(4)]
 
     def join_and_leave(number: int) -> None:
@@ -84,7 +90,9 @@ def test_concurrent_owners_recreate_a_removed_lock_directory(tmp_path: Path, set
     assert not (tmp_path / "run").exists()
 
 
-def test_a_sweep_from_outside_removes_the_marks_of_another_namespace(tmp_path: Path) -> None:
+def test_leave_also_removes_the_cells_marker_file_for_another_network_namespace(
+    tmp_path: Path,
+) -> None:
     """The cell died with its namespace, where forwarding was off. The host's setting stays on."""
     inner, outer, run = tmp_path / "inner", tmp_path / "outer", tmp_path / "run"
     inner.write_text("0")
@@ -95,7 +103,9 @@ def test_a_sweep_from_outside_removes_the_marks_of_another_namespace(tmp_path: P
     assert not run.exists()
 
 
-def test_a_cell_in_another_namespace_keeps_its_state_over_an_upgrade(tmp_path: Path) -> None:
+def test_cell_in_another_namespace_restores_the_original_sysctl_after_an_upgrade(
+    tmp_path: Path,
+) -> None:
     inner, run = tmp_path / "inner", tmp_path / "run"
     inner.write_text("0")
     Forwarding(lambda _: True, run / "ip_forward", inner).need("cell")

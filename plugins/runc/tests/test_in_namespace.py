@@ -12,7 +12,9 @@ from diegod_runc import netlink
 pytestmark = pytest.mark.root
 
 
-def test_the_backend_sees_its_own_namespace(busybox: Path, run_dir: Path, tmp_path: Path) -> None:
+def test_backend_in_a_network_namespace_uses_that_namespaces_interfaces(
+    busybox: Path, run_dir: Path, tmp_path: Path
+) -> None:
     script = Path(__file__).with_name("in_namespace.py")
     command = ["unshare", "--net", sys.executable, script, busybox, run_dir, tmp_path]
     done = subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=100)

@@ -12,7 +12,7 @@ SLOTS = st.integers(2, 5)
 HANDLES = st.sampled_from(["t-a-1", "t-b-2", "l-c", "..", "x" * 128])
 
 
-def test_a_lease_outlives_the_object(tmp_path: Path) -> None:
+def test_slot_lease_is_persisted_across_leases_instances(tmp_path: Path) -> None:
     first = Leases(tmp_path / "leases")
     first.open()
     assert first.take(2, "t-a-1")
@@ -22,7 +22,7 @@ def test_a_lease_outlives_the_object(tmp_path: Path) -> None:
     assert not again.take(2, "t-b-2")
 
 
-def test_nothing_is_leased_before_the_first_open(tmp_path: Path) -> None:
+def test_no_slot_is_leased_before_the_lease_directory_exists(tmp_path: Path) -> None:
     leases = Leases(tmp_path / "leases")
     assert leases.all() == {}
     leases.clear()

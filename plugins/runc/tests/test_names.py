@@ -20,7 +20,7 @@ def test_interface_names_fit_in_15_characters(owner: Owner, slot: int) -> None:
 
 
 @given(OWNERS, OWNERS)
-def test_different_owners_have_different_short_ids(one: Owner, other: Owner) -> None:
+def test_different_cells_have_different_short_ids(one: Owner, other: Owner) -> None:
     assert (one == other) == (short_id(one, RUN) == short_id(other, RUN))
 
 
@@ -29,20 +29,20 @@ def test_different_run_directories_give_different_short_ids() -> None:
     assert short_id(owner, RUN) != short_id(owner, Path("/run/other"))
 
 
-def test_short_id_separates_the_cluster_id_from_the_cell_id() -> None:
+def test_short_ids_differ_if_cluster_and_cell_ids_concatenate_to_the_same_text() -> None:
     assert short_id(Owner("a", "bc"), RUN) != short_id(Owner("ab", "c"), RUN)
 
 
-def test_interface_names_do_not_match_another_owners_prefixes() -> None:
+def test_interface_names_do_not_match_another_cells_prefixes() -> None:
     mine, theirs = (Names.of(Owner("c", cell), Path("/run")) for cell in ("1", "2"))
     assert not theirs.veth(2).startswith((mine.bridge, mine.veth_prefix))
     assert not theirs.bridge.startswith((mine.bridge, mine.veth_prefix))
 
 
-def test_a_long_handle_has_a_short_socket() -> None:
+def test_socket_name_is_short_even_for_a_long_handle() -> None:
     assert len(Names.socket("x" * 128)) == 12
 
 
-def test_bridge_has_a_unicast_address_of_its_own() -> None:
+def test_bridge_mac_is_a_unicast_address_derived_from_the_short_id() -> None:
     names = Names("0a1b2c3d", Path("/run"))
     assert names.bridge_mac == "02:0a:1b:2c:3d:01"

@@ -18,7 +18,7 @@ def test_new_table_contains_the_mapped_ports() -> None:
     assert "elements" not in RULES.text({})
 
 
-def test_commands_affect_only_the_owners_table() -> None:
+def test_nft_commands_affect_only_the_cells_own_table() -> None:
     tables = [line.split()[-1] for line in RULES.text({}).splitlines() if "table inet" in line]
     assert tables == ["diegod_ab", "diegod_ab", "{"]
     assert "flush" not in RULES.text(WEB)
@@ -54,32 +54,32 @@ def test_only_an_explicit_egress_rule_opens_a_restricted_network() -> None:
     assert f"add element inet t named {{ {only} }}" in added
 
 
-def test_equal_maps_need_no_command() -> None:
+def test_unchanged_port_map_produces_no_nft_command() -> None:
     assert changes("t", WEB, dict(WEB)) == ""
 
 
-def test_several_new_ports_are_one_command() -> None:
+def test_several_new_ports_are_added_with_one_nft_command() -> None:
     more = {**WEB, 61003: ("10.1.0.4", 1), 61002: ("10.1.0.3", 2)}
     assert changes("t", WEB, more) == (
         "add element inet t ports { 61002 : 10.1.0.3 . 2, 61003 : 10.1.0.4 . 1 }\n"
     )
 
 
-def test_a_port_that_moves_is_deleted_first() -> None:
+def test_port_with_a_new_target_is_deleted_before_it_is_added_again() -> None:
     assert changes("t", WEB, {61001: ("10.1.0.9", 80)}) == (
         "delete element inet t ports { 61001 }\n"
         "add element inet t ports { 61001 : 10.1.0.9 . 80 }\n"
     )
 
 
-def test_the_host_does_not_become_a_router() -> None:
+def test_forwarding_between_the_hosts_own_interfaces_is_dropped() -> None:
     links = ("eth0", "eth1")
     closed = Rules("t", "dgab", RULES.subnet, (), host_access=True, closed_links=links)
     assert 'iifname { "eth0", "eth1" } oifname { "eth0", "eth1" } drop' in closed.text({})
     assert "oifname { " not in RULES.text({})
 
 
-def test_only_containers_with_egress_rules_may_use_other_interfaces() -> None:
+def test_only_containers_with_egress_rules_may_use_non_uplink_interfaces() -> None:
     rules = Rules("t", "dgab", RULES.subnet, (), host_access=True, uplinks=("eth0",))
     assert (
         'iifname "dgab" ct state new ct status & dnat == 0 ip saddr != @limited'

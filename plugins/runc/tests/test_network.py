@@ -394,7 +394,7 @@ def test_cloud_metadata_needs_an_explicit_egress_rule(
     }
 
 
-def test_configured_uplinks_and_interface_lookups_are_returned() -> None:
+def test_configured_uplinks_are_used_and_interfaces_are_found_by_address() -> None:
     assert uplinks.find("127.0.0.1", ["*"]) == []
     assert uplinks.find("127.0.0.1", ["eth9", "eth1"]) == ["eth1", "eth9"]
     with netlink.Netlink() as kernel:

@@ -140,7 +140,9 @@ async def test_host_directories_and_tmpfs_are_mounted(bench: Bench, tmp_path: Pa
     assert str(tmp_path) not in Path("/proc/self/mountinfo").read_text()
 
 
-def test_tear_down_does_not_delete_the_source_of_a_late_mount(tmp_path: Path) -> None:
+def test_tear_down_does_not_delete_host_files_still_mounted_below_the_rootfs(
+    tmp_path: Path,
+) -> None:
     """A cancelled `prepare` may still be running when its container is destroyed."""
     kept, place = tmp_path / "kept", tmp_path / "bundle/rootfs/data"
     kept.mkdir()

@@ -41,7 +41,9 @@ def test_truncated_record_loads_as_none(records: Records, tmp_path: Path) -> Non
     assert records.load("l-web-0") is None
 
 
-def test_unregistered_container_is_not_saved_again(records: Records, tmp_path: Path) -> None:
+def test_saving_the_record_of_an_unregistered_container_writes_nothing(
+    records: Records, tmp_path: Path
+) -> None:
     records.forget("l-web-0")
     records.forget("l-web-0")
     records.save(RECORD)

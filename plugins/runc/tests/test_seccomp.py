@@ -94,7 +94,7 @@ def test_invalid_or_missing_profile_file_is_rejected(
         profile(f"{file}.no")
 
 
-def test_custom_profile_is_loaded_and_unconfined_has_none(tmp_path: Path) -> None:
+def test_seccomp_setting_loads_a_profile_file_or_no_profile_if_unconfined(tmp_path: Path) -> None:
     mine = {"defaultAction": "SCMP_ACT_ALLOW", "syscalls": []}
     (tmp_path / "mine.json").write_text(json.dumps(mine))
     assert profile(str(tmp_path / "mine.json")) == mine

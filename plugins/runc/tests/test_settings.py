@@ -80,7 +80,7 @@ def test_error_for_an_invalid_value_names_the_setting(key: str, value: object) -
         RuncSettings.parse({key: value})
 
 
-def test_unknown_setting_gets_a_hint() -> None:
+def test_error_for_an_unknown_setting_suggests_a_similar_name() -> None:
     with pytest.raises(BackendError, match="did you mean subnet"):
         RuncSettings.parse({"subnets": "auto"})
 

@@ -85,7 +85,7 @@ async def test_new_volume_is_filled_with_the_images_files_and_owners(
 
 
 @pytest.mark.root
-def test_owner_layer_replaces_id_mapped_mounts_on_an_old_kernel(
+def test_file_owners_are_mapped_by_an_overlay_layer_without_id_mapped_mounts(
     image: Path, tmp_path: Path
 ) -> None:
     """Each file gets a mapped owner, but its content is not copied."""

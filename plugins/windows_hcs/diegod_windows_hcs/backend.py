@@ -211,7 +211,11 @@ class HcsBackend:
     def _resolve_start(
         self, handle: str, hcs_files: HcsFiles, known: ContainerStatus
     ) -> ContainerStatus:
-        """Determine the outcome of an unconfirmed start, and cancel it if it is unclaimed."""
+        """Return the status of a container whose start was requested but never confirmed.
+
+        If no keeper process has claimed the start yet, cancel it, so that the process never runs. A
+        container whose status stays unknown is terminated and reported as lost.
+        """
         if hcs_files.claim_start(CANCELLED) != CANCELLED:
             deadline = ThreadDeadline(self._timeout_s)
             while not deadline.is_over:
@@ -344,7 +348,10 @@ class HcsBackend:
 
 
 def _network_ids(system_id: str, hcs_files: HcsFiles) -> networks.NetworkIds:
-    """Return the recorded GUIDs, or else those that were requested."""
+    """Return the GUIDs of a container's network namespace and endpoint.
+
+    Use the GUIDs that Windows reported if they are recorded, and the requested GUIDs otherwise.
+    """
     recorded = hcs_files.network_ids
     return networks.NetworkIds(*recorded) if recorded else networks.requested_ids(system_id)
 

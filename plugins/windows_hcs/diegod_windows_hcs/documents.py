@@ -1,7 +1,7 @@
-"""Builds and parses the JSON documents of the Host Compute Service (schema version 2). Pure.
+"""Builds and parses the JSON documents of the Host Compute Service (schema version 2).
 
 Each function handles one document. Microsoft defines the field names and types; this module decides
-how a container's definition maps to them.
+how a container's definition maps to them. This module does no I/O.
 """
 
 import subprocess
@@ -37,7 +37,10 @@ class Storage(NamedTuple):
 def system(
     spec: ContainerSpec, owner: str, storage: Storage, namespace: str, cpu_count: int
 ) -> Document:
-    """Return the document for a container without processes. It outlives its creator."""
+    """Return the HCS document that creates a container without any process.
+
+    The container keeps running after the process that created it has exited.
+    """
     container: Document = {
         "GuestOs": {"HostName": spec.hostname},
         "Storage": {
@@ -86,12 +89,15 @@ def process(argv: Sequence[str], env: Mapping[str, str], working_dir: str, user:
 
 
 def _environment(env: Mapping[str, str]) -> dict[str, str]:
-    """Omit the default PATH, which is for Linux, so that the container's own PATH applies."""
+    """Return the process's environment without diegod's default PATH, which is for Linux.
+
+    The container's own PATH then applies.
+    """
     return {name: value for name, value in env.items() if (name, value) != ("PATH", DEFAULT_PATH)}
 
 
 def owned_by(owner: str) -> Document:
-    """Return the query for the containers of one owner."""
+    """Return the HCS query for the containers of one cell."""
     return {"Owners": [owner]}
 
 

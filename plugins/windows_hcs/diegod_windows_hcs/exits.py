@@ -1,4 +1,7 @@
-"""Converts a Windows exit code to an exit status from 0 to 255. Pure."""
+"""Converts a Windows exit code to an exit status from 0 to 255.
+
+This module does no I/O.
+"""
 
 from diegod.contracts.backend import Exit
 

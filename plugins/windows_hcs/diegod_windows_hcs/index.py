@@ -24,7 +24,7 @@ class Index:
         self._owner = owner
 
     def system_id(self, handle: str) -> str:
-        """Return the container's ID on this host, which is unique across owners."""
+        """Return the container's HCS ID, which is unique across all cells on this host."""
         key = f"{self._owner.cluster_id}\0{self._owner.cell_id}\0{handle}".encode()
         return f"{handle}.{hashlib.sha256(key).hexdigest()[:_DIGEST_CHARS]}"
 

@@ -1,9 +1,9 @@
-"""Builds and parses the JSON documents of the Host Compute Network service. Pure.
+"""Builds and parses the JSON documents of the Host Compute Network service.
 
 Each container has its own namespace with one endpoint in a NAT network of the host. The requested
 GUIDs derive from the container's ID, so they can be found after a crash without a record. hcsshim
 never relies on a requested GUID, so this backend also uses and records the GUIDs that Windows
-reports.
+reports. This module does no I/O.
 """
 
 import hashlib
@@ -35,7 +35,7 @@ def _guid(name: str) -> str:
 
 
 def query(**wanted: str) -> Document:
-    """Return a query for all objects, or for those with these values."""
+    """Return an HCN query for the objects whose fields equal `wanted`, or for all objects."""
     return {"SchemaVersion": _VERSION, "Flags": 0, "Filter": json.dumps(wanted) if wanted else ""}
 
 

@@ -1,6 +1,6 @@
-"""Converts Linux-style container paths in definitions to Windows paths. Pure.
+r"""Converts Linux-style container paths in definitions to Windows paths.
 
-`/data` is `C:\\data`, so that one definition can serve cells of both kinds.
+`/data` is `C:\data`, so that one definition can serve cells of both kinds. This module does no I/O.
 """
 
 from pathlib import PureWindowsPath

@@ -9,8 +9,8 @@
                              /exit.json       its exit status
                              /layer/          its writable layer
 
-Every keeper imports this module, so it must be cheap to import. Does not belong here: the list of
-containers (`index`), and the container lifecycle (`backend`).
+Every keeper imports this module, so it must be cheap to import. The list of containers is in
+`index`, and the container lifecycle is in `backend`.
 """
 
 import itertools
@@ -84,7 +84,10 @@ class HcsFiles:
         (self.hcs_dir / "network.json").unlink(missing_ok=True)
 
     def claim_start(self, who: str) -> str:
-        """Atomically claim the start for `who`. Return the winner, which is the first claimant."""
+        """Atomically record `who` as the only one that may start the container's process.
+
+        The first caller wins. Return the recorded value, or "" if the container was destroyed.
+        """
         path = self.hcs_dir / "starter"
         temporary = path.with_name(f"starter-{os.getpid()}-{next(_numbers)}")
         try:

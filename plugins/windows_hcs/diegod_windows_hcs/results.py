@@ -1,6 +1,6 @@
-"""Converts the HRESULTs and result documents of the host services to one-line messages. Pure.
+"""Converts the HRESULTs and result documents of the host services to one-line messages.
 
-Does not belong here: calling a service (`dll`).
+This module does no I/O. The calls to the services are in `dll`.
 """
 
 import json
@@ -75,7 +75,7 @@ class HostServiceError(BackendError):
 
 
 def normalize(code: int) -> int:
-    """Return an HRESULT as an unsigned number with the current prefix."""
+    """Return an HRESULT as an unsigned number, with the old HCS prefix replaced by the new one."""
     code &= 0xFFFFFFFF
     return code - _OLD_FORM + _NEW_FORM if code & 0xFFFF0000 == _OLD_FORM else code
 

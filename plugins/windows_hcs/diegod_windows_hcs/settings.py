@@ -1,4 +1,7 @@
-"""The settings under `[backends.windows_hcs]`, and their validation. Pure."""
+"""The settings under `[backends.windows_hcs]`, and their validation.
+
+This module does no I/O.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -136,7 +136,7 @@ def test_records_round_trip_and_can_be_removed(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
-def test_index_distinguishes_owners_and_letter_case(tmp_path: Path) -> None:
+def test_index_distinguishes_cells_and_handles_that_differ_only_in_case(tmp_path: Path) -> None:
     """Windows treats t-a-1 and t-A-1 as the same file name."""
     index = Index(tmp_path, Owner("cluster", "cell"))
     other = Index(tmp_path, Owner("cluster", "other"))

@@ -54,6 +54,8 @@ def test_settings_are_parsed_and_match_the_schema() -> None:
         ({"timeout_s": True}, "timeout_s must be a number above 0"),
     ],
 )
-def test_invalid_setting_is_rejected_by_name(settings: dict[str, object], message: str) -> None:
+def test_error_for_an_invalid_setting_names_the_setting(
+    settings: dict[str, object], message: str
+) -> None:
     with pytest.raises(BackendError, match=message):
         HcsSettings.parse(settings)

@@ -197,7 +197,7 @@ def systems(query: Document, timeout_s: float) -> list[dict[str, Any]]:
 
 
 def create(system_id: str, document: Document, timeout_s: float) -> None:
-    """Create and start a container, without any process yet. An existing one is accepted."""
+    """Create and start a container that has no process yet. It is no error if it already exists."""
     system = HANDLE()
     try:
         _run(

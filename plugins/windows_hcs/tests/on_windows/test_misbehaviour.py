@@ -87,7 +87,7 @@ async def test_service_error_is_reported_in_one_line(bench: Bench, backend: HcsB
     assert (await bench.in_time(backend.wait(spec.handle))).exit == Exit(0)
 
 
-async def test_start_that_timed_out_is_lost_and_not_repeated(
+async def test_container_whose_start_timed_out_is_lost_and_cannot_start_again(
     bench: Bench, backend: HcsBackend
 ) -> None:
     spec = bench.spec(*WITNESS)

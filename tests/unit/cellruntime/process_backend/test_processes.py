@@ -24,7 +24,7 @@ def table(*rows: tuple[int, int, int] | tuple[int, int, int, bool]) -> dict[int,
     }
 
 
-def test_members_include_the_session_and_its_descendants() -> None:
+def test_session_members_include_descendants_in_other_sessions() -> None:
     seen = table(
         (1, 0, 1),
         (10, 1, 10),  # the leader
@@ -38,15 +38,15 @@ def test_members_include_the_session_and_its_descendants() -> None:
     assert members(seen, 10) == [10, 11, 12, 13, 14]
 
 
-def test_members_are_found_after_the_leader_exits() -> None:
+def test_session_members_are_found_after_the_session_leader_exits() -> None:
     assert members(table((1, 0, 1), (12, 1, 10), (20, 1, 20)), 10) == [12]
 
 
-def test_members_exclude_zombies_but_include_their_children() -> None:
+def test_session_members_exclude_zombies_but_include_their_children() -> None:
     assert members(table((10, 1, 10, True), (11, 10, 11)), 10) == [11]
 
 
-def test_unknown_leader_has_no_members() -> None:
+def test_session_of_an_unknown_pid_has_no_members() -> None:
     assert members(table((1, 0, 1), (20, 1, 20)), 10) == []
 
 

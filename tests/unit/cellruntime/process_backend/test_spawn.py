@@ -25,7 +25,9 @@ def wait_for_exit(pid: int) -> int:
     return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
 
 
-def test_command_runs_only_after_release(tmp_path: Path, null: int) -> None:
+def test_forked_child_runs_its_command_only_after_release_is_called(
+    tmp_path: Path, null: int
+) -> None:
     forked = fork(Program(["touch", "ran"], PATH, str(tmp_path), None), Descriptors(null, null))
     assert not (tmp_path / "ran").exists()
     forked.release()
