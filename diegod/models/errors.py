@@ -1,7 +1,8 @@
-"""The fixed set of error reasons, with Diego's names, and the exception that carries one.
+"""The fixed set of error reasons, with Diego's names, and the exception that carries a reason.
 
-The pure cores return these errors as values, the code around them raises `DomainError`, and the RPC
-layer converts it to a gRPC status. The comments appear in `docs/reference/exit-statuses.md`.
+Code in the `core` packages returns these errors as values. Its callers raise `DomainError`, which
+the RPC layer converts to a gRPC status. The comments in this file appear in
+`docs/reference/exit-statuses.md`.
 """
 
 from collections.abc import Sequence

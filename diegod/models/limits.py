@@ -1,7 +1,7 @@
 """All size and count limits that validation enforces.
 
-The comments appear in `docs/reference/limits.md`. Does not belong here: defaults
-(`validation.defaults`), and the rules that apply these limits (`validation.field_rules`).
+The comments in this file appear in `docs/reference/limits.md`. Default values are in
+`validation.defaults`, and the rules that apply the limits are in `validation.field_rules`.
 """
 
 KIB = 1024

@@ -1,4 +1,4 @@
-"""Parses and formats sizes and ages, such as 256, 1g and 3m. Pure."""
+"""Parses and formats sizes and ages, such as 256, 1g and 3m."""
 
 import re
 

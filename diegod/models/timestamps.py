@@ -1,4 +1,4 @@
-"""Converts replicated time between protobuf timestamps, nanoseconds and seconds."""
+"""Converts times between protobuf timestamps, nanoseconds and seconds."""
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
@@ -19,5 +19,8 @@ def nanoseconds(at: Timestamp) -> int:
 
 
 def seconds(at: Timestamp) -> float:
-    """Convert a timestamp to seconds, for deadlines and ages. Test equality in nanoseconds."""
+    """Convert a timestamp to seconds, for deadlines and ages.
+
+    The result is rounded, so use `nanoseconds` to compare timestamps for equality.
+    """
     return at.seconds + at.nanos / NS_PER_S

@@ -1,1 +1,1 @@
-"""Task arrays: their indexes, their elements and the outcomes of the elements."""
+"""Task arrays, which run one task (an "element") for each index in a list of indexes."""

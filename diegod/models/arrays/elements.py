@@ -19,13 +19,16 @@ def element_name(array: str, index: int) -> str:
 
 
 def split_element_name(name: str) -> tuple[str, int] | None:
-    """Return the array and the index, or None if no element can have this name."""
+    """Split an element's name into the array's name and the index. Return None for other names."""
     found = _ELEMENT_NAME.fullmatch(name)
     return (found[1], int(found[2])) if found else None
 
 
 def element_definition(array_definition: bytes, element: Task) -> TaskDefinition:
-    """Derive the definition of an ordinary task, which a cell of any release can run."""
+    """Return the definition of one element, derived from the encoded definition of its array.
+
+    The result describes an ordinary task, so a cell of any release can run it.
+    """
     definition = TaskDefinition.FromString(array_definition)
     definition.task_guid, definition.name = element.task_guid, element.name
     definition.ClearField("array")
@@ -38,7 +41,10 @@ def element_definition(array_definition: bytes, element: Task) -> TaskDefinition
 
 
 def submittable_definition(task: Task) -> TaskDefinition:
-    """Return a copy of a task's definition. For an element, return an array with that one index."""
+    """Return a copy of a task's definition that can be submitted again.
+
+    If the task is an element of an array, the copy defines an array with only that element's index.
+    """
     definition = TaskDefinition()
     definition.CopyFrom(task.definition)
     if task.HasField("element"):

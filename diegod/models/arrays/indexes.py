@@ -1,7 +1,7 @@
 """Parses and formats the indexes of a task array, such as `1-100`, `1,5,9` and `0-90:10`.
 
 The BBS state machine parses stored text with this module, so a change to the meaning of valid text
-requires a cluster format.
+requires a new cluster format.
 """
 
 import re
@@ -21,7 +21,7 @@ class IndexesError(ValueError):
 
 @lru_cache(maxsize=16)
 def parse_indexes(text: str) -> Sequence[int]:
-    """Return the indexes in ascending order. Raise IndexesError."""
+    """Return the indexes in ascending order. Raise IndexesError if the text is invalid."""
     ranges = [_parse_range(part.strip(" ")) for part in text.split(",")]
     if (size := sum(map(len, ranges))) > ARRAY_SIZE_MAX:
         raise IndexesError(

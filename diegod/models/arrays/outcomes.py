@@ -1,4 +1,4 @@
-"""Summarizes the outcomes of an array's elements, which are stored as one byte per position."""
+"""Summarizes the outcomes of a task array's elements. Each outcome is stored as one byte."""
 
 from collections.abc import Sequence
 from enum import IntEnum
@@ -29,7 +29,7 @@ def outcome_of(task: Task) -> ElementOutcome:
 
 
 def update_counts(array: Task, created_outcomes: bytes | bytearray) -> None:
-    """Set the counts in the array's row from the outcomes of the elements created so far."""
+    """Set the element counts in `array.array` from the outcomes of the elements created so far."""
     status, outcomes = array.array, _all_outcomes(array, created_outcomes)
     status.active = created_outcomes.count(ElementOutcome.UNFINISHED)
     status.waiting = outcomes.count(ElementOutcome.UNFINISHED) - status.active
@@ -40,7 +40,7 @@ def update_counts(array: Task, created_outcomes: bytes | bytearray) -> None:
 
 
 def add_index_lists(array: Task, created_outcomes: bytes) -> None:
-    """Set the lists of unsuccessful indexes in the array's row, which must have its definition."""
+    """Set the lists of failed, cancelled and unknown indexes. `array.definition` must be set."""
     indexes = parse_indexes(array.definition.array.indexes)
     outcomes = _all_outcomes(array, created_outcomes)
 
@@ -54,9 +54,10 @@ def add_index_lists(array: Task, created_outcomes: bytes) -> None:
 
 
 def unsuccessful_indexes(array: Task) -> Sequence[int]:
-    """Return the indexes that failed, were cancelled or have an unknown outcome.
+    """Return the indexes of the elements that failed, were cancelled or have an unknown outcome.
 
-    `array` must come from `tasks.get` or `tasks.wait`: lists and watches omit the indexes.
+    `array` must come from `tasks.get` or `tasks.wait`, because list and watch replies omit the
+    indexes.
     """
     status = array.array
     lists = (status.failed_indexes, status.cancelled_indexes, status.unknown_indexes)
@@ -72,5 +73,5 @@ def summary_text(status: ArrayStatus) -> str:
 
 
 def _all_outcomes(array: Task, created_outcomes: bytes | bytearray) -> bytes:
-    """Return the outcomes of all elements. Uncreated ones have the outcome of the array itself."""
+    """Return each element's outcome. An element that was not created has the array's outcome."""
     return bytes(created_outcomes).ljust(array.array.size, bytes([outcome_of(array)]))

@@ -1,1 +1,1 @@
-"""The rules of off-site backups: destinations, the schedule and retention. Pure."""
+"""The rules of off-site backups: destinations, the schedule and retention."""

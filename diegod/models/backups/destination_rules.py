@@ -1,4 +1,4 @@
-"""Validates a backup destination. The messages never contain credentials. Pure."""
+"""Validates a backup destination. The error messages never contain credentials."""
 
 import re
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Derives the repositories of a backup destination. Pure.
+"""Derives the repositories of a backup destination.
 
 A destination has one restic repository for the cluster, and one for each domain's volumes. Each has
 its own password, so a cell that has a domain's password cannot read any other repository.
@@ -14,7 +14,10 @@ _URL_PASSWORD = re.compile(r"(://[^/:@\s]*:)\S*@")
 
 
 def cluster_repository(destination: BackupDestination) -> BackupDestination:
-    """Return the repository of the store and the images. Only BBS members may receive it."""
+    """Return the repository for the backups of the BBS database and of the images.
+
+    The result contains the destination's main password, so only BBS members may receive it.
+    """
     return _below(destination, CLUSTER_REPOSITORY, destination.password)
 
 

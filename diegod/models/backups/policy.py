@@ -1,4 +1,4 @@
-"""The schedule and the retention of off-site backups. Pure."""
+"""The schedule and the retention of off-site backups."""
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
@@ -23,8 +23,8 @@ class BackupPolicy:
         """Return the ids of the backups to delete, after the backup `just_verified` succeeded.
 
         `just_verified` is never deleted, even if a wrong clock makes it look old. No backup is
-        deleted for its age alone. A damaged backup expires like any other, but does not displace an
-        intact one.
+        deleted for its age alone. A damaged backup expires like any other backup, but never causes
+        an intact backup to expire.
         """
         if any(each in taken_at_s for each in damaged):
             intact = {name: at for name, at in taken_at_s.items() if name not in damaged}

@@ -1,7 +1,8 @@
-"""Encodes and decodes the recovery file. Pure.
+"""Encodes and decodes the recovery file, which is needed to rebuild a cluster from its backups.
 
-The data is JSON in base64, between two markers, followed by a checksum. Text outside the markers
-and all white space are ignored, because password managers and editors change both.
+The data is JSON in base64, between a BEGIN line and an END line, followed by a checksum. Text
+outside those lines and all white space are ignored, because password managers and editors change
+both.
 """
 
 import base64
@@ -59,9 +60,9 @@ def decode_recovery(text: str) -> RecoveryData:
 
 
 def fingerprints_of(recovery: RecoveryData) -> list[str]:
-    """Return the fingerprints of the destination and the keys.
+    """Return the fingerprints of the backup destination and of each encryption key.
 
-    A saved file is outdated if it lacks one of the current fingerprints.
+    A saved recovery file is outdated if it lacks one of the current fingerprints.
     """
     destination = _digest(recovery.destination.SerializeToString(deterministic=True))
     return [destination, *map(key_fingerprint, recovery.keys)]

@@ -1,4 +1,4 @@
-"""Decides when a repository is checked and a restore is rehearsed, and describes damage. Pure."""
+"""Decides when to check a backup repository and to test a restore, and describes damage."""
 
 import re
 
@@ -15,7 +15,10 @@ _ID = re.compile(r"[0-9a-f]{8,64}")
 
 
 def is_well_formed(state: RepositoryState) -> bool:
-    """Check the number and the form of the ids, which come from a cell and appear in alarms."""
+    """Return whether the backup ids and pack ids in `state` are valid and not too many.
+
+    The ids need validation because they come from a cell and appear in alarms.
+    """
     ids, packs = state.damaged_ids, state.corrupt_packs
     is_short = len(ids) <= DAMAGED_IDS_MAX and len(packs) <= CORRUPT_PACKS_MAX
     return is_short and all(map(_ID.fullmatch, (*ids, *packs)))
@@ -24,13 +27,14 @@ def is_well_formed(state: RepositoryState) -> bool:
 def is_check_due(state: RepositoryState, every_s: float, now: float) -> bool:
     """Return whether the repository must be checked now.
 
-    The volumes of a domain are backed up at different times, and share the checks.
+    The volumes of a domain share one repository but are backed up at different times, so one check
+    serves several backups.
     """
     return state.needs_full_read or abs(now - seconds(state.checked_at)) >= every_s / 2
 
 
 def mark_unrestorable(state: RepositoryState, backup_id: str) -> None:
-    """Mark a backup as damaged. The next check removes the mark if it finds the backup intact."""
+    """Record a backup as damaged, until a later check of the repository finds it intact."""
     if backup_id and backup_id not in state.damaged_ids:
         state.damaged_ids[:] = [backup_id, *state.damaged_ids][:DAMAGED_IDS_MAX]
 
@@ -44,7 +48,7 @@ def note_failed_restore(state: RepositoryState, backup_id: str, now_ns: int) -> 
 
 
 def damage_text(state: RepositoryState) -> str:
-    """Describe damage that a check has just found, for the backup that followed it."""
+    """Describe the repository damage that a check found just before a new backup was made."""
     found = "the repository was damaged"
     if state.corrupt_packs:
         return f"{found}, and could not be repaired: see diegod backup status"

@@ -1,4 +1,4 @@
-"""Decides when the next off-site backup is due, and when it is overdue. Pure."""
+"""Decides when the next off-site backup is due, and when it is overdue."""
 
 from diegod.models.timestamps import seconds
 from diegod.v1.backup_pb2 import BackupState
@@ -9,7 +9,10 @@ _GRACE_S = 3600.0
 
 
 def is_due(state: BackupState, every_s: float, now: float) -> bool:
-    """Return whether a backup is due. A future time from a wrong clock does not delay backups."""
+    """Return whether a backup is due.
+
+    If a wrong clock dated the last backup in the future, backups do not wait until that date.
+    """
     is_old = abs(now - seconds(state.verified_backup_at)) >= every_s
     return is_old and abs(now - seconds(state.attempted_at)) >= min(RETRY_S, every_s)
 

@@ -1,4 +1,4 @@
-"""Parses the two forms of restic's SFTP addresses. Pure."""
+"""Parses the two forms of restic's SFTP addresses."""
 
 import re
 from typing import NamedTuple

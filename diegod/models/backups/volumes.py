@@ -1,4 +1,4 @@
-"""Decides when a volume's directory is backed up, and which of its backups to use. Pure."""
+"""Decides when a volume's directory is backed up, and which of its backups to use."""
 
 from collections.abc import Collection, Sequence
 from hashlib import sha256
@@ -18,7 +18,7 @@ SHORT_ID_DIGITS = 8
 
 
 class OffsiteVolumeError(Exception):
-    """A backup or a refill failed. The volume's operators see the message."""
+    """A volume's backup, or its restore from a backup, failed. Users see the message."""
 
 
 def destination_id(destination: BackupDestination) -> str:
@@ -42,10 +42,10 @@ def expired(
     policy: BackupPolicy,
     damaged: Collection[str] = (),
 ) -> list[str]:
-    """Return the ids of the backups to delete after the backup `new_id`.
+    """Return the ids of the backups to delete after the backup `new_id` was made.
 
-    A backup displaces only backups of its own kind, so an empty or inconsistent backup never
-    displaces a good one.
+    A backup can expire only if it has the same cluster, data generation, consistency and emptiness
+    as the new backup. So an empty or inconsistent backup never causes a good backup to be deleted.
     """
     new = next((each for each in backups if each.id.startswith(new_id)), None)
     if new is None:
@@ -61,7 +61,11 @@ def _kind(backup: VolumeBackup) -> tuple[str, str, bool, bool]:
 def history(
     backups: Sequence[VolumeBackup], folder: VolumeFolder, cluster_id: str
 ) -> list[VolumeBackup]:
-    """Return the directory's backups, without those of other data or of a copy of this cluster."""
+    """Return the backups that belong to this volume directory.
+
+    The result excludes backups of another generation of the data (see `generation_of`), and backups
+    that a copy of this cluster made.
+    """
     recorded = folder.backup.cluster_id
     return [
         each
@@ -74,7 +78,10 @@ def history(
 def choose(
     backups: Sequence[VolumeBackup], volume: Volume, folder: VolumeFolder, cluster_id: str
 ) -> VolumeBackup:
-    """Return the backup for a refill. `backups` are oldest first. Raises OffsiteVolumeError."""
+    """Return the backup to restore the directory from. `backups` must be sorted oldest first.
+
+    Raise OffsiteVolumeError if no backup is suitable.
+    """
     command = recover_command(volume, folder.index)
     listing = command.replace("recover", "backups", 1)
     if wanted := folder.refill.snapshot_id:

@@ -4,7 +4,10 @@ from diegod.v1.cluster_pb2 import Alarm
 
 
 def fix_text(fix: str, command: str, node_id: str) -> str:
-    """Format a fix. The command comes last, so that users can copy the rest of the line."""
+    """Format the advice on how to fix an alarm.
+
+    The shell command comes last, so that users can copy it up to the end of the line.
+    """
     if not command:
         return f"To fix: {fix}" if fix else ""
     run = f"run on {node_id}: {command}" if node_id else f"run: {command}"

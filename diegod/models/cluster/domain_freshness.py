@@ -1,7 +1,8 @@
-"""Decides whether a domain is fresh, and which instances are retained only because it is not.
+"""Decides whether a domain is fresh, and which instances keep running because it is stale.
 
-A domain is fresh while a client confirms that its list of desired LRPs is complete. In a stale
-domain, instances without a desired LRP keep running, because the LRP's record may have been lost.
+A domain is fresh while a client confirms that its list of desired LRPs is complete, and stale
+otherwise. In a stale domain, instances without a desired LRP keep running, because the LRP's record
+may have been lost.
 """
 
 from diegod.models.timestamps import nanoseconds
@@ -11,7 +12,10 @@ from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Domain
 
 
 def is_fresh(name: str, row: Domain | None, now_ns: int) -> bool:
-    """Return whether a domain is fresh. The default domain and a row without a TTL always are."""
+    """Return whether a domain is fresh.
+
+    The default domain is always fresh, and so is a domain whose record has no TTL.
+    """
     if name == DEFAULT_DOMAIN:
         return True
     if row is None:
@@ -21,10 +25,11 @@ def is_fresh(name: str, row: Domain | None, now_ns: int) -> bool:
 
 
 def waits_for_freshness(row: ActualLrp, desired: DesiredLrp | None) -> bool:
-    """Return whether this instance is undesired, although no client requested its removal.
+    """Return whether this instance is undesired, but may be stopped only once its domain is fresh.
 
-    A request to scale, stop or remove an LRP applies to the instances that were known at that time.
-    It does not apply to an instance that was adopted later, after a restore.
+    This applies if no client requested the instance's removal. A request to scale, stop or remove
+    an LRP covers only the instances that the BBS knew at that time. It does not cover an instance
+    that the BBS adopted from a cell later, after a restore.
     """
     if desired is None:
         return True

@@ -1,8 +1,8 @@
 """Maps revisions to epochs. Each restore or quorum recovery starts a new epoch.
 
-Both can undo writes that were acknowledged, so revisions then continue from the next multiple of
-2^40. This ensures that values derived from a revision (attempts, instance guids, fencing tokens,
-resume tokens) never repeat ones that the cluster issued before.
+A restore or a recovery can undo acknowledged writes, so revisions then continue from the next
+multiple of 2^40. As a result, values derived from a revision (attempts, instance guids, fencing
+tokens, resume tokens) never repeat values that the cluster issued before.
 """
 
 EPOCH_FIRST = 1

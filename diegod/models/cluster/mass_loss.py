@@ -1,8 +1,9 @@
 """Detects mass loss: so many cells are lost at once that a network partition is the likely cause.
 
-During a mass loss, nothing is stopped or replaced for a while. In a partitioned cluster, moving
-half of all workloads to the other half would do more harm than waiting for the cells to return. The
-brain acts on this, and the BBS reports it to users, based on the settings that the brain recorded.
+After a mass loss, no workload is stopped or replaced during a hold period. In a partitioned
+cluster, moving half of all workloads to the other half would do more harm than waiting for the
+cells to return. The brain applies the hold. The BBS reports it to users, based on the settings that
+the brain recorded.
 """
 
 from bisect import bisect_left
@@ -24,7 +25,7 @@ class MassLossLimits:
 
 @dataclass(frozen=True)
 class MassLoss:
-    """An active mass loss. Convergence makes only the repairs that stop and replace nothing."""
+    """A mass loss whose hold period is active, so the brain stops and replaces no workload."""
 
     lost: int
     of: int
@@ -46,12 +47,12 @@ def mass_loss(
     limits: MassLossLimits,
     standstills: Sequence[Standstill] = (),
 ) -> MassLoss | None:
-    """Return the active mass loss whose hold period ends last, or None.
+    """Return the active mass loss whose hold period ends last, or None if no hold is active.
 
     `missing` has the time of loss and the id of each missing cell, oldest first. It excludes the
     cells whose loss an operator has accepted. A cell that has returned no longer counts as lost, so
-    the hold ends once enough cells return. Cells that were lost long before count neither as lost
-    nor toward the total.
+    the hold ends once enough cells return. Cells that were lost long before the others count
+    neither as lost nor toward the size of the cluster.
     """
     for last in reversed(range(len(missing))):
         lost_at = missing[last][0]

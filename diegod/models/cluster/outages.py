@@ -1,7 +1,8 @@
 """Cluster outages, and how they extend the deadlines of tasks and LRPs.
 
-Without a quorum, nothing can be started, moved or stopped, so that time does not count against a
-deadline. Events that follow the clock (schedule slots, the retention of records) are not delayed.
+Without a quorum, nothing can be started, moved or stopped, so the duration of an outage does not
+count against a deadline. Events that follow the wall clock (scheduled runs, the expiry of records)
+are not delayed.
 """
 
 from collections.abc import Iterable, Sequence
@@ -13,16 +14,16 @@ from diegod.v1 import event_pb2 as api
 
 @dataclass(frozen=True, slots=True)
 class Standstill:
-    """An outage of the cluster. The times are replicated time, in seconds."""
+    """An outage of the cluster. The times are in seconds, on the BBS's replicated clock."""
 
     began_at: float
     ended_at: float
 
 
 def deadline(since: float, after_s: float, standstills: Sequence[Standstill]) -> float:
-    """Return the time at which the cluster has been up for `after_s` seconds after `since`.
+    """Return the time `after_s` seconds after `since`, not counting the time of outages.
 
-    `standstills` must be sorted oldest first.
+    `standstills` are the outages, and must be sorted oldest first.
     """
     at = since + after_s
     for each in standstills:

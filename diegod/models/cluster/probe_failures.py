@@ -1,6 +1,7 @@
-"""Chooses the targets of each round of probes, and decides which failures are real.
+"""Chooses the targets of each round of probes, and decides which failures are persistent.
 
-Rounds are counted instead of seconds, so a paused or busy process raises no false alarm.
+A failure is confirmed after a number of rounds, not of seconds, so a paused or busy process raises
+no false alarm.
 """
 
 from collections.abc import Collection
@@ -16,9 +17,10 @@ class ProbeFailures:
         self._last = ""
 
     def choose(self, targets: Collection[str], count: int, first_after: str = "") -> list[str]:
-        """Return the next `count` targets in turn, and up to as many that failed their last probe.
+        """Return the next `count` targets in round-robin order, plus up to `count` failing targets.
 
-        Failures of other targets are forgotten, so that no alarm outlives its probes.
+        A target is failing if its last probe failed. The failures of all other targets are
+        forgotten, so that a target that is not probed again raises no alarm.
         """
         last = self._last or first_after
         chosen = sorted(targets, key=lambda each: (each <= last, each))[:count]

@@ -1,9 +1,9 @@
 """Checks tasks and LRPs against the quota of their domain.
 
-An LRP counts with all of its desired instances, running or not, and is rejected when it is
-submitted. An admitted LRP is never held back later, not during an update and not after cells are
-lost. A task instead waits until other tasks finish. It is rejected only if it could never fit, or
-if the maximum number of tasks is already pending.
+All desired instances of an LRP count, whether they run or not. An LRP that exceeds the quota is
+rejected when it is submitted. The quota never delays an admitted LRP, even during an update or
+after cells are lost. A task that exceeds the quota instead waits until other tasks finish. A task
+is rejected only if it could never fit, or if the maximum number of tasks is already pending.
 """
 
 from typing import NamedTuple
@@ -39,7 +39,7 @@ def use_of(desired: DesiredLrp) -> LrpUse:
 
 
 def effective_quota(own: DomainQuota | None, default: DomainQuota) -> DomainQuota:
-    """Return a domain's effective quota: its own limits, and the cluster's default for the rest."""
+    """Return a domain's own limits, with the cluster's default for each limit that is not set."""
     found = DomainQuota()
     found.CopyFrom(default)
     if own is not None:
@@ -80,7 +80,9 @@ def task_quota_error(domain: str, quota: DomainQuota, pending: int, memory_mb: i
 
 
 def memory_limit_error(domain: str, quota: DomainQuota, needs: PlacementNeeds) -> str:
-    """Return why a memory quota rejects a workload that can exceed its reservation, or ""."""
+    """Return an error if the domain has a memory quota and the workload may exceed its memory
+    reservation. Otherwise, return "".
+    """
     if not (quota.memory_mb and needs.may_exceed_memory):
         return ""
     return (

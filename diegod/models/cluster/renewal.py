@@ -7,5 +7,8 @@ _LARGE_RENEW_EVERY_S = 10.0
 
 
 def renew_after_s(ttl_s: float, *, is_large: bool = False) -> float:
-    """Return the renewal interval, at most a third of the TTL, so that a renewal can fail."""
+    """Return the renewal interval.
+
+    The interval is at most a third of the TTL, so that the lease survives a failed renewal.
+    """
     return min(_LARGE_RENEW_EVERY_S if is_large else RENEW_EVERY_S, ttl_s / 3)

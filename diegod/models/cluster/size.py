@@ -1,7 +1,7 @@
-"""How the control plane trades latency for load as a cluster grows. Pure.
+"""Intervals and timeouts that grow with the cluster, to reduce load at the cost of latency.
 
-In a small cluster, every message is sent immediately, and cells poll. Neither is affordable with
-hundreds of cells.
+In a small cluster, every message is sent immediately, and cells poll. With hundreds of cells, both
+would overload the BBS.
 """
 
 #: A cluster with more present cells than this is large.
@@ -22,15 +22,21 @@ def is_large(cells: int) -> bool:
 
 
 def progress_interval_s(shortest_s: float, streams: int) -> float:
-    """Return the time between progress marks on an idle stream, given a member's stream count."""
+    """Return the interval between the messages that report the current revision on an idle stream.
+
+    `streams` is the number of watch streams that the BBS member serves.
+    """
     if not is_large(streams):
         return shortest_s
     return max(shortest_s, min(_PROGRESS_S_MAX, streams / _PROGRESS_MARKS_PER_S))
 
 
 def timeout_factor(cells: int) -> int:
-    """Return the factor for the timeouts between members. A needless election makes every cell
-    reconnect, and that load can cause the next election."""
+    """Return the multiplier for the timeouts between BBS members, which grows with the cluster.
+
+    A needless leader election makes every cell reconnect, and that load can cause the next
+    election.
+    """
     return min(_TIMEOUT_FACTOR_MAX, 1 + cells // _CELLS_PER_TIMEOUT)
 
 
@@ -40,10 +46,10 @@ def retry_spread_s(cells: int) -> float:
 
 
 def report_gather_s(cells: int) -> float:
-    """Return how long a cell's report may wait for others, to share one log entry."""
+    """Return how long a cell's report may be delayed, so that reports share a Raft log entry."""
     return _REPORT_GATHER_S if is_large(cells) else 0.0
 
 
 def renewal_gather_s(cells: int, ttl_s: float) -> float:
-    """Return how long a lease renewal may wait for others, to share one round of confirmation."""
+    """Return how long a lease renewal may be delayed, so that renewals are confirmed in a batch."""
     return min(_RENEWAL_GATHER_S, ttl_s / 40) if is_large(cells) else 0.0

@@ -1,9 +1,10 @@
-"""The references and manifest annotations of built images, which belong to one domain. Pure.
+"""The references and manifest annotations of built images, which belong to one domain.
 
     docker://diegod.invalid/DOMAIN/APP:ARCHITECTURE@sha256:DIGEST
 
-No registry can have that host. The path is only for display, and the tag restricts placement. The
-manifest names the domain, so the digest covers it and every cell can check it.
+No real registry can have the host `diegod.invalid`. The path is only for display, and the tag
+restricts placement to one architecture. The manifest names the domain, so the digest covers the
+domain and every cell can verify it.
 """
 
 import re
@@ -35,7 +36,7 @@ def built_rootfs(domain: str, app: str, architecture: str, digest: str) -> str:
 
 
 def built_reference(rootfs: str) -> RegistryImage | None:
-    """Return the parts of a rootfs if it refers to a built image."""
+    """Parse a rootfs that refers to a built image. Return None for any other rootfs."""
     return registry_image(rootfs) if rootfs.startswith(PREFIX) else None
 
 

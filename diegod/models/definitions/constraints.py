@@ -1,6 +1,6 @@
 """Parses and evaluates placement constraints: `zone = z1`, `tag.gpu exists`, `arch in amd64`.
 
-Does not belong here: applying them in an auction (`scheduler.core.auction.filters`).
+`scheduler.core.auction.filters` applies the constraints in an auction.
 """
 
 import re
@@ -31,9 +31,10 @@ class Constraint(NamedTuple):
     values: tuple[str, ...]  # one to compare with, any number for `in`, none for `exists`
 
     def holds(self, attributes: Mapping[str, str]) -> bool:
-        """Evaluate the constraint for a cell's attributes.
+        """Return whether a cell with these attributes meets the constraint.
 
-        A missing attribute equals no value, and fails every version comparison.
+        An attribute that the cell lacks is unequal to every value, and fails every version
+        comparison.
         """
         value = attributes.get(self.attribute)
         if self.operator in ("exists", "not exists"):
@@ -85,8 +86,9 @@ def _unquoted(word: str) -> str:
 def attributes_of(cell: Cell) -> Mapping[str, str]:
     """Return the attributes of a cell that constraints can refer to.
 
-    A tag can have a value, such as `disk=ssd`. If it has several, the last is the value of
-    `tag.disk`, and each earlier one becomes a separate attribute, such as `tag.disk=hdd`.
+    A tag can have a value, such as `disk=ssd`. If a tag has several values, the last value is that
+    of the attribute `tag.disk`. Each earlier value becomes a separate attribute, such as
+    `tag.disk=hdd`.
     """
     found = {"cell": cell.cell_id, "zone": cell.zone}
     found |= {"os": cell.os, "os_version": cell.os_version, "arch": cell.arch}

@@ -1,4 +1,4 @@
-"""The digest of a definition. A cell reports it so that the BBS can recognize what it runs."""
+"""The digest of an LRP definition, by which a cell reports to the BBS which definition it runs."""
 
 import hashlib
 

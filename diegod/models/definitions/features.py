@@ -1,8 +1,9 @@
 """Features: the parts of a definition that a node of an earlier release would silently ignore.
 
 Cells and routers report the features that they support. A task or an instance is placed only on a
-cell that supports every feature that it uses, and a router does not serve a route that needs a
-feature that it lacks. A new field that a cell or a router must act on gets a row here. Pure.
+cell that supports all features of its definition. A router does not serve a route that needs an
+unsupported feature. If you add a field that a cell or a router must act on, add the field to one of
+the tables in this module.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -245,7 +246,11 @@ def used_by_exec(begin: ExecBeginning) -> list[str]:
 
 
 def cell_features(cell: Cell) -> frozenset[str]:
-    """Return the features of a cell. A format 3 cell reports its `os`; a format 2 cell does not."""
+    """Return the features that a cell supports.
+
+    Cells of cluster formats 2 and 3 report no features. Only a cell of format 3 reports its `os`,
+    which distinguishes the two formats.
+    """
     if cell.features:
         return frozenset(cell.features)
     return _FORMAT_3_CELL_FEATURES if cell.os else frozenset()
@@ -260,12 +265,12 @@ def missing_features_reason(supported: Collection[str], used: Iterable[str]) -> 
 
 
 def router_features(reported: Collection[str]) -> frozenset[str]:
-    """Return the features of a router. A router that reports none has those of format 3."""
+    """Return a router's features. If it reports no features, assume those of cluster format 3."""
     return frozenset(reported) or _FORMAT_3_ROUTER_FEATURES
 
 
 def unsupported_fields(fields: Iterable[str], supported: Collection[str]) -> list[str]:
-    """Return those of a route's fields that a router with these features would ignore."""
+    """Return the route fields that a router with the `supported` features would ignore."""
     return [
         name
         for name in fields

@@ -1,7 +1,7 @@
-"""Maps the fields of a definition to the cluster format that they need. Pure.
+"""Maps the fields of a definition to the cluster format that they need.
 
-A BBS of an earlier format would store such a field and ignore it. So the BBS, the client and the
-plans all use this table to reject it first.
+A BBS of an earlier format would store a newer field but ignore it. So the BBS, the client and the
+planning of spec files all use this table to reject a field that the cluster does not support yet.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -80,7 +80,10 @@ _OTHERS: Sequence[tuple[int, str, Callable[[Definition], object]]] = (
 
 
 def newer_fields(definition: Message) -> NewerFields | None:
-    """Return the fields that need the highest format, if any of them needs 4 or more."""
+    """Return the highest cluster format that the definition needs, and the fields that need it.
+
+    Return None if no field needs format 4 or later.
+    """
     return max(_used(definition), key=lambda each: each.cluster_format, default=None)
 
 

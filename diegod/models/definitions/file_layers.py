@@ -1,4 +1,4 @@
-"""The format of a file layer: uploaded files that the workloads of one domain can mount. Pure.
+"""The format of a file layer: uploaded files that the workloads of one domain can mount.
 
 A layer is stored and replicated like an imported image, and is named by the digest of its manifest.
 Each blob is a header line with the domain, followed by the next part of one uncompressed tar

@@ -1,9 +1,9 @@
 """Limits the host access of tasks and LRPs that were submitted by a user who is not an admin.
 
-Such a workload can use a host path as its root file system only below a directory that the cell
-lists for its domain. It can run as a plain process only on a cell that lists its domain. The brain,
-the BBS and the cell all decide with this module. Pure: the cell resolves symbolic links
-(`cellruntime.containers.host_access`).
+Such a workload can use a host path as its root file system only below a directory that the cell's
+settings list for the workload's domain. It can run as a plain process only on a cell that lists the
+domain in `exec_domains`. The brain, the BBS and the cell all use these rules. This module compares
+paths as text; `cellruntime.containers.host_access` resolves symbolic links.
 """
 
 import posixpath
@@ -21,14 +21,14 @@ _EXEC_BACKEND = "exec"
 
 
 class HostAccess(NamedTuple):
-    """The restriction of one task or instance."""
+    """The domain and rootfs path by which the host access of a non-admin's workload is checked."""
 
     domain: str
     rootfs_path: str = ""  # empty: its root file system is not a path of the host
 
 
 def access_of(needs: PlacementNeeds) -> HostAccess | None:
-    """Return the restriction that admission recorded, or None for an unrestricted workload."""
+    """Return the restriction that the BBS recorded, or None for an unrestricted workload."""
     if not needs.restricted_domain:
         return None
     return HostAccess(needs.restricted_domain, needs.rootfs_path)
@@ -37,7 +37,10 @@ def access_of(needs: PlacementNeeds) -> HostAccess | None:
 def restrict(
     needs: PlacementNeeds, definition: TaskDefinition | LrpDefinition, domain: Domain | None
 ) -> None:
-    """Record that a non-admin user submitted this workload. `domain` is its domain's row."""
+    """Record in `needs` that a non-admin user submitted this workload.
+
+    `domain` is the stored record of the workload's domain.
+    """
     needs.restricted_domain, needs.rootfs_path = definition.domain, host_path(definition.rootfs)
     # Only the cell checks a fixed host port, and applies egress rules to downloads and uploads.
     has_limited_transfers = (
@@ -50,7 +53,7 @@ def restrict(
 
 
 def host_path(rootfs: str) -> str:
-    """Return the path of the host that a `rootfs` names, or "" if it names none."""
+    """Return the host path that a `rootfs` refers to, or "" if the rootfs is not a host path."""
     scheme, _, rest = rootfs.partition(":")
     if scheme == "dir":
         return rest

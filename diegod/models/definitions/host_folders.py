@@ -1,4 +1,4 @@
-"""Checks whether a cell offers the host directory that a task or an LRP mounts. Pure.
+"""Checks whether a cell offers the host directory that a task or an LRP mounts.
 
 Only directories in the cell's settings can be mounted, by their name or by their path.
 """
@@ -20,7 +20,7 @@ def find(offered: Iterable[HostFolder], folder: str) -> HostFolder | None:
 
 
 def domain_directory(domain: str) -> str:
-    """Return the name of a domain's subdirectory, prefixed because ".." is a valid domain."""
+    """Return the name of a domain's subdirectory. A prefix keeps the domain ".." harmless."""
     return f"domain-{domain or DEFAULT_DOMAIN}"
 
 

@@ -1,4 +1,4 @@
-"""The owners of an imported image's names: the domains in which each name refers to it. Pure."""
+"""Decides in which domains a name refers to an imported image. These domains "own" the name."""
 
 from collections.abc import Collection, Iterable, Sequence
 
@@ -6,7 +6,11 @@ from diegod.v1.imported_image_pb2 import ImportedImage
 
 
 def owners_of(image: ImportedImage, name: str) -> Sequence[str] | None:
-    """Return the domains that own the name: empty if it is for all, None if nothing is recorded."""
+    """Return the domains in which `name` refers to this image.
+
+    An empty result means all domains. None means that the image has no record of owners for the
+    name.
+    """
     return next((each.domains for each in image.owners if each.name == name), None)
 
 
@@ -21,5 +25,5 @@ def visible_names(image: ImportedImage, domains: Collection[str]) -> list[str]:
 
 
 def digest_of(images: Iterable[ImportedImage], name: str, domains: Collection[str]) -> str | None:
-    """Return the digest that the name resolves to in these domains, or None if not imported."""
+    """Return the digest of the imported image that has this name in these domains, or None."""
     return next((image.digest for image in images if is_for(image, name, domains)), None)

@@ -1,9 +1,9 @@
-"""Parses and validates the image references in a definition's `rootfs`. Pure.
+"""Parses and validates the image references in a definition's `rootfs`.
 
     docker://[HOST[:PORT]/]PATH[:TAG][@sha256:DIGEST]     from a registry; short names as in Docker
     oci:DIR[:TAG]  oci-archive:FILE  docker-archive:FILE  from a path on the cell
 
-Does not belong here: pulling an image (`cellruntime.images`).
+`cellruntime.images` pulls the images.
 """
 
 import re
@@ -49,7 +49,8 @@ class RegistryImage:
     def __str__(self) -> str:
         """Format the reference for a registry client.
 
-        With a digest, the tag is omitted: it has no effect, and some clients reject both together.
+        If the reference has a digest, the tag is omitted. The tag would have no effect, and some
+        clients reject a reference with both a tag and a digest.
         """
         if self.digest:
             return f"{self.name}@{self.digest}"
@@ -124,7 +125,10 @@ def needs_resolving(rootfs: str) -> bool:
 
 
 def is_same_image(stored: str, requested: str) -> bool:
-    """Return whether `stored` is a resolved form of `requested`. A requested digest must match."""
+    """Return whether `stored` equals `requested`, or is `requested` pinned to a digest.
+
+    If `requested` has a digest, `stored` must have the same digest.
+    """
     if stored == requested:
         return True
     one, other = registry_image(stored), registry_image(requested)
@@ -146,7 +150,10 @@ def from_flag(reference: str) -> str:
 
 
 def _is_short_name(reference: str) -> bool:
-    """Return whether this is NAME:TAG, like `docker:27` or `dir:1`. A path starts with a slash."""
+    """Return whether the reference is an image's NAME:TAG whose name equals a rootfs scheme.
+
+    Examples are `docker:27` and `dir:1`. In a rootfs, a slash follows the colon.
+    """
     scheme, _, rest = reference.partition(":")
     return scheme in (DOCKER, *FILE_SCHEMES, "dir") and not rest.startswith("/")
 

@@ -1,7 +1,7 @@
-"""Decides which changes to an LRP's definition apply without replacing its instances. Pure.
+"""Decides which changes to an LRP's definition apply in place, without replacing its instances.
 
-These are the fields that no container depends on, such as routes, aliases, the update policy and
-annotations.
+A field changes in place if no container depends on it. Examples are routes, aliases, the update
+policy and annotations.
 """
 
 import re
@@ -26,7 +26,10 @@ FIELDS = (
 
 
 def _in_place_fields(definition: LrpDefinition) -> tuple[str, ...]:
-    """Return the fields that change in place. `resolve_to_self` puts the aliases in /etc/hosts."""
+    """Return the fields that can change without replacing instances.
+
+    With `resolve_to_self`, the aliases are excluded, because they are written to /etc/hosts.
+    """
     return FIELDS if definition.resolve_to_self else (*FIELDS, "aliases")
 
 
@@ -54,7 +57,10 @@ def changed_in_place(stored: LrpDefinition, requested: LrpDefinition) -> LrpDefi
 
 
 def _select_fields(definition: LrpDefinition, *, container_fields: bool) -> LrpDefinition:
-    """Return a copy with only the fields that containers depend on, or only the other fields."""
+    """Return a copy of the definition with only the fields that containers depend on.
+
+    If `container_fields` is false, the copy has only the remaining fields instead.
+    """
     result = LrpDefinition()
     result.CopyFrom(definition)
     for name in LrpDefinition.DESCRIPTOR.fields_by_name:

@@ -1,4 +1,4 @@
-"""Adds, replaces and removes the entries of a definition's repeated fields by key. Pure."""
+"""Adds, replaces and removes the entries of a definition's repeated fields by key."""
 
 from collections.abc import Callable, Hashable, Iterable, MutableSequence
 from copy import copy
@@ -10,9 +10,10 @@ T = TypeVar("T")
 def put_by_key(
     field: MutableSequence[T] | Any, entries: Iterable[T], key: Callable[[T], Hashable]
 ) -> None:
-    """Replace the stored entry that has the same key, at its position, or else append.
+    """Put each entry into `field`: replace the entry with the same key, or else append it.
 
-    Two of `entries` with the same key are both added, so that validation reports the duplicate.
+    A replacement keeps the position of the old entry. If two of `entries` have the same key, both
+    are added, so that validation reports the duplicate.
     """
     merged = [copy(each) for each in field]
     positions = {key(each): position for position, each in enumerate(merged)}
@@ -26,7 +27,7 @@ def put_by_key(
 
 
 def remove_where(field: MutableSequence[T] | Any, matches: Callable[[T], bool]) -> bool:
-    """Remove every matching entry, and return whether there was one."""
+    """Remove every matching entry, and return whether any entry was removed."""
     positions = [position for position, each in enumerate(field) if matches(each)]
     for position in reversed(positions):
         del field[position]

@@ -1,4 +1,4 @@
-"""Computes the limits of a container whose definition separates them from its reservation. Pure.
+"""Computes a container's memory limit and OOM score. The limit may differ from the reservation.
 
 A container without a memory limit may use all the memory that its cell offers to containers. The
 backend also limits the sum of all containers to that amount (`cellruntime.memory_ceiling`).
@@ -21,7 +21,7 @@ def may_exceed_reservation(definition: Definition) -> bool:
 
 
 def memory_limit_mb(definition: Definition, cell_mb: int, quota_mb: int = 0) -> int:
-    """Return the effective limit. `quota_mb` is the memory quota of its domain, or 0."""
+    """Return the container's effective memory limit. `quota_mb` is its domain's quota, or 0."""
     reserved_mb = memory_mb(definition)
     if not may_exceed_reservation(definition):
         return reserved_mb
@@ -32,9 +32,10 @@ def memory_limit_mb(definition: Definition, cell_mb: int, quota_mb: int = 0) -> 
 
 
 def oom_score_adj(definition: Definition) -> int:
-    """Return the OOM score adjustment.
+    """Return the container's OOM score adjustment.
 
-    It is never negative, so no container ranks with the host's own processes.
+    The value is never negative, so no container is protected from the OOM killer like the host's
+    own processes.
     """
     base = _OOM_SCORE_ABOVE_RESERVATION if may_exceed_reservation(definition) else 0
     return max(0, min(OOM_SCORE_ADJ_MAX, base + definition.container.oom_score_adj))

@@ -1,6 +1,7 @@
-"""Builds the row of a definition: the few fields that the BBS and the brain need for scheduling.
+"""Builds the scheduling record ("row") of a task, a schedule or an LRP from its definition.
 
-The definition itself is stored separately, encoded. `apply` sets states, times and revisions.
+A row has only the few fields that the BBS and the brain need for scheduling. The encoded definition
+is stored separately. The BBS state machine (`apply`) sets the row's states, times and revisions.
 """
 
 from diegod.models.arrays.indexes import parse_indexes
@@ -18,7 +19,7 @@ from diegod.v1 import definition_pb2, record_pb2
 
 
 def task_row(definition: definition_pb2.TaskDefinition) -> record_pb2.Task:
-    """Build the row of a new task from a validated definition that has its defaults."""
+    """Build the `Task` record from a validated definition whose defaults are filled in."""
     return record_pb2.Task(
         task_guid=definition.task_guid,
         domain=definition.domain,
@@ -43,7 +44,7 @@ def _array_status(array: definition_pb2.ArrayDefinition) -> record_pb2.ArrayStat
 
 
 def schedule_row(definition: definition_pb2.TaskScheduleDefinition) -> record_pb2.TaskSchedule:
-    """Build the row of a schedule, including the fields that the rows of its tasks share."""
+    """Build the `TaskSchedule` record, with a template for the `Task` records of its tasks."""
     steps = [task_row(step.task) for step in definition.steps]
     for row, step in zip(steps, definition.steps, strict=True):
         row.task_guid = step.name
@@ -77,7 +78,7 @@ def _callback(definition: definition_pb2.TaskDefinition) -> record_pb2.Callback 
 
 
 def lrp_row(definition: definition_pb2.LrpDefinition) -> record_pb2.DesiredLrp:
-    """Build the row of a desired LRP from a validated definition that has its defaults."""
+    """Build the `DesiredLrp` record from a validated definition whose defaults are filled in."""
     return record_pb2.DesiredLrp(
         process_guid=definition.process_guid,
         domain=definition.domain,
@@ -167,7 +168,7 @@ def _volumes(
 def _priority(
     definition: definition_pb2.TaskDefinition | definition_pb2.LrpDefinition,
 ) -> int | None:
-    """Return the priority, or None for the default, to match the rows of earlier releases."""
+    """Return the priority to store. The default priority is omitted, as in earlier releases."""
     is_default = not definition.HasField("priority") or definition.priority == DEFAULT_PRIORITY
     return None if is_default else definition.priority
 
@@ -187,7 +188,8 @@ def _host_folders(
 def rootfs_provider(rootfs: str) -> str:
     """Return the provider that a cell must offer for this rootfs.
 
-    That is the full name of a preloaded rootfs ("preloaded:busybox"), or else the scheme ("dir").
+    For a preloaded rootfs, the provider is the full name ("preloaded:busybox"). For any other
+    rootfs, it is the scheme ("dir").
     """
     scheme = rootfs.partition(":")[0]
     return rootfs if scheme == "preloaded" else scheme

@@ -1,7 +1,6 @@
-"""Determines which cell has the volume that a task or an instance needs. Pure.
+"""Determines which cell has the volume that a task or an instance needs.
 
-Does not belong here: the rules that create and remove a volume's directories
-(`raftbbs.core.resources.volumes`).
+The rules that create and remove a volume's directories are in `raftbbs.core.resources.volumes`.
 """
 
 from collections import Counter
@@ -68,7 +67,10 @@ def directory_of(volume: Volume, index: int) -> VolumeFolder | None:
 
 
 def refill_state(folder: VolumeFolder) -> str:
-    """Describe a directory that awaits a refill, as the predicate of a sentence."""
+    """Describe a directory that awaits its restore from a backup (a "refill").
+
+    The text starts with a verb, so that the caller can put the directory's name before it.
+    """
     refill = folder.refill
     if refill.problem:
         return f"awaits a refill from a backup: {refill.problem}"
@@ -78,7 +80,10 @@ def refill_state(folder: VolumeFolder) -> str:
 
 
 def recover_command(volume: Volume, index: int) -> str:
-    """Return the command that recovers a directory. Without --index, it recovers all lost ones."""
+    """Return the `diegod volume recover` command for one directory of a volume.
+
+    Without --index, the command would recover all lost directories of the volume.
+    """
     is_per_instance = index or len(volume.folders) > 1
     return f"diegod volume recover {volume.name}" + (f" --index {index}" if is_per_instance else "")
 
@@ -104,7 +109,7 @@ def is_quiescing(
 
 
 def has_failed_over(volumes: Mapping[str, Volume], row: ActualLrp) -> bool:
-    """Whether the primary of an instance's replicated directory is on another cell now."""
+    """Return whether a replicated volume of this instance now has its primary on another cell."""
     for need in volume_needs(row.needs, row.index):
         folder = directory_of(volumes.get(need.volume, Volume()), need.index)
         if folder is not None and folder.replication.active and folder.cell_id != row.cell_id:
@@ -113,7 +118,10 @@ def has_failed_over(volumes: Mapping[str, Volume], row: ActualLrp) -> bool:
 
 
 def directory_cell(volume: Volume, index: int) -> str:
-    """Return the cell that has or will have a directory, or "" if its first use decides."""
+    """Return the cell that has or will have a volume's directory.
+
+    Return "" if the cell is not chosen until a workload first uses the directory.
+    """
     folder = directory_of(volume, index)
     if folder is not None and folder.HasField("refill"):
         return folder.refill.cell_id
@@ -121,9 +129,10 @@ def directory_cell(volume: Volume, index: int) -> str:
 
 
 def reserved_cells(volumes: Mapping[str, Volume], need: VolumeNeed, max_per_cell: int) -> set[str]:
-    """Return the cells that other indexes' directories fill, if this index has no directory yet.
+    """Return the cells on which the volume's other directories already reach `max_per_cell`.
 
-    Those instances can run nowhere else, so their cells stay reserved while they restart.
+    The instances that use those directories can run nowhere else, so their cells stay reserved
+    while they restart. Return no cells if the directory of `need` already has a cell.
     """
     volume = volumes.get(need.volume)
     if not max_per_cell or volume is None or volume.shared or place_of(volumes, need).cell_id:
@@ -133,20 +142,21 @@ def reserved_cells(volumes: Mapping[str, Volume], need: VolumeNeed, max_per_cell
 
 
 def generation_of(folder: VolumeFolder) -> str:
-    """Return the id of a directory's data, from its first use until it is lost or removed.
+    """Return the generation of a volume directory, which is an id for the data in it.
 
-    A move does not change it. Directory ids are random, so a volume of the same name that starts
-    empty has another generation: after re-creation, in another cluster, and after a restore of the
-    store.
+    The generation stays the same from the directory's first use until it is lost or removed, even
+    if the directory moves. It comes from a random id, so a volume with the same name that starts
+    empty has another generation. This happens after the volume is re-created, in another cluster,
+    and after a restore of the BBS database.
     """
     return (folder.first_folder_id or folder.folder_id)[:_GENERATION_DIGITS]
 
 
 def intact_directories(status: VolumeStatus) -> list[VolumeFolder]:
-    """Return the directories that may still have their data.
+    """Return the volume's directories that may still have their data.
 
-    A cell that has lost one directory is listed in `absent_cells`, although it may be present and
-    have the others.
+    A cell that has lost one directory is listed in `absent_cells`, although the cell may be present
+    and still have its other directories.
     """
     folders = status.volume.folders
     missing = set(status.absent_cells) - {each.cell_id for each in folders if each.lost}
@@ -155,12 +165,12 @@ def intact_directories(status: VolumeStatus) -> list[VolumeFolder]:
 
 
 def has_driver(drivers: Iterable[VolumeDriver], name: str) -> bool:
-    """Return whether a cell with these drivers has the named one, even if it is unusable."""
+    """Return whether `drivers` includes the volume driver `name`, even if it is unusable."""
     return not name or any(each.name == name for each in drivers)
 
 
 def driver_problem(drivers: Iterable[VolumeDriver], name: str) -> str:
-    """Return why a cell with these drivers cannot use the named one, or "" if it can."""
+    """Return why a cell with `drivers` cannot use the volume driver `name`, or "" if it can."""
     if not name:
         return ""
     for each in drivers:

@@ -1,4 +1,4 @@
-"""Converts an amount such as `512Mi` or `1m30s` to the unit that ends a field's name."""
+"""Converts an amount such as `512Mi` or `1m30s` to a field's unit, such as `_mb` or `_ms`."""
 
 import re
 from fractions import Fraction

@@ -1,4 +1,4 @@
-"""The lifecycle of an app: when its lock expires, and when it is removed automatically. Pure."""
+"""The lifecycle of an app: when its lock expires, and when it is removed automatically."""
 
 from collections.abc import Callable
 
@@ -53,7 +53,10 @@ def is_locked(app: App, now: float) -> bool:
 
 
 def unreleased_until(app: App) -> float | None:
-    """Return when an app without any release is removed, or None if it has a release."""
+    """Return the time at which an app that has no release is removed automatically.
+
+    Return None if the app has a release.
+    """
     if app.last_release:
         return None
     return max(seconds(app.unlocked_at), seconds(app.lock.expires_at)) + UNRELEASED_RETAINED_S

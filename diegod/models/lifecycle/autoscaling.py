@@ -1,7 +1,8 @@
-"""The rules of an autoscaling policy that the BBS, the brain and the CLI share. Pure.
+"""The rules of an autoscaling policy that the BBS, the brain and the CLI share.
 
-The policy is stored in the LRP's row, like the number of instances, and not in its versions. So a
-change of the policy replaces no instance, and a rollback changes neither the policy nor the number.
+The policy and the instance count are stored in the `DesiredLrp` record, and not in the LRP's
+versions. So a change of the policy replaces no instance, and a rollback changes neither the policy
+nor the instance count.
 """
 
 from diegod.v1.definition_pb2 import AutoscalePolicy, LrpDefinition
@@ -17,9 +18,10 @@ def within_bounds(policy: AutoscalePolicy, instances: int) -> int:
 
 
 def instances_after_desire(stored: DesiredLrp | None, new: DesiredLrp | LrpDefinition) -> int:
-    """Return the number of instances once `new` replaces `stored`. `new` has its defaults.
+    """Return the instance count after the LRP `new`, with defaults filled in, replaces `stored`.
 
-    With a policy, `new.instances` applies only to an LRP that does not exist yet.
+    If `new` has an autoscaling policy, `new.instances` applies only to an LRP that does not exist
+    yet.
     """
     if not new.HasField("autoscale"):
         return new.instances

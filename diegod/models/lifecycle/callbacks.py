@@ -1,7 +1,8 @@
 """Completion callbacks of tasks: whether one is pending, and when its next attempt is due.
 
-Used by the rule that records an attempt (`diegod.raftbbs.core.tasks.callbacks`) and by the brain,
-which sends it. Does not belong here: the HTTP request, and which addresses it may reach.
+The brain, which sends callbacks, and `diegod.raftbbs.core.tasks.callbacks`, which records the
+attempts, both use this module. The HTTP request and the checks of its address are in
+`diegod.scheduler.callbacks`.
 """
 
 from diegod.models.timestamps import nanoseconds
@@ -19,16 +20,19 @@ def is_open(task: Task) -> bool:
 
 
 def holds_record(task: Task) -> bool:
-    """Return whether a pending callback keeps the task's record beyond its retention period.
+    """Return whether a pending callback delays the deletion of the task's record.
 
-    A callback without a time limit is retried until the record is deleted, so it cannot keep the
-    record.
+    Only a callback with a time limit keeps the record beyond its retention period. A callback
+    without a time limit is retried until the record is deleted, so it must not delay the deletion.
     """
     return is_open(task) and task.callback.give_up_after_ms != 0
 
 
 def next_try_ns(callback: Callback, at_ns: int) -> int:
-    """Return the time of the next attempt after a failure at `at_ns`, which `tries` includes."""
+    """Return the time of the next attempt after an attempt failed at `at_ns`.
+
+    `callback.tries` must already count the failed attempt.
+    """
     doublings = min(max(callback.tries - 1, 0), _DOUBLINGS_MAX)
     wait_ms = min(callback.max_backoff_ms, callback.backoff_ms << doublings)
     return at_ns + wait_ms * _MS

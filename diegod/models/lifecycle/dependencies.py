@@ -1,7 +1,7 @@
-"""Decides whether one dependency is met. The BBS, the brain and the CLI all use these rules. Pure.
+"""Decides whether one dependency is met. The BBS, the brain and the CLI all use these rules.
 
-The BBS state machine depends on `DependencyStatus.is_met`, so a change to it needs a cluster
-format. The details are never stored by a rule.
+The BBS state machine depends on `DependencyStatus.is_met`, so a change to its result needs a new
+cluster format. The state machine never stores the text in `DependencyStatus.detail`.
 """
 
 from collections.abc import Collection, Iterable
@@ -42,9 +42,10 @@ _MISSING = DependencyStatus(DependencyState.ABSENT, "it does not exist")
 
 
 def initial_dependencies(desired: DesiredLrp) -> Collection[Dependency]:
-    """Return the dependencies that an LRP's instances wait for: none once a version was stable.
+    """Return the dependencies that an LRP's instances must wait for.
 
-    Later versions wait in `DesiredLrp.waiting`, before they have any instance.
+    Instances wait only until the LRP has had a stable version. A later version instead waits in
+    `DesiredLrp.waiting`, before any of its instances is created.
     """
     rollout = desired.rollout
     has_been_up = rollout.state == Rollout.DONE or rollout.stable_definition_revision
@@ -57,14 +58,14 @@ def has_started(rows: Iterable[ActualLrp]) -> bool:
 
 
 def latest_instances(desired: DesiredLrp) -> int:
-    """Return the number of instances of the version that was stored last."""
+    """Return the instance count of the LRP's newest version, which may not have started yet."""
     if desired.HasField("waiting"):
         return instances_after_desire(desired, desired.waiting.desired)
     return desired.instances
 
 
 def job_of(domain: Domain | None, task_name: str) -> Job | None:
-    """Return the domain's job whose latest run has this name."""
+    """Return the domain's job (a deployment's task) whose latest run has this name."""
     jobs = domain.jobs if domain is not None else ()
     return next((job for job in jobs if job.task == task_name), None)
 
@@ -78,7 +79,8 @@ def task_status(
 ) -> DependencyStatus:
     """Return the status of a dependency on a task.
 
-    `job` has the result of a task that was deleted. `domain` is the domain of the waiting workload.
+    If the task was deleted, `job` may still have its result. `domain` is the domain of the waiting
+    workload.
     """
     if task is None:
         return _MET if job is not None and job.succeeded else _unless_optional(dependency, _MISSING)
@@ -92,7 +94,7 @@ def task_status(
 
 
 def failure_suffix(task: Task, domain: str) -> str:
-    """Return the failure reason as a suffix for a message.
+    """Return the task's failure reason as a suffix for a message that is shown in `domain`.
 
     The reason may quote a URL or an image, so other domains see only the name of the task's domain.
     """
@@ -143,8 +145,8 @@ def satisfies(row: ActualLrp, dependency: Dependency, desired: DesiredLrp) -> bo
 def needs_latest(task: Task, domain: Domain | None) -> bool:
     """Return whether a task waits for the latest version of the LRPs that it depends on.
 
-    A job does, because it is part of a deployment. Other tasks, such as backups, accept any
-    version.
+    Only a job (a task that is part of a deployment) waits for the latest version. Other tasks, such
+    as backups, accept any version.
     """
     return job_of(domain, name_of(task)) is not None
 

@@ -1,4 +1,4 @@
-"""Converts Docker's restart policies, such as `on-failure:3`, to a crash policy. Pure."""
+"""Converts Docker's restart policies, such as `on-failure:3`, to a crash policy."""
 
 from diegod.models import limits
 from diegod.v1.definition_pb2 import CrashPolicy, LrpDefinition
@@ -9,7 +9,10 @@ _CRASHES_PER_UPDATE = 9
 
 
 def parse_restart(text: str) -> tuple[str, int]:
-    """Return the policy and its maximum number of restarts (0: no limit). Raises ValueError."""
+    """Parse POLICY[:COUNT] into the policy and the maximum number of restarts (0 for no limit).
+
+    Raise ValueError if the text is invalid.
+    """
     policy, colon, count = text.partition(":")
     if policy not in POLICIES:
         raise ValueError(f'"{policy}" is not one of {", ".join(POLICIES)}')
@@ -21,9 +24,9 @@ def parse_restart(text: str) -> tuple[str, int]:
 def set_restart(definition: LrpDefinition, policy: str, restarts: int = 0) -> None:
     """Set the crash policy that corresponds to one of Docker's restart policies.
 
-    Docker's delay doubles from 100 ms to a minute, and is reset after a run of 10 s. Docker never
-    resets the count that `restarts` limits. An instance whose cell is lost is replaced under every
-    policy.
+    Docker's restart delay doubles from 100 ms to a minute, and is reset after a run of 10 s.
+    `restarts` is the maximum number of restarts, and Docker never resets the restart counter. An
+    instance whose cell is lost is replaced under every policy.
     """
     is_always = policy in ("always", "unless-stopped")
     crashes = 1 if policy == "no" else restarts and min(restarts + 1, limits.RESTARTS_MAX)

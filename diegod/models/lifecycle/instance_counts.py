@@ -1,4 +1,4 @@
-"""Counts the instances of an LRP by state, for the row that clients read."""
+"""Counts the instances of an LRP by state, for the LRP record that clients receive."""
 
 from collections import Counter
 from collections.abc import Iterable

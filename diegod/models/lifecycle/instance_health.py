@@ -18,15 +18,15 @@ def has_crashed(row: ActualLrp) -> bool:
 
 
 def state_name(row: ActualLrp) -> str:
-    """Return the name of its state, which is EXITED for a finished instance."""
+    """Return the name of the instance's state, which is EXITED for a finished instance."""
     return "EXITED" if row.finished else ActualLrp.State.Name(row.state)
 
 
 def passes_status_check(row: ActualLrp) -> bool:
-    """Return whether its status check passes, or it has none."""
+    """Return whether the instance passes its status check, or has no status check."""
     return row.health in (ActualLrp.UNCHECKED, ActualLrp.HEALTHY)
 
 
 def health_label(row: ActualLrp) -> str:
-    """Return "starting", "healthy" or "unhealthy", or "" if it has no status check."""
+    """Return "starting", "healthy" or "unhealthy", or "" if the instance has no status check."""
     return ActualLrp.Health.Name(row.health).lower() if row.health else ""

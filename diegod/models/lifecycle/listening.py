@@ -1,8 +1,9 @@
-"""Interprets `ActualLrp.listening`: which declared ports of an instance accept connections. Pure.
+"""Interprets `ActualLrp.listening`: which declared ports of an instance accept connections.
 
-Instances are only compared with each other. An LRP that never listens on a port therefore runs,
-receives traffic and updates as if it had not declared that port. The BBS stores the field only from
-cluster format 4 on, so a rule that reads it needs no check of the format.
+A closed port counts against an instance only in comparison with the LRP's other instances. An LRP
+that never listens on a port therefore runs, receives traffic and updates as if it had not declared
+that port. The BBS stores the field only from cluster format 4 on, so a rule that reads the field
+does not need to check the format.
 """
 
 from collections.abc import Collection, Sequence
@@ -13,8 +14,8 @@ from diegod.v1.record_pb2 import ActualLrp, Listening
 def missing_ports(listening: Listening, open_elsewhere: Collection[int]) -> Sequence[int]:
     """Return the closed ports that keep an instance from taking over from the other instances.
 
-    `open_elsewhere` are the ports on which those listen. An update may change a port's number, so
-    an instance that listens on no port at all misses every one of its ports.
+    `open_elsewhere` are the ports on which the other instances listen. An update may change a
+    port's number, so if the instance listens on no port at all, all of its ports count as missing.
     """
     if open_elsewhere and not listening.open_ports:
         return listening.closed_ports
@@ -27,12 +28,15 @@ def is_loopback_only(listening: Listening) -> bool:
 
 
 def is_reachable(row: ActualLrp) -> bool:
-    """Whether to show an instance as routable. Connections to a loopback listener are refused."""
+    """Return whether to show an instance as routable.
+
+    An instance that listens only on loopback is excluded, because connections to it are refused.
+    """
     return row.routable and not is_loopback_only(row.listening)
 
 
 def listening_problem(listening: Listening) -> str:
-    """Describe the closed ports, or return "" if there are none."""
+    """Describe the ports that are closed or open only on loopback. Return "" if all are open."""
     if listening.loopback_ports:
         return loopback_problem(listening.loopback_ports)
     if listening.closed_ports:

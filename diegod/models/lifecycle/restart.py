@@ -1,4 +1,4 @@
-"""Whether and when a crashed instance runs again: Diego's back-off as one function.
+"""Decides whether and when a crashed instance is restarted, with the same back-off as Diego.
 
 | crash_count | wait (defaults) |
 |-------------|-----------------|
@@ -8,7 +8,7 @@
 | 8 … 199     | 960 s           |
 | 200 …       | never again     |
 
-Does not belong here: counting the crashes, which the BBS does when a cell reports one.
+The BBS increments `crash_count` when a cell reports a crash.
 """
 
 from dataclasses import dataclass

@@ -1,14 +1,15 @@
-"""Decides whether an instance may be stopped. The brain, the BBS and `status` all use this.
+"""Decides whether an instance may be stopped. The brain, the BBS and `status` use these rules.
 
-An EVACUATING instance serves until its replacement is ready. A SUSPECT one may still be serving. An
-ORDINARY one that receives traffic is needed unless its LRP can spare it. The brain checks before it
-retires an instance, and the BBS checks again in `apply`. Diego also stops an evacuating instance
-when its replacement has crashed. Here it keeps serving, because the update may still fail and the
-rollback needs it. A standby (`standbys`) counts as an instance that receives traffic. An
-instance that passes its status check is replaced only by one that passes it too, and one
-that listens on a port only by one that listens too.
+- An EVACUATING instance serves until its replacement is ready. Diego also stops it when the
+  replacement has crashed. In diegod it keeps serving, because the update may still fail, and the
+  rollback then needs the instance.
+- A SUSPECT instance, whose cell is missing, may still be serving.
+- An ORDINARY instance that receives traffic may stop only if its LRP can spare it. A standby (see
+  `standbys`) counts as an instance that receives traffic.
+- If an instance passes its status check or listens on a port, its replacement must do so too.
 
-Does not belong here: deciding that an instance should be stopped.
+The brain checks these rules before it retires an instance, and the BBS checks them again in
+`apply`. The brain's convergence decides which instances should be stopped.
 """
 
 from collections.abc import Callable, Collection
@@ -67,7 +68,8 @@ def starts_first(desired: DesiredLrp) -> bool:
 def writes_volume(desired: DesiredLrp | ActualLrp) -> bool:
     """Return whether the LRP writes to a volume or a host path.
 
-    If so, two instances of one index must not run at once, because each assumes exclusive access.
+    Such an LRP must not run two instances with the same index at once, because each instance
+    assumes exclusive access.
     """
     return desired.needs.writes_host_path or any(use.written for use in desired.needs.volumes)
 
@@ -79,19 +81,20 @@ def max_unavailable(desired: DesiredLrp) -> int:
 
 
 def must_listen_first(row: ActualLrp, desired: DesiredLrp, open_ports: Collection[int]) -> bool:
-    """Whether `row` cannot yet replace an instance that listens on `open_ports`.
+    """Return whether the instance `row` must open more ports before it replaces another instance.
 
-    A standby may open its ports only after the instance that it replaces has exited.
+    `open_ports` are the ports on which the old instance listens. An LRP that allows standbys is
+    exempt, because a standby might not open its ports until the old instance has exited.
     """
     return not desired.update.allow_standbys and bool(missing_ports(row.listening, open_ports))
 
 
 def may_finish_requests(row: ActualLrp, desired: DesiredLrp | None) -> bool:
-    """Whether an instance that is being stopped can finish its requests without a longer outage.
+    """Return whether a stopping instance can finish its requests without prolonging an outage.
 
-    An unhealthy instance is unlikely to finish them. Each instance that writes to a volume may be
-    the only one that can serve its data. Without an HTTP route it is probably a database, and is
-    often stopped only to be started again.
+    An unhealthy instance is unlikely to finish its requests. An instance that writes to a volume
+    may be the only one that can serve its data. If such an instance has no HTTP route, it is
+    probably a database, which is often stopped only to be started again.
     """
     if row.state != ActualLrp.RUNNING or row.unhealthy_reason:
         return False
@@ -112,11 +115,12 @@ def may_stop(
     at_ns: int,
     unserved: int = 0,
 ) -> Permission:
-    """Decide whether `row` may be retired at `at_ns`, in replicated time.
+    """Decide whether the instance `row` may be stopped at `at_ns`, on the BBS's replicated clock.
 
-    `same_index` are the instances with its index. `unserved` is the number of the LRP's other
-    indexes at which no instance receives traffic. The brain has that count. The BBS passes 0,
-    because it would have to read all instances for each one that it retires.
+    `same_index` are the LRP's instances with the same index as `row`. `unserved` is the number of
+    the LRP's other indexes at which no instance receives traffic. The brain passes the real number.
+    The BBS passes 0, because it would otherwise have to read all instances for each instance that
+    it retires.
     """
     if row.stopping or desired is None or not is_wanted(desired, row.index):
         return _GRANTED

@@ -1,8 +1,8 @@
 """The state transitions of a rollout: which command is allowed in which state, and its result.
 
 Each new definition, restart and rollback starts a new rollout in ROLLING, from any state. All other
-transitions are in this table, and anything else is rejected. Does not belong here: when the brain
-sends each command (`scheduler.core`).
+transitions are in `TRANSITIONS`, and anything else is rejected. `scheduler.core` decides when the
+brain sends each command.
 """
 
 from diegod.models.timestamps import seconds

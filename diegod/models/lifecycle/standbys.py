@@ -1,7 +1,8 @@
-"""Defines standbys: healthy instances that are not ready, of an LRP with `update.allow_standbys`.
+"""Standbys: instances that are healthy but not ready, in an LRP with `update.allow_standbys`.
 
-Updates, drains and waits treat a standby like a ready instance. The LRP as a whole is up only if
-at least one instance is ready. A standby never receives traffic through the service's address.
+Updates, drains and commands that wait for the LRP treat a standby like a ready instance. The LRP as
+a whole is up only if at least one instance is ready. A standby never receives traffic through the
+service's address.
 """
 
 from collections.abc import Iterable
@@ -23,5 +24,8 @@ def is_ready_or_standby(row: ActualLrp, desired: DesiredLrp) -> bool:
 
 
 def are_all_standbys(rows: Iterable[ActualLrp]) -> bool:
-    """Return whether `rows`, each ready, a standby or finished, has standbys but no ready one."""
+    """Return whether the instances include a standby but no ready instance.
+
+    Each instance in `rows` must be ready, a standby or finished.
+    """
     return {row.routable for row in rows if not row.finished} == {False}

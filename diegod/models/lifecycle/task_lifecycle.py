@@ -1,7 +1,8 @@
 """The state transitions of a task: which command is allowed in which state, and its result.
 
-The rules in `diegod.raftbbs.core.tasks` check the rest (cell, attempt, revision), and make no
-transition that is missing from this table. The diagram in `docs/lifecycle.md` is generated from it.
+The rules in `diegod.raftbbs.core.tasks` also check a command's cell, attempt and revision. They
+make only the transitions in `TRANSITIONS`, from which the diagram in `docs/lifecycle.md` is
+generated.
 """
 
 from diegod.v1.record_pb2 import Task

@@ -1,6 +1,6 @@
-"""Changes a domain's isolation and allow rules, and formats the rules. Pure.
+"""Changes a domain's isolation and allow rules, and formats the rules.
 
-Does not belong here: what the rules permit (`reachability`).
+`reachability` decides which connections the rules permit.
 """
 
 from diegod.v1.definition_pb2 import DomainDefinition
@@ -31,7 +31,10 @@ def missing_rules(domain: Domain, change: DomainAccessChange) -> list[AllowRule]
 
 
 def access_change_of(definition: DomainDefinition) -> DomainAccessChange | None:
-    """Return the change that a spec requests, or None if it does not mention isolation."""
+    """Return the change of isolation and allow rules that a domain definition requests.
+
+    Return None if the definition sets neither `isolated` nor `allow_rules`.
+    """
     if not (definition.HasField("isolated") or definition.allow_rules):
         return None
     change = DomainAccessChange(replace_rules=True)

@@ -1,7 +1,7 @@
-"""Reads the users for HTTP basic authentication from the values of a secret. Pure.
+"""Reads the users for HTTP basic authentication from the values of a secret.
 
-A value is an htpasswd file, or the password or password hash of the user that its key names. Errors
-name keys and line numbers, and never contain a part of a value.
+Each value is an htpasswd file, a password or a password hash. For a password or a hash, the value's
+key is the user name. Errors name keys and line numbers, and never contain a part of a value.
 """
 
 import base64

@@ -1,4 +1,4 @@
-"""Decides the state of an HTTPS certificate, and which certificates serve a host name. Pure."""
+"""Decides the state of an HTTPS certificate, and which certificates serve a host name."""
 
 from collections.abc import Collection, Iterable
 from ipaddress import ip_address
@@ -17,7 +17,7 @@ ALARMING = (
 
 
 def alarm_time(not_before_s: float, not_after_s: float) -> float:
-    """Return when a certificate counts as expiring.
+    """Return the time from which a certificate raises an expiry alarm.
 
     ACME clients renew when a third of the lifetime remains. The alarm starts when a sixth remains,
     but at most 30 days before the expiry.
@@ -61,7 +61,10 @@ def is_covered(hostname: str, names: Collection[str]) -> bool:
 
 
 class CertificatesByHost:
-    """Finds the certificates of a route. There are several if routers or key types differ."""
+    """An index of certificates by host name.
+
+    A host name can have several certificates, for different routers or key types.
+    """
 
     def __init__(self, certificates: Iterable[IngressCertificate]) -> None:
         self._by_name: dict[str, list[IngressCertificate]] = {}

@@ -1,7 +1,8 @@
 """Claims: the names that an LRP, a task or a domain holds, each as one comparable string.
 
-The store indexes them (`raftbbs.store.claims`), and `raftbbs.core.resources.owners` decides who may
-add one. The strings are part of the stored index, so changing one needs a new cluster format. Pure.
+`raftbbs.store.claims` indexes the claims, and `raftbbs.core.resources.owners` decides who may add a
+claim. The strings are part of the stored index, so a change to their form needs a new cluster
+format.
 """
 
 from collections.abc import Iterable, Iterator
@@ -20,7 +21,7 @@ def host(hostname: str) -> str:
 
 
 def below(wildcard: str) -> str:
-    """Return the claim that is held along with any host name that this wildcard matches."""
+    """Return the claim which records that its holder has a host name that this wildcard matches."""
     return f"below {wildcard}"
 
 
@@ -45,14 +46,15 @@ def app_tasks(domain: str, app: str) -> str:
 
 
 def service(name: str) -> str:
-    """Return the claim on a cluster-wide name in DNS and on routers: `GUID`, or `NAME.DOMAIN`."""
+    """Return the claim on an LRP's cluster-wide name in DNS and on routers: GUID or NAME.DOMAIN."""
     return f"service {name}"
 
 
 def instance_of(name: str) -> str:
-    """Return the claim of an LRP whose DNS name hides the name of an instance of LRP `name`.
+    """Return the claim of an LRP whose DNS name collides with an instance name of the LRP `name`.
 
-    For example, an LRP `0` in a domain `web` has the name `0.web`.
+    For example, an LRP `0` in a domain `web` has the DNS name `0.web`, which is also the name of
+    instance 0 of an LRP `web`.
     """
     return f"instance of {name}"
 
@@ -69,7 +71,10 @@ def wildcard_over(hostname: str) -> str:
 
 
 def variables_of(row: DesiredLrp) -> list[str]:
-    """Return the variables by which the containers of its domain find this LRP."""
+    """Return the names of the environment variables by which containers find this LRP.
+
+    Only containers in the LRP's domain receive the variables.
+    """
     name = variable_name(name_of(row))
     return [name, *(f"{name}_{variable_part(p.name)}" for p in row.ports)] if row.ports else []
 

@@ -1,7 +1,7 @@
 """Finds names that several LRPs or domains hold at once, for the warnings of `status`.
 
-Only an admin can add such a name, but an upgraded cluster may have them from any user. They keep
-working. Pure.
+Only an admin can create a collision. An upgraded cluster may also have collisions that other users
+created under an earlier release. Names that collide keep working.
 """
 
 from collections import defaultdict
@@ -40,13 +40,16 @@ class Collisions:
                 self._automatic[f"{name}.{domain}"].add(row.domain)
 
     def of_lrps(self) -> Iterator[NameCollision]:
-        """Yield the DNS names and variables that several LRPs have. Each resolves to only one."""
+        """Yield each DNS name and environment variable that several LRPs share.
+
+        Such a name resolves to only one of the LRPs.
+        """
         for (kind, name, _), guids in sorted(self._lrps.items()):
             if len(guids) > 1:
                 yield NameCollision(kind=kind, name=name, holders=guids)
 
     def of_hosts(self, domains: Iterable[Domain]) -> Iterator[NameCollision]:
-        """Yield the host names that several domains serve, unless all but one have a grant."""
+        """Yield each host name that is served by several domains to which it was not granted."""
         granted = {row.domain: frozenset(row.hostnames) for row in domains}
         for hostname, routed in sorted(self._routed.items()):
             wildcard = claims.wildcard_over(hostname)

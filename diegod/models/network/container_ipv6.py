@@ -13,7 +13,7 @@ def ipv6_of(address: str) -> str:
 
 
 def ipv4_of(address: str) -> str:
-    """Return the IPv4 address of the container that has this address of either version."""
+    """Return a container's IPv4 address, given its IPv4 or IPv6 address."""
     return str(IPv4Address(IPv6Address(address).packed[-4:])) if ":" in address else address
 
 

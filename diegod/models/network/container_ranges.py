@@ -1,4 +1,7 @@
-"""The networks that containers can have addresses in. Pure, and imported by the settings."""
+"""The IPv4 networks from which containers can get their addresses.
+
+The settings code imports this module.
+"""
 
 from ipaddress import IPv4Network
 

@@ -1,16 +1,17 @@
-"""Decides whether a cell can enforce domain isolation. Pure.
+"""Decides whether a cell can enforce domain isolation.
 
-Isolation is enforced on the cell of the container that connects, so one cell that cannot enforce it
-leaves every domain open to its containers.
+Isolation is enforced on the cell of the container that opens a connection. So if one cell cannot
+enforce isolation, the containers on that cell can reach every domain.
 """
 
 from diegod.v1.record_pb2 import Cell, NetworkNode
 
 
 def has_joined(cell: Cell, node: NetworkNode | None) -> bool:
-    """Whether the cell is in the cluster network.
+    """Return whether the cell is in the cluster network.
 
-    A cell that was rolled back to a release of format 3 still has its node, but has no features.
+    A cell that was rolled back to a release of cluster format 3 is not in the network. It still has
+    its `NetworkNode` record, but reports no features.
     """
     return bool(cell.features) and node is not None and not node.HasField("removed_at")
 

@@ -1,8 +1,9 @@
-"""Decides which of an LRP's automatic host ports and host names are reachable from outside. Pure.
+"""Decides which of an LRP's automatic host ports and host names are reachable from outside.
 
-Routes, fixed host ports and published ports are always reachable. The rest is private unless the
-definition makes it public. Before cluster format 5, everything was public, so an upgraded cluster
-has the setting `publish-all`, which applies wherever a definition specifies nothing.
+Routes, fixed host ports and published ports are always reachable. Automatic host ports and host
+names are private unless the definition makes them public. Before cluster format 5, all were public.
+An upgraded cluster therefore has the setting `publish-all`, which makes them public unless the
+definition specifies otherwise.
 """
 
 from collections.abc import Iterable, Iterator
@@ -39,7 +40,7 @@ def has_automatic_hostname(
 
 
 def automatic_routes(lrp: DesiredLrp, routers: Iterable[IngressRouter]) -> Iterator[HttpRoute]:
-    """Yield the LRP's shortest automatic host name in each domain of the routers."""
+    """Yield a route for the LRP's shortest automatic host name under each router's DNS suffix."""
     names = automatic_names(lrp.process_guid, lrp.name, lrp.domain)
     naming = (each for each in routers if has_automatic_hostname(lrp, each.naming))
     for suffix in sorted({each.domain for each in naming} - {""}) if names else ():
@@ -48,7 +49,7 @@ def automatic_routes(lrp: DesiredLrp, routers: Iterable[IngressRouter]) -> Itera
 
 
 def depends_on_publish_all(lrp: DesiredLrp, *, has_router_domain: bool) -> bool:
-    """Whether a host port or a host name of the LRP closes when `publish-all` becomes false."""
+    """Return whether setting `publish-all` to false closes a port or host name of the LRP."""
     has_open_port = any(not (each.host_port or each.HasField("public")) for each in lrp.ports)
     has_open_name = not lrp.HasField("automatic_hostname") and has_automatic_hostname(
         lrp, IngressRouter.UNLESS_PRIVATE
@@ -59,7 +60,8 @@ def depends_on_publish_all(lrp: DesiredLrp, *, has_router_domain: bool) -> bool:
 def disables_public_access(definition: Message) -> bool:
     """Return whether the definition sets `public` or `automatic_hostname` to false.
 
-    Before `EXPOSURE_FORMAT`, these ports and host names are always public.
+    In cluster formats before `EXPOSURE_FORMAT`, automatic host ports and host names are always
+    public.
     """
     return isinstance(definition, LrpDefinition) and (
         (definition.HasField("automatic_hostname") and not definition.automatic_hostname)
@@ -74,7 +76,10 @@ def remove_exposure(definition: LrpDefinition) -> None:
 
 
 def has_public_address(addresses: Iterable[str]) -> bool:
-    """Return whether any address is public. A machine behind NAT has none, but may be reachable."""
+    """Return whether any of a machine's addresses is public.
+
+    A machine behind NAT has no public address, but may still be reachable from the internet.
+    """
     return any(
         not (each.is_loopback or each.is_link_local or any(each in n for n in _PRIVATE_NETWORKS))
         for each in map(ip_address, addresses)

@@ -1,4 +1,8 @@
-"""Reads the rows of the service feed: names, scopes and routed subnets. Pure."""
+"""Derives names, network scopes and routed subnets from the records of the service feed.
+
+The service feed is the stream in which the BBS sends services and their addresses to cells and
+routers.
+"""
 
 from diegod.internal.v1.ring_pb2 import Service, TaskAddress
 from diegod.models.network.reachability import Callee, Scope, declared_ports
@@ -20,6 +24,9 @@ def task_callee(task: TaskAddress) -> Callee:
 
 
 def routed_subnets(node: NetworkNode) -> list[str]:
-    """Return the subnets that other cells route to: all of the cell's subnets, or none."""
+    """Return the cell's subnets that other cells route to.
+
+    The result is empty unless every backend of the cell uses the subnet that it was allotted.
+    """
     is_routed = all(each.subnet == each.allotted for each in node.subnets)
     return [each.subnet for each in node.subnets] if is_routed else []

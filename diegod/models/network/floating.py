@@ -30,7 +30,7 @@ def parse_floating_address(text: str) -> str:
 
 
 def is_floating(entry: Mapping[str, object]) -> bool:
-    """Return whether an item of `addr_info` in the output of `ip -j address` is floating."""
+    """Return whether an `addr_info` item in the output of `ip -j address` is a floating address."""
     if entry.get("family") == "inet6":
         return bool(
             entry.get("prefixlen") == 128 and entry.get("deprecated") and entry.get("nodad")

@@ -1,4 +1,4 @@
-"""Validates host names, and converts what users type or paste to the form in requests. Pure."""
+"""Validates host names, and converts user input to the form that HTTP requests contain."""
 
 import re
 from collections.abc import Iterator
@@ -41,7 +41,7 @@ def without_scheme(text: str) -> str:
 
 
 def split_route(text: str) -> tuple[str, str]:
-    """Return the host name and path of `HOST[/PATH]` or of a URL. Without a path, it is ""."""
+    """Return the host name and the path of `HOST[/PATH]` or of a URL. A missing path is ""."""
     host, slash, path = without_scheme(text).partition("/")
     return ascii_hostname(host), ascii_path(slash + path)
 
@@ -64,7 +64,10 @@ def _fix(value: str) -> str:
 
 
 def _punycode(host: str) -> str:
-    """Apply UTS #46 like browsers, which keep ß and accept the symbols that IDNA 2008 rejects."""
+    """Convert a host name to punycode with UTS #46, as browsers do.
+
+    Browsers keep ß, and accept the symbols that IDNA 2008 rejects.
+    """
     import idna  # its tables are slow to import, and few names need them
 
     if len(host) > limits.HOSTNAME_BYTES_MAX:

@@ -1,4 +1,4 @@
-"""Joins and splits HOST:PORT. An IPv6 address has brackets there, and nowhere else."""
+"""Joins and splits HOST:PORT. An IPv6 address has brackets only when it is joined with a port."""
 
 import re
 from ipaddress import IPv6Address

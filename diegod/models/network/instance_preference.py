@@ -1,4 +1,4 @@
-"""Selects the instances of a service that receive new connections. Pure."""
+"""Selects the instances of a service that receive new connections."""
 
 from collections.abc import Iterable, Sequence
 
@@ -7,10 +7,11 @@ from diegod.models.lifecycle.listening import missing_ports
 
 
 def preferred(instances: Iterable[ServiceInstance]) -> dict[str, ServiceInstance]:
-    """Return the best of the serving instances, by guid.
+    """Return the serving instances that should receive new connections, by guid.
 
-    Instances on missing cells are used only if there is no other. Among the rest, the same applies
-    to those that do not listen yet, and then to those whose status check does not pass.
+    Three filters apply in order. They exclude instances on missing cells, instances that do not
+    listen yet, and instances whose status check does not pass. A filter is skipped if it would
+    exclude every remaining instance.
     """
     serving = [each for each in instances if each.state == ServiceInstance.SERVING]
     present = [each for each in serving if not each.suspect] or serving
@@ -18,7 +19,10 @@ def preferred(instances: Iterable[ServiceInstance]) -> dict[str, ServiceInstance
 
 
 def most_ready(instances: Sequence[ServiceInstance]) -> list[ServiceInstance]:
-    """Return the instances that listen on the most ports. Prefer those that pass a status check."""
+    """Return the instances that listen on the most ports.
+
+    If some of these instances pass their status check, return only the instances that pass.
+    """
     if any(each.listening.closed_ports for each in instances):
         instances = _most_listening(instances)
     return [each for each in instances if not each.unproven] or list(instances)

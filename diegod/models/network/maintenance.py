@@ -1,4 +1,4 @@
-"""Finds and describes the entries of `Domain.maintenance`. Pure."""
+"""Finds and describes the routes that are in maintenance mode (`Domain.maintenance`)."""
 
 from collections.abc import Iterable
 
@@ -8,7 +8,7 @@ from diegod.v1.record_pb2 import RouteMaintenance
 def entry_for(
     entries: Iterable[RouteMaintenance], hostname: str, path: str
 ) -> RouteMaintenance | None:
-    """Return the entry that applies to a route: its own, or else that of its host name."""
+    """Return the maintenance entry for this host name and path, or else for the whole host name."""
     found = [each for each in entries if each.hostname == hostname and each.path in ("", path)]
     return max(found, key=lambda each: each.path, default=None)
 

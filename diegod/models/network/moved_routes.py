@@ -1,8 +1,8 @@
-"""Edits an LRP's routes for `route move`, and applies past moves to an earlier definition. Pure.
+"""Edits an LRP's routes for `route move`, and applies past moves to an earlier definition.
 
-A move changes only the rows of the LRPs. Each row records the routes that it has received and lost,
-so that its stored definitions cannot undo the move. Does not belong here: whether a move is allowed
-(`raftbbs.core.lrps.route_moves`).
+A move changes only the `DesiredLrp` records, and not the stored definitions. Each record lists the
+routes that its LRP has received and lost, so that an earlier definition cannot undo the move.
+`raftbbs.core.lrps.route_moves` decides whether a move is allowed.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -23,7 +23,11 @@ def routes_by_claim(routes: Routes) -> dict[str, AnyRoute]:
 
 
 def matching_port(port: int, before: Sequence[PortMapping], after: Sequence[PortMapping]) -> int:
-    """Return the port of `after` with the same number or name, or its only port; otherwise 0."""
+    """Return the container port in `after` that corresponds to `port` in `before`, or 0.
+
+    The corresponding port has the same number, or else the same name, or else is the only port in
+    `after`. UDP ports are ignored.
+    """
     name = next((each.name for each in before if each.container_port == port), None)
     usable = [each for each in after if not each.udp]
     same = [each for each in usable if each.container_port == port]
@@ -32,7 +36,10 @@ def matching_port(port: int, before: Sequence[PortMapping], after: Sequence[Port
 
 
 def put_route(lrp: _HasRoutes, claim: str, route: AnyRoute, port: int) -> None:
-    """Add a copy of the route that forwards to this port, or replace the route with this claim."""
+    """Add a copy of `route` to the LRP, and make the copy forward to `port`.
+
+    The copy replaces any route with the same `claim` (host name and path, or external port).
+    """
     copy = type(route).FromString(route.SerializeToString())
     copy.port = port
     _set_routes(lrp, {**routes_by_claim(lrp.routes), claim: copy})
@@ -45,7 +52,7 @@ def remove_routes(lrp: _HasRoutes, removed: Collection[str]) -> None:
 
 
 def record_move(row: DesiredLrp, moved: Collection[str]) -> None:
-    """Record in the row that it has just received or lost these routes."""
+    """Record that the LRP has just received or lost the routes in `moved`."""
     present = set(claims(row.routes))
     received = {*row.routes_moved_in, *moved} & present
     lost = [each for each in dict.fromkeys([*moved, *row.routes_moved_out]) if each not in present]
@@ -54,9 +61,9 @@ def record_move(row: DesiredLrp, moved: Collection[str]) -> None:
 
 
 def carry_moves(old: DesiredLrp, new: DesiredLrp) -> None:
-    """Copy the recorded moves to a new row, except those that its definition reverses.
+    """Copy the recorded route moves from `old` to `new`, except the moves that `new` reverses.
 
-    A new definition may remove a route that was moved in, or add one that was moved out.
+    A new definition may remove a route that was moved in, or add a route that was moved out.
     """
     new.routes_moved_in[:] = old.routes_moved_in
     new.routes_moved_out[:] = old.routes_moved_out
@@ -64,7 +71,7 @@ def carry_moves(old: DesiredLrp, new: DesiredLrp) -> None:
 
 
 def apply_moves(row: DesiredLrp, earlier: _HasRoutes) -> None:
-    """Apply the moves that `row` records to `earlier`, a definition that may predate them."""
+    """Update `earlier`, an older definition of the LRP, with the route moves recorded in `row`."""
     remove_routes(earlier, row.routes_moved_out)
     first = next((each.container_port for each in earlier.ports if not each.udp), 0)
     for claim, route in _moved_in(row):

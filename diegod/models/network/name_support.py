@@ -1,4 +1,4 @@
-"""Decides whether a cluster that is being upgraded supports names per domain yet. Pure."""
+"""Decides whether a cluster that is being upgraded supports names that are scoped to a domain."""
 
 from collections.abc import Iterable
 
@@ -16,7 +16,10 @@ def format_obstacle(cluster_format: int) -> str:
 
 
 def cell_obstacle(cells: Iterable[Cell]) -> str:
-    """Return which cell would resolve a name globally and ignore networks, or "" if none would."""
+    """Return an error that names a cell without `features.SCOPED_NAMES`, or "" if all have it.
+
+    Such a cell would resolve names cluster-wide, and would ignore `networks`.
+    """
     for cell in cells:
         if features.SCOPED_NAMES not in features.cell_features(cell):
             return (

@@ -1,4 +1,4 @@
-"""The effects of a definition's `network_mode` on its ports and on earlier releases. Pure."""
+"""How `network_mode` affects a definition's ports, and how to remove it for earlier releases."""
 
 from diegod.v1.definition_pb2 import ContainerOptions, LrpDefinition, TaskDefinition
 
@@ -20,7 +20,7 @@ def takes_image_ports(lrp: LrpDefinition) -> bool:
 
 
 def requested_host_ports(definition: Definition) -> tuple[int, ...]:
-    """Return the host port for each of `ports`. 0: the cell picks one."""
+    """Return the host port for each entry of `ports`. A port of 0 means that the cell picks one."""
     if not isinstance(definition, LrpDefinition):
         return ()
     if uses_host_network(definition):

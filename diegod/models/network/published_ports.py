@@ -1,4 +1,4 @@
-"""Describes and compares the ports that an LRP occupies on its cell's host. Pure."""
+"""Describes and compares the ports that an LRP occupies on its cell's host."""
 
 from collections.abc import Iterable, Iterator
 from ipaddress import ip_address
@@ -38,7 +38,7 @@ def claims_of(ports: Iterable[PublishedPort]) -> tuple[PortClaim, ...]:
 
 
 def fixed_claims(host_ports: Iterable[int]) -> Iterator[PortClaim]:
-    """Return the claims of fixed host ports, which cover both protocols and all addresses."""
+    """Return the `PortClaim`s of fixed host ports. Each port takes TCP and UDP on all addresses."""
     return (PortClaim(port, port, udp) for port in host_ports for udp in (False, True))
 
 
@@ -49,7 +49,7 @@ def first_overlap(wanted: Iterable[PortClaim], taken: Iterable[PortClaim]) -> Po
 
 
 def automatic_range_conflict(claims: Iterable[PortClaim], automatic: range) -> str:
-    """Return why a cell that assigns host ports from `automatic` rejects these, or ""."""
+    """Return an error if a port in `claims` is in the cell's `automatic` range, otherwise ""."""
     for each in claims:
         if automatic and each.first <= automatic[-1] and automatic[0] <= each.last:
             return (

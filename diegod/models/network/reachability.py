@@ -1,7 +1,7 @@
-"""Decides which container may connect to which workload, and on which ports. Pure.
+"""Decides which container may connect to which workload, and on which ports.
 
-Cells derive their firewall rules and DNS names from this, the BBS decides which services a cell
-receives, and `diegod explain` reports the rule that applied.
+With this module, cells derive their firewall rules and DNS names, the BBS decides which services to
+send to a cell, and `diegod explain` reports the rule that applied.
 """
 
 from collections.abc import Iterable, Sequence
@@ -26,7 +26,7 @@ class NetworkPort(NamedTuple):
 
 
 class Scope(NamedTuple):
-    """A domain and some networks. Containers with the same scope have the same access."""
+    """The domain and the networks of a container. Equal scopes have the same network access."""
 
     domain: str
     networks: tuple[str, ...]  # sorted, and never empty
@@ -47,12 +47,12 @@ class Scope(NamedTuple):
 
 
 def is_shared(network: str) -> bool:
-    """Whether the network is written as DOMAIN/NAME."""
+    """Return whether the network is shared between domains, which is written as DOMAIN/NAME."""
     return "/" in network
 
 
 def network_domains(domain: str, networks: Iterable[str]) -> list[str]:
-    """Return the other domains that own one of these networks."""
+    """Return the domains, other than `domain`, that one of these networks belongs to."""
     return sorted({each.partition("/")[0] for each in networks if is_shared(each)} - {domain})
 
 
@@ -76,7 +76,7 @@ class Callee:
 
 
 class AccessRule(Enum):
-    """The rule that decides about a connection."""
+    """The rule that allows or denies a connection."""
 
     SHARED_NETWORK = "shared_network"  # every port and protocol
     NO_SHARED_NETWORK = "no_shared_network"  # same domain: nothing
@@ -131,7 +131,7 @@ class AccessPolicy:
             self._allowing.setdefault(from_domain, []).append(to_domain)
 
     def domains_allowing(self, from_domain: str) -> Sequence[str]:
-        """Return the domains that have an allow rule for this one."""
+        """Return the domains that have an allow rule for connections from `from_domain`."""
         return self._allowing.get(from_domain, ())
 
     def is_isolated(self, domain: str) -> bool:
@@ -161,7 +161,10 @@ class AccessPolicy:
 
 
 def changed_domains(before: NetworkPolicy, after: NetworkPolicy) -> set[str]:
-    """Return the domains whose own entries differ. This ignores `isolate_by_default`."""
+    """Return the domains whose isolation or allow rules differ between the two policies.
+
+    A change of `isolate_by_default` is ignored.
+    """
     old, new = ({each.domain: each for each in policy.domains} for policy in (before, after))
     return {name for name in old | new if old.get(name) != new.get(name)}
 

@@ -1,6 +1,6 @@
-"""Validates the options of HTTP routes. Pure.
+"""Validates the options of HTTP routes.
 
-No message quotes the value of a header, because it may be a secret.
+No error message quotes the value of a header, because the value may be a secret.
 """
 
 import ipaddress
@@ -56,7 +56,7 @@ def option_problems(place: str, route: HttpRoute) -> Iterator[Problem]:
 
 
 def redirect_loop(start: HttpRoute, routes: Sequence[HttpRoute]) -> list[str]:
-    """Return the host names through which `start` redirects back to itself, if it does."""
+    """Return the host names of a redirect loop that leads back to `start`, or [] without a loop."""
     hosts, route = [start.hostname.lower()], start
     while route.redirect_to:
         host = route.redirect_to.lower()

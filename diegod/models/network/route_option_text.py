@@ -1,4 +1,4 @@
-"""Describes the options of an HTTP route to users. It never shows a request header's value. Pure.
+"""Describes the options of an HTTP route to users, without the values of request headers.
 
 Each option has the name of the flag that sets it.
 """
@@ -33,7 +33,10 @@ _UNITS_MS = ((limits.DAY_MS, "d"), (limits.HOUR_MS, "h"), (limits.MINUTE_MS, "m"
 
 
 def option_texts(route: HttpRoute) -> Iterator[tuple[str, str]]:
-    """Yield the name and value of each option that is set, with one pair per header and page."""
+    """Yield the name and value of each option that is set.
+
+    Each header and each error page gives a separate pair.
+    """
     for field in option_fields(route):
         for value in _values(route, field):
             yield OPTION_NAMES[field], value

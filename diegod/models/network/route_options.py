@@ -1,4 +1,4 @@
-"""Finds and edits the options of HTTP routes, and carries them over to a new definition. Pure."""
+"""Finds and edits the options of HTTP routes, and carries them over to a new definition."""
 
 from collections.abc import Sequence
 
@@ -43,7 +43,10 @@ def _key(route: HttpRoute) -> tuple[str, str]:
 
 
 def add_redirect(routes: Routes, target: HttpRoute, host: str) -> None:
-    """Redirect this host name to `target`, with a new route if needed. Raises ValueError."""
+    """Redirect `host` to the route `target`. Add a route for `host` if it has none.
+
+    Raise ValueError if the target's host name is a wildcard.
+    """
     if target.hostname.startswith("*."):
         raise ValueError(f"cannot redirect to {target.hostname}, because it is a wildcard")
     new = HttpRoute(hostname=host, path=target.path, port=target.port)
@@ -62,17 +65,18 @@ def redirects_to(route: HttpRoute, target: HttpRoute) -> bool:
 
 
 def keep_options(routes: Routes, before: Routes) -> None:
-    """Give each route without options the ones that it had before."""
+    """Copy the options of the matching route in `before` to each route that has no options."""
     for route in routes.http:
         if not option_fields(route) and (old := same_route(route, before)):
             _copy_options(route, old)
 
 
 def keep_protection(routes: Routes, before: Routes, ports: Sequence[int]) -> list[HttpRoute]:
-    """Protect `routes` at least as `before` did, and return the routes that this changed.
+    """Copy the access restrictions of `before` to `routes`, and return the routes that changed.
 
-    A protected route that is missing is added, because a shorter path would receive its requests.
-    `ports` are the container ports of the definition that has `routes`.
+    The restrictions are basic authentication and `allow_from`. A restricted route that is missing
+    from `routes` is added, because a route with a shorter path would otherwise receive its
+    requests. `ports` are the container ports of the definition that contains `routes`.
     """
     changed = []
     for old in filter(is_protected, before.http if ports else ()):

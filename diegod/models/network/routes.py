@@ -1,7 +1,7 @@
-"""Validates, normalizes and compares routes, which expose LRPs outside the cluster. Pure.
+"""Validates, normalizes and compares routes, which expose LRPs outside the cluster.
 
-The strings from `claims` are part of a stored index, so changing one needs a new cluster format.
-Does not belong here: route ownership (`raftbbs.core.lrps.routes`), and proxying requests.
+The strings from `claims` are part of a stored index, so a change to their form needs a new cluster
+format. Route ownership is in `raftbbs.core.lrps.routes`, and the router proxies the requests.
 """
 
 import re
@@ -21,7 +21,7 @@ _WILDCARD = re.compile(r"/\*|\*(?:/|$)")
 
 
 def claims(routes: Routes) -> Iterator[str]:
-    """Yield a string for each route. It is equal for routes that match the same requests."""
+    """Yield a key for each route. Routes that match the same requests have the same key."""
     for http in routes.http:
         yield http_claim(http.hostname, http.path)
     for tcp in routes.tcp:
@@ -75,14 +75,17 @@ def route_problems(path: str, lrp: LrpDefinition) -> Iterator[Problem]:
 
 
 def new_route_problems(path: str, routes: Routes, before: Routes) -> Iterator[Problem]:
-    """Apply the rules that earlier releases lacked. The routes in `before` are exempt."""
+    """Yield the problems of new routes that earlier releases accepted, such as wildcard paths.
+
+    Routes that are already in `before` are exempt.
+    """
     for number, http in enumerate(routes.http):
         if (why := wildcard_problem(http.path)) and same_route(http, before) is None:
             yield Problem(f"{path}.http[{number}].path", why)
 
 
 def wildcard_problem(path: str) -> str:
-    """Return the error for a path that is written as a pattern, or "" for any other."""
+    """Return an error if the route's path contains a wildcard, such as `/api/*`, otherwise ""."""
     if not _WILDCARD.search(path):
         return ""
     prefix = path.partition("*")[0]
@@ -97,7 +100,7 @@ def wildcard_problem(path: str) -> str:
 
 
 def convert_to_ascii(routes: Routes) -> None:
-    """Convert the host names and paths that a user wrote to the form that requests have."""
+    """Convert the routes' host names and paths to the ASCII form that HTTP requests contain."""
     for http in routes.http:
         http.hostname = ascii_hostname(http.hostname)
         http.redirect_to = ascii_hostname(http.redirect_to)

@@ -1,4 +1,4 @@
-"""A local copy of all services and their instances' addresses, as the BBS reports them. Pure."""
+"""A local copy of all services and their instances' addresses, as the BBS reports them."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -20,7 +20,7 @@ _Row = TypeVar("_Row")
 
 @dataclass
 class DirectoryChanges:
-    """The keys of the rows that were added, changed or removed."""
+    """The keys of the service directory's entries that were added, changed or removed."""
 
     services: set[str] = field(default_factory=set)
     instances_of: set[str] = field(default_factory=set)  # process guids
@@ -35,14 +35,17 @@ class DirectoryChanges:
 
 
 class ChangeReader:
-    """Collects a directory's changes for one consumer, which then updates only those parts."""
+    """Collects the changes of a `ServiceDirectory`, so that a consumer can update incrementally."""
 
     def __init__(self) -> None:
         self.unread = DirectoryChanges()
         self._directory: ServiceDirectory | None = None
 
     def read(self, directory: "ServiceDirectory") -> DirectoryChanges:
-        """Return the changes since the last call. In a new directory, every row has changed."""
+        """Return the changes since the last call.
+
+        If `directory` is not the one from the last call, every entry counts as changed.
+        """
         if directory is not self._directory:
             if self._directory is not None:
                 self._directory.readers.discard(self)
@@ -56,7 +59,7 @@ class ChangeReader:
 
 @dataclass
 class _Update:
-    """The last version of each row in one or more replies. None: the row was removed."""
+    """The latest version of each entry in one or more feed replies. None means it was removed."""
 
     services: dict[str, Service | None] = field(default_factory=dict)
     instances: dict[str, ServiceInstance | None] = field(default_factory=dict)
@@ -70,7 +73,10 @@ class _Update:
 
 
 class ServiceDirectory:
-    """The local copy of the service feed. A row that changes is replaced, and never modified."""
+    """The local copy of the services, instances, tasks and peers that the BBS streams.
+
+    When an entry changes, its message is replaced, and never modified in place.
+    """
 
     def __init__(self) -> None:
         self.services: dict[str, Service] = {}
@@ -97,11 +103,11 @@ class ServiceDirectory:
         self.readers: WeakSet[ChangeReader] = WeakSet()
 
     def serves(self, domain: str) -> bool:
-        """Return whether all services that this domain's containers may reach are known."""
+        """Return whether the directory has all services that this domain's containers may reach."""
         return self._served is None or domain in self._served
 
     def expect_snapshot(self) -> None:
-        """Expect a new snapshot. The current rows remain until it is complete."""
+        """Prepare for a new snapshot. The current entries remain until the snapshot is complete."""
         self.revision, self.has_snapshot = 0, False
         self._update = _Update()
 
@@ -132,7 +138,7 @@ class ServiceDirectory:
         return self._by_domain.get(domain, {})
 
     def guests_of(self, domain: str) -> Mapping[str, Service]:
-        """Return the services of other domains that are in a network of this one."""
+        """Return the services of other domains that have joined a network of `domain`."""
         return self._guests.get(domain, {})
 
     def ports(self) -> Iterator[tuple[Service, int]]:
@@ -240,7 +246,7 @@ class ServiceDirectory:
 def _store(
     rows: dict[str, _Row], update: Mapping[str, _Row | None]
 ) -> Iterator[tuple[str, _Row | None, _Row | None]]:
-    """Apply the update. Yields the key, the old version and the new one of each changed row."""
+    """Apply the update to `rows`, and yield (key, old value, new value) for each changed entry."""
     for key, new in update.items():
         old = rows.get(key)
         if old is new or old == new:

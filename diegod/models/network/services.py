@@ -1,8 +1,9 @@
 """Services: the virtual IP addresses of LRPs, and the DNS names that resolve to them.
 
-Each service has a block in 240.0.0.0/5, a reserved network that is almost never used. The block's
-first address is the service's, and the following ones are its instances'. Pure. Does not belong
-here: allocating blocks (`raftbbs.core.lrps.virtual_addresses`), and proxying connections.
+Each service has a block of addresses in 240.0.0.0/5, a reserved network that is almost never used.
+The first address of the block belongs to the service, and the following addresses belong to its
+instances. `raftbbs.core.lrps.virtual_addresses` allocates the blocks, and the cells proxy the
+connections.
 """
 
 import hashlib
@@ -22,7 +23,10 @@ _LABEL_BYTES_MAX = 63
 
 
 def block_addresses(process_guid: str) -> Iterator[str]:
-    """Yield every possible virtual IP of a service in order of preference, starting at its hash."""
+    """Yield every possible virtual IP of a service, in order of preference.
+
+    A hash of the process guid selects the first address.
+    """
     digest = hashlib.blake2b(process_guid.encode(), digest_size=2).digest()
     first = int.from_bytes(digest, "big")
     for step in range(BLOCKS):
@@ -43,12 +47,15 @@ def instance_address(virtual_address: str, index: int) -> str:
 
 @lru_cache(maxsize=16)
 def _address_as_int(virtual_address: str) -> int:
-    """Parse an address. Cached, because callers request all instances of one service in a row."""
+    """Parse an address. The result is cached, because callers repeat it for each instance."""
     return int(IPv4Address(virtual_address))
 
 
 def names(process_guid: str, domain: str) -> list[str]:
-    """Return an LRP's DNS names in lower case, without the zone. An overlong guid has none."""
+    """Return an LRP's DNS names in lower case, without the suffix `.internal`.
+
+    Return [] if the guid is too long for a DNS label.
+    """
     labels = [process_guid.lower(), *domain.lower().split(".")]
     if len(process_guid) > _LABEL_BYTES_MAX:
         return []
@@ -58,13 +65,16 @@ def names(process_guid: str, domain: str) -> list[str]:
 
 
 def automatic_names(process_guid: str, name: str, domain: str) -> list[str]:
-    """Return the host names that a router gives an LRP, without the router's own domain."""
+    """Return the host names that a router gives an LRP, without the router's DNS suffix."""
     from_name = names(name, domain)[1:] if name else []
     return list(dict.fromkeys([*names(process_guid, domain), *from_name]))
 
 
 def variable_name(process_guid: str) -> str:
-    """Return the environment variable by which containers of its domain find a service."""
+    """Return the name of the environment variable by which containers find a service.
+
+    Only containers in the service's domain receive the variable.
+    """
     return f"DIEGOD_SERVICE_{variable_part(process_guid)}"
 
 

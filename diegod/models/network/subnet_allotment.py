@@ -1,6 +1,6 @@
-"""Chooses the container subnets of a cell so that they overlap nothing else in the cluster. Pure.
+"""Chooses the container subnets of a cell so that they overlap nothing else in the cluster.
 
-The BBS runs this in `apply`, so its results are part of cluster format 4.
+The BBS state machine (`apply`) runs this code, so its results are part of cluster format 4.
 """
 
 import hashlib
@@ -57,7 +57,10 @@ class Allotment(NamedTuple):
 
 @lru_cache(maxsize=1 << 16)
 def span_of(network: str) -> AddressSpan:
-    """Parse a valid IPv4 network or address. Cached, because each join parses all of them."""
+    """Parse a valid IPv4 network or address.
+
+    The result is cached, because all networks of the cluster are parsed whenever a cell joins.
+    """
     address, _, prefix_length = network.partition("/")
     first = int.from_bytes(bytes(map(int, address.split("."))), "big")
     return AddressSpan(first, first + (1 << (32 - int(prefix_length or 32))))
@@ -69,7 +72,10 @@ def allot_subnets(
     others: Sequence[NetworkNode],
     ranges: Sequence[str],
 ) -> list[Allotment]:
-    """Return an allotment for each subnet of `node`. `earlier` is the cell's stored node."""
+    """Allot a subnet to each backend of the cell that reported `node`.
+
+    `earlier` is the `NetworkNode` that was stored for this cell before.
+    """
     before = {each.backend: each.allotted for each in earlier.subnets} if earlier else {}
     used = _used_networks(node, others)
     # Each backend retains its allotment while the cell's other backends are processed.
@@ -112,7 +118,10 @@ def _allot(
 
 
 def _overlap(node: NetworkNode, subnet: str, used: Iterable[UsedNetwork]) -> UsedNetwork | None:
-    """Return an allotted subnet, or else a network of another machine, that `subnet` overlaps."""
+    """Return a used network that `subnet` overlaps, or None.
+
+    Only allotted subnets and the networks of other machines count. An allotted subnet is preferred.
+    """
     span = span_of(subnet)
     found = [each for each in used if span.overlaps(each.span)]
     allotted = [each for each in found if each.usage in (SpanUsage.ALLOTTED, SpanUsage.RESERVED)]
@@ -134,7 +143,10 @@ def _is_usable(subnet: str, size: int, used: Iterable[UsedNetwork]) -> bool:
 def _free_subnet(
     seed: str, prefix_length: int, used: Iterable[UsedNetwork], ranges: Sequence[str]
 ) -> str:
-    """Search from a hashed position, so that clusters on one host choose different subnets."""
+    """Return a free subnet in `ranges`, or "" if all are used.
+
+    The search starts at a hash of `seed`, so that clusters on one host choose different subnets.
+    """
     size = 1 << (32 - prefix_length)
     position = int.from_bytes(hashlib.blake2b(seed.encode(), digest_size=8).digest(), "big")
     taken = sorted({each.span for each in used})
@@ -149,7 +161,7 @@ def _free_subnet(
 
 
 def _first_gap(within: AddressSpan, size: int, taken: Sequence[AddressSpan]) -> int | None:
-    """Return the start of the first free, aligned block. `taken` is sorted."""
+    """Return the first address of the first free, aligned block. `taken` must be sorted."""
     first = within.first
     for span in taken:
         if span.first >= first + size:
@@ -177,7 +189,10 @@ def _used_networks(node: NetworkNode, others: Sequence[NetworkNode]) -> list[Use
 
 @lru_cache(maxsize=1 << 12)
 def _cached_networks(nodes: tuple[bytes, ...]) -> Sequence[UsedNetwork]:
-    """Return one machine's networks. Cached, because each join needs those of all machines."""
+    """Return the networks of one machine.
+
+    The result is cached, because the networks of all machines are needed whenever a cell joins.
+    """
     return _networks_of_machine([*map(NetworkNode.FromString, nodes)])
 
 

@@ -1,4 +1,4 @@
-"""The request counters that proxies collect for a service. Pure."""
+"""The request counters that proxies collect for a service."""
 
 from dataclasses import dataclass
 

@@ -1,6 +1,7 @@
-"""Finds why a new definition would misdirect an LRP's traffic. Pure.
+"""Checks whether a new definition would misdirect an LRP's traffic.
 
-The BBS applies these rules from cluster format 5. A deployment also applies them itself.
+The BBS applies these rules from cluster format 5 on. The client also applies
+them.
 """
 
 import shlex

@@ -1,4 +1,4 @@
-"""Divides the routed requests for a service between its canaries and its other instances. Pure."""
+"""Divides the routed requests for a service between its canaries and its other instances."""
 
 from collections.abc import Iterable, Mapping
 from fractions import Fraction
@@ -23,9 +23,10 @@ def split_of(desired: DesiredLrp) -> TrafficSplit | None:
 
 
 def weights(split: TrafficSplit, revisions: Mapping[str, int]) -> dict[str, int]:
-    """Return a weight for each ready instance, given its definition revision by instance guid.
+    """Return the load-balancing weight of each ready instance, by instance guid.
 
-    At least one weight is not 0: if only one side has ready instances, it receives everything.
+    `revisions` maps the guid of each ready instance to its definition revision. At least one weight
+    is not 0: if only canaries or only other instances are ready, they receive all requests.
     """
     wanted = {
         guid: revision
@@ -39,7 +40,7 @@ def weights(split: TrafficSplit, revisions: Mapping[str, int]) -> dict[str, int]
 
 
 def canary_share(desired: DesiredLrp, instances: Iterable[ActualLrp]) -> float | None:
-    """Return the percentage of routed requests that the canaries receive now, if there are any."""
+    """Return the percentage of routed requests that canaries receive, or None without canaries."""
     if not (revision := canary_revision(desired)):
         return None
     ready = {each.instance_guid: each.definition_revision for each in instances if each.routable}
@@ -49,7 +50,7 @@ def canary_share(desired: DesiredLrp, instances: Iterable[ActualLrp]) -> float |
 
 
 def _ratio(percent: int, canaries: int, others: int) -> tuple[int, int]:
-    """Return the weight of one canary and of one other instance."""
+    """Return two weights: the weight of each canary, and the weight of each other instance."""
     if not canaries or not others:
         return 1, 1
     canary, other = percent * others, (100 - percent) * canaries

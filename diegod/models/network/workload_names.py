@@ -1,4 +1,4 @@
-"""The names of a task or an LRP: its name in its domain, its aliases and its extra hosts. Pure."""
+"""The names of a task or an LRP: its name in its domain, its aliases and its extra hosts."""
 
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 from diegod.v1.record_pb2 import DesiredLrp, Task
@@ -41,12 +41,12 @@ def aliases_of(lrp: LrpDefinition) -> list[str]:
 
 
 def generated_hostname(name: str, index: int | None = None) -> str:
-    """Return the host name of a task, or of an LRP's instance, that does not set one."""
+    """Return the default host name of a task, or of the LRP instance with this index."""
     name = name if index is None else f"{name[: _HOSTNAME_MAX - 12]}-{index}"
     return name.replace("_", "-")[:_HOSTNAME_MAX].strip("-") or "container"
 
 
 def split_extra_host(entry: str) -> tuple[str, str]:
-    """Split `NAME:ADDRESS`. An IPv6 address contains more colons."""
+    """Split `NAME:ADDRESS` at the first colon, because an IPv6 address contains colons too."""
     name, _, address = entry.partition(":")
     return name, address

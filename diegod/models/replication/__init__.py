@@ -1,1 +1,1 @@
-"""Replicated volumes: the times of write leases, and the rules of promotion and of mounts."""
+"""Rules for replicated volumes: lease durations, replica promotion and allowed mounts."""

@@ -1,7 +1,8 @@
-"""Rejects the mounts that could not fail over to the same instant.
+"""Rejects combinations of volume mounts that could not fail over to the same point in time.
 
-Each directory has its own snapshots. A database and its log in two directories would return to
-different moments, and a plain volume would stay on the lost cell.
+Each replicated directory has its own snapshots. After a failover, a database and its log in two
+directories would be restored to different points in time. An unreplicated volume would stay on the
+lost cell.
 """
 
 from collections.abc import Callable, Iterable

@@ -1,7 +1,8 @@
-"""Decides which replica may replace a lost primary. The brain, the BBS and `status` all use this.
+"""Decides which replica may replace a lost primary, for the brain, the BBS and `status`.
 
-A replica makes an offer only after the primary's leases have expired
-(`cellruntime.core.write_leases`), so every offer is safe to accept. These rules limit the loss.
+A replica offers itself for promotion only after the primary's write leases have expired
+(`cellruntime.core.write_leases`), so every offer is safe to accept. The rules in this module limit
+how many writes are lost.
 """
 
 from collections.abc import Callable
@@ -28,7 +29,10 @@ class PromotionVerdict(NamedTuple):
 def judge_promotion(
     volume: Volume, folder: VolumeFolder, is_present: Callable[[str], bool], now: float
 ) -> PromotionVerdict:
-    """Choose the replica to promote for a directory in failover. `now` is replicated time."""
+    """Choose the replica to promote for a volume directory that is failing over.
+
+    `now` is the time on the BBS's replicated clock.
+    """
     complete = [
         each
         for each in folder.replication.replicas
@@ -59,7 +63,7 @@ def order_of(snapshot: VolumeSnapshot) -> tuple[int, int]:
 
 
 def has_survived(folder: VolumeFolder, generation: int, sequence: int) -> bool:
-    """Whether the current primary has every write of a snapshot. False if that is unknown."""
+    """Return whether the current primary is known to have every write of this snapshot."""
     state = folder.replication
     if generation == state.generation:
         return state.active

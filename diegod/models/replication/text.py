@@ -15,7 +15,7 @@ def complete_until_text(offer: PromotionOffer) -> str:
 
 
 def survival_text(offer: PromotionOffer) -> str:
-    """Describe the result of a promotion."""
+    """Describe which writes survived the promotion of a replica, and which may have been lost."""
     return (
         f"all writes until {complete_until_text(offer)} survived, and at most "
         f"{seconds_text(offer.loss_ms)} of later writes were lost"
@@ -23,7 +23,10 @@ def survival_text(offer: PromotionOffer) -> str:
 
 
 def unavailable_state(folder: VolumeFolder) -> str:
-    """Return why no container can mount the directory, as the predicate of a sentence, or ""."""
+    """Return why no container can mount the directory, or "" if it is available.
+
+    The text starts with a verb, so that the caller can put the directory's name before it.
+    """
     state = folder.replication
     if state.HasField("failover"):
         return f"is waiting to fail over from {folder.cell_id}"

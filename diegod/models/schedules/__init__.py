@@ -1,1 +1,1 @@
-"""Task schedules: cron expressions, time zones, slots, steps and retries."""
+"""Task schedules: cron expressions, time zones, slots (scheduled times), steps and retries."""

@@ -1,9 +1,11 @@
 """Validates cron expressions and computes their times. This is the only importer of `cronsim`.
 
 An expression has five fields (minute, hour, day of month, month, day of week) or is a word like
-@daily. Daylight saving changes are handled as in Debian's cron. A job at a fixed hour runs once, in
-spring at the first minute that exists. An hourly or more frequent job follows elapsed time. Nothing
-here reads a clock. Does not belong here: firing a slot (`diegod.raftbbs.core.schedules.commands`).
+@daily. Daylight saving changes are handled as in Debian's cron. A job with a fixed hour runs once;
+if the clock skips its time, it runs at the first minute after the gap. A job that runs hourly or
+more often follows elapsed time.
+
+This module reads no clock. `diegod.raftbbs.core.schedules.commands` creates the tasks that are due.
 """
 
 from collections.abc import Iterator
@@ -36,7 +38,7 @@ def problems(expression: str, zone: str) -> list[Problem]:
 
 
 def slots_between(expression: str, zone: str, after: float, until: float) -> Iterator[float]:
-    """Yield the slot times in the interval (`after`, `until`], in order and without duplicates.
+    """Yield the scheduled times in the interval (`after`, `until`], in order and once each.
 
     The expression and the zone must be valid. An empty zone is UTC.
     """

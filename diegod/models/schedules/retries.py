@@ -1,8 +1,8 @@
-"""Decides whether and when a schedule's failed slot is retried, for the BBS, brain and clients.
+"""Decides whether and when a schedule's failed run is retried, for the BBS, brain and clients.
 
-A retry creates new tasks; a task that has run never runs again. Does not belong here: sending the
-retry command (`diegod.scheduler.core.convergence.slot_retries`), and creating the tasks
-(`diegod.raftbbs.core.schedules`).
+A retry creates new tasks, because a task that has run never runs again.
+`diegod.scheduler.core.convergence.slot_retries` sends the retry command, and
+`diegod.raftbbs.core.schedules` creates the tasks.
 """
 
 from collections.abc import Iterator, Sequence
@@ -55,11 +55,11 @@ def pause_ms(backoff_ms: int, number: int) -> int:
 
 
 def tasks_to_retry(schedule: TaskSchedule, tasks: Sequence[Task | None]) -> list[str]:
-    """Return the guids of the last slot's tasks that failed, or did not run because another failed.
+    """Return the guids of the tasks to retry from the schedule's last run.
 
-    `tasks` are the rows of `last_task_guids`. Return [] if no retries are left or a task is
-    unfinished. Also return [] if a task was cancelled, or if its record was deleted, so that its
-    outcome is unknown.
+    A task is retried if it failed, or did not run because another task failed. `tasks` are the
+    records of `last_task_guids`. Return [] if no retries are left or a task is unfinished. Also
+    return [] if a task was cancelled, or if its record was deleted, so that its outcome is unknown.
     """
     if not schedule.retries_left:
         return []

@@ -1,7 +1,7 @@
-"""Computes a schedule's next and previous slots, for the brain and for clients. Pure.
+"""Computes a schedule's next and previous slots (scheduled times), for the brain and clients.
 
-Does not belong here: parsing the expression (`cron`), and firing or skipping a slot
-(`diegod.scheduler.core.convergence.schedules`).
+`cron` parses the expression. `diegod.scheduler.core.convergence.schedules` decides whether a slot
+is run or skipped.
 """
 
 from collections.abc import Iterator
@@ -17,7 +17,7 @@ _WINDOWS_S = (3600.0, _DAY_S, 32 * _DAY_S, 367 * _DAY_S, 9 * 366 * _DAY_S)
 
 
 def done_until(schedule: TaskSchedule) -> float:
-    """Return the time up to which every slot was handled or predates the schedule."""
+    """Return the time of the schedule's last handled slot, or its creation time if later."""
     return max(seconds(schedule.last_slot), seconds(schedule.created_at))
 
 

@@ -79,7 +79,10 @@ def _find_cycle(waiting: Mapping[str, Sequence[str]]) -> list[str]:
 
 
 def without_steps(task: TaskDefinition, steps: Sequence[ScheduleStep]) -> TaskDefinition:
-    """Return a copy of a step's task without its dependencies on steps, which differ per slot."""
+    """Return a copy of a step's task without its dependencies on other steps.
+
+    Those dependencies refer to different tasks in each run of the schedule.
+    """
     names = {each.name for each in steps}
     common = TaskDefinition()
     common.CopyFrom(task)
@@ -91,9 +94,10 @@ def without_steps(task: TaskDefinition, steps: Sequence[ScheduleStep]) -> TaskDe
 def slot_dependencies(
     depends_on: Sequence[Dependency], guids: Mapping[str, str]
 ) -> tuple[list[Dependency], list[Dependency]]:
-    """Resolve a step's dependencies for one slot. Return all of them, and those within the slot.
+    """Resolve a step's dependencies on other steps to the task guids of one run of the schedule.
 
-    `guids` maps each step's name to the guid of its task in the slot.
+    `guids` maps each step's name to the guid of its task in that run. Return two lists: all
+    dependencies, and only the dependencies on other steps.
     """
     every, own = [], []
     for each in depends_on:

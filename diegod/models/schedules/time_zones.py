@@ -54,7 +54,7 @@ def zone_of(name: str) -> "ZoneInfo | None":
 
 
 def problem_of(name: str) -> str | None:
-    """Return why the name is not a zone that all machines interpret alike, or None if it is."""
+    """Return an error unless the name is a time zone that means the same on all machines."""
     lower_name = name.lower()
     if lower_name in _names() or (_is_location_name(name) and zone_of(name) is not None):
         return None
@@ -62,7 +62,10 @@ def problem_of(name: str) -> str | None:
 
 
 def _is_location_name(name: str) -> bool:
-    """Return whether the name has the form AREA/LOCATION. A newer system database may have it."""
+    """Return whether the name has the form AREA/LOCATION.
+
+    Such a name may exist in the system's time zone database, if that is newer than `tzdata`.
+    """
     return "/" in name and not name.startswith(("posix/", "right/"))
 
 

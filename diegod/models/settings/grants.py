@@ -1,4 +1,4 @@
-"""Grants: an admin's permission for one domain to use a part of one cell's host. Pure.
+"""Grants: an admin's permission for one domain to use a part of one cell's host.
 
 A grant is stored as text, such as `path=/srv/site:ro`. The same type describes what a workload
 needs. This module compares paths as text; the cell resolves symbolic links.
@@ -86,7 +86,7 @@ def parse_grant(text: str) -> Grant:
 
 
 def stored_grants(texts: Iterable[str]) -> tuple[Grant, ...]:
-    """Parse stored grants. Skip those that only a later release knows, so they allow nothing."""
+    """Parse stored grants. A grant that only a later release can parse is skipped."""
     return tuple(grant for grant in map(_stored_grant, texts) if grant is not None)
 
 

@@ -1,8 +1,8 @@
-"""The keys of cluster-wide settings, and the validation of a change to one. Pure.
+"""The keys of cluster-wide settings, and the validation of a change to a setting.
 
 To add a key, add it to `KEYS`. The API, the command line, the audit log and watches need no change.
-The BBS validates before it proposes a change, so a new key needs no new cluster format.
-Does not belong here: the keys that `diegod.toml` also has (`config.cluster_keys`).
+The BBS validates a change before it enters the Raft log, so a new key needs no new cluster format.
+The keys that `diegod.toml` also has are in `config.cluster_keys`.
 """
 
 import re

@@ -1,6 +1,6 @@
-"""Derives the grants that a workload needs, and finds those that a cell lacks. Pure.
+"""Derives the grants that a workload needs, and finds the grants that are missing on a cell.
 
-The command line, the brain, the BBS and the cell all decide with this module.
+The command line, the brain, the BBS and the cell all use these rules.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -48,7 +48,7 @@ def grants_for_options(options: ContainerOptions) -> list[Grant]:
 
 
 def needed_grants(needs: PlacementNeeds) -> NeededGrants | None:
-    """Return the grants that a row needs, or None if the workload needs no access to the host."""
+    """Return the grants that a workload needs, or None if it needs no access to the host."""
     if not (needs.grants or needs.host_folders):
         return None
     grants, domain = [*map(_parse_needed_grant, needs.grants)], needs.grant_domain
@@ -60,7 +60,10 @@ def needed_grants(needs: PlacementNeeds) -> NeededGrants | None:
 
 
 def grants_for_definition(definition: features.Definition) -> NeededGrants | None:
-    """Like `needed_grants`, but independent of a row that an earlier release may have made."""
+    """Like `needed_grants`, but read the workload's definition instead of its `PlacementNeeds`.
+
+    An earlier release may have built the `PlacementNeeds` without the grants.
+    """
     grants = grants_for_options(definition.container) if definition.HasField("container") else []
     grants += (
         Grant(GrantKind.PATH, clean_path(mount.host_folder), mount.read_only)
@@ -71,7 +74,7 @@ def grants_for_definition(definition: features.Definition) -> NeededGrants | Non
 
 
 def missing_grants(cell: Cell, granted: Sequence[Grant], needed: NeededGrants) -> list[Grant]:
-    """Return the grants that the domain lacks on this cell, given those that it has there."""
+    """Return the needed grants that neither `granted` nor the cell's own settings cover."""
     wanted = dict.fromkeys(_not_allowed_by_settings(cell, needed))
     return [grant for grant in wanted if not any(each.covers(grant) for each in granted)]
 
@@ -120,6 +123,6 @@ def _not_allowed_by_settings(cell: Cell, needed: NeededGrants) -> Iterator[Grant
 
 
 def _parse_needed_grant(text: str) -> Grant:
-    """Parse an entry of `PlacementNeeds.grants`. Only `privileged` covers an unknown kind."""
+    """Parse an entry of `PlacementNeeds.grants`. An unknown kind of grant requires `privileged`."""
     kind, _, subject = text.partition("=")
     return Grant(GrantKind(kind), subject) if kind in set(GrantKind) else PRIVILEGED

@@ -1,4 +1,4 @@
-"""An index of cluster-wide settings, and the placement questions that it answers. Pure.
+"""An index of cluster-wide settings, with lookups of grants and host paths for placement.
 
 A host path has a *location*: the cell on which a domain first used it. Workloads that mount the
 path run only there, because another cell would give them an empty directory.
@@ -43,8 +43,8 @@ class SettingsTable:
     def locations(self, domain: str, path: str) -> list[str]:
         """Return the cells that have the domain's data at this path, or [] if the path is unused.
 
-        The path's own location takes precedence, then that of its nearest parent. Otherwise, each
-        cell with data below the path qualifies.
+        If a cell is recorded for the path, or else for its nearest parent, return that cell.
+        Otherwise, return every cell that has data below the path.
         """
         known = [
             (located, cell_id)
@@ -56,19 +56,19 @@ class SettingsTable:
         return sorted({cell_id for located, cell_id in known if is_within(located, path)})
 
     def is_located(self, domain: str, path: str) -> bool:
-        """Whether the path or one of its parents has a location."""
+        """Return whether a cell is recorded as the location of the path or of a parent."""
         located = self.by_cell(PATH_LOCATIONS, domain).values()
         return any(is_within(path, each) for paths in located for each in paths)
 
     def has_choice(self, domain: str, path: Grant) -> bool:
-        """Whether several cells could get the data of this path."""
+        """Return whether several cells grant this path to the domain without `shared`."""
         cells = (
             covering(self.granted(domain, each), path) for each in self.by_cell(GRANTS, domain)
         )
         return sum(bool(found) and not any(each.shared for each in found) for found in cells) > 1
 
     def location_problem(self, cell_id: str, needed: NeededGrants) -> str:
-        """Return which of the workload's data is on another cell, or "" if none is."""
+        """Describe a host path of the workload whose data is on another cell, or return ""."""
         for path in needed.paths:
             cells = self.locations(needed.domain, path.subject)
             if cells and cell_id not in cells and not self._is_shared(cell_id, path, needed.domain):
@@ -85,7 +85,7 @@ class SettingsTable:
         ]
 
     def is_tied(self, cell: Cell, needed: NeededGrants | None) -> bool:
-        """Whether a workload on this cell would not find its data on another one."""
+        """Return whether the workload uses a host path whose data exists only on this cell."""
         return needed is not None and bool(self.local_paths(cell, needed))
 
     def _is_shared(self, cell_id: str, path: Grant, domain: str) -> bool:
@@ -93,7 +93,10 @@ class SettingsTable:
 
 
 def setting_key(key: str, domain: str = "", cell_id: str = "") -> str:
-    """Return the store key of a setting. Without `cell_id`, it is the prefix of all cells' keys."""
+    """Return the database key of a setting.
+
+    Without `cell_id`, the result is the common prefix of this setting's keys for all cells.
+    """
     return f"{key}/{domain}/{cell_id}"
 
 

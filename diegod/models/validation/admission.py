@@ -2,8 +2,8 @@
 
 `problems` lists all errors, and `fill_defaults` sets the omitted fields. `task_row` and `lrp_row`
 build the scheduling fields that are stored next to the encoded definition. The CLI runs the same
-checks before it sends anything, so that its errors have line numbers. Pure. Does not belong here:
-reading files and storing rows.
+checks before it sends anything, so that its errors have line numbers. The callers read the files
+and store the records.
 """
 
 from collections.abc import Iterator
@@ -256,7 +256,10 @@ def _ports(lrp: definition_pb2.LrpDefinition) -> Iterator[Problem]:
 
 
 def _port_names(lrp: definition_pb2.LrpDefinition) -> Iterator[str]:
-    """Yield the port names, with defaults. A duplicate port is not also given a duplicate name."""
+    """Yield the name of each port, which defaults to the port's number.
+
+    A repeated port gets a unique placeholder, so that it is not also reported as a duplicate name.
+    """
     seen: set[int] = set()
     for place, mapping in enumerate(lrp.ports):
         repeated = mapping.container_port in seen

@@ -1,7 +1,6 @@
 """Validates the autoscaling policy (`autoscale`) of an LRP.
 
-It also rejects a policy that could never add an instance. Does not belong here: the scaling
-decisions (the brain makes them).
+A policy that could never add an instance is rejected too. The brain makes the scaling decisions.
 """
 
 from collections.abc import Iterator

@@ -32,10 +32,11 @@ def placement_constraints(path: str, placement: Placement) -> Iterator[Problem]:
 
 
 def has_placement_rules(definition: Message) -> bool:
-    """Return whether a definition, or a task of a schedule, has placement rules of format 3.
+    """Return whether a definition, or a task in a schedule, uses placement rules of cluster format
+    3.
 
-    These are constraints, preferences, limits per cell or zone, and fixed host ports. An earlier
-    brain would ignore them.
+    Those rules are constraints, preferences, limits per cell or zone, and fixed host ports. A brain
+    of an earlier release would ignore them.
     """
     if isinstance(definition, TaskScheduleDefinition):
         tasks = [definition.task, *(step.task for step in definition.steps)]

@@ -1,8 +1,8 @@
 """Validates the `container` options of a definition, and normalizes the names in them.
 
 Capabilities and ulimits are accepted in their common spellings (CAP_NET_ADMIN, net_admin,
-RLIMIT_NOFILE) and stored in one. Does not belong here: what a cell allows, which its backend's
-settings define.
+RLIMIT_NOFILE), and stored in one canonical spelling. The settings of a cell's backend define which
+options the cell allows.
 """
 
 from collections.abc import Iterator, Sequence
@@ -57,7 +57,7 @@ def container_options(path: str, options: ContainerOptions) -> Iterator[Problem]
 
 
 def normalize_names(options: ContainerOptions) -> None:
-    """Normalize the capability and ulimit names in place, so that a respelling is not a change."""
+    """Normalize capability and ulimit names in place, so that all spellings compare equal."""
     for names in (options.add_capabilities, options.drop_capabilities):
         names[:] = [capability(name) for name in names]
     for ulimits in (options.ulimits, options.hard_ulimits):

@@ -1,7 +1,7 @@
 """The defaults of omitted fields, which are written into a definition when it is admitted.
 
-So `show` displays the effective values, and changing a default later does not affect existing LRPs.
-The values are the ones that the comments in `definition.proto` document.
+Because the defaults are stored, `show` displays the effective values, and a later change of a
+default does not affect existing LRPs. The comments in `definition.proto` document the same values.
 """
 
 from collections.abc import Iterable
@@ -211,7 +211,7 @@ def max_unavailable_default(update: definition_pb2.UpdatePolicy) -> int:
 def _fill_backoff(
     policy: definition_pb2.CrashPolicy | definition_pb2.CallbackPolicy, defaults: dict[str, int]
 ) -> None:
-    """If only the first or only the maximum delay is set, give the other a consistent default."""
+    """If only `backoff_ms` or only `max_backoff_ms` is set, give the other a consistent value."""
     if policy.HasField("max_backoff_ms") and not policy.HasField("backoff_ms"):
         policy.backoff_ms = min(defaults["backoff_ms"], policy.max_backoff_ms)
     if policy.HasField("backoff_ms") and not policy.HasField("max_backoff_ms"):

@@ -1,6 +1,6 @@
 """Validates `depends_on`, which is the same for tasks and LRPs, and the jobs of a domain.
 
-Does not belong here: deciding whether a dependency is satisfied (the brain does that).
+The brain decides at run time whether a dependency is met.
 """
 
 from collections.abc import Iterator, Sequence

@@ -55,7 +55,10 @@ def _rule(path: str, rule: EgressRule) -> Iterator[Problem]:
 
 
 def addresses(text: str, version: int = 4) -> tuple[int, int] | None:
-    """Return the first and the last address, or None unless the text is valid in this version."""
+    """Return the first and the last address of an IP address, a network or a range, as integers.
+
+    Return None if the text is invalid, or has another IP version than `version`.
+    """
     first, dash, last = (part.strip() for part in text.partition("-"))
     try:
         network = ip_network(first, strict=False)

@@ -1,6 +1,6 @@
-"""Validators for single values. Each yields the problems of one field, whichever message has it.
+"""Validators for single values. Each yields the problems of one field of any message.
 
-Does not belong here: which validator applies to which field (`admission`).
+`admission` decides which validator applies to which field.
 """
 
 import re
@@ -183,7 +183,7 @@ def environment(path: str, variables: Mapping[str, str]) -> Iterator[Problem]:
 
 
 def environment_value(path: str, name: str, value: str) -> Iterator[Problem]:
-    """Validate the value of a variable. The kernel's size limit includes `NAME=`."""
+    """Validate an environment variable's value. The kernel's size limit also counts `NAME=`."""
     if "\0" in value:
         yield Problem(path, "contains a NUL character")
     allowed = limits.ARGUMENT_BYTES_MAX - len(name.encode("utf-8")) - 1

@@ -1,7 +1,7 @@
 """The defaults that earlier releases wrote into omitted fields.
 
-If a document that an earlier release stored is applied again unchanged, neither the BBS nor a plan
-treats it as a change.
+A user may apply an unchanged definition again after an upgrade. With this module, neither the BBS
+nor the plan of a spec file mistakes the changed defaults for a change of the definition.
 """
 
 from collections.abc import Iterable
@@ -19,7 +19,7 @@ _STARTUP_CHECK = {"failure_threshold": 1}
 
 
 def with_current_defaults(stored: TaskDefinition, requested: TaskDefinition) -> TaskDefinition:
-    """Return a stored task as it would be if the same document were stored by this release."""
+    """Return a copy of the stored task, without a former default that `requested` does not set."""
     result = TaskDefinition()
     result.CopyFrom(stored)
     if result.start_deadline_ms == START_DEADLINE_MS and not requested.start_deadline_ms:
@@ -28,10 +28,10 @@ def with_current_defaults(stored: TaskDefinition, requested: TaskDefinition) -> 
 
 
 def is_same_document(stored: LrpDefinition, requested: LrpDefinition) -> bool:
-    """Return whether both come from the same document, even if the defaults have changed since.
+    """Return whether `stored` and `requested` are the same definition, apart from changed defaults.
 
-    `requested` is the definition as the user wrote it. The number of instances and the autoscaling
-    policy are ignored, because they belong to the row.
+    `requested` is the definition as the user wrote it. The instance count and the autoscaling
+    policy are ignored, because they belong to the `DesiredLrp` record.
     """
     old, new = LrpDefinition(), LrpDefinition()
     old.CopyFrom(stored)
@@ -53,7 +53,7 @@ def _clear_former(old: CheckDefinition, new: CheckDefinition) -> None:
 
 
 def _clear(old: Iterable[Message], new: Iterable[Message], former: dict[str, int]) -> None:
-    """Clear the stored fields that have a former default and that the document omits."""
+    """Clear each field in `old` that has its former default and is not set in `new`."""
     for stored, requested in zip(old, new, strict=False):
         for name, value in former.items():
             if getattr(stored, name) == value and not requested.HasField(name):

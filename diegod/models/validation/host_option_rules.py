@@ -1,6 +1,7 @@
-"""Validates `devices`, `sysctls` and `privileged`. Pure.
+"""Validates `devices`, `sysctls` and `privileged`.
 
-Does not belong here: whether a domain may use them on a cell, which an admin's grant decides.
+Whether a domain may use these options on a cell depends on an admin's grants
+(`settings.needed_grants`).
 """
 
 import re

@@ -1,6 +1,6 @@
 """Validates `volume_mounts`: the tmpfs, host directory and volume mounts of a container.
 
-Does not belong here: which host directories a cell offers (`definitions.host_folders`).
+`definitions.host_folders` checks which host directories a cell offers.
 """
 
 import re

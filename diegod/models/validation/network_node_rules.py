@@ -1,4 +1,4 @@
-"""Validates the node that a cell reports. Other cells pass its values to `nft` and `ip`."""
+"""Validates a cell's `NetworkNode` record. Other cells pass its values to `nft` and `ip`."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -81,7 +81,10 @@ def _subnet_problems(path: str, subnet: ContainerSubnet) -> Iterator[Problem]:
 
 
 def _is_address(text: str) -> bool:
-    """Return whether this is an IP address without an IPv6 scope. Any text can follow "%"."""
+    """Return whether the text is an IP address without an IPv6 scope.
+
+    A scope is rejected because any text can follow its "%".
+    """
     try:
         ip_address(text)
     except ValueError:

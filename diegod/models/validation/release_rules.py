@@ -1,7 +1,7 @@
 """Validates a release of an app.
 
-The definitions that are derived from a release are validated again, and completely, when they are
-desired. These rules reject a mistake before the release command runs.
+The task and LRP definitions that are derived from a release are fully validated when they are
+submitted. The rules in this module reject a mistake earlier, before the release command runs.
 """
 
 from collections.abc import Iterator

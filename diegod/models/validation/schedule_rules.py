@@ -1,4 +1,4 @@
-"""Validates a schedule, and the parameters and payload of a dispatch."""
+"""Validates a schedule, and the parameters and payload of a dispatch (a run on request)."""
 
 from collections.abc import Iterator, Mapping
 

@@ -1,6 +1,6 @@
 """Validates the names, keys and sizes of secrets, and a definition's references to them.
 
-Does not belong here: checking that a secret exists (`raftbbs.api.resources.secrets`).
+`raftbbs.api.resources.secrets` checks that a secret exists.
 """
 
 import re
@@ -71,7 +71,7 @@ def secret_references(path: str, definition: TaskDefinition | LrpDefinition) -> 
 
 
 def secret_reference(path: str, reference: SecretReference) -> Iterator[Problem]:
-    """Validate one reference, without checking for conflicts with other fields."""
+    """Validate one reference to a secret, without checking for conflicts with other fields."""
     yield from secret_name(f"{path}.name", reference.name)
     if reference.key:
         yield from secret_key(f"{path}.key", reference.key)
@@ -154,7 +154,10 @@ def _overlapping_paths(path: str, references: Sequence[SecretReference]) -> Iter
 
 
 def _mount_conflicts(path: str, definition: TaskDefinition | LrpDefinition) -> Iterator[Problem]:
-    """Reject a secret file at or above a mount's path. A file inside a mount is allowed."""
+    """Reject a secret file whose path is a mount point or a parent of a mount point.
+
+    A secret file inside a mount is allowed.
+    """
     for number, reference in enumerate(definition.secrets):
         place = _reference_components(reference)
         for other, mount in enumerate(definition.volume_mounts):

@@ -1,7 +1,6 @@
 """Validates the update policy (`update`) of an LRP.
 
-It also rejects a policy that could never make progress. Does not belong here: carrying out an
-update (the brain does that).
+A policy that could never make progress is rejected too. The brain carries out the updates.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Checks the mounts of a definition against the volumes that are replicated."""
+"""Checks that a definition does not combine a replicated volume with incompatible mounts."""
 
 from collections.abc import Callable, Iterator
 

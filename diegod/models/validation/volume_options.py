@@ -48,7 +48,10 @@ def max_loss_problem(max_loss_ms: int) -> str:
 
 
 def conversion_size_problem(volume: Volume) -> str:
-    """Return an error if a plain volume exceeds its size, which replication enforces, or ""."""
+    """Return an error if an unreplicated volume holds more data than its size, otherwise "".
+
+    Such a volume cannot be converted, because replication enforces the size.
+    """
     used_mb = max((f.used_mb for f in volume.folders if not f.replication.active), default=0)
     if used_mb <= volume.size_mb:
         return ""

@@ -29,12 +29,12 @@ def test_due_time_depends_on_the_last_backup_and_destination(state, due_s):
 @pytest.mark.parametrize(
     "other", [{"cluster_id": "copy"}, {"generation": "h"}, {"consistent": False}, {"file_bytes": 0}]
 )
-def test_a_backup_displaces_only_its_own_kind(other):
+def test_new_backup_expires_only_backups_of_the_same_cluster_generation_and_quality(other):
     backups = [backup(1), backup(2, **other), backup(3, **other)]
     assert expired(backups, "3", BackupPolicy(keep=1, keep_weekly=0)) == ["2"]
 
 
-def test_a_refill_ignores_other_data_and_rehearsal_clusters():
+def test_restore_ignores_backups_of_other_generations_and_other_clusters():
     folder = VolumeFolder(folder_id="g", backup={"cluster_id": "prod", "snapshot_id": "1"})
     backups = [backup(1), backup(2), backup(3, cluster_id="rehearsal"), backup(4, generation="h")]
     assert choose(backups, Volume(name="data"), folder, "rebuilt").id == "2"
@@ -45,6 +45,6 @@ def test_a_refill_ignores_other_data_and_rehearsal_clusters():
 @pytest.mark.parametrize(
     "backups", [[], [backup(1, generation="h")], [backup(1), backup(2, consistent=False)]]
 )
-def test_refill_without_a_safe_backup_fails_with_the_recover_command(backups):
+def test_restore_without_a_safe_backup_fails_and_suggests_the_recover_command(backups):
     with pytest.raises(OffsiteVolumeError, match="diegod volume recover data --index 2 --empty"):
         choose(backups, Volume(name="data"), VolumeFolder(folder_id="g", index=2), "prod")

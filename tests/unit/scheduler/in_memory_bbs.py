@@ -108,7 +108,9 @@ class BrainTestBbs:
         return bool(self.instances(process_guid))
 
     def claimants(self, claim: str) -> Sequence[Claimant]:
-        """Only names are claimed: the brain's tests have no users."""
+        """Return the workloads that hold a name. Other claims are ignored: these tests have no
+        users.
+        """
         found = []
         for row in self.rows.values():
             if isinstance(row, r.DesiredLrp) and claim == lrp_name(row.domain, name_of(row)):

@@ -76,7 +76,7 @@ def test_alert_is_sent_once_when_firing_and_once_when_resolved() -> None:
     play(scenario, cell_poll_s=CHECK_S)
 
 
-def test_an_expiring_certificate_is_resolved_only_by_a_complete_report() -> None:
+def test_certificate_expiry_alert_resolves_only_after_a_complete_router_report() -> None:
     box = Mailbox()
     certificate = IngressCertificate(
         name="shop.example.com", state=IngressCertificate.EXPIRING, fingerprint="ab" * 32

@@ -185,7 +185,7 @@ class TestWork:
 
         play(scenario)
 
-    def test_every_command_carries_the_lock_and_its_reason(self) -> None:
+    def test_every_command_carries_the_lock_token_and_a_cause(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.actors.cell("cell-1")
             cluster.actors.lrp("web", 2)
@@ -496,7 +496,7 @@ class TestTime:
 
 
 class TestLostCells:
-    def test_an_instance_is_replaced_and_stays_routable_until_then(self) -> None:
+    def test_instance_on_a_lost_cell_stays_routable_until_it_is_replaced(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.actors.cell("cell-1")
             cluster.actors.cell("cell-2")
@@ -519,7 +519,7 @@ class TestLostCells:
 
         play(scenario)
 
-    def test_a_mass_loss_is_waited_out_and_then_repaired(self) -> None:
+    def test_instances_lost_in_a_mass_loss_are_replaced_after_the_hold_period(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             for number in (1, 2, 3):
                 cluster.actors.cell(f"cell-{number}")
@@ -683,7 +683,7 @@ class TestTheLock:
 
         play(scenario)
 
-    def test_the_lease_counts_from_the_sending_of_a_renewal(self) -> None:
+    def test_lease_time_is_measured_from_when_the_renewal_was_sent(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             brain = cluster.start()
             await cluster.until(lambda: brain.status().active, 1.0)

@@ -21,7 +21,7 @@ def _small_batches(monkeypatch):
     monkeypatch.setattr(claim_window, "UNCLAIMED_MAX", 1)
 
 
-def test_a_higher_priority_goes_first_and_domains_take_turns():
+def test_new_lrps_are_admitted_by_priority_and_then_round_robin_by_domain():
     rows = [
         DesiredLrp(process_guid=g, domain=g[0], instances=2) for g in ("a1", "a2", "a3", "b1", "c1")
     ]
@@ -33,7 +33,7 @@ def test_a_higher_priority_goes_first_and_domains_take_turns():
     assert batches == [["c1"], ["a1", "b1"], ["a2", "a3"]]
 
 
-def test_a_repair_does_not_wait_for_the_flood_and_no_queued_lrp_fails():
+def test_many_new_lrps_neither_delay_a_repair_nor_fail_while_queued():
     async def scenario(cluster):
         board = cluster.board
         cluster.actors.cell("cell-1")
@@ -55,7 +55,7 @@ def test_a_repair_does_not_wait_for_the_flood_and_no_queued_lrp_fails():
     play(scenario, cell_poll_s=1.0)
 
 
-def test_small_lrp_overtakes_a_large_auction_whose_capacity_stays_reserved(monkeypatch):
+def test_small_lrp_is_placed_during_a_large_one_without_taking_its_reserved_capacity(monkeypatch):
     monkeypatch.setattr(auctioneer, "_BATCH_MIN", 100)
     monkeypatch.setattr(held_placements, "IMMEDIATE_MAX", 5)
     monkeypatch.setattr(term, "_COMMANDS_MAX", 1)
@@ -77,7 +77,7 @@ def test_small_lrp_overtakes_a_large_auction_whose_capacity_stays_reserved(monke
     play(scenario, cell_poll_s=1.0)
 
 
-def test_cells_that_claim_nothing_slow_the_placements_but_do_not_stop_them():
+def test_unclaimed_placements_delay_further_placements_but_do_not_stop_them():
     async def scenario(cluster):
         def placed():
             return sum(bool(row.placed_cell_id) for row in cluster.board.all(ActualLrp))

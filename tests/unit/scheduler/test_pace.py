@@ -1,4 +1,4 @@
-"""The size of a slice adapts to the duration of earlier slices."""
+"""The size of each convergence batch ("slice") adapts to the duration of earlier batches."""
 
 import asyncio
 
@@ -8,14 +8,14 @@ from diegod.scheduler.core.steps import Steps
 from diegod.scheduler.pace import Pace, StepRunner
 
 
-def test_slow_slice_shrinks_the_next_one_proportionally() -> None:
+def test_slow_batch_shrinks_the_next_batch_proportionally() -> None:
     pace = Pace(slice_s=0.010)
     before = pace.rows()
     pace.took(0.040)
     assert pace.rows() == before // 4
 
 
-def test_fast_slices_grow_gradually_up_to_a_limit() -> None:
+def test_batch_size_grows_gradually_up_to_a_limit_while_batches_are_fast() -> None:
     pace = Pace(slice_s=0.010)
     sizes = [pace.rows()]
     for _ in range(100):
@@ -26,7 +26,7 @@ def test_fast_slices_grow_gradually_up_to_a_limit() -> None:
     assert sizes[-1] == sizes[-2] <= 5_000
 
 
-def test_slice_size_never_drops_below_the_minimum() -> None:
+def test_batch_size_never_drops_below_the_minimum() -> None:
     pace = Pace(slice_s=0.010)
     for _ in range(20):
         pace.took(10.0)

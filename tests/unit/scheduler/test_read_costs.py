@@ -29,7 +29,7 @@ async def test_alerts_and_metrics_do_not_scan_healthy_instances() -> None:
     assert snapshot.instances.scans == len(snapshot.not_serving) == len(snapshot.with_crashes) == 0
 
 
-def test_checks_of_spreading_share_one_scan_of_the_cells() -> None:
+def test_repeated_crowding_checks_scan_the_cells_only_once() -> None:
     snapshot = a_world(6, 4).snapshot()
     snapshot.cells = ScanCounter(snapshot.cells)
     for _ in range(3):

@@ -14,7 +14,7 @@ EXTENSION = Decision(c.ExtendArray(task_guid="array"), "", task_key("array"))
 
 
 @pytest.mark.parametrize(("write_s", "wait_s"), [(0.125, 0.125), (10, 0.5)])
-def test_the_first_repair_waits_as_long_as_a_write_takes_up_to_a_limit(write_s, wait_s):
+def test_batch_is_delayed_by_the_duration_of_a_write_up_to_a_limit(write_s, wait_s):
     batch = RepairBatch(size=3)
     batch.note_write(write_s)
     batch.add([], 0)
@@ -25,7 +25,7 @@ def test_the_first_repair_waits_as_long_as_a_write_takes_up_to_a_limit(write_s, 
 
 
 @pytest.mark.parametrize("decisions", [[REPAIR] * 3, [REPAIR, EXTENSION]])
-def test_a_full_batch_and_a_repair_of_a_task_do_not_wait(decisions):
+def test_batch_is_sent_at_once_if_it_is_full_or_contains_a_task_repair(decisions):
     batch = RepairBatch(size=3)
     batch.note_write(1)
     batch.add(decisions, 0)
@@ -33,7 +33,7 @@ def test_a_full_batch_and_a_repair_of_a_task_do_not_wait(decisions):
     assert (batch.take(), batch.take()) == (decisions, [])
 
 
-def test_a_lost_cell_does_not_cost_a_write_for_each_lrp(monkeypatch):
+def test_lrps_of_a_lost_cell_are_repaired_in_at_most_three_writes(monkeypatch):
     monkeypatch.setattr(Pace, "rows", lambda self: 1)
 
     async def scenario(cluster):

@@ -69,7 +69,7 @@ def created(number: int, revision: int) -> Change:
     return a_change(row, revision, Change.CREATED)
 
 
-def test_changes_wait_while_the_snapshot_is_held() -> None:
+def test_changes_are_not_applied_while_the_snapshot_is_locked() -> None:
     async def scenario() -> None:
         async with RunningWatch() as at:
             with at.snapshot_watch.held():
@@ -85,7 +85,7 @@ def test_changes_wait_while_the_snapshot_is_held() -> None:
     asyncio.run(scenario())
 
 
-def test_reload_waits_while_the_snapshot_is_held() -> None:
+def test_reload_waits_while_the_snapshot_is_locked() -> None:
     async def scenario() -> None:
         async with RunningWatch() as at:
             at.snapshot_watch.is_complete = False
@@ -100,7 +100,7 @@ def test_reload_waits_while_the_snapshot_is_held() -> None:
     asyncio.run(scenario())
 
 
-def test_exception_releases_the_hold() -> None:
+def test_exception_unlocks_the_snapshot() -> None:
     async def scenario() -> None:
         async with RunningWatch() as at:
             with pytest.raises(ValueError, match="halfway"), at.snapshot_watch.held():

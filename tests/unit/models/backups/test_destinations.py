@@ -28,7 +28,7 @@ def fields_with_problems(address, **fields):
 
 
 @pytest.mark.parametrize("address", VALID)
-def test_valid_addresses(address):
+def test_valid_repository_address_is_accepted(address):
     assert "repository" not in fields_with_problems(address)
 
 
@@ -46,7 +46,7 @@ def test_valid_addresses(address):
         "s3:host",
     ],
 )
-def test_invalid_addresses(address):
+def test_invalid_repository_address_is_rejected(address):
     assert "repository" in fields_with_problems(address)
 
 

@@ -28,7 +28,7 @@ def test_backup_is_due_after_one_interval_and_overdue_after_two(
     assert (is_due(state, 6 * HOUR, NOW), is_overdue(state, 6 * HOUR, NOW)) == (due, overdue)
 
 
-def test_the_newest_and_the_weekly_backups_remain():
+def test_retention_keeps_the_newest_and_the_weekly_backups():
     days = {str(day): day * 24.0 * HOUR for day in range(30)}
     expired = BackupPolicy(keep=2, keep_weekly=3).expired(days, "29")
     assert days.keys() - expired == {"29", "28", "27", "20"}
@@ -41,7 +41,7 @@ def test_invalid_backup_setting_is_rejected(key, value):
         NORMALIZERS[key](value)
 
 
-def test_damaged_backup_does_not_displace_an_intact_one():
+def test_damaged_backup_does_not_cause_an_intact_backup_to_expire():
     policy, taken = BackupPolicy(keep=2, keep_weekly=0), {"a": 1, "b": 2, "c": 3, "d": 4}
     assert sorted(policy.expired(taken, "d")) == ["a", "b"]
     assert sorted(policy.expired(taken, "d", damaged=["a", "c"])) == ["a"]

@@ -48,7 +48,7 @@ def lrp(**fields: object) -> DesiredLrp:
         (lrp(mode=LrpDefinition.GLOBAL, stopped=True), 7, 11, True),
     ],
 )
-def test_undesired_instance_waits_unless_its_removal_was_requested(
+def test_undesired_instance_waits_for_a_fresh_domain_unless_its_removal_was_requested(
     desired: DesiredLrp | None, index: int, adopted: int, waits: bool
 ) -> None:
     row = ActualLrp(process_guid="web", index=index, adopted_revision=adopted)

@@ -14,7 +14,7 @@ def test_outage_extends_a_deadline_by_its_duration() -> None:
     assert deadline(1000.0, 5.0, [night]) == 1005.0  # the deadline passed before the outage
 
 
-def test_outage_time_before_the_start_does_not_extend_a_deadline() -> None:
+def test_outage_before_a_timeout_starts_does_not_extend_its_deadline() -> None:
     assert deadline(2000.0, 60.0, [Standstill(1000.0, 1500.0)]) == 2060.0
     assert deadline(1400.0, 60.0, [Standstill(1000.0, 1500.0)]) == 1560.0
 

@@ -1,16 +1,16 @@
-"""Probes are bounded, and still cover every target."""
+"""The number of probes per round is limited, and every target is still probed."""
 
 from diegod.models.cluster.probe_failures import FAILURES_TO_CONFIRM, ProbeFailures
 
 CELLS = [f"c{number:03}" for number in range(100)]
 
 
-def test_one_round_of_all_cells_covers_each_cell():
+def test_every_cell_is_probed_equally_often_when_all_cells_run_one_round():
     chosen = [c for own in CELLS for c in ProbeFailures().choose({*CELLS} - {own}, 2, own)]
     assert sorted(chosen) == sorted(CELLS * 2)
 
 
-def test_round_size_stays_bounded_while_all_probes_fail():
+def test_number_of_probes_per_round_stays_limited_while_all_probes_fail():
     failures, seen = ProbeFailures(), set()
     for number in range(1, 26):
         chosen = failures.choose(CELLS, 4)

@@ -138,9 +138,10 @@ def test_route_fields_that_a_router_would_ignore_are_listed():
     assert features.unsupported_fields(fields, features.router_features(["other"])) == fields[1:]
 
 
-def test_each_new_field_of_a_definition_has_a_feature_or_needs_none():
-    """Add a new field to one of the tables above; with a feature, to
-    `models.definitions.features` too."""
+def test_each_new_definition_field_has_a_feature_or_is_listed_as_exempt():
+    """Add each new field to one of the tables above. If the field needs a feature, also add it to
+    `models.definitions.features`.
+    """
     [wheel] = (RELEASES / "format-3").glob("*.whl")
     with zipfile.ZipFile(wheel) as files:
         released = files.read("diegod/v1/definition.proto").decode()

@@ -8,7 +8,7 @@ from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import Cell
 
 
-def test_every_feature_that_a_cell_of_format_3_lacks_is_listed() -> None:
+def test_each_cell_feature_added_after_format_3_is_mapped_to_its_fields() -> None:
     newer = features.CELL_FEATURES - features.cell_features(Cell(os="linux"))
     without_fields = {features.EXEC_OVERRIDES, features.HOST_ACCESS, features.GRANTS}
     without_fields |= {features.PORT_FORWARD, features.VOLUME_REFILLS, features.PORT_FILTER}

@@ -47,14 +47,14 @@ def test_lrp_dependency_state_follows_its_instance_and_condition(
     assert state(DB, row, optional=True) == (PENDING if healthy == PENDING else MET)
 
 
-def test_only_a_deployment_waits_for_the_latest_version() -> None:
+def test_dependency_waits_for_the_latest_version_only_with_needs_latest() -> None:
     waiting = DesiredLrp(instances=1, definition_revision=2, waiting=WaitingVersion(by="ann"))
     assert (state(waiting, UP), state(waiting, UP, latest=False)) == (PENDING, MET)
     assert state(DB, {**UP, "definition_revision": 1}, latest=False) == MET
 
 
 @pytest.mark.parametrize(("at_s", "expected"), [(9, MET), (11, FAILED)])
-def test_a_rollback_fails_only_the_versions_that_waited_for_it(
+def test_rollback_fails_a_dependency_only_if_it_began_during_the_wait(
     at_s: int, expected: DependencyState
 ) -> None:
     rollout = Rollout(rolled_back=True, began_at=Timestamp(seconds=at_s))

@@ -179,13 +179,13 @@ def test_cell_state_or_update_policy_allows_stop_without_replacement(
     assert decide(row, lrp, cell, []).granted
 
 
-def test_index_is_wanted_if_below_the_desired_count_or_global() -> None:
+def test_index_is_wanted_if_it_is_below_the_instance_count_or_the_lrp_is_global() -> None:
     assert [is_wanted(desired(), index) for index in range(3)] == [True, True, False]
     assert is_wanted(desired(mode=LrpDefinition.GLOBAL), 7)
     assert not is_wanted(None, 0)
 
 
-def test_only_a_rolling_update_may_start_first() -> None:
+def test_only_a_rolling_update_starts_the_replacement_before_stopping_the_old_instance() -> None:
     assert starts_first(desired())
     recreate = UpdatePolicy(strategy=UpdatePolicy.RECREATE, order=UpdatePolicy.START_FIRST)
     assert not starts_first(desired(update=recreate))
@@ -195,6 +195,6 @@ def test_only_a_rolling_update_may_start_first() -> None:
 def test_recreate_update_may_stop_old_instances(
     presence: ActualLrp.Presence.ValueType,
 ) -> None:
-    """An instance that a drain marked before the update would otherwise block it forever."""
+    """Otherwise, an instance that was already evacuating would block the update forever."""
     lrp = desired(definition_revision=2, update=UpdatePolicy(strategy=UpdatePolicy.RECREATE))
     assert decide(a_row(presence, definition_revision=1), lrp, a_cell(), [], unserved=1).granted

@@ -56,7 +56,7 @@ def test_an_error_has_the_cause_and_no_part_of_the_value(value: str, cause: str)
     assert APR1[-8:] not in str(raised.value)
 
 
-def test_a_file_with_a_plain_password_does_not_become_the_password_of_its_key() -> None:
+def test_htpasswd_file_with_a_plain_password_is_rejected() -> None:
     for key in ("htpasswd", "value"):
         with pytest.raises(UnusableSecretError, match="line 1"):
             users(**{key: "ann:sesame"})

@@ -1,4 +1,4 @@
-"""Route options are validated, and protection is carried over to another definition."""
+"""Route options are validated, and access restrictions are copied to another definition."""
 
 import pytest
 from hypothesis import given
@@ -100,7 +100,7 @@ def test_the_routes_must_fit_into_a_log_entry():
         ("/*", "omit the path"),
     ],
 )
-def test_a_wildcard_path_is_rejected_with_the_fix_unless_it_is_stored(path, fix):
+def test_wildcard_path_is_rejected_with_a_hint_unless_the_route_already_exists(path, fix):
     assert fix in wildcard_problem(path)
     routes = Routes(http=[{"hostname": "a.test", "path": path}])
     assert len([*new_route_problems("routes", routes, Routes())]) == 1
@@ -136,7 +136,7 @@ def test_host_name_conversion_is_idempotent_and_keeps_invalid_text(text):
 
 
 @given(_TEXT)
-def test_a_parser_returns_a_value_that_fits_or_raises_value_error(text):
+def test_option_parser_returns_a_value_that_fits_its_field_or_raises_value_error(text):
     parsers = {
         "timeout_ms": route_syntax.duration_ms,
         "max_body_mb": route_syntax.size_mb,
@@ -171,7 +171,7 @@ def test_a_printed_duration_is_parsed_to_the_same_value(duration_ms):
     assert route_syntax.duration_ms(duration_text(duration_ms)) == duration_ms
 
 
-def test_protection_is_carried_over_and_other_options_are_not():
+def test_keep_protection_copies_access_restrictions_but_no_other_options():
     before = Routes(
         http=[
             {"hostname": "a.test", "port": 81, "allow_from": ["::1"], "sticky": True},

@@ -60,7 +60,7 @@ def test_ranges_are_tried_in_order_and_default_routes_are_ignored() -> None:
 
 
 @pytest.mark.parametrize("why", ["fixed", "in_use"])
-def test_a_subnet_that_cannot_move_is_retained(why: str) -> None:
+def test_fixed_or_used_subnet_is_retained(why: str) -> None:
     same_machine = node("c2", "c1", (DEFAULT,), subnet="10.201.0.0/23", allotted="10.201.0.0/23")
     joining = node("c1", networks=(DEFAULT, "10.201.0.0/23"), **{why: True})
     assert allot(joining, same_machine) == Allotment(DEFAULT)
@@ -85,18 +85,18 @@ def test_overlapping_subnet_moves_or_is_rejected_if_fixed(
     assert fixed == Allotment("", moving.overlap)
 
 
-def test_a_later_machine_does_not_take_the_subnet_of_running_containers() -> None:
+def test_subnet_with_running_containers_is_kept_when_an_overlapping_machine_joins() -> None:
     later = node("c2", networks=("10.0.0.0/8",))
     assert allot(node("c1", in_use=True), later, earlier=DEFAULT) == Allotment(DEFAULT)
     assert is_in(allot(node("c1"), later, earlier=DEFAULT).subnet, "172.24.0.0/13")
 
 
-def test_an_allotment_survives_a_reboot_on_another_subnet() -> None:
+def test_cell_keeps_its_allotted_subnet_after_rebooting_with_another_subnet() -> None:
     on_the_same_subnet = node("c2", networks=("10.7.0.0/23",), subnet="10.7.0.0/23", in_use=True)
     assert allot(node("c1"), on_the_same_subnet, earlier="10.7.0.0/23").subnet == "10.7.0.0/23"
 
 
-def test_an_empty_backend_that_needs_more_addresses_moves() -> None:
+def test_unused_backend_gets_a_new_subnet_if_it_needs_more_addresses() -> None:
     assert allot(node("c1", prefix_length=22), earlier=DEFAULT).subnet.endswith("/22")
     assert allot(node("c1", prefix_length=24), earlier=DEFAULT).subnet == DEFAULT
 

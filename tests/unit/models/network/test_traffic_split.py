@@ -20,7 +20,7 @@ def share(split: TrafficSplit, ready: dict[str, int], revision: int) -> float:
 
 
 @pytest.mark.parametrize(("old", "new"), [(1, 1), (2, 1), (1, 2), (7, 3), (50, 1), (100, 10)])
-def test_the_share_does_not_depend_on_the_number_of_instances(old, new):
+def test_canary_share_does_not_depend_on_the_number_of_instances(old, new):
     for percent in range(96):
         split = TrafficSplit(canary_revision=NEW, canary_percent=percent)
         found = share(split, instances(old, new), NEW)
@@ -30,13 +30,13 @@ def test_the_share_does_not_depend_on_the_number_of_instances(old, new):
 
 
 @pytest.mark.parametrize("percent", [0, 5, 100])
-def test_the_only_side_with_ready_instances_receives_everything(percent):
+def test_version_receives_all_requests_if_only_its_instances_are_ready(percent):
     split = TrafficSplit(canary_revision=NEW, canary_percent=percent)
     assert share(split, instances(2), OLD) == share(split, instances(0, 2), NEW) == 100
     assert weights(split, {}) == {}
 
 
-def test_canaries_can_receive_everything():
+def test_canaries_receive_all_requests_at_100_percent():
     assert share(TrafficSplit(canary_revision=NEW, canary_percent=100), instances(3, 1), NEW) == 100
 
 

@@ -44,7 +44,7 @@ def test_replicated_directory_cannot_be_mounted_with_other_volumes(first, second
         {"replication": {"problem": "the pool is full"}},
     ],
 )
-def test_only_an_idle_plain_directory_is_converted(fields):
+def test_only_an_idle_unreplicated_directory_awaits_conversion(fields):
     assert awaits_conversion(VOLUMES["db"], VolumeFolder())
     assert not awaits_conversion(VOLUMES["db"], VolumeFolder(**fields))
 
@@ -55,6 +55,6 @@ def test_cells_with_data_include_replicas_and_set_aside_copies():
     assert cells_with_data(volume) == {"c1", "c2", "c3"}
 
 
-def test_rounding_never_understates_the_loss():
+def test_rounding_never_understates_the_period_of_lost_writes():
     offer = PromotionOffer(complete_until={"seconds": 59, "nanos": 999_999_999}, loss_ms=18_001)
     assert "00:00:59 UTC survived, and at most 19 s" in survival_text(offer)

@@ -24,19 +24,19 @@ def verdict(*replicas: VolumeReplica, waited_s=0.0, accepted_ms=0) -> tuple[str,
     return stage.name, replica and replica.cell_id
 
 
-def test_the_newest_snapshot_wins():
+def test_replica_with_the_newest_snapshot_is_promoted():
     assert verdict(offering("a", 1, 5), offering("b", 1, 6, loss_ms=9)) == ("READY", "b")
     assert verdict(offering("a", 1, 5), offering("b", 2, 1)) == ("READY", "b")
     assert verdict(offering("a", loss_ms=40_000), offering("b")) == ("READY", "b")
 
 
-def test_promotion_requires_a_loss_within_the_allowed_limit():
+def test_replica_is_promoted_only_if_the_data_loss_is_within_the_limit():
     assert verdict(offering("a", loss_ms=30_000)) == ("READY", "a")
     assert verdict(offering("a", loss_ms=30_001)) == ("LOSS_TOO_HIGH", "a")
     assert verdict(offering("a", loss_ms=30_001), accepted_ms=30_001) == ("READY", "a")
 
 
-def test_an_outstanding_offer_delays_the_others_for_a_limited_time():
+def test_promotion_waits_a_limited_time_for_a_replica_that_has_not_responded():
     assert verdict(offering("a"), SILENT, waited_s=OFFERS_WAIT_S - 1) == ("FENCING", None)
     assert verdict(offering("a"), SILENT, waited_s=OFFERS_WAIT_S) == ("READY", "a")
     assert verdict(SILENT, waited_s=3600) == ("FENCING", None)
@@ -54,7 +54,7 @@ def test_an_unusable_replica_is_ignored(unusable):
     ("snapshot", "survived"),
     [((1, 7), True), ((1, 8), False), ((2, 1), False), ((3, 99), True), ((4, 1), False)],
 )
-def test_only_snapshots_in_the_history_of_the_primary_have_survived(snapshot, survived):
+def test_snapshot_survives_a_failover_only_if_the_new_primary_descends_from_it(snapshot, survived):
     ancestors = [{"generation": 1, "sequence": 7}]
     folder = VolumeFolder(replication={"active": True, "generation": 3, "ancestors": ancestors})
     assert has_survived(folder, *snapshot) == survived

@@ -40,7 +40,7 @@ def test_no_next_slot_without_cron_or_with_an_unknown_zone(fields: dict[str, str
     assert next_slot(TaskSchedule(name="s", created_at=stamp(CREATED), **fields)) is None
 
 
-def test_the_last_slot_of_a_span_may_be_years_back() -> None:
+def test_last_slot_is_found_even_if_it_was_years_ago() -> None:
     until = at("2031-06-01T00:00")
     assert last_slot("0 0 29 2 *", "", at(CREATED), until) == at("2028-02-29T00:00")
     assert last_slot("0 0 29 2 *", "", at("2029-01-01T00:00"), until) is None

@@ -112,7 +112,7 @@ def test_namespaced_options_need_no_grant():
     assert needed_grants(task_row(TaskDefinition(**fields)).needs) is None
 
 
-def test_a_cell_of_an_earlier_release_gets_only_the_paths_that_it_lists():
+def test_cell_of_an_earlier_release_accepts_only_the_host_paths_in_its_settings():
     old, granted = Cell(os="linux", host_folders=CELL.host_folders), stored_grants(["path=/"])
     listed, other = (
         grants_for_definition(TaskDefinition(**mount(path, read_only=True)))

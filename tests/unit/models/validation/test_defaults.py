@@ -122,7 +122,7 @@ def test_fill_defaults_is_idempotent() -> None:
         ({"backoff_ms": 5, "max_backoff_ms": 7}, (5, 7)),
     ],
 )
-def test_default_backoff_is_consistent_with_the_bound_that_is_set(
+def test_default_backoff_is_adjusted_if_only_the_first_or_the_maximum_delay_is_set(
     given: dict[str, int], filled: tuple[int, int]
 ) -> None:
     lrp = an_lrp(crash_policy=given)

@@ -50,7 +50,7 @@ def test_task_of_a_schedule_must_not_set_a_name():
     assert [each.path for each in admission.problems(schedule)] == ["task.name"]
 
 
-def test_the_row_has_the_host_name_as_an_alias_and_no_name_that_equals_the_guid():
+def test_lrp_record_lists_the_host_name_as_an_alias_and_omits_a_name_equal_to_the_guid():
     definition = lrp(name="db", aliases=["KV", "cache"], hostname="Cache", networks=["back"])
     admission.fill_defaults(definition)
     row = admission.lrp_row(definition)

@@ -56,7 +56,7 @@ def test_build_task_needs_new_cell_features_and_cluster_format():
 
 
 @pytest.mark.parametrize("name", ["shop", "", "My_.App-", "x" * 300])
-def test_a_built_image_is_placed_by_its_platform(name):
+def test_built_image_adds_placement_constraints_for_its_os_and_architecture(name):
     rootfs = built_rootfs(name, name, "arm64", DIGEST)
     assert built_reference(rootfs).digest == DIGEST
     assert lrp_row(LrpDefinition(rootfs=rootfs)).needs.constraints == [

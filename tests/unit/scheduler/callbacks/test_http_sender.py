@@ -203,7 +203,7 @@ class TestAddresses:
         assert "is link-local" in answer.error
         assert outside.dialled == []
 
-    async def test_denial_is_final_for_a_literal_address_but_not_for_a_name(self) -> None:
+    async def test_denied_ip_address_is_not_retried_but_a_denied_host_name_is(self) -> None:
         assert (await post("http://169.254.169.254/")).give_up
         outside = Outside(0)
         outside.names["cloud.example"] = ["169.254.169.254"]
@@ -239,7 +239,9 @@ class TestRedirects:
         assert site.bodies == [b'{"a": 1}'] * 3
 
     @pytest.mark.parametrize("code", [301, 302, 303])
-    async def test_a_post_is_not_turned_into_a_get(self, site: Site, code: int) -> None:
+    async def test_redirect_that_would_turn_the_post_into_a_get_is_not_followed(
+        self, site: Site, code: int
+    ) -> None:
         site.answers = [status(f"{code} Moved", Location="http://b.example/")]
         answer = await post(site.url(), Outside(site.port).sender())
         assert answer == CallbackResponse(
@@ -323,7 +325,7 @@ class TestTls:
         answer = await post("https://a.example/x", Outside(secure[0].port).sender())
         assert "unable to get local issuer certificate" in answer.error
 
-    async def test_no_redirect_from_https_to_http(
+    async def test_redirect_from_https_to_http_is_not_followed(
         self, secure: tuple[Site, ssl.SSLContext]
     ) -> None:
         site, tls = secure

@@ -228,7 +228,9 @@ class TestBrainsThatFail:
         assert first.keys == second.keys
 
     def test_callback_is_delivered_after_a_claim_with_unknown_outcome(self) -> None:
-        """The brain cannot know whether its claim was granted, so it waits for the reopening."""
+        """The brain cannot know whether its claim was granted, so it waits until the task is
+        reopened.
+        """
         receiver = Receiver()
 
         async def scenario(cluster: Cluster) -> None:
@@ -323,10 +325,10 @@ class TestTheMessage:
             assert (action.delivered, action.http_status) == (is_delivered, status)
             assert bool(action.error) != is_delivered
 
-    def test_status_with_an_error_is_not_delivered(self) -> None:
+    def test_response_with_an_error_does_not_count_as_delivered(self) -> None:
         action = finish(a_task("t", Task.RESOLVING), CallbackResponse(302, "redirected")).action
         assert (action.delivered, action.error) == (False, "redirected")
 
-    def test_finish_command_carries_the_claimed_revision(self) -> None:
+    def test_finish_command_carries_the_revision_at_which_the_callback_was_claimed(self) -> None:
         claimed = a_task("t", Task.RESOLVING, provenance=Provenance(revision=7))
         assert finish(claimed, CallbackResponse(200)).action.row_revision == 7

@@ -59,7 +59,7 @@ def test_max_per_cell_and_max_per_zone_are_enforced() -> None:
     assert sorted(cells_of(plan)) == ["a1", "b1"]
 
 
-def test_limits_count_siblings_placed_earlier_in_the_auction() -> None:
+def test_max_per_cell_counts_instances_placed_earlier_in_the_same_auction() -> None:
     plan = run(instance("web", 0), instance("api", 0), instance("web", 1, max_per_cell=1))
     assert len(set(cells_of(plan)[::2])) == 2
 

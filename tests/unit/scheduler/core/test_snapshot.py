@@ -45,7 +45,7 @@ def test_only_a_completion_reports_freed_capacity() -> None:
     assert grew == [False, False, False, True]
 
 
-def test_change_touches_the_key_of_its_task_process_or_cell() -> None:
+def test_apply_changes_returns_the_key_of_each_changed_task_lrp_and_cell() -> None:
     world = BrainWorld()
     world.actors.cell("cell-1")
     world.actors.lrp("web")
@@ -173,7 +173,7 @@ def test_instance_order_does_not_depend_on_arrival_order() -> None:
     assert orders == [["c", "d", "b", "a"]] * 2
 
 
-def test_workload_without_a_container_count_uses_one() -> None:
+def test_workload_without_a_container_count_uses_one_container() -> None:
     change = task_change(1, Task.PENDING, placed="cell-1")
     change.task.needs.resources.CopyFrom(Resources(memory_mb=1))
     snapshot = ClusterSnapshot()

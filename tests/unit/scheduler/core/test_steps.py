@@ -146,8 +146,8 @@ def test_pass_interrupted_at_every_yield_gives_the_same_result(seed: int) -> Non
 
 @given(st.integers(0, 10**6))
 @settings(max_examples=60, deadline=None)
-def test_unserved_count_stays_correct_as_instances_stop(seed: int) -> None:
-    """The reference recounts all places each time."""
+def test_count_of_unavailable_indexes_stays_correct_as_instances_stop(seed: int) -> None:
+    """The reference implementation recounts all indexes after each stop."""
     rows = RandomRows(seed)
     for guid, desired in rows.snapshot.desired.items():
         desired.update.CopyFrom(STOP_FIRST)
@@ -161,7 +161,7 @@ def test_unserved_count_stays_correct_as_instances_stop(seed: int) -> None:
 
 
 def unserved(process, excluded) -> int:  # type: ignore[no-untyped-def]
-    """Naively count the other places that accept an instance and have no available one."""
+    """Naively count the other indexes that should have an instance but have no available one."""
     alone = [
         [row]
         for place, row in process.settled.items()
@@ -224,7 +224,9 @@ def test_large_lrp_is_converged_in_bounded_steps(title: str) -> None:
 
 
 class Counted(set[RowVersion]):
-    """A set of in-flight decisions that counts its lookups. A pass makes them for each row."""
+    """A set of in-flight decisions that counts its lookups, to measure the rows that a pass
+    handles.
+    """
 
     lookups = 0
 

@@ -29,7 +29,7 @@ def cells_of(plan: PlacementPlan) -> list[str]:
 
 
 class TestBinpack:
-    def test_the_best_fit_wins(self) -> None:
+    def test_cell_with_the_tightest_fit_is_chosen(self) -> None:
         cells = [a_cell("a", memory_mb=4000), a_cell("b", memory_mb=1000), a_cell("c")]
         plan = run_auction([task("t", 900), task("u", 900)], a_table(cells), PACKED)
         assert cells_of(plan) == ["b", "c"]
@@ -49,7 +49,7 @@ class TestBinpack:
         plan = run_auction([task("pebble", 10), task("boulder", 500)], table, PACKED)
         assert cells_of(plan) == ["b", "a"]
 
-    def test_zones_are_balanced_first(self) -> None:
+    def test_instances_are_balanced_across_zones_before_they_are_packed(self) -> None:
         cells = [a_cell("a1", "a"), a_cell("a2", "a"), a_cell("b1", "b", 9000)]
         plan = run_auction([instance("web", n) for n in range(4)], a_table(cells), PACKED)
         assert cells_of(plan) == ["a1", "b1", "a1", "b1"]

@@ -56,11 +56,13 @@ SHARE = (128 / 1024 + 256 / 1024 + 1 / 10) / 3
         ({"tasks": [2]}, INSTANCE, SHARE),
     ],
 )
-def test_the_score_of_one_cell(changed: dict[str, list[int]], work: Work, expected: float) -> None:
+def test_score_of_one_cell_has_the_expected_value(
+    changed: dict[str, list[int]], work: Work, expected: float
+) -> None:
     assert score(columns(**changed), work) == [pytest.approx(expected)]
 
 
-def test_zones_are_compared_with_the_emptiest() -> None:
+def test_zone_penalty_is_relative_to_the_zone_with_the_fewest_instances() -> None:
     in_zone = score(columns(same_process_in_zone=[1_000_000, 1_000_001]))
     assert in_zone[0] == pytest.approx(SHARE)
     assert in_zone[1] == pytest.approx(1e7 + SHARE)
@@ -72,7 +74,7 @@ def test_binpack_weight_applies_the_zone_index_only_to_instances() -> None:
     assert score(cells, TASK, binpack_weight=0.5) == [pytest.approx(SHARE)] * 3
 
 
-def test_no_cells_no_scores() -> None:
+def test_empty_cell_table_gives_no_scores() -> None:
     assert score(columns(**{name: [] for name in COLUMNS})) == []
 
 

@@ -32,7 +32,7 @@ def test_crash_loop_ends_after_a_long_enough_run(
     assert is_looping(row, NOW) is expected
 
 
-def test_missing_instances_of_replicated_stopped_and_global_lrps() -> None:
+def test_missing_instances_are_counted_for_replicated_stopped_and_global_lrps() -> None:
     assert missing_instances(an_lrp("web", 3), rows=3, running=1, has_ready=True) == 2
     assert missing_instances(an_lrp("web", 3), rows=5, running=5, has_ready=True) == 0
     assert missing_instances(an_lrp("web", 3, stopped=True), rows=0, running=0, has_ready=True) == 0
@@ -71,7 +71,7 @@ def test_schedule_failure_reason_comes_from_the_first_failed_step() -> None:
     assert why_failed(a_snapshot(schedule, *rows), schedule) == "no disk"
 
 
-def test_an_lrp_that_has_only_standbys_lacks_its_primary() -> None:
+def test_lrp_with_only_standbys_counts_as_missing_one_instance() -> None:
     lrp = an_lrp("db", 2)
     assert missing_instances(lrp, rows=2, running=2, has_ready=False) == 0
     lrp.update.allow_standbys = True

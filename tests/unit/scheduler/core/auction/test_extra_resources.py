@@ -51,7 +51,7 @@ def test_host_port_is_used_by_at_most_one_workload_per_cell():
     ]
 
 
-def test_the_port_is_free_once_its_instance_is_gone():
+def test_host_port_is_free_once_its_instance_is_removed():
     old, new = rows.an_instance("old"), rows.an_instance("new", 0, ActualLrp.UNCLAIMED)
     for each in (old, new):
         each.needs.host_ports.append(80)

@@ -22,19 +22,19 @@ def crash_on(world, bad_cells, times):
     return sorted(row.cell_id for row in world.board.instances("web"))
 
 
-def test_crashing_instance_gets_past_two_empty_broken_cells():
+def test_instance_that_crashes_on_two_empty_cells_moves_to_a_third_cell():
     world = with_cells(9000, 8000, 1000)
     world.actors.lrp("web", 1)
     assert crash_on(world, {"cell-0", "cell-1"}, 4) == ["cell-2"]
 
 
-def test_crashing_instance_prefers_a_siblings_cell_to_a_broken_one():
+def test_crashing_instance_leaves_a_broken_cell_for_one_that_already_runs_its_lrp():
     world = with_cells(4096, 4096)
     world.actors.lrp("web", 2)
     assert crash_on(world, {"cell-0"}, 4) == ["cell-1", "cell-1"]
 
 
-def test_the_only_cell_is_tried_again():
+def test_crashing_instance_returns_to_its_cell_if_no_other_cell_exists():
     world = with_cells(4096)
     world.actors.lrp("web", 1)
     assert crash_on(world, {"cell-0"}, 8) == ["cell-0"]
@@ -49,7 +49,7 @@ def test_instances_stay_spread_if_all_of_them_crash():
         assert crash_on(world, cells, 1) == sorted(cells)
 
 
-def test_after_a_long_run_earlier_crashes_are_forgotten():
+def test_cells_of_earlier_crashes_are_forgotten_after_a_long_run():
     world = with_cells(4096)
     world.actors.lrp("web", 1)
     crash_on(world, {"cell-0"}, 3)

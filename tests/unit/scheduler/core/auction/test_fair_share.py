@@ -26,7 +26,7 @@ def test_highest_priority_is_placed_first() -> None:
     assert titles([waiting("early"), first, urgent]) == ["urgent", "web/0", "early"]
 
 
-def test_one_placement_in_ten_goes_to_the_oldest_lower_priority() -> None:
+def test_every_tenth_placement_goes_to_the_oldest_workload_of_lower_priority() -> None:
     urgent = [waiting(f"u{number:02}", number, 90) for number in range(30)]
     low = [waiting("low", 1, 10), waiting("usual", 2)]
     order = titles([*urgent, *low])
@@ -53,7 +53,7 @@ def a_waiting_task(guid: str, domain: str, age: int, priority: int | None = None
     return row
 
 
-def test_shares_are_in_proportion_to_quotas() -> None:
+def test_domains_get_placements_in_proportion_to_their_quotas() -> None:
     rows = [a_waiting_task(f"{name}{n}", name, 100 - n) for name in "ab" for n in range(9)]
     brain = Brain(a_snapshot(small_cell(9), quota("a", 10_000), quota("b", 20_000), *rows))
     got = placed(brain.round(everything=True))

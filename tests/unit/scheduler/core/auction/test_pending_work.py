@@ -58,7 +58,7 @@ def test_placed_workloads_are_not_pending() -> None:
     assert pending_work(world.snapshot(), world.board.now) == []
 
 
-def test_replacements_can_be_held_back() -> None:
+def test_hold_replacements_excludes_the_replacements_for_lost_cells() -> None:
     world = BrainWorld()
     world.actors.cell("cell-1")
     world.actors.lrp("web", 1)

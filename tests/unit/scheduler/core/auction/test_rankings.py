@@ -109,7 +109,7 @@ def summary(plan: PlacementPlan) -> tuple[list[tuple[str, str]], list[str]]:
 
 @settings(max_examples=300, deadline=None)
 @given(clusters, batches, st.sampled_from(list(STRATEGIES)))
-def test_fast_paths_match_the_general_path(
+def test_optimized_auction_gives_the_same_plan_as_the_general_one(
     cluster: list[tuple[str, int, list[str], int, int, tuple[int, int]]],
     batch: list[tuple[str, int, int, int, frozenset[str]]],
     name: str,
@@ -133,7 +133,7 @@ limits = st.tuples(st.sampled_from([0, 50, 100, 300]), st.sampled_from([0, 10, 2
     st.lists(st.tuples(st.sampled_from(["lrp", "task"]), st.integers(1, 9), limits), max_size=8),
     st.sampled_from(list(STRATEGIES)),
 )
-def test_fast_paths_match_the_general_path_with_cpu_and_pid_limits(cluster, batch, name):
+def test_optimized_auction_matches_the_general_one_with_cpu_and_pid_limits(cluster, batch, name):
     cells = [a_cell(f"c{number}", zone) for number, (zone, _, _) in enumerate(cluster)]
     for cell, (_, (cpu_percent, pids), _) in zip(cells, cluster, strict=True):
         cell.capacity.cpu_percent, cell.capacity.pids = cpu_percent, pids
@@ -173,7 +173,9 @@ def test_the_order_of_the_cells_makes_no_difference() -> None:
 
 @settings(max_examples=50, deadline=None)
 @given(st.lists(st.integers(0, 2000), min_size=1, max_size=6), st.integers(0, 2000))
-def test_adding_a_cell_never_places_fewer_equal_workloads(sizes: list[int], more: int) -> None:
+def test_adding_a_cell_never_reduces_the_number_of_equal_sized_workloads_placed(
+    sizes: list[int], more: int
+) -> None:
     pending = ordered(instance(f"p{number % 5}", number // 5, 100) for number in range(80))
     rules = PlacementRules({"s": Spread()}, BUILTIN, "s")
 
@@ -216,7 +218,7 @@ def by_name(auction, letters, count):
 
 @pytest.mark.parametrize("auction", [run_auction, one_by_one])
 @pytest.mark.parametrize("few", [2, 40])
-def test_plugin_filter_key_separates_otherwise_equal_workloads(auction, few):
+def test_equal_sized_workloads_get_different_cells_if_a_plugin_filter_requires_it(auction, few):
     with many(few):
         plan = by_name(auction, "ab", 3)
     assert [each.cell_id for each in plan.placements] == [*"aaabbb"]
@@ -224,7 +226,7 @@ def test_plugin_filter_key_separates_otherwise_equal_workloads(auction, few):
 
 @pytest.mark.parametrize("auction", [run_auction, one_by_one])
 @pytest.mark.parametrize("few", [2, 40])
-def test_raising_filter_affects_only_its_own_workloads_on_the_fast_path(auction, few):
+def test_filter_exception_in_the_optimized_auction_rejects_only_affected_workloads(auction, few):
     with many(few):
         plan = by_name(auction, "ax", 3)
     assert [each.cell_id for each in plan.placements] == [*"aaa"]

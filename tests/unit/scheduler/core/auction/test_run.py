@@ -45,13 +45,13 @@ class TestSpread:
         plan = run_auction([instance("web", n) for n in range(4)], a_table(cells), RULES)
         assert cells_of(plan) == ["a1", "b1", "a2", "b2"]
 
-    def test_zone_balance_outweighs_siblings_on_a_cell(self) -> None:
+    def test_zone_balance_takes_precedence_over_spreading_across_cells(self) -> None:
         cells = [a_cell("a1", "a"), a_cell("a2", "a"), a_cell("b1", "b")]
         placed = {"web": {"a1": 2, "b1": 1}}
         plan = run_auction([instance("web", 3)], a_table(cells, placed=placed), RULES)
         assert cells_of(plan) == ["b1"]
 
-    def test_cell_without_siblings_beats_an_emptier_cell(self) -> None:
+    def test_cell_without_instances_of_the_lrp_is_preferred_to_an_emptier_cell(self) -> None:
         cells = [a_cell("a1"), a_cell("a2")]
         table = a_table(cells, {"a2": CellLoad(800, 9000, 8)}, {"web": {"a1": 1}})
         assert cells_of(run_auction([instance("web", 1)], table, RULES)) == ["a2"]
@@ -66,7 +66,7 @@ class TestSpread:
         plan = run_auction([instance("web", n) for n in range(2)], a_table(cells), RULES)
         assert cells_of(plan) == ["b1", "b1"]
 
-    def test_tasks_ignore_zones_and_avoid_tasks(self) -> None:
+    def test_tasks_ignore_zones_and_prefer_cells_with_fewer_tasks(self) -> None:
         cells = [a_cell("a1", "a"), a_cell("a2", "a"), a_cell("b1", "b")]
         table = a_table(cells, {"a1": CellLoad(tasks=1), "b1": CellLoad(tasks=2)})
         assert cells_of(run_auction([task("t1"), task("t2")], table, RULES)) == ["a2", "a1"]
@@ -88,7 +88,7 @@ class TestSpread:
 
 
 class TestPlacements:
-    def test_a_placement_names_row_cell_and_incarnation(self) -> None:
+    def test_placement_command_identifies_the_workload_the_cell_and_its_incarnation(self) -> None:
         plan = run_auction([instance("web"), task("backup")], a_table([a_cell("cell-1")]), RULES)
         on_instance, on_task = (placement.decision() for placement in plan.placements)
         action = on_instance.action
@@ -97,7 +97,7 @@ class TestPlacements:
         assert on_instance.reason == "web/0: cell-1 is the only eligible cell"
         assert on_task.action.task_guid == "task-backup-0"
 
-    def test_each_placement_is_booked_before_the_next(self) -> None:
+    def test_each_placement_reserves_capacity_before_the_next_is_chosen(self) -> None:
         plan = run_auction([task(f"t{n}", 400) for n in range(3)], a_table([a_cell("c")]), RULES)
         assert cells_of(plan) == ["c", "c"]
         assert [refusal.work_item.title for refusal in plan.rejections] == ["t2"]
@@ -126,7 +126,7 @@ class TestRefusals:
         cells = [a_cell("cell-1"), a_cell("cell-2", memory_mb=2000)]
         assert "(nearest: cell-2 lacks 500 MB)" in refusal_of(task("t", 2500), *cells)
 
-    def test_each_cell_is_counted_once_under_its_first_reason(self) -> None:
+    def test_error_counts_each_cell_once_under_its_first_rejection_reason(self) -> None:
         cells = [
             a_cell("cell-1"),
             a_cell("cell-2", placement_tags=["gold"]),
@@ -188,7 +188,7 @@ class TestRefusals:
         assert not refusal.reason_changed
         assert PlacementRejection(task("t"), text, NO_ROOM).reason_changed
 
-    def test_placement_error_is_written_to_the_workloads_row(self) -> None:
+    def test_placement_error_is_written_to_the_task_or_instance_record(self) -> None:
         on_task = PlacementRejection(task("t"), "no room", NO_ROOM).decision().action
         assert (on_task.task_guid, on_task.placement_error) == ("task-t-0", "no room")
         assert on_task.obstacle == NO_ROOM
@@ -204,7 +204,7 @@ class TestRefusals:
             ({"strategy": "magic"}, ["z1"], PlacementObstacle.NO_STRATEGY),
         ],
     )
-    def test_rejection_has_a_machine_readable_obstacle(
+    def test_rejection_has_a_machine_readable_cause(
         self, fields: dict[str, object], cells: list[str], obstacle: PlacementObstacle
     ) -> None:
         table = a_table([a_cell(f"c-{zone}", zone) for zone in cells])
@@ -248,7 +248,7 @@ class TestPluginsAtFault:
         assert [refusal.text for refusal in plan.rejections] == [text]
         assert [placement.work_item.title for placement in plan.placements] == ["b"]
 
-    def test_plugin_cannot_modify_the_columns(self) -> None:
+    def test_plugin_cannot_modify_the_cell_table(self) -> None:
         rules = PlacementRules({"spread": Spread()}, {"meddling": Meddling()}, "spread")
         why = refusal_of(task("t"), a_cell("c"), rules=rules)
         assert 'filter "meddling" failed: ' in why

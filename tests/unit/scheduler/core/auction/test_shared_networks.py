@@ -49,7 +49,7 @@ def test_published_ports_conflict_by_protocol_and_address(
     assert (outcomes(snapshot) == ["cell-1"]) == fits
 
 
-def test_a_guest_waits_until_its_owner_has_started_and_goes_to_its_cell() -> None:
+def test_lrp_with_network_of_waits_for_the_target_lrp_and_is_placed_on_its_cell() -> None:
     owner = rows.an_instance("vpn", 0, ActualLrp.CLAIMED, cell_id="cell-2")
     snapshot = rows.a_snapshot(*CELLS, rows.an_lrp("vpn"), owner, *a_guest())
     assert outcomes(snapshot) == ["waits for the network of lrp vpn: it has not started"]
@@ -60,7 +60,7 @@ def test_a_guest_waits_until_its_owner_has_started_and_goes_to_its_cell() -> Non
     assert outcomes(snapshot) == ["cell-2"]
 
 
-def test_a_guest_does_not_join_an_lrp_of_another_domain() -> None:
+def test_network_of_cannot_refer_to_an_lrp_of_another_domain() -> None:
     owner = rows.an_instance("vpn", domain="other", net_info=NetInfo(address="h"))
     snapshot = rows.a_snapshot(
         *CELLS, rows.an_lrp("vpn", domain="other"), owner, *a_guest(domain="own")
@@ -70,7 +70,7 @@ def test_a_guest_does_not_join_an_lrp_of_another_domain() -> None:
     ]
 
 
-def test_an_owner_goes_to_a_cell_that_its_guest_can_run_on() -> None:
+def test_network_of_target_is_placed_where_the_lrp_that_joins_it_can_run() -> None:
     guest, _ = a_guest()
     guest.needs.cell_id = "cell-3"
     owner = rows.an_instance("vpn", 0, ActualLrp.UNCLAIMED)

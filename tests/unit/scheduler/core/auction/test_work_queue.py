@@ -77,7 +77,7 @@ def test_round_does_not_scan_all_waiting_tasks() -> None:
     assert len(plan.rejections) <= 50
 
 
-def test_task_that_joins_a_closed_line_gets_a_placement_error() -> None:
+def test_new_task_gets_the_placement_error_of_identical_waiting_tasks() -> None:
     brain = Brain(a_snapshot(small_cell(1), *waiting(200)))
     brain.round(everything=True)
     brain.snapshot.apply_changes([a_change(a_task("new", created_at=at(NOW)), 8)])

@@ -40,7 +40,7 @@ class Web:
         self.snapshot.apply_changes([Change(actual_lrp=row)])
 
     def run(self, seconds, cpu=0, rps=0, silent=(), missing=""):
-        """Return the first number that is decided in this time, or None."""
+        """Simulate the given time, and return the first instance count that is decided, or None."""
         for _ in range(seconds // 5):
             self.now += 5
             load = ReadLoadReply(requests_per_second={"web": rps}, missing_requests=missing)
@@ -75,7 +75,7 @@ class Web:
         (20, {"cpu": 46}, None),
     ],
 )
-def test_instance_count_is_proportional_to_the_higher_load(current, load, decided):
+def test_instance_count_follows_the_higher_of_cpu_load_and_request_load(current, load, decided):
     assert Web(current).run(300, **load) == decided
 
 
@@ -86,7 +86,7 @@ def test_instance_count_stays_between_min_and_max():
         assert (web.run(300, cpu=cpu), web.state) == (None, state)
 
 
-def test_a_new_brain_and_a_manual_change_wait_for_a_complete_window():
+def test_scaling_waits_a_full_window_after_a_brain_start_or_a_manual_change():
     web = Web(4, cpu_percent=0)
     assert (web.run(60), web.state) == (None, Status.STABILIZING)
     web.desire(3)
@@ -94,7 +94,7 @@ def test_a_new_brain_and_a_manual_change_wait_for_a_complete_window():
     assert web.run(5) == 1
 
 
-def test_a_spike_adds_nothing_and_delays_scaling_down():
+def test_short_load_spike_adds_no_instances_but_delays_scaling_down():
     web = Web(4, cpu_percent=0)
     assert web.run(100, rps=40) is web.run(10, rps=400) is web.run(60) is None
     assert web.run(5) == 1
@@ -160,7 +160,7 @@ def test_lrp_without_capacity_stops_growing_but_can_shrink():
 
 
 @pytest.mark.parametrize("quota", [DomainQuota(instances=5), DomainQuota(memory_mb=550)])
-def test_a_quota_limits_the_step(quota):
+def test_domain_quota_limits_scaling_up(quota):
     assert Web(4, quota).run(300, cpu=100) == 5
     full = Web(5, quota)
     assert (full.run(300, cpu=100), full.state) == (None, Status.BLOCKED)

@@ -22,7 +22,7 @@ def test_earliest_deadline_of_a_key_applies() -> None:
     assert agenda.next_at() is None
 
 
-def test_a_key_that_was_reviewed_has_only_its_new_deadlines() -> None:
+def test_replace_discards_the_old_deadlines_of_the_given_keys() -> None:
     agenda = DeadlineQueue()
     agenda.note(Deadline(10.0, A))
     agenda.note(Deadline(11.0, B))
@@ -62,7 +62,7 @@ def test_queue_matches_a_dict_of_earliest_deadlines(steps: list[tuple[str, int, 
 
 
 @pytest.mark.parametrize("moved_s", [0.0, 1.0, -1.0])
-def test_passes_over_the_same_rows_take_no_more_memory(moved_s):
+def test_replacing_the_same_keys_repeatedly_does_not_grow_the_queue(moved_s):
     keys = [Key(TASK, str(number)) for number in range(200)]
     week_s = 7 * 86_400.0
     agenda = DeadlineQueue()

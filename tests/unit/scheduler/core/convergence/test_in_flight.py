@@ -120,7 +120,7 @@ def test_lrp_decision_stays_in_flight_until_its_row_changes() -> None:
     assert len(in_flight) == 0
 
 
-def test_membership_excludes_decisions_that_were_not_applied() -> None:
+def test_decision_that_was_not_applied_is_no_longer_in_flight() -> None:
     world, in_flight = a_creation()
     (decision,) = world.repairs().decisions
     assert decision.about in in_flight

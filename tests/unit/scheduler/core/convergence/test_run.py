@@ -1,4 +1,4 @@
-"""A full pass consists of slices, whose size and order do not change the decisions."""
+"""A full convergence pass runs in batches ("slices"), which do not change the decisions."""
 
 from diegod.scheduler.core.convergence.run import all_keys, converge, slice_keys
 from diegod.scheduler.core.snapshot import CELL, PROCESS, TASK, ClusterSnapshot, Key
@@ -28,7 +28,7 @@ def slices(snapshot: ClusterSnapshot, rows: int) -> list[list[Key]]:
     return list(slice_keys(snapshot, all_keys(snapshot), lambda: rows))
 
 
-def test_slices_give_the_same_decisions_as_one_full_pass() -> None:
+def test_converging_in_batches_gives_the_same_decisions_as_one_full_pass() -> None:
     world = a_busy_world()
     snapshot, now = world.snapshot(), world.board.now
     whole = converge(snapshot, all_keys(snapshot), now)
@@ -39,7 +39,7 @@ def test_slices_give_the_same_decisions_as_one_full_pass() -> None:
         assert decided == sorted(map(str, whole.decisions))
 
 
-def test_slices_contain_each_task_and_process_once() -> None:
+def test_each_task_and_lrp_is_in_exactly_one_convergence_batch() -> None:
     snapshot = a_busy_world().snapshot()
     keys = [key for part in slices(snapshot, 3) for key in part]
     expected = [Key(PROCESS, guid) for guid in snapshot.processes()]
@@ -47,7 +47,7 @@ def test_slices_contain_each_task_and_process_once() -> None:
     assert sorted(keys) == sorted(expected)
 
 
-def test_slice_ends_at_the_row_limit() -> None:
+def test_convergence_batch_ends_when_it_reaches_the_record_limit() -> None:
     snapshot = a_busy_world().snapshot()
     for part in slices(snapshot, 5)[:-1]:
         weights = [1 + snapshot.instance_count(k.guid) * (k.kind == PROCESS) for k in part]
@@ -80,7 +80,7 @@ def test_new_brain_makes_the_same_decisions() -> None:
     assert one.decisions == other.decisions
 
 
-def test_empty_slice_still_detects_a_mass_loss() -> None:
+def test_empty_convergence_batch_still_detects_a_mass_loss() -> None:
     world = a_busy_world()
     world.actors.lose("cell-2", "cell-3")
     snapshot = world.snapshot()

@@ -54,7 +54,7 @@ class TestDue:
         assert repairs.decisions == ()
         assert repairs.next_deadline == after(hours=1).timestamp()
 
-    def test_due_slot_fires_on_the_observed_row_revision(self) -> None:
+    def test_due_slot_fires_with_the_observed_revision_of_its_schedule(self) -> None:
         (decision,) = repaired(a_schedule(HOURLY), now=after(hours=1).timestamp()).decisions
         assert decision.action == FireSchedule(
             name="report", row_revision=7, slot_ns=int(after(hours=1).timestamp()) * 10**9

@@ -40,7 +40,7 @@ def test_retry_waits_for_its_backoff() -> None:
     assert repairs.next_deadline == DUE
 
 
-def test_due_retry_is_decided_on_the_observed_row_revision() -> None:
+def test_due_retry_carries_the_observed_revision_of_its_schedule() -> None:
     (decision,) = repaired(retried(), FAILED, now=DUE).decisions
     assert decision.action == RetrySlot(name="report", row_revision=7)
     assert decision.key == Key("schedule", "report")
@@ -80,7 +80,7 @@ def test_retry_respects_the_concurrency_limit() -> None:
         assert len(decided(retried(**fields), FAILED, other)) == count
 
 
-def test_completed_task_wakes_its_schedule_only_if_retries_are_left() -> None:
+def test_completed_task_triggers_a_review_of_its_schedule_only_if_retries_are_left() -> None:
     for row, is_woken in ((retried(), True), (retried(retries_left=0), False)):
         touched = a_snapshot(row).apply_changes([a_change(FAILED, 8)])
         assert (Key("schedule", "report") in touched.keys) == is_woken

@@ -138,7 +138,7 @@ def test_completed_task_expires_after_its_retention() -> None:
     assert state_of(world) == "gone"
 
 
-def test_converging_again_finds_nothing_new() -> None:
+def test_second_convergence_pass_makes_no_new_decisions() -> None:
     world = a_world_with(retention_ms=1000)
     world.actors.task("late", start_deadline_ms=1000)
     world.actors.task("lost")
@@ -163,7 +163,7 @@ class TestFailures:
         assert decision.action.failure == Task.CELL_LOST
         assert decision.action.outcome_unknown
 
-    def test_mass_loss_delays_the_failure_only_if_the_cell_may_return(self) -> None:
+    def test_mass_loss_delays_a_task_failure_only_if_its_cell_may_return(self) -> None:
         lost = [a_cell(f"cell-{n}", Cell.MISSING, since=at(NOW)) for n in range(1, 5)]
         lost[0].loss_accepted = True
         tasks = [a_task(f"t{n}", Task.RUNNING, cell_id=f"cell-{n}") for n in (1, 2, 9)]

@@ -143,7 +143,7 @@ def check_against_plain_count(view: PlacementView, case: Case) -> None:
         assert len(view.nearest_miss.reasons) == min(map(len, missed))
 
 
-def test_choice_and_error_match_the_auction() -> None:
+def test_explained_cell_choice_and_error_match_the_real_auction() -> None:
     chosen, refused = 0, 0
     for seed in range(200):
         case = Case(seed)
@@ -176,7 +176,7 @@ def test_choice_and_error_match_the_auction() -> None:
 
 
 class TestNearestMiss:
-    def test_nearest_miss_fails_the_fewest_filters(self) -> None:
+    def test_closest_ineligible_cell_is_the_one_that_fails_the_fewest_filters(self) -> None:
         cells = [
             a_status(a_cell("a", memory_mb=1000, cordoned=True)),
             a_status(a_cell("b", memory_mb=100)),
@@ -184,12 +184,12 @@ class TestNearestMiss:
         miss = explain(cells, a_work(memory_mb=1024), RULES).nearest_miss
         assert (miss.cell_id, miss.reasons) == ("b", ("lacks 924 MB of memory",))
 
-    def test_nearest_miss_has_the_smallest_shortage_among_equals(self) -> None:
+    def test_tie_for_the_closest_ineligible_cell_goes_to_the_smallest_shortage(self) -> None:
         cells = [a_status(a_cell(name), memory_mb=used) for name, used in [("a", 600), ("b", 550)]]
         miss = explain(cells, a_work(memory_mb=512), RULES).nearest_miss
         assert (miss.cell_id, miss.reasons) == ("b", ("lacks 38 MB of memory",))
 
-    def test_no_nearest_miss_if_all_cells_are_eligible(self) -> None:
+    def test_no_closest_ineligible_cell_is_reported_if_all_cells_are_eligible(self) -> None:
         assert explain([a_status(a_cell("a"))], a_work(), RULES).nearest_miss is None
 
 

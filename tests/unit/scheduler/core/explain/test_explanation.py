@@ -209,7 +209,7 @@ class TestInstances:
             "",
         )
 
-    def test_replacement_mentions_the_suspect_at_its_index(self) -> None:
+    def test_explanation_of_a_replacement_mentions_the_suspect_instance(self) -> None:
         suspect = an_instance(
             "web", presence=ActualLrp.SUSPECT, cell_id="cell-2", instance_guid="old"
         )

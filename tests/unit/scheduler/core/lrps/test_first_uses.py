@@ -1,4 +1,4 @@
-"""Volumes that one container needs together get one cell, whichever workload starts first."""
+"""Volumes that one container mounts together go to one cell, whichever workload starts first."""
 
 from itertools import permutations
 
@@ -35,7 +35,9 @@ def run(world: BrainWorld, *groups: str) -> None:
 
 
 @pytest.mark.parametrize("order", [*permutations(["a", "c", "ab", "bc"])][::5])
-def test_first_uses_in_one_auction_share_a_cell_transitively(order: tuple[str, ...]) -> None:
+def test_new_volumes_linked_through_common_workloads_are_placed_on_one_cell(
+    order: tuple[str, ...],
+) -> None:
     world = with_volumes("abc")
     run(world, *order)
     (cell_id,) = cells(world, *order)
@@ -48,28 +50,28 @@ def test_unrelated_volumes_are_still_spread() -> None:
     assert len(cells(world, "a", "b", "c")) == 3
 
 
-def test_a_placed_container_counts_before_its_cell_has_recorded_the_volume() -> None:
+def test_new_volume_is_bound_to_a_cell_as_soon_as_its_first_workload_is_placed() -> None:
     world = with_volumes("ab")
     run(world, "a")
     run(world, "b", "ab")
     assert cells(world, "b", "ab") == cells(world, "a")
 
 
-def test_a_pending_task_ties_volumes_too() -> None:
+def test_volumes_that_a_pending_task_mounts_together_are_placed_on_one_cell() -> None:
     world = with_volumes("ab", a={"cell_id": "cell-3"})
     world.actors.task("both", memory_mb=10**6, volumes=uses("ab"))
     run(world, "b")
     assert cells(world, "b") == {"cell-3"}
 
 
-def test_placed_with_applies_before_any_workload_needs_both() -> None:
+def test_placed_with_puts_volumes_on_one_cell_although_no_workload_mounts_both() -> None:
     world = with_volumes("abc", b={"placed_with": "a"}, c={"placed_with": "a"})
     run(world, "b")
     run(world, "c")
     assert cells(world, "c") == cells(world, "b")
 
 
-def test_a_first_use_waits_for_the_cell_of_its_partner_and_reports_why() -> None:
+def test_new_volume_waits_for_the_missing_cell_of_a_volume_that_is_mounted_with_it() -> None:
     world = with_volumes("ab", a={"cell_id": "cell-3"})
     world.actors.lose("cell-3")
     run(world, "b", "ab")
@@ -84,7 +86,7 @@ def test_placed_with_does_not_wait_for_a_missing_cell() -> None:
     assert cells(world, "b") < {"cell-1", "cell-2"}
 
 
-def test_first_use_goes_where_all_of_the_volumes_workloads_can_run() -> None:
+def test_new_volume_is_placed_where_all_of_its_workloads_can_run() -> None:
     world = with_volumes("a")
     world.actors.lrp("pinned", 1, memory_mb=10**6, volumes=uses("a"))
     row = world.board.desired_lrp("pinned")

@@ -37,7 +37,7 @@ def test_each_cell_gets_one_instance_with_its_own_index() -> None:
     assert world.converge() == []
 
 
-def test_converging_only_the_new_cell_creates_its_instance() -> None:
+def test_new_cell_gets_its_instance_without_a_full_convergence_pass() -> None:
     world = everywhere(2)
     world.snapshot()
     world.actors.cell("cell-9")

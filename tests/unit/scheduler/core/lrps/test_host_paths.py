@@ -1,4 +1,4 @@
-"""Workloads go where they have grants, and those that share host paths get one cell."""
+"""Workloads are placed where they have grants, and on one cell if they share host paths."""
 
 from itertools import permutations
 
@@ -41,14 +41,14 @@ def cells(world: BrainWorld, *guids: str) -> set[str]:
 
 
 @pytest.mark.parametrize("order", [*permutations(["a", "c", "ab", "bc"])][::7])
-def test_paths_that_are_used_together_get_one_cell(order: tuple[str, ...]) -> None:
+def test_workloads_that_share_host_paths_are_placed_on_one_cell(order: tuple[str, ...]) -> None:
     world = granted_world()
     for names in order:
         desire(world, names)
     assert cells(world, *order) == {"cell-2"}
 
 
-def test_first_use_goes_where_the_other_workloads_have_grants() -> None:
+def test_first_user_of_a_host_path_is_placed_where_its_other_users_have_grants() -> None:
     world = granted_world()
     grant(world, "device=/dev/dri", "cell-3")
     desire(world, "a")

@@ -1,10 +1,10 @@
 """Invariants under random user commands, crashes and cell losses, with the real BBS rules.
 
 - The BBS accepts every repair, and a second pass on the result finds nothing more.
-- If the LRP starts first, no pass takes an index out of service. If it stops first, no more than
-  the LRP allows. If it recreates, it never runs two versions.
-- Once the events stop, the LRP has exactly N instances, one per index, all of the desired
-  definition.
+- With START_FIRST, no pass takes an index out of service. With STOP_FIRST, a pass takes no more
+  indexes out of service than the LRP allows. With RECREATE, two versions never run at once.
+- Once the events stop, the LRP has exactly one instance per desired index, and all instances have
+  the desired definition.
 """
 
 import os

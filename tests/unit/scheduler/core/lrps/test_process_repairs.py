@@ -106,7 +106,7 @@ class TestPlacements:
 
 
 class TestCrashes:
-    def test_two_immediate_restarts_then_back_off(self) -> None:
+    def test_crashed_instance_restarts_immediately_twice_and_then_with_a_backoff(self) -> None:
         world = a_world(cells=1, instances=1)
         for _ in range(2):
             world.actors.crash(world.instance("web", 0))
@@ -165,11 +165,11 @@ class TestTheOrder:
         "UnclaimInstance i5-0",
     ]
 
-    def test_steps_are_decided_in_diegos_order(self) -> None:
+    def test_repairs_are_decided_in_the_order_of_diegos_convergence_steps(self) -> None:
         assert self.decided(*self.ROWS) == self.DECISIONS
 
     @pytest.mark.parametrize("left_out", ROWS)
-    def test_omitting_one_steps_rows_does_not_affect_other_steps(self, left_out: str) -> None:
+    def test_convergence_steps_make_their_decisions_independently(self, left_out: str) -> None:
         steps = [name for name in self.ROWS if name != left_out]
         indexes = {f"i{index}-" for index, *_ in self.ROWS[left_out]}
         others = [each for each in self.DECISIONS if not any(i in each for i in indexes)]
@@ -215,7 +215,7 @@ class TestTheOrder:
         return changes
 
 
-def test_a_pass_over_one_process_leaves_the_others_alone() -> None:
+def test_change_to_one_lrp_converges_only_that_lrp() -> None:
     world = BrainWorld()
     world.actors.lrp("web", 1)
     world.actors.lrp("api", 1)

@@ -1,4 +1,4 @@
-"""The brain refills a lost directory on a cell that can run its instance."""
+"""The brain restores a lost volume directory from a backup, on a cell that can run its instance."""
 
 import pytest
 
@@ -41,7 +41,7 @@ def world() -> BrainWorld:
     return world
 
 
-def test_the_refill_waits_for_a_suitable_cell(world):
+def test_volume_restore_waits_for_a_cell_that_can_run_the_instance(world):
     join(world, "excluded")
     join(world, "old", features=())
     assert "no cell meets the placement rules" in world.instance("db", 0).placement_error
@@ -52,7 +52,7 @@ def test_the_refill_waits_for_a_suitable_cell(world):
     assert "being refilled from a backup on new" in world.instance("db", 0).placement_error
 
 
-def test_only_the_backups_of_that_directory_are_paused(world):
+def test_volume_restore_pauses_only_the_backup_schedule_of_its_directory(world):
     def is_paused(rootfs: str, index: int) -> bool:
         schedule = TaskSchedule(task={"needs": {"rootfs_provider": rootfs, "volumes": [USE]}})
         schedule.task.needs.volumes[0].index = index

@@ -80,7 +80,7 @@ def test_a_failing_replica_stays_until_its_replacement_is_current(world):
     assert replicas(world) == ["c"]
 
 
-def test_a_cell_that_returns_after_the_promotion_does_not_get_its_instance_back(world):
+def test_old_primary_cell_does_not_get_the_instance_back_after_a_failover(world):
     join(world, "b")
     assert replicas(world) == ["b"]
     report(world, "REPLICAS", replicas=[{"cell_id": "b", "state": "CURRENT"}])
@@ -95,7 +95,7 @@ def test_a_cell_that_returns_after_the_promotion_does_not_get_its_instance_back(
     assert world.states("data") == ["0 RUNNING b"]
 
 
-def test_the_brain_knows_why_a_replica_could_not_run_the_instance(world):
+def test_brain_reports_why_the_cell_of_a_replica_could_not_run_the_instance(world):
     def obstacle():
         world.settle()
         found = replica_obstacles(world.snapshot(), world.board.volume("data"), 0.0)
@@ -131,7 +131,7 @@ def test_a_cordon_moves_no_volume_whose_instance_runs(world):
     assert targets(world) == [""]
 
 
-def test_the_brain_stops_the_instance_of_a_plain_volume_and_undoes_a_stuck_move(world):
+def test_unreplicated_volume_move_stops_the_instance_and_is_undone_if_stuck(world):
     join(world, "b")
     volume = Volume(name="plain", domain="default", size_mb=9, cell_id="a")
     world.board.do("user/alice", create_volume=c.CreateVolume(volume=volume))
@@ -150,7 +150,7 @@ def test_the_brain_stops_the_instance_of_a_plain_volume_and_undoes_a_stuck_move(
     assert (targets(world, "plain"), world.states("plain")) == ([""], ["0 RUNNING a"])
 
 
-def test_the_first_use_needs_a_cell_with_btrfs(world):
+def test_new_replicated_volume_needs_a_cell_with_btrfs(world):
     join(world, "plain", has_btrfs=False)
     control(world, "CORDON")
     volume = Volume(name="new", domain="default", size_mb=9, replicas=2)
@@ -160,7 +160,7 @@ def test_the_first_use_needs_a_cell_with_btrfs(world):
     assert "cannot store replicated volumes" in world.instance("new", 0).placement_error
 
 
-def test_two_replicated_volumes_that_passed_the_api_are_not_mounted_together(world):
+def test_instance_that_mounts_two_replicated_volumes_is_not_placed(world):
     add_database(world, "wal")
     uses = [VolumeUse(volume=name, domain="default") for name in ("data", "wal")]
     world.actors.lrp("both", 1, volumes=uses)
@@ -181,7 +181,7 @@ def test_a_drain_moves_one_directory_at_a_time_and_can_be_cancelled(world):
 
 
 @pytest.mark.parametrize("written", [True, False])
-def test_an_instance_stops_for_the_last_transfer_and_follows_its_volume(world, written):
+def test_instance_stops_for_the_final_sync_of_a_move_and_restarts_on_the_new_cell(world, written):
     add_database(world, "files", written=written)
     join(world, "b")
     world.board.do("user/alice", move_volume=c.MoveVolume(name="files", cell_id="b"))

@@ -179,7 +179,7 @@ class TestRecreate:
         world.settle()
         assert world.rollout("web") == "DONE"
 
-    def test_recreate_also_waits_for_old_instances_beyond_the_count(self) -> None:
+    def test_recreate_also_waits_for_old_instances_that_were_scaled_away(self) -> None:
         world = updated(instances=2, strategy=UpdatePolicy.RECREATE)
         world.actors.scale("web", 1)
         world.converge()
@@ -200,7 +200,7 @@ class TestCanaries:
         world.settle()
         assert (world.rollout("web"), self.new_count(world)) == ("DONE", 3)
 
-    def test_as_many_canaries_as_instances_need_no_promotion(self) -> None:
+    def test_rollout_needs_no_promotion_if_every_instance_is_a_canary(self) -> None:
         world = updated(instances=2, canaries=2)
         world.settle()
         assert world.rollout("web") == "DONE"

@@ -154,7 +154,7 @@ def test_a_dependency_needs_all_instances_healthy_and_one_ready() -> None:
     assert lacks() == "waits for lrp db: 1 of 2 healthy"
 
 
-def test_a_failure_names_the_brain_that_does_not_support_standbys() -> None:
+def test_rollout_failure_names_the_brain_that_does_not_support_standbys() -> None:
     """The brain of this world acquired its lock without features, like one of format 3."""
     db = Database(2)
     db.desire("v2")

@@ -173,7 +173,7 @@ class TestAcceptedLoss:
         assert world.converge() == ["RetireInstance web"]
         assert world.states("web") == ["0 UNCLAIMED"]
 
-    def test_mass_loss_does_not_delay_repairs_after_an_accepted_loss(self) -> None:
+    def test_mass_loss_does_not_delay_repairs_for_a_cell_whose_loss_was_accepted(self) -> None:
         world = a_world(cells=4, instances=4)
         world.actors.lose("cell-1", "cell-2", "cell-3", "cell-4")
         assert world.converge() == []

@@ -112,7 +112,7 @@ def a_domain(ttl_s: int = 0, until: int = 0) -> Domain:
 
 
 class TestFreshness:
-    """Diego: bbs/docs/050-domains.md."""
+    """Domain freshness, as specified in Diego's bbs/docs/050-domains.md."""
 
     @pytest.mark.parametrize(
         ("name", "row", "is_fresh"),
@@ -150,7 +150,7 @@ class TestFreshness:
         found = retired(a_snapshot(desired, "shop", row, adopted))
         assert found == (superfluous if goes else [])
 
-    def test_domain_change_reviews_only_processes_that_await_freshness(self) -> None:
+    def test_domain_change_converges_only_the_lrps_that_wait_for_a_fresh_domain(self) -> None:
         snapshot = a_snapshot(None, "shop", None)
         desired = DesiredLrp(process_guid="other", domain="shop", instances=1)
         other = ActualLrp(process_guid="other", domain="shop", instance_guid="o")

@@ -49,7 +49,7 @@ class Sharing:
         return sum(row.cell_id == cell_id and row.state == ActualLrp.RUNNING for row in rows)
 
 
-def test_a_cell_that_joined_takes_its_share_after_a_while() -> None:
+def test_instances_move_to_a_new_cell_after_a_delay() -> None:
     sharing = Sharing(moves_max=100)
     assert sharing.joined.next_at is None
     sharing.join("cell-2")
@@ -63,7 +63,7 @@ def test_a_cell_that_joined_takes_its_share_after_a_while() -> None:
     assert sharing.plan() == 0, "now they are equally full"
 
 
-def test_no_more_moves_than_the_setting_allows() -> None:
+def test_number_of_moves_does_not_exceed_moves_max() -> None:
     sharing = Sharing(moves_max=1)
     sharing.join("cell-2")
     sharing.plan()

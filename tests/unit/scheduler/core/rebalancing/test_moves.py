@@ -94,7 +94,7 @@ def test_fuller_of_two_equally_crowded_cells_is_relieved_first() -> None:
     )
 
 
-def test_a_new_zone_takes_its_share_of_lrps_with_one_instance() -> None:
+def test_single_instance_lrps_are_rebalanced_to_a_new_zone() -> None:
     world = grown(1, 1, 20, instances=1)
     found = plan(world)
     assert len(found.moves) == found.moves_min == 9
@@ -106,5 +106,5 @@ def test_a_new_zone_takes_its_share_of_lrps_with_one_instance() -> None:
     assert not plan(world).moves
 
 
-def test_a_small_zone_keeps_its_part_of_each_lrp() -> None:
+def test_instances_are_not_moved_out_of_a_zone_with_fewer_cells() -> None:
     assert not plan(grown(3, 0, 10)).moves

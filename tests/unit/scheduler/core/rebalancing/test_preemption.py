@@ -126,7 +126,7 @@ def test_preemption_also_frees_cpu() -> None:
     assert movers(a_snapshot(small, cell("c2"), task, *rows)) == ["a"]
 
 
-def test_lrp_blocked_by_max_per_cell_does_not_block_an_equal_sized_one() -> None:
+def test_lrp_at_max_per_cell_does_not_block_preemption_for_an_lrp_of_equal_size() -> None:
     rows = [*lrp("a", "c1", 600), *lrp("full", "c1", 1, 90), *lrp("d", "c2", 400, 90)]
     rows[2].instances = 2
     waiting = [an_instance("full", 1, ActualLrp.UNCLAIMED), urgent(650)]
