@@ -1,7 +1,8 @@
-"""Sends alert notifications. Runs only in the active brain, concurrently with its rounds.
+"""Sends alert notifications. Only the active brain does so, concurrently with its main loop.
 
-Sent notifications are recorded with the brain lock. An unreachable address is retried with backoff.
-After a notification, further alerts for that address are batched into one message a minute later.
+The brain lock's record in the BBS stores which notifications were sent. An unreachable address is
+retried with backoff. After a notification, further alerts for that address are batched into one
+message a minute later.
 """
 
 import asyncio

@@ -1,7 +1,7 @@
 """Decides when to run an auction, and for which workloads.
 
-New workloads are auctioned immediately, rejected ones when capacity may have become free. Does not
-belong here: the auction itself (`core.auction`), and calls to the BBS (`brain`).
+A new workload is auctioned immediately. A rejected workload is auctioned again when capacity may
+have become free. The auction itself is in `core.auction`, and the calls to the BBS are in `term`.
 """
 
 from collections.abc import Iterable
@@ -23,7 +23,7 @@ _BATCH_PER_CELL = 5
 
 
 def batch_size(snapshot: ClusterSnapshot) -> int:
-    """Return the number of workloads in one auction. Repairs run between auctions."""
+    """Return the maximum number of workloads in one auction. Repairs run between auctions."""
     return max(_BATCH_MIN, _BATCH_PER_CELL * snapshot.present_count)
 
 
@@ -40,7 +40,10 @@ class Auctioneer:
         everything: bool,
         capacity_grew: bool,
     ) -> Steps[None]:
-        """Update the queue for these changed keys, or rebuild it if `everything` is set."""
+        """Queue the waiting workloads of the changed tasks and LRPs in `keys`.
+
+        If `everything` is set, rebuild the whole queue instead.
+        """
         if everything:
             yield from self._queue.rebuild(snapshot)
             return
@@ -57,7 +60,7 @@ class Auctioneer:
     def run_in_steps(
         self, snapshot: ClusterSnapshot, in_flight: InFlight, now: float, *, hold_replacements: bool
     ) -> Steps[PlacementPlan]:
-        """Run one auction on the current cells, with the in-flight placements already booked."""
+        """Run one auction, after reserving capacity for the placements that are still in flight."""
         cells = CellTable.of(snapshot, now)
         yield
         yield from in_flight.book_in_steps(cells)
@@ -70,10 +73,10 @@ class Auctioneer:
 
 
 def rejections_to_write(plan: PlacementPlan, *, with_numbers: bool) -> list[Decision]:
-    """Return the placement errors to store.
+    """Return the decisions that store the plan's changed placement errors in the BBS.
 
-    Unless `with_numbers` is set, skip errors in which only numbers changed, because those change
-    with every placement in the cluster.
+    Unless `with_numbers` is set, skip errors in which only numbers changed, because the numbers
+    change with every placement in the cluster.
     """
     return [
         rejection.decision()

@@ -1,7 +1,7 @@
 """Samples the load of autoscaled LRPs every few seconds, and submits the resulting decisions.
 
-It runs next to the brain's main loop, so that a slow cell delays no repair. It sends no request
-while no LRP is autoscaled. Does not belong here: the decisions (`core.autoscaling`).
+This loop runs concurrently with the brain's main loop, so that a slow cell delays no repair. It
+sends no request while no LRP is autoscaled. `core.autoscaling` makes the decisions.
 """
 
 import asyncio
@@ -62,7 +62,7 @@ class AutoscaleLoop:
             return ReadLoadReply(missing_requests=f"the BBS did not respond: {error.message}")
 
     async def _submit(self, decisions: Sequence[Decision], lease: LockLease) -> None:
-        """A decision that is lost is made again in the next round, if it still applies."""
+        """Submit the scaling decisions once. The next round repeats a lost decision if needed."""
         commands = [each.command(self._ids.new_id(), BRAIN_LOCK, lease.token) for each in decisions]
         try:
             outcomes = await self._bbs.submit(commands)

@@ -1,6 +1,7 @@
-"""The brain role: waits on standby for the lock, and is active while it holds it.
+"""The brain role: waits on standby for the brain lock, and is active while it holds the lock.
 
-Runs on any asyncio loop, including one with virtual time: it has no threads or clock of its own.
+The brain runs on any asyncio loop, including one with virtual time, because it has no threads or
+clock of its own.
 """
 
 import asyncio
@@ -42,7 +43,7 @@ log = structlog.get_logger("diegod.scheduler")
 
 @dataclass(frozen=True)
 class BrainStatus:
-    """The brain's state for the health endpoint: whether it is active, and whether it keeps up."""
+    """The brain's state for the health endpoint: whether it is active, and how much work waits."""
 
     name: str
     active: bool
@@ -82,14 +83,16 @@ class Brain:
     ) -> None:
         """Create a brain.
 
-        - `sender`: without one, no callback is claimed; they wait for a brain that has one.
-        - `on_settled`: called after many long-lived rows have been loaded.
-        - `address`: where other nodes reach this brain.
-        - `starting_max`: the limit on containers that start at a time, or 0 for no limit.
-        - `ignored_filters`: the names of the disabled filters, published with the lock.
-        - `quota`: the default for domains without their own.
-        - `alerts`: sends alert notifications; None disables them.
-        - `rebalance_moves_max`: the most instances to move after a cell has joined.
+        - `sender` posts task completion callbacks. If it is None, the callbacks wait for a brain
+          that has a sender.
+        - `on_settled` is called each time that the snapshot has loaded many long-lived records.
+        - `address` is where other nodes reach this brain.
+        - `starting_max` limits how many containers start at a time. 0 means no limit.
+        - `ignored_filters` names the disabled placement filters. The names are published in the
+          brain lock's record.
+        - `quota` is the default for domains that have no quota of their own.
+        - `alerts` sends alert notifications. None disables notifications.
+        - `rebalance_moves_max` limits how many instances are moved after a cell has joined.
         """
         if default_strategy not in strategies:
             known = ", ".join(strategies) or "none"
@@ -209,7 +212,7 @@ class Brain:
 def published_settings(
     default_strategy: str, limits: ConvergenceLimits, address: str = "", starting_max: int = 0
 ) -> BrainSettings:
-    """Return the settings that a brain publishes with its lock."""
+    """Return the settings that a brain publishes in the brain lock's record."""
     return BrainSettings(
         features=[WAITING_VERSIONS, STANDBYS, AUTOSCALING, APP_EXPIRY, TASK_ARRAYS, VOLUME_MOVES],
         strategy=default_strategy,
@@ -225,7 +228,10 @@ def published_settings(
 
 
 async def _first_of(*coroutines: Coroutine[Any, Any, Any]) -> Any:
-    """Run all until one finishes, cancel and await the others, and return or raise its result."""
+    """Run the coroutines until one finishes, and return its result or raise its exception.
+
+    The other coroutines are cancelled and awaited.
+    """
     tasks = [asyncio.create_task(each) for each in coroutines]
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

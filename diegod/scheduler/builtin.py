@@ -57,7 +57,10 @@ def _make_random() -> "PlacementStrategy":
 def with_weights(
     strategies: "Mapping[str, PlacementStrategy]", starting_weight: float, binpack_weight: float
 ) -> "dict[str, PlacementStrategy]":
-    """Apply the weights to the built-in `Spread`, but not to another plugin of that name."""
+    """Return the strategies, with these weights applied to the built-in `Spread`.
+
+    A third-party strategy that is also named "spread" is left unchanged.
+    """
     from diegod.scheduler.strategies.spread import Spread
 
     return {

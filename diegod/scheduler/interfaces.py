@@ -23,13 +23,13 @@ class BrainBbs(Protocol):
         """
 
     def watch(self, request: WatchRequest) -> AsyncIterator[WatchReply]:
-        """Stream the rows, then their changes. End or raise DomainError on disconnection."""
+        """Stream all records, then their changes. End or raise DomainError on disconnection."""
 
     async def renew(self, request: RenewRequest) -> RenewReply:
         """Renew the lease. Raise DomainError if there is no response."""
 
     async def read_load(self, request: ReadLoadRequest) -> ReadLoadReply:
-        """Return the metrics of autoscaled LRPs. Raises DomainError."""
+        """Return the load metrics of autoscaled LRPs. Raise DomainError if the call fails."""
 
 
 class AlertSender(Protocol):
@@ -37,7 +37,10 @@ class AlertSender(Protocol):
 
     @property
     def addresses(self) -> Sequence[str]:
-        """Digests of the addresses, which hold no secret because the cluster stores them."""
+        """A hash of each notification address.
+
+        An address can contain a secret, so only its hash is stored in the BBS.
+        """
 
     async def send(self, address: str, title: str, text: str) -> str:
         """Send one message. Return "" on success, or else an error that contains no secret."""
@@ -48,7 +51,7 @@ class BbsMemberReports(Protocol):
         """Return the report of each BBS member. Raise DomainError if none responds."""
 
     async def ingress(self) -> GetIngressReply | None:
-        """The routers' reports, or None if the leader does not return them."""
+        """Return the routers' status reports, or None if the BBS leader does not provide them."""
 
 
 class CallbackSender(Protocol):

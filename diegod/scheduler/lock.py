@@ -2,7 +2,8 @@
 
 The lease is measured from when the last acknowledged renewal was *sent*, on a clock that keeps
 running while the machine is suspended. So the holder stops before the BBS can reassign the lock.
-The BBS uses the lock's token to reject the commands that were still in flight.
+Each acquisition gets a new fencing token, by which the BBS rejects late commands of a previous
+holder.
 """
 
 import asyncio
@@ -23,7 +24,7 @@ RETRY_S = 1.0
 
 @dataclass
 class LockLease:
-    """The lease on the lock under one token. It lasts as long as it is renewed."""
+    """One acquisition of the brain lock, with its fencing token. It lasts while it is renewed."""
 
     token: int
     sent_at: float
@@ -35,7 +36,10 @@ class LockLease:
 
 @dataclass(frozen=True)
 class _Claim:
-    """One request for the lock. Its lease may have started when it was first sent."""
+    """One request for the lock, which may be sent several times.
+
+    The lease counts from the first attempt, because the BBS may have granted that attempt.
+    """
 
     request_id: str
     sent_at: float
@@ -48,7 +52,7 @@ class BrainLock:
     def __init__(
         self, bbs: BrainBbs, clock: Clock, ids: Ids, settings: BrainSettings | None = None
     ) -> None:
-        """`settings` are published with the lock, for tools that explain its holder's decisions."""
+        """`settings` are stored with the lock, so that tools can explain this brain's decisions."""
         self._bbs = bbs
         self._clock = clock
         self._ids = ids
@@ -104,7 +108,11 @@ class BrainLock:
             pass  # the lease will expire instead
 
     async def _try(self, claim: _Claim) -> tuple[LockLease | None, _Claim | None]:
-        """Request the lock once. Return the lease, or a claim to resend, or neither if rejected."""
+        """Request the lock once.
+
+        Return (lease, None) if the lock was granted, and (None, None) if it was not. If the outcome
+        is unknown, return (None, claim), and the caller must resend that claim.
+        """
         command = Command(
             cause="a standby brain is becoming active",
             request_id=claim.request_id,

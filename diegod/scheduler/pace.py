@@ -1,4 +1,4 @@
-"""Sizes the brain's slices of computation so that they do not block the event loop for long."""
+"""Splits the brain's long computations into chunks, so they block the event loop only briefly."""
 
 import asyncio
 from typing import TypeVar
@@ -15,7 +15,7 @@ _ROWS_MIN, _ROWS_MAX = 50, 5_000
 
 
 class Pace:
-    """Adapts the number of rows per slice to the duration of earlier slices."""
+    """Chooses how many records convergence checks per chunk, from how long earlier chunks took."""
 
     def __init__(self, slice_s: float = HELD_S) -> None:
         self._slice_s = slice_s  # the target duration
@@ -25,7 +25,10 @@ class Pace:
         return self._rows
 
     def took(self, elapsed_s: float) -> None:
-        """Shrink slices at once, but grow them gradually: a long one blocks the event loop."""
+        """Adjust the chunk size after a chunk took `elapsed_s` seconds.
+
+        The size shrinks at once but grows gradually, because a slow chunk blocks the event loop.
+        """
         if elapsed_s > self._slice_s:
             self._rows = max(_ROWS_MIN, int(self._rows * self._slice_s / elapsed_s))
         elif elapsed_s < self._slice_s / 2:

@@ -1,11 +1,13 @@
 """Wraps the installed strategies and filters, and enforces their contracts.
 
-If a third-party plugin raises, hangs or returns an invalid result, only the workloads that use it
-are affected, and the reason is reported. **A filter that fails rejects all cells.** A filter says
-where a workload must not run (its data may not leave a zone, for example), and only its author
-knows whether that can be ignored. So the workload waits until the filter works again. A filter is
-skipped only if it declares itself advisory, or if `ignored_filters` lists it in the settings.
-Does not belong here: how the auction handles a failure (`core.auction`).
+If a third-party plugin raises, hangs or returns an invalid result, only the workloads that use the
+plugin are affected, and the reason is reported. **A filter that fails rejects all cells.** A filter
+says where a workload must not run (its data may not leave a zone, for example), and only the
+filter's author knows whether that rule can be ignored. So the workload waits until the filter works
+again. A filter is skipped only if it declares itself advisory, or if `ignored_filters` lists it in
+the settings.
+
+`core.auction` turns a plugin's failure into a placement error.
 """
 
 from collections.abc import Callable, Collection, Hashable
@@ -79,14 +81,17 @@ class _Guard:
         self._paused_until = 0.0
 
     def has(self, method: str) -> bool:
-        """Return whether the plugin has this optional method. False if it cannot be created."""
+        """Return whether the plugin has this optional method, or False if creating it fails."""
         try:
             return self.call_plugin(lambda plugin: hasattr(plugin, method))
         except Exception:  # reported later, when a required method is called
             return False
 
     def call_plugin(self, question: Callable[[object], T]) -> T:
-        """Call `question` with the plugin. Anything that it raises is raised as an `Exception`."""
+        """Call the function `question` with the plugin as its argument, under a timeout.
+
+        A `BaseException` such as `SystemExit` is converted to `PluginAnswerError`.
+        """
         if self._clock.monotonic() < self._paused_until:
             raise TimeoutError(_HANGS)
         try:
@@ -140,7 +145,7 @@ class GuardedFilter:
             return np.ones(len(cells), dtype=np.bool_)
 
     def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:
-        """Return the plugin's reason. If `explain` fails, the rejection still applies."""
+        """Return why the plugin rejected the cells, or an error text if its `explain` fails."""
 
         def get_reason(plugin: object) -> str:
             reason = _method(plugin, "explain")(cells, work, refused)
@@ -164,7 +169,7 @@ class GuardedFilter:
 
 
 class GuardedFixedFilter(GuardedFilter):
-    """A guarded filter whose plugin implements `fixed_for`."""
+    """Wraps a third-party filter that implements `fixed_for`, so that its results can be cached."""
 
     def fixed_for(self, work: Work) -> Hashable:
         def fields(plugin: object) -> Hashable:

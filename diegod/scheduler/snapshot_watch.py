@@ -1,6 +1,7 @@
-"""Keeps the brain's snapshot up to date with one watch, and tracks which keys have changed.
+"""Keeps the brain's snapshot up to date from the BBS's stream of changes.
 
-Does not belong here: reacting to the changes (`brain`).
+This module also tracks the keys of the tasks, LRPs and other objects that have changed. `term`
+reacts to those changes.
 """
 
 import asyncio
@@ -35,9 +36,10 @@ class SnapshotWatch:
         on_settled: Callable[[], None] = lambda: None,
         starts_are_limited: bool = False,
     ) -> None:
-        """`on_settled` is called after many long-lived rows have been loaded.
+        """`on_settled` is called each time that the snapshot has loaded many long-lived records.
 
-        With `starts_are_limited`, a container that has finished starting counts as freed capacity.
+        `starts_are_limited` means that only a limited number of containers may start at a time. A
+        container that has finished starting then counts as freed capacity.
         """
         self._starts_are_limited = starts_are_limited
         self._bbs = bbs
@@ -67,15 +69,15 @@ class SnapshotWatch:
             self._unfrozen.set()
 
     def now(self) -> float:
-        """Return the latest replicated timestamp plus the local time since then.
+        """Return the cluster's time: the BBS's latest timestamp, plus the local time since then.
 
-        Before the first timestamp, return 0, so that no deadline is due.
+        Before the first timestamp arrives, return 0, so that no deadline is due.
         """
         at = self.snapshot.at
         return at + self._clock.monotonic() - self._seen_at if at else 0.0
 
     def open(self) -> None:
-        """Start tracking changed keys for a new term, and request a full pass."""
+        """Start tracking changed keys, and request a full convergence pass for the new term."""
         self._is_tracking = self._needs_full_pass = True
         self._touched, self._capacity_grew = {}, False
 
@@ -84,7 +86,7 @@ class SnapshotWatch:
         self._is_tracking, self._touched = False, {}
 
     def take_touched(self) -> list[Key]:
-        """Return the keys that have changed since the last call."""
+        """Return the keys of the tasks, LRPs and other objects that changed since the last call."""
         keys, self._touched = list(self._touched), {}
         return keys
 
@@ -93,7 +95,10 @@ class SnapshotWatch:
         return grew
 
     def take_needs_full_pass(self) -> bool:
-        """Return whether a full pass is needed, after `open` or a reload since the last call."""
+        """Return whether convergence must check all objects, and reset that flag.
+
+        `open` sets the flag, and so does a reload of the whole snapshot.
+        """
         began, self._needs_full_pass = self._needs_full_pass, False
         return began
 
@@ -104,7 +109,10 @@ class SnapshotWatch:
             await self.woken.wait()
 
     async def catch_up(self, revision: int, within_s: float) -> bool:
-        """Like `until_seen`, for other readers and with a timeout. Return `is_complete`."""
+        """Wait up to `within_s` for the snapshot to reach this revision, and return `is_complete`.
+
+        Unlike `until_seen`, this does not clear `woken`, so several callers may wait at once.
+        """
         with suppress(TimeoutError):
             async with asyncio.timeout(within_s):
                 while not self.is_complete or self.snapshot.revision < revision:
@@ -112,7 +120,11 @@ class SnapshotWatch:
         return self.is_complete
 
     async def follow(self) -> None:
-        """Watch forever. Resume from the last revision, or reload all rows if it was compacted."""
+        """Apply the BBS's changes to the snapshot until cancelled.
+
+        After a disconnection, resume from the last revision. If the BBS has compacted that
+        revision, reload all records.
+        """
         while True:
             revision = self.snapshot.revision if self.is_complete else 0
             self._incoming = ClusterSnapshot()
@@ -158,7 +170,7 @@ class SnapshotWatch:
         self._settle(len(changes))
 
     async def _take_first_rows(self, reply: WatchReply) -> None:
-        """The old snapshot stays in use until the new one has been read completely."""
+        """Load a reply's records into a new snapshot, which replaces the old one when complete."""
         incoming = self._incoming
         for changes in (reply.rows, reply.changes):
             for at in range(0, len(changes), _CHUNK_SIZE):
@@ -178,7 +190,7 @@ class SnapshotWatch:
             self._on_settled()
 
     def _begin(self, incoming: ClusterSnapshot) -> None:
-        """Switch to the new snapshot. Keep the previous time if its rows have no newer one."""
+        """Switch to the new snapshot, without letting the cluster's time move backwards."""
         if incoming.at > self.snapshot.at:
             self._seen_at = self._clock.monotonic()
         else:
@@ -188,7 +200,10 @@ class SnapshotWatch:
 
 
 def _chunks(changes: Sequence[Change]) -> Iterator[list[Change]]:
-    """Split the changes only between revisions, because a partial revision is not a valid state."""
+    """Split the changes into chunks, but only between revisions.
+
+    A partly applied revision would not be a valid state.
+    """
     chunk: list[Change] = []
     for _, same in groupby(changes, key=lambda change: change.revision):
         chunk += same

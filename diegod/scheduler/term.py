@@ -1,7 +1,7 @@
 """Runs one term: the brain's main loop from acquiring the lock until losing it.
 
-It holds no essential state: a restarted brain makes the same decisions from the same rows.
-Does not belong here: the decisions (`core`), and the lock itself (`lock`, `brain`).
+A term holds no essential state: a restarted brain makes the same decisions from the same BBS
+records. The decisions are made in `core`, and the lock is managed in `lock` and `brain`.
 """
 
 import asyncio
@@ -101,10 +101,10 @@ class Term:
         self._overdue: list[Key] = []  # keys whose decisions timed out in flight
 
     async def work(self) -> str:
-        """Run rounds until the lock is lost, and return the reason.
+        """Run the main loop until the lock is lost, and return the reason.
 
-        The first round starts once the watch has shown that this brain holds the lock. By then the
-        snapshot includes all writes of the previous brain, and the current time is known.
+        The loop starts once the snapshot shows that this brain holds the lock. By then the snapshot
+        includes all writes of the previous brain, and the cluster's time is known.
         """
         self._snapshot_watch.open()
         try:
@@ -147,7 +147,7 @@ class Term:
         return max(0.0, idle_s)
 
     async def _round(self) -> None:
-        """Handle all changes and deadlines since the last round."""
+        """Run one iteration of the main loop, which handles all new changes and due deadlines."""
         snapshot_watch, elapsed = self._snapshot_watch, self._clock.monotonic()
         await self._prune_in_flight()
         overdue, self._overdue = self._overdue, []
@@ -191,7 +191,7 @@ class Term:
         await self._carry_out([(each, None) for each in self._batch.take()])
 
     async def _repairs(self, keys: Iterable[Key]) -> Repairs:
-        """Converge these keys. The snapshot stays frozen while this yields to the event loop."""
+        """Return the repairs for these keys, with the snapshot frozen even across awaits."""
         now = self._snapshot_watch.now()
         if self._began_at is None:
             self._began_at = now
@@ -237,7 +237,7 @@ class Term:
         return admitted
 
     async def _hold_auction(self, keys: Sequence[Key], is_full: bool) -> None:
-        """Auction one batch. The next round makes its repairs before it auctions another."""
+        """Auction one batch of workloads, so that repairs can run before the next batch."""
         await self._review(keys, is_full)
         self._has_more_work = self._auctioneer.has_work()
         self._must_refresh_numbers |= is_full
@@ -275,7 +275,11 @@ class Term:
                 return
 
     def _preemption(self, plan: PlacementPlan) -> list[Decision]:
-        """Return the preemption moves, counting in-flight placements. A mass loss allows none."""
+        """Return the decisions that move lower-priority instances for rejected workloads.
+
+        Placements in flight count as used capacity. Nothing is preempted while many cells are
+        missing.
+        """
         asking = [each for each in plan.rejections if each.work_item.preempt]
         if not asking or self._is_mass_loss():
             return []
@@ -288,7 +292,7 @@ class Term:
         return preemption(self._snapshot_watch.snapshot, asking, self._rules, cells)
 
     async def _rebalance_joined_cells(self, keys: Iterable[Key]) -> None:
-        """Move instances to newly joined cells, one at a time, and never during a mass loss."""
+        """Move instances to newly joined cells, one at a time, unless many cells are missing."""
         snapshot, now, joined = (
             self._snapshot_watch.snapshot,
             self._snapshot_watch.now(),
@@ -332,7 +336,10 @@ class Term:
                 log.error("placement.plugin_failed", plugin=fault.plugin, exc_info=fault.error)
 
     def _is_mass_loss(self) -> bool:
-        """Check for a mass loss now, because `self.mass_loss` may be out of date."""
+        """Return whether so many cells are missing that repairs are paused (a mass loss).
+
+        The result is computed from the snapshot, because `self.mass_loss` may be out of date.
+        """
         snapshot, now = self._snapshot_watch.snapshot, self._snapshot_watch.now()
         missing, present_count = snapshot.missing, snapshot.present_count
         found = mass_loss(missing, present_count, now, self._limits, snapshot.standstills)
@@ -341,8 +348,8 @@ class Term:
     async def _carry_out(self, planned_decisions: Sequence[PlannedDecision]) -> bool:
         """Submit the decisions in order and in batches, skipping those already in flight.
 
-        After a failure the rest are retried later, because they may depend on what failed. Return
-        whether all of them reached the BBS.
+        If a batch fails, the remaining decisions are retried later, because they may depend on that
+        batch. Return whether all decisions reached the BBS.
         """
         reached = True
         for chunk in _slices(planned_decisions, _COMMANDS_MAX):

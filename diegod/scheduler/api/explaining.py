@@ -1,7 +1,7 @@
 """Serves BrainService/Explain: what the brain would do with a task or LRP, and what blocks it.
 
-A standby brain answers too, because its snapshot is equally current. Does not belong here: building
-an explanation (`core.explain`), and formatting it (`cli`).
+A standby brain answers too, because its snapshot is as current as the active brain's.
+`core.explain` builds the explanation, and `cli` formats it.
 """
 
 import asyncio
@@ -61,7 +61,11 @@ class ExplainService:
         return reply
 
     async def _all_crowded(self) -> list[Crowding]:
-        """In a large cluster, only the first unevenly spread LRPs get an auction."""
+        """Return the LRPs whose instances could be spread better across cells or zones.
+
+        Each unevenly spread LRP needs a trial auction. To limit that cost, the search stops early
+        in a large cluster.
+        """
         found: list[Crowding] = []
         rows = scored_cells = 0
         for guid in list(self._watch.snapshot.desired):

@@ -1,4 +1,8 @@
-"""Serves FailoverCheckService. The result is not stored, because it follows the cells' load."""
+"""Serves FailoverCheckService, which reports the volume replicas whose cells could not run the
+volume's workloads after a failover.
+
+The result is computed for each request and is not stored, because it changes with the cells' load.
+"""
 
 import asyncio
 

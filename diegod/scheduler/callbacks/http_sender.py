@@ -1,7 +1,7 @@
-"""Posts task completion callbacks, with the address and redirect rules for them.
+"""Posts task completion callbacks, and restricts the addresses and redirects that they may use.
 
 Each host name is resolved once, and the connection goes to an address that passed the checks. Only
-the response's status is used; `diegod.scheduler.core` decides what it means. See
+the response's status is used; `diegod.scheduler.core` decides what the status means. See
 docs/decisions/0016-callbacks.md.
 """
 
@@ -29,7 +29,7 @@ Dial = Callable[[str, int, ssl.SSLContext | None, str], Awaitable[Streams]]
 
 
 class NotPostedError(Exception):
-    """The callback got no response. `is_final`: a retry cannot succeed."""
+    """The callback got no response. `is_final` is true if a retry cannot succeed."""
 
     def __init__(self, why: str, *, is_final: bool = False) -> None:
         super().__init__(why)
@@ -43,7 +43,10 @@ class _Head:
 
 
 async def resolve_host(host: str, port: int) -> Sequence[str]:
-    """Return the host's addresses in the system's order; 0x7f.1 becomes 127.0.0.1."""
+    """Resolve the host to IP addresses, in the order that the system's resolver returns them.
+
+    Numeric forms are normalized: 0x7f.1 becomes 127.0.0.1.
+    """
     found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
     return list(dict.fromkeys(str(address[0]) for *_, address in found))
 
@@ -55,7 +58,7 @@ async def open_stream(address: str, port: int, tls: ssl.SSLContext | None, host:
 
 
 class HttpCallbackSender:
-    """Sends callbacks. `tls` holds the trusted CAs; the default is the host's."""
+    """Sends callbacks over HTTP. `tls` holds the trusted CAs, by default those of this machine."""
 
     def __init__(
         self,

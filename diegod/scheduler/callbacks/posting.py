@@ -1,8 +1,9 @@
-"""Sends the callbacks of completed tasks, concurrently with the brain's rounds.
+"""Sends the callbacks of completed tasks, concurrently with the brain's main loop.
 
-A task is claimed first, so that only one brain sends. The result is reported to the BBS in the next
-round, and again until the watch shows it. When a term ends, its requests are dropped and the row is
-left unchanged; the next brain reopens it after 30 s. A callback is thus delivered at least once.
+The brain first claims the callback in the BBS, so that only one brain sends it. The main loop then
+reports the result to the BBS, and repeats the report until the snapshot shows it. A brain that
+loses its lock cancels its requests and leaves the tasks unchanged, and the next brain releases
+those claims after 30 s. A callback is thus delivered at least once.
 """
 
 import asyncio
@@ -34,7 +35,7 @@ log = structlog.get_logger("diegod.scheduler")
 
 
 class Callbacks:
-    """The callbacks that one term is sending."""
+    """The callbacks that the active brain is sending. They are cancelled when it loses the lock."""
 
     def __init__(
         self, sender: CallbackSender | None, wake: Callable[[], None], posts_max: int = POSTS_MAX
@@ -50,8 +51,9 @@ class Callbacks:
         return len(self._posts)
 
     def admit(self, decisions: Sequence[Decision]) -> list[Decision]:
-        """Return the decisions without the claims that exceed the concurrency limit. Postpone
-        those.
+        """Return the decisions that may be submitted now.
+
+        Callback claims that would exceed the concurrency limit are left out and postponed.
         """
         free_slots = self._posts_max - len(self._posts) if self._sender else 0
         kept = []
@@ -65,7 +67,7 @@ class Callbacks:
         return kept
 
     def take_postponed(self) -> list[Key]:
-        """Remove and return as many postponed keys as can be posted now."""
+        """Remove and return as many keys of postponed tasks as the concurrency limit allows."""
         free_slots = self._posts_max - len(self._posts) if self._sender else 0
         keys = list(islice(self._postponed, max(free_slots, 0)))
         for key in keys:
@@ -73,7 +75,10 @@ class Callbacks:
         return keys
 
     def note_outcome(self, decision: Decision, outcome: Outcome, snapshot: ClusterSnapshot) -> None:
-        """Start the POST if the decision is a granted claim. The outcome holds the row to send."""
+        """Start the POST if the decision claims a callback and the BBS accepted the claim.
+
+        The request's body is built from the task in `outcome`.
+        """
         action = decision.action
         if isinstance(action, ClaimCallback) and not outcome.reason:
             # An admin's task has no restricted domain, so no rules limit its callback.
@@ -83,14 +88,14 @@ class Callbacks:
             self._posts[decision.about] = asyncio.create_task(posting)
 
     def unconfirmed_results(self, snapshot: ClusterSnapshot) -> list[Decision]:
-        """Return the results of finished POSTs that the watch has not shown yet."""
+        """Return the results of finished POSTs that the snapshot does not show yet."""
         for guid, decision in list(self._results.items()):
             if _is_over(snapshot, decision):
                 del self._results[guid]
         return list(self._results.values())
 
     async def drop(self) -> None:
-        """Cancel all POSTs at the end of the term."""
+        """Cancel all running POSTs. Call this when the brain stops being active."""
         posts = list(self._posts.values())
         for post in posts:
             post.cancel()
@@ -120,7 +125,7 @@ class Callbacks:
 
 
 def _is_over(snapshot: ClusterSnapshot, decision: Decision) -> bool:
-    """Return whether the row has changed since the claim, by this decision or any other."""
+    """Return whether the task has changed since its callback was claimed, for any reason."""
     action = decision.action
     assert isinstance(action, FinishCallback)
     row = snapshot.tasks.get(action.task_guid)

@@ -1,4 +1,4 @@
 """The brain's decisions, as pure functions of a snapshot and a given time.
 
-Does not belong here: clocks, randomness, asyncio, logging, calls to the BBS.
+This package must not use clocks, randomness, asyncio or logging, and must not call the BBS.
 """

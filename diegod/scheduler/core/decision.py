@@ -1,4 +1,4 @@
-"""Defines a decision of the brain: one action on one version of one row, with a reason.
+"""Defines a decision of the brain: one action on one revision of one BBS record, with a reason.
 
 The action is the message that the BBS applies, so a decision can be printed and compared, and needs
 no conversion.
@@ -86,9 +86,7 @@ _FIELD_OF = {
 
 
 class RowVersion(NamedTuple):
-    """The identity of a decision. Two decisions share it only if they apply the same action to the
-    same version of a row.
-    """
+    """The identity of a decision: its action's name, and the target record's guid and revision."""
 
     action: str
     guid: str

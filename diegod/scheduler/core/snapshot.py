@@ -1,7 +1,8 @@
-"""The brain's view of the cluster: the rows of the BBS at one revision, with indexes.
+"""The brain's view of the cluster: the records (rows) of the BBS at one revision, with indexes.
 
-Convergence and the auction read it. Only `apply_changes` modifies it, so it reflects exactly the
-change feed. Does not belong here: decisions that the watch has not shown yet (`in_flight`).
+Convergence and the auction read the snapshot. Only `apply_changes` modifies it, so it reflects
+exactly the changes that the BBS has streamed. Decisions that were sent but have not appeared in
+that stream are tracked in `in_flight`.
 """
 
 from bisect import insort
@@ -49,8 +50,10 @@ FAILING_FROM = 2
 
 
 class Key(NamedTuple):
-    """The unit of convergence: a task, an LRP with its instances, a schedule, a cell, a domain, an
-    app, or a replicated volume.
+    """Identifies one object that convergence checks.
+
+    The object is a task, an LRP with its instances, a schedule, a cell, a domain, an app, or a
+    replicated volume.
     """
 
     kind: str
@@ -65,7 +68,7 @@ REFILLS = Key("refills", "")
 
 @dataclass(frozen=True)
 class Touched:
-    """The keys that a batch of changes affects."""
+    """The keys of the tasks, LRPs and other objects that a batch of changes affects."""
 
     keys: tuple[Key, ...]
     capacity_grew: bool  # a cell may have more free capacity, so rejected workloads can be retried
@@ -183,7 +186,7 @@ class ClusterSnapshot:
         self._network_guests: dict[tuple[str, str], dict[Key, None]] = {}
 
     def apply_changes(self, changes: Iterable[Change]) -> Touched:
-        """Apply initial rows or later changes, which must be in the order of the feed."""
+        """Apply the initial records or later changes, in the order that the BBS streamed them."""
         keys: dict[Key, None] = {}
         capacity_grew = False
         for change in changes:
@@ -252,20 +255,20 @@ class ClusterSnapshot:
         return Touched(tuple(sorted(keys)), capacity_grew)
 
     def instances_of(self, process_guid: str) -> list[ActualLrp]:
-        """Return the instances sorted by index. Within an index, the ordinary one is first."""
+        """Return the LRP's instances sorted by index, with each index's ORDINARY one first."""
         rows = self.rows_of(process_guid)
         return sorted(rows, key=lambda row: (row.index, row.presence, row.instance_guid))
 
     def rows_of(self, process_guid: str) -> Collection[ActualLrp]:
-        """Return the instances in order of arrival."""
+        """Return the LRP's instances, in the order in which they last changed."""
         return self._instances_of.get(process_guid, _NONE).values()
 
     def unclaimed_of(self, process_guid: str) -> list[ActualLrp]:
-        """Return the instances of the process that wait for placement."""
+        """Return the LRP's instances that wait for placement."""
         return [self.unclaimed[guid] for guid in self._unclaimed_of.get(process_guid, ())]
 
     def with_unclaimed(self) -> Collection[str]:
-        """Return the processes that have instances waiting for placement."""
+        """Return the guids of the LRPs that have instances waiting for placement."""
         return self._unclaimed_of.keys()
 
     def is_waiting(self, guid: str) -> bool:
@@ -277,7 +280,7 @@ class ClusterSnapshot:
         return (process_guid, index) in self._suspects
 
     def dependents_of(self, key: Key) -> Collection[Key]:
-        """Return the workloads that depend on this task or process, by guid or by name."""
+        """Return the workloads whose dependencies refer to this task or LRP, by guid or by name."""
         row = self.tasks.get(key.guid) if key.kind == TASK else self.desired.get(key.guid)
         dependents = self._dependents.get(key, {})
         if row is not None and row.name:
@@ -290,7 +293,7 @@ class ClusterSnapshot:
         return self._network_guests.get((owner.domain, name_of(owner)), {}) if owner else {}
 
     def guid_of(self, dependency: Dependency, domain: str) -> str:
-        """Resolve a dependency: as a name in the domain first, and otherwise as a guid."""
+        """Return the guid that a dependency refers to, trying it as a name in `domain` first."""
         key = dependency_key(dependency)
         return self._named.get((domain, key), key.guid)
 
@@ -302,11 +305,11 @@ class ClusterSnapshot:
         return len(self._instances_of.get(process_guid, _NONE))
 
     def started(self) -> list[str]:
-        """Return the processes that have instances, in order of arrival."""
+        """Return the guids of the LRPs that have instances, in the order they got the first one."""
         return list(self._instances_of)
 
     def awaiting_freshness(self, domain: str) -> list[Key]:
-        """Return the processes whose instances may have to stop once this domain is fresh."""
+        """Return the keys of the LRPs whose instances may have to stop once the domain is fresh."""
         return [
             Key(PROCESS, guid)
             for guid in self._in_domain.get(domain, {})
@@ -314,22 +317,22 @@ class ClusterSnapshot:
         ]
 
     def unfinished_of(self, schedule_name: str) -> list[str]:
-        """Return the unfinished tasks of earlier slots. Manually dispatched tasks are excluded."""
+        """Return the guids of the schedule's unfinished tasks, except manually dispatched ones."""
         return sorted(self._unfinished.get(schedule_name, {}))
 
     def processes(self) -> list[str]:
-        """Return the processes that are desired or still have instances."""
+        """Return the guids of the LRPs that are desired or still have instances."""
         return sorted({*self.desired, *self._instances_of})
 
     def keys_on(self, cell_id: str) -> list[Key]:
-        """Return the tasks and processes that are placed or running on this cell."""
+        """Return the keys of the tasks and LRPs that are placed or running on this cell."""
         return sorted(self._occupants.get(cell_id, {}))
 
     def load(self, cell_id: str) -> CellLoad:
         return self._loads.get(cell_id) or CellLoad()
 
     def load_at(self, cell_id: str, now: float) -> CellLoad:
-        """Return the cell's load, including stopping containers and withheld capacity."""
+        """Return the cell's load, including stopping containers and recently failed placements."""
         memory_mb, disk_mb, containers = self.withheld.on(cell_id, now)
         load, cell = self.load(cell_id), self.cells.get(cell_id)
         leaving = cell.leaving if cell is not None else Resources()
@@ -349,7 +352,10 @@ class ClusterSnapshot:
         return [c for _, c in sorted(self.cells.items()) if c.state == Cell.PRESENT]
 
     def is_given_up(self, cell_id: str) -> bool:
-        """Return whether the cell was removed or its loss accepted, so no repair waits for it."""
+        """Return whether the cell was removed or an operator has accepted its loss.
+
+        Repairs do not wait for such a cell to return.
+        """
         if not cell_id:
             return False
         cell = self.cells.get(cell_id)
@@ -364,9 +370,9 @@ class ClusterSnapshot:
         return len(self.cells) - self._present_count
 
     def instances_by_cell(self, process_guid: str) -> InstancesByCell:
-        """Count the instances of the process that are placed or running on each cell.
+        """Count the LRP's instances that are placed or running on each cell.
 
-        Stopping and evacuating instances are not counted, so they do not keep others off their
+        Stopping and evacuating instances are not counted, so that the auction does not avoid their
         cells.
         """
         desired = self.desired.get(process_guid)
@@ -384,7 +390,7 @@ class ClusterSnapshot:
         return InstancesByCell(staying, outdated, failing)
 
     def _note_name(self, key: Key, row: Task | DesiredLrp, removed: bool) -> Mapping[Key, None]:
-        """Index the row's name, and return what depends on that name."""
+        """Index the task or LRP by its name, and return the workloads that depend on that name."""
         if not row.name:
             return {}
         name = Key(key.kind, row.name)
@@ -571,7 +577,7 @@ class ClusterSnapshot:
             self.schedules[schedule.name] = schedule
 
     def _index(self, before: Task | None, after: Task, removed: bool) -> None:
-        """Index the task by its dependencies, and by the schedule whose slot it runs."""
+        """Index the task by its dependencies, and by the schedule that started it."""
         key = Key(TASK, after.task_guid)
         for dependency in before.depends_on if before else ():
             _drop(self._dependents, dependency_key(dependency), key)
@@ -585,7 +591,7 @@ class ClusterSnapshot:
             self._unfinished.setdefault(after.schedule_name, {})[after.task_guid] = None
 
     def _hold(self, row: Occupant) -> None:
-        """Withhold the capacity of a placement that its cell rejected or did not claim."""
+        """Keep a placement's capacity reserved briefly after its cell rejected or ignored it."""
         if cell_id := _occupied_cell(row):
             self.withheld.hold(cell_id, row.needs, self.at)
 
@@ -635,7 +641,7 @@ def _add(counts: dict[_K, int], key: _K, sign: int) -> None:
 
 
 def _drop(index: dict[_K, dict[_V, None]], key: _K, value: _V) -> None:
-    """Remove a value, and its entry if that is now empty, so that the index stays bounded."""
+    """Remove `value` from `index[key]`, and delete an emptied key so that it does not leak."""
     if (values := index.get(key)) is not None:
         values.pop(value, None)
         if not values:
@@ -643,7 +649,7 @@ def _drop(index: dict[_K, dict[_V, None]], key: _K, value: _V) -> None:
 
 
 def _occupied_cell(row: Occupant) -> str:
-    """Return the cell whose capacity the row uses, or "" if there is none."""
+    """Return the cell whose capacity the task or instance uses, or "" if there is none."""
     if isinstance(row, Task):
         if row.state == Task.RUNNING:
             return row.cell_id

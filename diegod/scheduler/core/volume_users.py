@@ -9,7 +9,7 @@ VolumeUser = tuple[bool, str]
 
 
 def needs_of(row: DesiredLrp | Task) -> Iterator[PlacementNeeds]:
-    """Yield the needs of each version of a workload that is running or will run."""
+    """Yield the placement requirements of each version of the workload that runs or will run."""
     if isinstance(row, Task):
         if row.state in (Task.PENDING, Task.RUNNING):
             yield row.needs

@@ -1,6 +1,6 @@
 """Reads a JSON description of a cluster and its workloads, and reports all problems at once.
 
-Does not belong here: running the simulation (`outcome`).
+`outcome` runs the simulation.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping

@@ -1,4 +1,4 @@
-"""Runs the auction on a described cluster, or on the rows of a real one, and holds the result."""
+"""Runs the auction on a described cluster, or on a snapshot of a real one, and holds the result."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
@@ -27,7 +27,7 @@ class Outcome:
 
     @cached_property
     def placed_mb(self) -> dict[int, Counter[str]]:
-        """By row, the memory of the workloads placed there, by guid."""
+        """The memory that the auction placed on each cell, by table row and then workload guid."""
         found: dict[int, Counter[str]] = {}
         for each in self.plan.placements:
             work, row = each.work_item.work, self.cells.row_of[each.cell_id]
@@ -35,7 +35,7 @@ class Outcome:
         return found
 
     def to_json(self, seconds: float) -> dict[str, object]:
-        """Return the outcome as a JSON object, with the same field names as a description."""
+        """Return the outcome as a JSON object. Its field names match those of the JSON input."""
         return {
             "placed": [
                 {**_identity_fields(each.work_item.work), "cell_id": each.cell_id}

@@ -17,7 +17,7 @@ _ZONE_WEIGHT = float(2**34)
 
 
 class Binpack:
-    """The score is the memory that is left on the cell afterwards, in MB: the best fit wins."""
+    """Scores each cell by the memory, in MB, that it would have left. The lowest score wins."""
 
     only_grows = False
 
@@ -31,7 +31,7 @@ class Binpack:
         return score
 
     def scorer(self, rows: CellRows, work: Work) -> Callable[[int], float]:
-        """Return a function that computes `score` for one cell, ignoring siblings."""
+        """Return a function that computes `score` for one cell, ignoring instances of the LRP."""
         memory_mb_free, disk_mb_free = rows.memory_mb_free, rows.disk_mb_free
         containers_free = rows.containers_free
 

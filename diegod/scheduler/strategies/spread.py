@@ -24,7 +24,7 @@ _RESOLUTION = float(2**24)
 
 
 class Spread:
-    """The lowest score wins.
+    """Scores each cell by its load and by the LRP's instances on it. The lowest score wins.
 
     Each starting container adds `starting_weight`, so that simultaneous starts go to different
     cells. `binpack_weight` makes the first cells of a zone fill up first.
@@ -51,7 +51,10 @@ class Spread:
         return load
 
     def scorer(self, rows: CellRows, work: Work) -> Callable[[int], float]:
-        """Return a function that computes exactly `score` for one cell, ignoring siblings."""
+        """Return a function that computes `score` for one cell, ignoring the LRP's other instances.
+
+        The function's result must equal that of `score` exactly, including the rounding.
+        """
         memory_mb, memory_mb_free = work.memory_mb, rows.memory_mb_free
         disk_mb, disk_mb_free = work.disk_mb, rows.disk_mb_free
         containers, containers_free = work.containers, rows.containers_free
@@ -90,7 +93,10 @@ def _used_share(cells: CellColumns, work: Work) -> Floats:
 
 
 def _used(total: Ints, free: Ints, requested: int) -> Floats:
-    """Return the used fraction. A cell with a total of zero counts as full, and causes no error."""
+    """Return the used fraction of a resource on each cell, including `requested`.
+
+    A cell whose total is zero counts as full, instead of causing a division by zero.
+    """
     share: Floats = 1.0 - (free - requested) / np.maximum(total, 1)
     return share
 
@@ -101,7 +107,11 @@ def _quantize(load: Floats) -> Floats:
 
 
 def _beyond_emptiest_zone(cells: CellColumns) -> Ints:
-    """Count siblings relative to the emptiest zone, so the score's small terms keep precision."""
+    """Return how many more instances of the LRP each cell's zone has than the zone with the fewest.
+
+    Relative counts keep the score small, so that its small terms do not lose floating-point
+    precision.
+    """
     counts = cells.same_process_in_zone
     beyond: Ints = counts - counts.min(initial=counts.max(initial=0))
     return beyond

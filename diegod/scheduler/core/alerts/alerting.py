@@ -1,8 +1,8 @@
-"""Tracks the alerts for `[alerts]`: which are firing, which are resolved, and who was notified.
+"""Tracks which alerts are firing or resolved, and which `[alerts]` addresses were notified.
 
-An alert is stored with the brain lock from when it fires until every address has been notified of
-its resolution, so a failover does not repeat notifications. Does not belong here: sending them
-(`alert_watch`, `interfaces.AlertSender`), and the rules for Prometheus (`telemetry.alerts`).
+An alert is stored in the brain lock's record from when it fires until every address has been
+notified of its resolution, so a new brain does not repeat notifications. `alert_watch` and
+`interfaces.AlertSender` send the notifications. The Prometheus rules are in `telemetry.alerts`.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -55,7 +55,7 @@ class AlertKey(NamedTuple):
 
 @dataclass(frozen=True)
 class MemberReport:
-    """The alarms that one BBS member reports. `alarms` is None if it did not respond."""
+    """The alarms that one BBS member reports. `alarms` is None if the member did not respond."""
 
     member_id: str
     alarms: Sequence[Alarm] | None
@@ -142,7 +142,10 @@ def _key_of(alarm: Alarm, member_id: str) -> AlertKey:
 def _router_alerts(
     snapshot: ClusterSnapshot, ingress: GetIngressReply
 ) -> Iterator[tuple[AlertKey, str]]:
-    """A router that is running reports its own problems, as alarms."""
+    """Yield alerts for the router problems that no router can report, such as a missing router.
+
+    A running router reports its own problems as alarms.
+    """
     has_routes = not ingress.routers and any(map(needs_router, snapshot.desired.values()))
     for each in router_problems(ingress, has_routes=has_routes):
         if each.source == "router":
@@ -154,7 +157,8 @@ def _certificate_alerts(
 ) -> Iterator[tuple[AlertKey, str]]:
     """Yield alerts for expiring or invalid HTTPS certificates.
 
-    The subject is a fingerprint and not a host name, because every user can read it.
+    An alert identifies its certificate by fingerprint and not by host name, because every user can
+    read alerts.
     """
     for each in certificates:
         if each.state not in ALARMING:
@@ -204,9 +208,10 @@ def cleared_alerts(
     members: Sequence[MemberReport],
     ingress: GetIngressReply | None = None,
 ) -> Iterator[AlertKey]:
-    """Yield the known alerts whose problems are gone.
+    """Yield the keys of the known alerts whose problems are gone.
 
-    Alarms are skipped while any member does not respond, because their state is then unknown.
+    Alerts that come from BBS members' alarms are skipped while any member does not respond, because
+    the state of those alarms is then unknown.
     """
     is_silent = any(member.alarms is None for member in members)
     knows_certificates = ingress is not None and not ingress.is_partial

@@ -16,7 +16,10 @@ class AlertMessage(NamedTuple):
 
 
 def message(cluster: str, alerts: Sequence[Alert]) -> AlertMessage:
-    """List firing alerts before resolved ones. The title has the first and counts the others."""
+    """Build one notification that lists the firing alerts and then the resolved ones.
+
+    The title shows the first alert and the number of other alerts.
+    """
     firing = [alert for alert in alerts if not alert.HasField("ended_at")]
     resolved = [alert for alert in alerts if alert.HasField("ended_at")]
     first = (*firing, *resolved)[0]

@@ -1,6 +1,6 @@
-"""Detects deviations from the desired state in the rows, for metrics and alerts.
+"""Detects crash loops, missing instances and failed schedule runs, for metrics and alerts.
 
-Does not belong here: repairs (`lrps`, `convergence.schedules`), and notifications (`alerting`).
+The repairs are in `lrps` and `convergence.schedules`, and the notifications are in `alerting`.
 """
 
 from collections.abc import Sequence
@@ -27,9 +27,10 @@ def is_looping(row: ActualLrp, now: float) -> bool:
 
 
 def missing_instances(lrp: DesiredLrp, rows: int, running: int, *, has_ready: bool) -> int:
-    """Return how many instances an LRP lacks. A GLOBAL LRP needs one for each of its rows.
+    """Return how many instances an LRP lacks.
 
-    Standbys count as running, but an LRP that has only standbys lacks its primary.
+    `rows` is the number of its instance records. A GLOBAL LRP needs all of those instances to run.
+    Standbys count as running, but an LRP that has only standbys lacks one instance: its primary.
     """
     if lrp.stopped or lrp.removing:
         return 0
@@ -49,7 +50,7 @@ class LastRunOutcome(Enum):
 def last_run_outcome(
     snapshot: ClusterSnapshot, schedule: TaskSchedule
 ) -> tuple[LastRunOutcome, float]:
-    """Return the outcome of the schedule's latest run, and when it finished, in replicated time."""
+    """Return the outcome of the schedule's latest run, and the cluster's time when it finished."""
     tasks = _last_tasks(snapshot, schedule)
     if not tasks or any(task.state not in _ENDED for task in tasks):
         return LastRunOutcome.UNKNOWN, 0.0

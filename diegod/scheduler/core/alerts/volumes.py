@@ -1,4 +1,4 @@
-"""Selects the alarms of volumes that the brain sends notifications for."""
+"""Selects the volume alarms for which the brain sends notifications."""
 
 from collections.abc import Iterable, Iterator
 
@@ -24,7 +24,7 @@ _IMMEDIATE: dict[str, str] = {
 
 
 def volume_alerts(snapshot: ClusterSnapshot, now: float) -> Iterator[tuple[str, Alarm]]:
-    """Yield the name of each alert, and its alarm."""
+    """Yield (alert name, alarm) for each volume alarm that needs a notification."""
     for _, volume in sorted(snapshot.volumes.items()):
         obstacles = replica_obstacles(snapshot, volume, now)
         for directory, alarm in alarms_of(volume, snapshot.cells.get, now, obstacles=obstacles):

@@ -1,7 +1,6 @@
-"""Caches the cell properties that stay the same between auctions, by row and as columns.
+"""Caches the cell properties that stay the same between auctions, such as zones and capacities.
 
-The cache is stored with the snapshot until a cell changes. Does not belong here: the load on the
-cells (`cell_table`).
+The snapshot keeps the cache until a cell changes. The current load on the cells is in `cell_table`.
 """
 
 from collections.abc import Hashable, Iterable, Mapping, Sequence
@@ -41,7 +40,10 @@ class CellIndex:
         self._answers: dict[Hashable, Mask] = {}
 
     def answer(self, key: Hashable) -> Mask | None:
-        """Return the cached result of a filter that depends only on the cells' rows, or None."""
+        """Return the mask that `cache_mask` stored under this key, or None.
+
+        Only the masks of filters that depend on nothing but the cells' records are cached.
+        """
         return self._answers.get(key)
 
     def cache_mask(self, key: Hashable, answer: Mask) -> None:
@@ -51,7 +53,10 @@ class CellIndex:
 
     @cached_property
     def neighbours(self) -> list[list[int]]:
-        """By row, the rows of all cells at the same address, including itself. They share ports."""
+        """For each cell, the table rows of all cells on its machine, including the cell itself.
+
+        Cells on the same machine share its host ports.
+        """
         rows_at: dict[str | int, list[int]] = {}
         hosts = [host_of(cell.address) or row for row, cell in enumerate(self.cells)]
         for row, host in enumerate(hosts):
@@ -60,7 +65,7 @@ class CellIndex:
 
     @cached_property
     def columns(self) -> dict[str, object]:
-        """The columns for strategies and filters, built on first use."""
+        """The fixed cell properties that strategies and filters read, one sequence per property."""
         cells = self.cells
         return {
             "cell_ids": self.cell_ids,
@@ -118,7 +123,7 @@ def _sets(values: Iterable[Iterable[str]]) -> Iterable[frozenset[str]]:
 
 
 def _zones(cells: Sequence[Cell]) -> tuple[list[int], list[int]]:
-    """Return the number of each cell's zone, and each cell's index within its zone."""
+    """Return two lists: the zone number of each cell, and each cell's index within its zone."""
     number_of: dict[str, int] = {}
     sizes: dict[str, int] = {}
     zone_of, index_in_zone = [], []

@@ -1,8 +1,9 @@
-"""Tracks the cells during an auction: each placement is booked before the next is decided.
+"""Tracks the cells' free resources during an auction, in a table with one row for each cell.
 
-Changing values are stored by row in lists, which are fast for one cell at a time (`rankings`).
-Strategies and filters see the same data as columns, through read-only views. Only `book` and
-`book_many` modify it.
+Each placement is booked (its resources are reserved) before the next one is decided. The changing
+values are stored in lists, which are fast for one cell at a time (`rankings`). Strategies and
+filters see the same values as read-only numpy columns. Only the methods of `CellTable` modify the
+values.
 """
 
 from collections import Counter
@@ -29,7 +30,7 @@ _NONE: Mapping[int, int] = {}  # one shared object, because it is read for every
 
 
 class Siblings:
-    """The locations of the instances of one process, by row."""
+    """The number of instances that one LRP has on each cell (by table row) and in each zone."""
 
     __slots__ = ("in_zone", "on_cell", "outdated")
 
@@ -43,7 +44,7 @@ class Siblings:
 
 @dataclass(frozen=True)
 class CellRows:
-    """The current resources of the present cells, by row."""
+    """The current resources of the present cells. Each list has one entry per cell."""
 
     memory_mb_total: list[int]
     disk_mb_total: list[int]
@@ -64,7 +65,10 @@ _CHANGING = (*_FREE_COLUMNS, "starting", "tasks")
 
 
 class CellTable:
-    """The present cells, sorted by id regardless of input order. The first one wins a tie."""
+    """The present cells and their free resources, sorted by cell id regardless of input order.
+
+    If cells have equal scores, the auction chooses the one that is first in the table.
+    """
 
     def __init__(
         self,
@@ -75,7 +79,7 @@ class CellTable:
         cell_index: CellIndex | None = None,
         settings: SettingsTable | None = None,
     ) -> None:
-        """`cell_index` is the index of these same cells, if it is already built."""
+        """Build the table. Pass `cell_index` to reuse an existing index of the same cells."""
         if cell_index is None:
             cells, loads = _by_id(cells, loads)
             cell_index = CellIndex(cells)
@@ -152,7 +156,11 @@ class CellTable:
         ]
 
     def columns(self, work: Work) -> CellColumns:
-        """Return the cells' current state for strategies and filters. A task has no siblings."""
+        """Return the cells' current state, in the form that strategies and filters read.
+
+        The columns also count the instances of the workload's LRP. For a task, those counts are
+        zero.
+        """
         self._update_columns()
         on_cell, in_zone, outdated = (np.zeros(len(self.cells), dtype=np.int64) for _ in range(3))
         if work.kind != TASK:
@@ -203,7 +211,10 @@ class CellTable:
         siblings.in_zone[self.zone_of[row]] += 1
 
     def book_many(self, taken: Sequence[int], work: Work) -> None:
-        """Book one such workload on each row in `taken`, without updating sibling counts."""
+        """Reserve the resources of one copy of `work` for each table row in `taken`.
+
+        Unlike `book`, this does not update the LRP's instance counts per cell and zone.
+        """
         self._update_columns()
         times = np.bincount(np.array(taken, dtype=np.int64), minlength=len(self.cells))
         steps = -work.memory_mb, -work.disk_mb, -work.containers, 1, int(work.kind == TASK)
@@ -234,7 +245,7 @@ class CellTable:
         self.bookings.append(row)  # its columns are out of date
 
     def hold(self, row: int, amount: Work) -> None:
-        """Withhold this much of the cell's capacity, without placing a workload there."""
+        """Reserve the resources of `amount` on the cell, without placing a workload there."""
         rows = self.rows
         rows.memory_mb_free[row] -= amount.memory_mb
         rows.disk_mb_free[row] -= amount.disk_mb
@@ -269,12 +280,12 @@ class CellTable:
         return Siblings(on_cell, self._by_row(outdated), in_zone)
 
     def _by_row(self, by_cell: Mapping[str, int]) -> dict[int, int]:
-        """Convert counts by cell id to counts by row, omitting cells that are not in the table."""
+        """Key the counts by table row instead of cell id, omitting cells outside the table."""
         rows = ((self.row_of.get(cell_id), count) for cell_id, count in by_cell.items())
         return {row: count for row, count in rows if row is not None}
 
     def _update_columns(self) -> None:
-        """Update the columns with the bookings made since the last call."""
+        """Copy the resource changes since the last call from the lists into the numpy columns."""
         new, self._bookings_in_columns = (
             self.bookings[self._bookings_in_columns :],
             len(self.bookings),

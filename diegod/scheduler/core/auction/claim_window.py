@@ -1,6 +1,7 @@
-"""Flow control for placements: the brain stays only a little ahead of the cells' claims.
+"""Flow control for placements: limits how many placed instances their cells have not claimed yet.
 
-Otherwise a backlog of claims delays the lease renewals, and placements expire and are made again.
+Without the limit, a backlog of claims would delay the lease renewals, and placements would expire
+and be made again.
 """
 
 from collections.abc import Iterable
@@ -15,7 +16,11 @@ COUNTED_S = 5.0
 
 
 class ClaimWindow:
-    """Tasks do not count, because a cell claims one only after it has prepared its container."""
+    """Counts the recently placed instances that their cells have not claimed yet.
+
+    Tasks do not count, because a cell claims a task only after it has prepared the task's
+    container.
+    """
 
     def __init__(self) -> None:
         self._counted_until: dict[str, float] = {}

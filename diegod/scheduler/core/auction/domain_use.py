@@ -1,8 +1,8 @@
 """Tracks how much of its memory quota each domain uses during an auction.
 
-The domain with the smallest share goes first (`fair_share`), and a task waits while its domain's
-memory quota is used up. Does not belong here: quota checks at submission (`models.cluster.quotas`,
-`raftbbs`).
+The domain that uses the smallest fraction of its quota is served first (`fair_share`), and a task
+waits while its domain's memory quota is used up. The quota checks at submission are in
+`models.cluster.quotas` and `raftbbs`.
 """
 
 from collections import Counter
@@ -21,8 +21,8 @@ _ALL_MB = "all_mb"
 class DomainUse:
     """The memory that each domain uses, counted separately for tasks and LRPs.
 
-    With one combined share, the tasks of a domain with many LRPs would starve behind those of other
-    domains.
+    If both were counted together, the tasks of a domain with many LRPs would starve behind the
+    tasks of other domains.
     """
 
     def __init__(
@@ -36,7 +36,10 @@ class DomainUse:
         self._quotas: dict[str, DomainQuota] = {}
 
     def share(self, work_item: PendingWork) -> float:
-        """Return the used fraction of the domain's quota, or of all memory if it has no quota."""
+        """Return the fraction of its memory quota that the item's domain uses.
+
+        For a domain without a memory quota, return the fraction of the cluster's memory.
+        """
         domain = work_item.domain
         used_mb = self._used_mb(work_item.work.kind, domain)
         return used_mb / (self._quota(domain).memory_mb or self._all_mb)

@@ -1,6 +1,6 @@
-"""Finds the cells that pass the fixed filters for a workload, regardless of their load.
+"""Finds the cells that meet a workload's fixed requirements, such as its rootfs, tags and grants.
 
-Does not belong here: free capacity, and whether a cell currently accepts new workloads.
+This module ignores free capacity, and whether a cell currently accepts new workloads.
 """
 
 from collections.abc import Sequence

@@ -1,6 +1,7 @@
 """Tracks the resources that few cells limit and few workloads request: CPU, PIDs and host ports.
 
-They are separate from memory, disk and containers, so they cost nothing in an auction without them.
+These resources are tracked separately from memory, disk and containers, so that they do not slow
+down an auction that does not use them.
 """
 
 from collections.abc import Mapping, Sequence
@@ -19,7 +20,7 @@ T = TypeVar("T")
 
 
 class ExtraResources:
-    """The free CPU and PIDs and the used host ports of each row, during one auction."""
+    """The free CPU and PIDs and the used host ports of each cell, during one auction."""
 
     def __init__(self, cell_index: CellIndex, loads: Sequence[CellLoad]) -> None:
         self._facts = cell_index
@@ -50,7 +51,7 @@ class ExtraResources:
         }
 
     def _by_machine(self, by_row: Mapping[int, tuple[T, ...]]) -> dict[int, tuple[T, ...]]:
-        """Cells on one machine share its ports."""
+        """Return the ports in use for each cell, including those of other cells on its machine."""
         taken: dict[int, tuple[T, ...]] = {}
         for row, ports in by_row.items():
             for other in self._facts.neighbours[row]:
@@ -58,7 +59,7 @@ class ExtraResources:
         return taken
 
     def lack(self, row: int, name: str, work: Work) -> int:
-        """Return how much of the resource the cell lacks. Zero or less means that it has enough."""
+        """Return how much of the resource the cell lacks for `work`, or at most 0 if it fits."""
         free = self._free.get(name)
         return 0 if free is None else int(getattr(work, name) - free[row])
 
@@ -69,19 +70,22 @@ class ExtraResources:
         return [(free, getattr(work, name)) for name, free in self._free.items()]
 
     def expect(self, work: Work) -> None:
-        """Include this workload's needs in `is_short`."""
+        """Record the workload's CPU and PID requests, so that `is_short` checks for them."""
         for name, requested in self._largest_request.items():
             self._largest_request[name] = max(requested, getattr(work, name))
 
     def is_short(self, rows: int | slice) -> bool | Mask:
-        """Return whether these rows have too little left for some expected workload."""
+        """Return whether each given cell lacks CPU or PIDs for some workload passed to `expect`."""
         is_short: bool | Mask = False
         for name, free in self._free.items():
             is_short = is_short | (free[rows] < self._largest_request[name])
         return is_short
 
     def take_many(self, times: Ints, work: Work) -> None:
-        """Book `times[row]` workloads like this one on each row. They must not use fixed ports."""
+        """Reserve CPU and PIDs for `times[row]` copies of `work` on each cell.
+
+        `work` must not use fixed host ports, because this method does not reserve ports.
+        """
         for name, free in self._free.items():
             free -= times * getattr(work, name)
 

@@ -1,10 +1,10 @@
 """Orders pending workloads across priorities and domains.
 
 The highest priority goes first. To prevent starvation, one placement in ten goes to the lower
-priorities, in order of arrival. Within a priority, and within each class of Diego's order, the
-domain that uses the smallest share of its quota goes first: ten thousand tasks of one domain do not
-delay the only task of another. Does not belong here: Diego's order (`pending_work.turn`), and each
-domain's usage (`domain_use`).
+priorities, in order of arrival. Within a priority, the first instances of LRPs come before tasks,
+and tasks before the other instances (`pending_work.turn`). Within each of those groups, the domain
+that uses the smallest fraction of its quota (`domain_use`) goes first. So ten thousand tasks of one
+domain do not delay the only task of another domain.
 """
 
 from collections.abc import Hashable
@@ -23,7 +23,10 @@ _Head: TypeAlias = tuple[tuple[int, int], float, Turn, PendingWork, Hashable]
 
 
 class FairShareQueue:
-    """A priority queue that holds the first waiting item of each line."""
+    """A priority queue that chooses which of several queues of waiting workloads is served next.
+
+    The caller keeps those queues (lines), and adds only the first item of each one here.
+    """
 
     def __init__(self, use: DomainUse, passed_over: int = 0) -> None:
         self.passed_over = passed_over  # placements since a lower priority last had a turn
@@ -36,7 +39,10 @@ class FairShareQueue:
         heappush(heads, (turn[:2], self._use.share(work_item), turn, work_item, line))
 
     def next(self) -> Hashable | None:
-        """Remove and return the line whose first item is next, or None if the queue is empty."""
+        """Remove the item that must be placed next, and return the key of that item's queue.
+
+        Return None if no item is left.
+        """
         if not self._heads:
             return None
         chosen = highest = max(self._heads)
@@ -52,7 +58,7 @@ class FairShareQueue:
         return line
 
     def placed(self, work_item: PendingWork) -> None:
-        """Record that the item from the last `next` was placed."""
+        """Record that the item that `next` last chose was placed."""
         self._use.book(work_item)
         if not self._is_first:
             self.passed_over = 0
@@ -60,9 +66,10 @@ class FairShareQueue:
             self.passed_over += 1
 
     def _first(self, priority: int) -> _Head:
-        """Return the first entry by the current shares.
+        """Return the first heap entry of this priority, by the domains' current quota usage.
 
-        Shares only grow, so the top of the heap is correct once its own share is up to date.
+        Usage only grows during an auction, so the top entry is correct once its own usage is up to
+        date.
         """
         heads = self._heads[priority]
         while True:

@@ -1,8 +1,9 @@
 """The built-in placement filters. Each checks one condition for running a workload on a cell.
 
-They are ordinary plugins. A filter whose inputs do not change during an auction can declare that
-with `fixed_for`; its result is then cached for all equivalent workloads. A filter that can explain
-a single cell has `explain_one`, and `shortage` if a cell can miss by more or less.
+The filters are ordinary plugins. A filter whose inputs do not change during an auction can declare
+that with `fixed_for`; its result is then cached for all equivalent workloads. A filter that can
+explain why it rejected a single cell implements `explain_one`, and also `shortage`, which measures
+how far the cell is from passing.
 """
 
 from collections.abc import Hashable, Sequence
@@ -25,7 +26,7 @@ _UNITS = {"": "", "mb": " MB", "percent": " %"}
 
 @runtime_checkable
 class FixedFilter(PlacementFilter, Protocol):
-    """A filter whose result stays the same during an auction for workloads with the same key."""
+    """A filter whose result can be cached for all workloads with the same `fixed_for` value."""
 
     def fixed_for(self, work: Work) -> Hashable:
         """Return all properties of the workload that the result depends on."""
@@ -39,11 +40,11 @@ class DetailedFilter(PlacementFilter, Protocol):
         """Return a short reason, such as "lacks 52400 MB of memory"."""
 
     def shortage(self, cells: CellColumns, row: int, work: Work) -> float:
-        """Return by how much the cell misses the requirement, or 1 for a yes-or-no condition."""
+        """Return how far the cell is from passing the filter, or 1 for a yes-or-no condition."""
 
 
 class _YesOrNo:
-    """A base for yes-or-no filters, where all rejected cells miss by the same amount."""
+    """A base class for filters that a cell passes or fails outright, so `shortage` is always 1."""
 
     def shortage(self, cells: CellColumns, row: int, work: Work) -> float:
         return 1.0
@@ -120,9 +121,10 @@ class RootfsFilter(_YesOrNo):
 
 
 class PlacementTagsFilter(_YesOrNo):
-    """cell.required ⊆ work.tags ⊆ cell.required ∪ cell.optional, as in Diego's rep/resources.go.
+    """The workload must have every tag that the cell requires, and only tags that the cell offers.
 
-    So a workload without tags runs only on cells that require none.
+    A cell offers its required and its optional tags, as in Diego's rep/resources.go. So a workload
+    without tags runs only on cells that require no tags.
     """
 
     def fixed_for(self, work: Work) -> Hashable:
@@ -180,8 +182,8 @@ class ConstraintsFilter(_YesOrNo):
 class CrowdingFilter(_YesOrNo):
     """Enforces an LRP's limits on instances per cell and per zone.
 
-    The result changes with each placement, so an LRP with such a limit is never grouped with other
-    workloads.
+    The result changes with each placement, so the auction never treats an LRP with such a limit as
+    equivalent to other workloads.
     """
 
     def equivalence_key(self, work: Work) -> Hashable:
@@ -240,7 +242,7 @@ def matching_cells(cells: CellColumns, constraint: str) -> Mask:
 
 
 class HostFoldersFilter(_YesOrNo):
-    """The cell's settings must offer each host directory that the workload mounts by its name."""
+    """The cell's settings must offer each named host directory that the workload mounts."""
 
     def fixed_for(self, work: Work) -> Hashable:
         return work.host_folders
@@ -285,7 +287,7 @@ class FeaturesFilter(_YesOrNo):
 
 
 class HostAccessFilter(_YesOrNo):
-    """A workload that no admin submitted may use the host only as the cell's settings allow."""
+    """A workload that a non-admin submitted may use the host only as the cell's settings allow."""
 
     def fixed_for(self, work: Work) -> Hashable:
         return work.host_access and (work.host_access, work.rootfs_provider)
@@ -359,7 +361,7 @@ class VolumesFilter(_YesOrNo):
 
 
 class CapacityFilter:
-    """The cell must have enough of one resource free."""
+    """The cell must have enough free capacity of one resource, such as memory."""
 
     def __init__(self, resource: str) -> None:
         self._resource = resource
@@ -372,7 +374,7 @@ class CapacityFilter:
         return self._free_of(cells) >= self.needed_by(work)
 
     def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:
-        """Name the cell with the smallest shortfall."""
+        """Describe the rejection, naming the cell that lacks the least of the resource."""
         rows = np.flatnonzero(refused)
         nearest = int(rows[np.argmax(self._free_of(cells)[rows])])
         lacks = f"{self._lacking(cells, nearest, work)}{self._unit_text()}"
@@ -383,7 +385,7 @@ class CapacityFilter:
         return f"lacks {amount} of {self._noun}" if self._unit else f"lacks {amount} {self._noun}"
 
     def shortage(self, cells: CellColumns, row: int, work: Work) -> float:
-        """Return the missing fraction of the request: 0 to 1, unless the cell is overbooked."""
+        """Return the fraction of the request that the cell lacks (above 1 if overcommitted)."""
         return self._lacking(cells, row, work) / max(self.needed_by(work), 1)
 
     def _lacking(self, cells: CellColumns, row: int, work: Work) -> int:
@@ -438,7 +440,11 @@ def _mask(admitted: Sequence[bool]) -> Mask:
 
 
 def _combination_problem(cells: CellColumns, work: Work) -> str:
-    """The API rejects it, but a concurrent conversion or an automatic rollback can cause it."""
+    """Return why the workload's volumes cannot be mounted together, or "" if they can.
+
+    The API rejects such a combination, but a concurrent conversion of a volume or an automatic
+    rollback can still cause one.
+    """
     if len(work.volumes) < 2:
         return ""
     uses = (
@@ -452,7 +458,7 @@ def _has_pool(cell: Cell) -> bool:
 
 
 def _drivers(cells: CellColumns) -> Sequence[Sequence[VolumeDriver]]:
-    """Return each cell's volume drivers. If the column was omitted, no cell has any."""
+    """Return each cell's volume drivers. If `cells.volume_drivers` is unset, no cell has any."""
     return cells.volume_drivers or [()] * len(cells)
 
 

@@ -1,8 +1,9 @@
 """Chooses the cell for the first use of a host path that other workloads of the domain need too.
 
-A path stays on the cell of its first use. Workloads form a group if their paths overlap, directly
-or through other workloads. The first use goes to a cell on which the whole group can run. Every
-member chooses the same cell, so placements that the snapshot does not show yet cannot split it.
+A host path is tied to the cell on which a workload first uses it. Workloads form a group if their
+paths overlap, directly or through other workloads. The first workload is placed on a cell on which
+the whole group can run. This module computes the same cell for every workload of the group, so
+placements that the snapshot does not show yet cannot split the group.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -20,7 +21,7 @@ EligibleCells = Callable[[ClusterSnapshot, PlacementNeeds], Sequence[str]]
 
 
 def unused_paths(snapshot: ClusterSnapshot, work: Work) -> list[str]:
-    """Return the host paths that placing this workload could give a location."""
+    """Return the workload's host paths whose cell would be fixed by placing this workload."""
     needed, settings = work.grants, snapshot.settings
     if needed is None or work.cell_id:
         return []
@@ -33,7 +34,10 @@ def unused_paths(snapshot: ClusterSnapshot, work: Work) -> list[str]:
 
 
 def cell_of_group(snapshot: ClusterSnapshot, work: Work, eligible_cells: EligibleCells) -> str:
-    """Return the cell for the workload's unused paths, or "" if any eligible cell will do."""
+    """Return a cell that can run all workloads that share this workload's unused host paths.
+
+    Return "" if the choice of cell need not or cannot be restricted.
+    """
     paths = unused_paths(snapshot, work)
     if work.grants is None or not paths:
         return ""
@@ -63,7 +67,10 @@ def _users(snapshot: ClusterSnapshot, domain: str) -> Iterator[tuple[PlacementNe
 def _group(
     users: Sequence[tuple[PlacementNeeds, list[str]]], paths: Sequence[str]
 ) -> list[PlacementNeeds]:
-    """Return the different needs of the workloads that are connected to these paths."""
+    """Return the distinct placement needs of the workloads whose host paths overlap with `paths`.
+
+    The overlap can be direct or through other workloads.
+    """
     left = {needs.SerializeToString(): (needs, own) for needs, own in users}
     group, queue = [], list(paths)
     while queue:

@@ -1,10 +1,11 @@
-"""Places the first use of a volume with the volumes that are needed together with it.
+"""Chooses the cell for a volume's first use, so that volumes mounted together share a cell.
 
-Directories of volumes form a group if one container mounts them, directly or through other
-containers. A directory stays on the cell of its first use, so that use goes to the cell that has
-the nearest directory of the group. A cell records a directory only when it creates the container,
-so placements that are still in progress count too. If nothing of the group is placed, the first use
-goes to a cell on which all of the group's workloads can run.
+Volume directories form a group if one container mounts them together, or if a chain of such
+containers links them. A directory stays on the cell where it is first mounted. So a workload with a
+new directory is placed on the cell that has the most closely linked directory of the group. A cell
+records a directory only when it creates the container, so placements that are still in progress
+count too. If no directory of the group has a cell, the workload is placed on a cell that can run
+all of the group's workloads.
 """
 
 from collections import deque
@@ -31,7 +32,10 @@ class CellRestriction(NamedTuple):
 
 @dataclass
 class DirectoryGroup:
-    """The part of a group that is reachable without passing a directory that has a cell."""
+    """Volume directories that must share a cell, because containers mount them together.
+
+    The search for linked directories stops at each directory that already has a cell (`anchors`).
+    """
 
     unplaced: dict[VolumeNeed, None] = field(default_factory=dict)
     anchors: list[tuple[str, str]] = field(default_factory=list)  # volume and cell, nearest first
@@ -40,7 +44,10 @@ class DirectoryGroup:
 
 
 class FirstUses:
-    """Valid for one auction, during which the snapshot does not change."""
+    """Restricts the cells of workloads whose volumes or host paths are not tied to a cell yet.
+
+    An object is valid for one auction, during which the snapshot does not change.
+    """
 
     def __init__(self, snapshot: ClusterSnapshot) -> None:
         self._snapshot = snapshot
@@ -52,7 +59,7 @@ class FirstUses:
             self._booked.setdefault(need, cell_id)
 
     def has_first_use(self, work: Work) -> bool:
-        """Return whether the workload mounts local volumes, and none of them has a cell yet."""
+        """Return whether the workload mounts local volumes, and no such volume has a cell yet."""
         local = [need for need in work.volumes if self._is_local(need)]
         return bool(local) and not any(map(self._cell_of, local))
 
@@ -112,7 +119,11 @@ class FirstUses:
         return group
 
     def _used_with(self, need: VolumeNeed, group: DirectoryGroup) -> Iterator[VolumeNeed]:
-        """Yield what each container that mounts this directory mounts, and note its workload."""
+        """Yield the volume directories that a container mounts together with the directory `need`.
+
+        Also record in `group` the placement needs of those containers, and the cell of a placed
+        one.
+        """
         snapshot = self._snapshot
         for is_task, guid in snapshot.volume_users.of(need.volume):
             row = snapshot.tasks[guid] if is_task else snapshot.desired[guid]
@@ -126,7 +137,7 @@ class FirstUses:
                 group.starting.setdefault(need, cell_id)
 
     def _placed(self, is_task: bool, guid: str) -> dict[VolumeNeed, str]:
-        """Return the cell of each directory that a placed container of the workload mounts."""
+        """Map each volume directory that the workload's placed containers mount to its cell."""
         if (is_task, guid) not in self._placed_by_user:
             snapshot = self._snapshot
             found: dict[VolumeNeed, str] = {}
@@ -138,7 +149,10 @@ class FirstUses:
         return self._placed_by_user[is_task, guid]
 
     def _declared_with(self, need: VolumeNeed) -> Iterator[VolumeNeed]:
-        """`placed_with` may be out of date, so it never ties a volume to a missing cell."""
+        """Yield the volume directories that a `placed_with` field links to the directory `need`.
+
+        `placed_with` may be out of date, so directories on missing cells are skipped.
+        """
         for name in self._declared.get(need.volume, ()) if need.index == 0 else ():
             other = VolumeNeed(name, 0, need.domain)
             cell_id = self._cell_of(other) if self._is_local(other) else ""
@@ -165,7 +179,10 @@ class FirstUses:
 
 
 def _indexes(needs: PlacementNeeds, need: VolumeNeed, count: int, *, is_task: bool) -> range:
-    """Return the instances that may mount the directory, omitting those with equal mounts."""
+    """Return the indexes of the instances that may mount the volume directory `need`.
+
+    If all instances have the same mounts, return only index 0.
+    """
     if is_task or not any(use.per_instance for use in needs.volumes):
         return range(min(count, 1))
     if all(use.per_instance for use in needs.volumes if use.volume == need.volume):

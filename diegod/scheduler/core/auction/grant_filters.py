@@ -30,7 +30,7 @@ class _SettingsFilter(ABC):
 
 
 class GrantsFilter(_SettingsFilter):
-    """The workload's domain must have a grant on the cell for everything that it uses there."""
+    """The workload's domain must have a grant for each path, device or other host resource used."""
 
     def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:
         row = int(np.argmax(refused))
@@ -49,9 +49,9 @@ class GrantsFilter(_SettingsFilter):
 
 
 class PathLocationsFilter(_SettingsFilter):
-    """A workload runs where its host paths were first used, unless it names its cell.
+    """Unless it is pinned to a cell, a workload runs where its host paths were first used.
 
-    Each instance of a global LRP names its cell.
+    Each instance of a global LRP is pinned to its cell.
     """
 
     def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:

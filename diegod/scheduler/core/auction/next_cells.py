@@ -1,8 +1,9 @@
-"""Computes in one step the cells for a run of equivalent workloads.
+"""Chooses the cells for many consecutive equivalent workloads at once.
 
-Each booking worsens a cell's score by the same amount, whichever LRP the workload is from. So the
-future scores are known in advance, and sorting them gives the order of the cells. Only the location
-of its siblings is checked per workload. Does not belong here: single placements (`rankings`).
+Each placement worsens a cell's score by the same amount, whichever LRP the workload is from. So the
+future scores can be forecast, and sorting them gives the order in which the cells are chosen. For
+each instance, only the locations of its siblings (the other instances of its LRP) must still be
+checked. `rankings` places workloads one at a time.
 """
 
 from collections.abc import Callable, Sequence
@@ -29,10 +30,10 @@ _NO_ROW = -1
 def place_many(
     works: Sequence[Work], cells: CellTable, columns: CellColumns, admitted: Mask, score: Score
 ) -> tuple[list[int], list[int]]:
-    """Book the leading workloads whose cells can be forecast.
+    """Place workloads from the start of `works`, for as long as their cells can be forecast.
 
-    The workloads must differ only in guid and index. Return the row of each booked one, and the
-    number of cells that were eligible for it.
+    The workloads must differ only in guid and index. Return two lists with an entry for each placed
+    workload: the table row of its cell, and the number of cells that were eligible for it.
     """
     work = works[0]
     fitting = _count_fitting(cells, columns, work, admitted)
@@ -49,7 +50,10 @@ def place_many(
 
 @dataclass(frozen=True)
 class _Turns:
-    """The forecast bookings in order, ignoring siblings. A turn is an index into this order."""
+    """A forecast of the order in which cells will be chosen, if no LRP has instances on them.
+
+    A turn is a position in that order.
+    """
 
     row_of: list[int]  # by turn; ends with `_NO_ROW`
     scores: Floats
@@ -57,9 +61,11 @@ class _Turns:
     known: int  # this many leading turns are certain
 
     def take_avoiding(self, siblings: Siblings) -> int:
-        """Take a row for an instance whose next cells have siblings, or whose best zones are full.
+        """Choose a cell for an instance that cannot use the next cell of the forecast.
 
-        Return `_NO_ROW` if the forecast cannot decide.
+        Either that cell already has an instance of the same LRP, or the zones with the fewest such
+        instances are full. Return the chosen cell's table row, or `_NO_ROW` if the forecast cannot
+        decide.
         """
         in_zone, on_cell, outdated = siblings.in_zone, siblings.on_cell, siblings.outdated
         for fewest in sorted(set(in_zone)):
@@ -87,9 +93,11 @@ class _Turns:
 
 
 def _choose_rows(works: Sequence[Work], cells: CellTable, turns: _Turns) -> list[int]:
-    """Return a row for each instance.
+    """Choose a cell for each instance, and return the table rows of the chosen cells.
 
-    It is the next cell in the zones with the fewest siblings, unless that cell has a sibling.
+    An instance gets the next forecast cell in the zones where its LRP has the fewest instances,
+    unless its LRP already has an instance on that cell. The result ends early if the forecast
+    cannot decide.
     """
     zone_of = cells.zone_of
     row_of, lines = turns.row_of, turns.lines
@@ -126,7 +134,7 @@ def _choose_rows(works: Sequence[Work], cells: CellTable, turns: _Turns) -> list
 
 
 def _count_fitting(cells: CellTable, columns: CellColumns, work: Work, admitted: Mask) -> Ints:
-    """Return how many such workloads fit on each cell."""
+    """Return how many copies of `work` fit on each cell."""
     fitting = np.where(admitted, np.iinfo(np.int64).max, 0)
     for free, needed in (
         (columns.memory_mb_free, work.memory_mb),
@@ -140,7 +148,7 @@ def _count_fitting(cells: CellTable, columns: CellColumns, work: Work, admitted:
 
 
 def _possible(taken: list[int], fitting: Ints) -> list[int]:
-    """Return the number of cells that still had capacity before each booking."""
+    """For each placement in `taken`, return how many cells had enough capacity just before it."""
     count = int(np.count_nonzero(fitting))
     times = np.bincount(np.array(taken, dtype=np.int64), minlength=len(fitting))
     full = set(np.flatnonzero((times == fitting) & (fitting > 0)).tolist())
@@ -159,7 +167,11 @@ def _possible(taken: list[int], fitting: Ints) -> list[int]:
 def _forecast(
     cells: CellTable, columns: CellColumns, work: Work, score: Score, fitting: Ints, count: int
 ) -> _Turns | None:
-    """Forecast the turns that each zone needs for its share of `count` workloads."""
+    """Forecast the order in which the cells are chosen for `count` copies of `work`.
+
+    In each zone, the forecast covers about that zone's share of the workloads. Return None if a
+    placement does not worsen the score of every cell.
+    """
     rows = np.flatnonzero(fitting)
     most, zones = fitting[rows], cells.cell_index.zone_numbers[rows]
     now, then = _future_scores(
@@ -193,7 +205,10 @@ def _forecast(
 
 
 def _level(now: Floats, step: Floats, count: float) -> float:
-    """Return the score that the cells reach after `count` bookings, by water-filling."""
+    """Return the score that the best cells all reach after `count` placements (water-filling).
+
+    `now` holds each cell's current score, and `step` how much one placement adds to that score.
+    """
     order = np.argsort(now)
     widths = np.cumsum(1 / step[order])
     levels = (count + np.cumsum(now[order] / step[order])) / widths
@@ -204,7 +219,10 @@ def _level(now: Floats, step: Floats, count: float) -> float:
 def _future_scores(
     columns: CellColumns, work: Work, score: Score, rows: Ints, times: Ints
 ) -> Floats:
-    """Return the scores of `rows` after `times` bookings each, ignoring siblings."""
+    """Return the score that each cell in `rows` would have after `times` more copies of `work`.
+
+    The scores ignore where the other instances of the workload's LRP are.
+    """
     no_siblings = np.zeros_like(rows)
     is_task = work.kind == TASK
     later = replace(

@@ -1,9 +1,9 @@
 """Collects and orders the items of an auction (Diego: auctionrunner/sortable_auctions.go).
 
-Within one priority and one domain, `turn` sets the order: the first instance of every LRP, then
-tasks, then the other instances by index. So every LRP gets one instance before any gets its second.
-Tasks go in order of arrival. Instances, and tasks that arrived together, go largest first.
-`fair_share` interleaves priorities and domains.
+Within one priority and one domain, the sort key `turn` sets the order: the first instance of every
+LRP, then tasks, then the other instances by index. So every LRP gets one instance before any LRP
+gets its second. Tasks are ordered by arrival. Instances, and tasks that arrived together, are
+ordered by memory, largest first. `fair_share` interleaves priorities and domains.
 """
 
 from collections import defaultdict, deque
@@ -47,10 +47,11 @@ _EMPTY_SET: frozenset[Any] = frozenset()
 def pending_work(
     snapshot: ClusterSnapshot, now: float, *, hold_replacements: bool = False
 ) -> list[PendingWork]:
-    """Return the workloads that wait for placement, in auction order. Some have `waits_for` set.
+    """Return the workloads that wait for placement, in auction order.
 
-    Workloads that convergence is about to stop are excluded. With `hold_replacements`, which is set
-    during a mass loss, so are the replacements of instances on lost cells.
+    A workload with an unmet dependency is included, with `waits_for` set. Workloads that
+    convergence is about to stop are excluded. `hold_replacements`, which is set while many cells
+    are missing, also excludes the replacements of instances on missing cells.
     """
     tasks = (pending_task(snapshot, task) for task in snapshot.pending.values())
     processes = dict.fromkeys(row.process_guid for row in snapshot.unclaimed.values())
@@ -68,7 +69,7 @@ def pending_work(
 def is_placeable(
     snapshot: ClusterSnapshot, work_item: PendingWork, now: float, *, hold_replacements: bool
 ) -> bool:
-    """Return whether the row still waits in the same version, and should be placed now."""
+    """Return whether the item's task or instance is unchanged, and should be placed now."""
     if work_item.work.kind == TASK:
         task = snapshot.pending.get(work_item.row_guid)
         is_same = task is not None and task.provenance.revision == work_item.row_revision
@@ -82,7 +83,7 @@ def is_placeable(
 
 
 def ordered(pending: Iterable[PendingWork], use: DomainUse | None = None) -> list[PendingWork]:
-    """Return the items in the order in which they are placed if all of them fit."""
+    """Return the items in the order in which an auction would place them if every item fitted."""
     in_order = sorted(pending, key=turn)
     lines: defaultdict[tuple[int, str], deque[PendingWork]] = defaultdict(deque)
     for work_item in in_order:
@@ -132,7 +133,7 @@ def pending_task(snapshot: ClusterSnapshot, task: Task) -> PendingWork:
 
 
 def pending_instances(snapshot: ClusterSnapshot, process_guid: str) -> list[PendingWork]:
-    """Return the waiting instances of one process. They all have the same dependencies."""
+    """Return the auction items for the waiting instances of one LRP."""
     desired = snapshot.desired.get(process_guid)
     waits_for = instances_wait_for(snapshot, desired)
     preempted = snapshot.preempted.values()
@@ -157,7 +158,11 @@ def pending_instances(snapshot: ClusterSnapshot, process_guid: str) -> list[Pend
 def pending_instance(
     row: ActualLrp, waits_for: str = "", leaving: Iterable[str] = (), *, blames_cells: bool = False
 ) -> PendingWork:
-    """Build the item of an instance. It avoids `leaving`, the cells that it is preempted from."""
+    """Build the auction item for an instance.
+
+    `leaving` lists the cells that the instance is being preempted from. The item excludes those
+    cells.
+    """
     work = _work("lrp", row.process_guid, row.index, row.needs)
     if others := tuple(f"cell != {cell_id}" for cell_id in leaving):
         work = replace(work, constraints=work.constraints + others)

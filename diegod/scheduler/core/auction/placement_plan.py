@@ -1,6 +1,6 @@
 """The result of an auction: the cell of each placed workload, and why the others were not placed.
 
-Does not belong here: making these decisions (`run`).
+`run` makes these decisions.
 """
 
 from collections.abc import Iterator, Sequence
@@ -23,7 +23,10 @@ _SHARED_OBSTACLES = (
 
 
 class Placement(NamedTuple):
-    """One placed workload. Its reason is formatted on demand, because there can be very many."""
+    """The cell chosen for one workload.
+
+    `reason` is formatted on demand, because an auction can make very many placements.
+    """
 
     work_item: PendingWork
     cell_id: str
@@ -69,7 +72,7 @@ class PluginFault:
 
     @property
     def place(self) -> str:
-        """The exception's type and source line. One traceback is logged for each distinct value."""
+        """The exception's type and source line, used to log each distinct traceback only once."""
         frames = extract_tb(self.error.__traceback__)
         return f"{type(self.error).__name__} at {frames[-1].filename}:{frames[-1].lineno}"
 
@@ -83,12 +86,15 @@ class PlacementRejection:
 
     @property
     def applies_to_equivalents(self) -> bool:
-        """Whether the cells or the domain's quota rejected it, as they would any equal workload."""
+        """Whether every workload with the same requirements would be rejected too.
+
+        That is the case if the cause is a lack of capacity, of suitable cells, or of quota.
+        """
         return self.obstacle in _SHARED_OBSTACLES
 
     @property
     def text_changed(self) -> bool:
-        """Whether the text differs from the row's current placement error."""
+        """Whether `text` differs from the placement error stored with the task or instance."""
         return self.text != self.work_item.placement_error
 
     @property
@@ -117,7 +123,10 @@ class PlacementRejection:
 
 
 class Placements(Sequence[Placement]):
-    """The placements in order. There can be a million, so each object is built only on access."""
+    """An auction's placements, in order.
+
+    There can be a million placements, so each `Placement` object is built only on access.
+    """
 
     def __init__(self, cell_index: CellIndex, default_strategy: str) -> None:
         self._facts = cell_index

@@ -1,9 +1,10 @@
 """The auction's fast path, for strategies that score each cell independently.
 
-Equivalent workloads share one ranking of the cells, with one heap per zone. A booking changes the
-score of one cell, so the next choice checks only the top of each zone that can still win, however
-many cells there are. The placements are identical to those of the general path in `run`. Does not
-belong here: computing scores (`strategies`), and explaining rejections (`run`).
+Equivalent workloads share one ranking of the cells, with one heap per zone. A placement changes the
+score of only one cell. So the next placement compares only the best cell of each candidate zone,
+however many cells there are. The placements are identical to those of the general path in `run`,
+which scores all cells for every workload and also explains rejections. The scores come from
+`strategies`.
 """
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
@@ -38,10 +39,11 @@ _PASSED_OVER_MAX = 30
 
 @runtime_checkable
 class RankingStrategy(Protocol):
-    """A strategy whose `score` is the sum of three terms.
+    """A strategy whose `score` is the sum of three terms, so that the auction can rank the cells.
 
-    They are the cell's own score (`scorer`), a weight for the siblings on the cell, and a weight
-    for the siblings in its zone, which outweighs the other two.
+    The terms are the cell's own score (`scorer`), a penalty for instances of the same LRP on the
+    cell, and a penalty for such instances in the cell's zone. The zone's penalty outweighs the
+    other two terms.
     """
 
     #: Whether a booking can only make a cell's score worse.
@@ -50,14 +52,23 @@ class RankingStrategy(Protocol):
     def score(self, cells: CellColumns, work: Work) -> Floats: ...
 
     def scorer(self, rows: CellRows, work: Work) -> Callable[[int], float]:
-        """Return a function that computes a row's current score, ignoring siblings."""
+        """Return a function that computes the current score of the cell at a given table row.
+
+        That score excludes the penalties for instances of the same LRP.
+        """
 
     def sibling_weight(self, same_process: int, outdated: int) -> float:
-        """Return what siblings on a cell add to its score: 0 for none, and never less for more."""
+        """Return the score penalty for a cell's current and outdated instances of the same LRP.
+
+        The penalty must be 0 without such instances, and must not decrease as their numbers grow.
+        """
 
 
 class _Ranking:
-    """The eligible cells for one kind of workload, in one heap per zone. Entries update lazily."""
+    """The eligible cells for a group of equivalent workloads, in one heap per zone, by score.
+
+    A heap entry may be out of date until it reaches the top of its heap.
+    """
 
     def __init__(
         self, cells: CellTable, work: Work, score: Callable[[int], float], only_grows: bool
@@ -95,7 +106,7 @@ class _Ranking:
         self.pushed += 1
 
     def top(self, heap: list[_Entry]) -> _Entry | None:
-        """Return the best up-to-date entry, and leave it in the heap."""
+        """Update or drop stale entries at the top of the heap, and return the best entry."""
         booked = self._cells.booked
         while heap:
             top = heap[0]
@@ -110,7 +121,7 @@ class _Ranking:
 
 
 class Rankings:
-    """The rankings of one strategy during one auction."""
+    """Places workloads with one strategy during one auction, from cached rankings of the cells."""
 
     def __init__(
         self,
@@ -129,9 +140,10 @@ class Rankings:
         self._weighs_siblings = strategy.sibling_weight(1, 0) > 0
 
     def place_many(self, works: Sequence[Work]) -> tuple[list[int], list[int]]:
-        """Book as many as possible of these equivalent workloads, in order.
+        """Place as many as possible of these equivalent workloads, in order.
 
-        Return the row of each booked one, and the number of cells that were eligible for it.
+        Return two lists with an entry for each placed workload: the table row of its cell, and the
+        number of cells that were eligible for it.
         """
         many = _MANY + len(self._cells.cells) // _CELLS_PER_WORKLOAD
         if len(works) >= many and self._strategy.only_grows:
@@ -153,9 +165,10 @@ class Rankings:
         return rows, possible
 
     def place(self, work: Work) -> tuple[int, int] | None:
-        """Book the workload on the cell that the general path would choose.
+        """Place the workload on the cell that scoring all cells would choose.
 
-        Return the row and the number of eligible cells, or None if the general path must decide.
+        Return the cell's table row and the number of eligible cells. Return None if the caller must
+        score all cells instead.
         """
         ranking = self._ranking(work)
         return None if ranking is None else self._place_by(ranking, work)
@@ -184,7 +197,11 @@ class Rankings:
         return row, possible
 
     def _ranking(self, work: Work, *, is_one_of_many: bool = False) -> _Ranking | None:
-        """Return the workload's ranking, or None if it is the first of its kind."""
+        """Return the ranking of the cells for this workload, and build it if necessary.
+
+        Return None for the first of a group of equivalent workloads, unless `is_one_of_many` is
+        set, because a ranking for a single workload costs more than it saves.
+        """
         key = self._key_of(work)
         if work.guid in self._crowded:
             key = (work.guid, key)
@@ -197,8 +214,10 @@ class Rankings:
         return ranking
 
     def _best(self, ranking: _Ranking, siblings: Siblings, fewest: int, guid: str) -> _Entry | None:
-        """Return the best entry in the zones with `fewest` siblings, else try the next higher
-        count.
+        """Return the best cell's heap entry among the zones with `fewest` instances of the LRP.
+
+        If those zones have no eligible cell, try the zones with the next higher number of
+        instances.
         """
         booked, on_cell, outdated = self._cells.booked, siblings.on_cell, siblings.outdated
         best: _Entry | None = None
@@ -219,7 +238,7 @@ class Rankings:
     def _top_with_siblings(
         self, ranking: _Ranking, heap: list[_Entry], siblings: Siblings, guid: str
     ) -> _Entry | None:
-        """Return the best entry of the heap, with the weight of siblings included."""
+        """Return the heap's best entry, counting the penalty for instances of the same LRP."""
         if not self._weighs_siblings or ranking.siblings is not None:
             return ranking.top(heap)
         passed_over: list[_Entry] = []
@@ -236,7 +255,7 @@ class Rankings:
         return min(best, default=None)
 
     def _catch_up(self, ranking: _Ranking) -> None:
-        """Apply the bookings, of any workload, that were made since the ranking was last used."""
+        """Update the ranking for all placements that were made since the ranking was last used."""
         cells, is_open = self._cells, ranking.is_open
         new, ranking.seen = len(cells.bookings) - ranking.seen, len(cells.bookings)
         if new > max(_RERANK_AFTER, len(is_open) // 4):
@@ -305,21 +324,24 @@ class Rankings:
 
 
 def without_siblings(work: Work) -> Work:
-    """Return a copy of the workload that has no siblings."""
+    """Return a copy of the workload without its guid, so that scores ignore its LRP's instances."""
     return replace(work, guid="")
 
 
 def can_rank(filters: Mapping[str, PlacementFilter]) -> bool:
-    """Return whether the filters' results change only as cells fill up."""
+    """Return whether cached rankings are valid with these filters.
+
+    A ranking is valid only if the filters' results change solely because cells fill up.
+    """
     known = FixedFilter | CapacityFilter | CrowdingFilter | HostPortsFilter
     return all(isinstance(each, known) for each in filters.values())
 
 
 def needs_general_path(work: Work) -> bool:
-    """Return whether the workload needs the general path, which evaluates all cells each time.
+    """Return whether all cells must be scored for this workload, without a cached ranking.
 
-    Its choices depend on its siblings, on the ports of others, or on the load of its preferred
-    cells.
+    That is necessary if the workload has a limit on instances per cell or zone, host ports, or
+    placement preferences, because earlier placements then affect which cells it may use.
     """
     has_ports = work.host_ports or work.published_ports
     return bool(work.max_per_cell or work.max_per_zone or work.preferences or has_ports)
@@ -328,7 +350,7 @@ def needs_general_path(work: Work) -> bool:
 def ranking_key_function(
     filters: Mapping[str, PlacementFilter], bounded_extras: Sequence[str]
 ) -> Callable[[Work], Hashable]:
-    """Return a key function that covers everything a ranking depends on, other than the cells."""
+    """Return a key function. Workloads with equal keys can share a ranking of the cells."""
     more: list[Callable[[Work], Hashable]] = [
         each.fixed_for
         for name, each in filters.items()
@@ -342,7 +364,10 @@ def ranking_key_function(
 
 
 def _builtin_key(work: Work) -> Hashable:
-    """Return the fields that built-in filters and strategies read. `attrgetter` would be slower."""
+    """Return the workload's fields that the built-in filters and strategies read.
+
+    The fields are listed one by one because `attrgetter` would be slower.
+    """
     return (
         work.kind,
         work.memory_mb,

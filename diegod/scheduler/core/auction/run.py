@@ -1,8 +1,9 @@
 """`run_auction`: assigns workloads to cells, and explains why some cannot be placed.
 
-For each item in batch order, it filters the cells, scores them, and books the lowest score. Each
-step evaluates all cells at once, or only the tops of `rankings` if the strategy allows it; the
-result is the same. Does not belong here: computing scores (`strategies`).
+For each workload in the batch, the auction filters the cells, scores them, and reserves capacity on
+the cell with the lowest score. The general path evaluates all cells for every workload. If the
+strategy allows it, the fast path (`rankings`) compares only the best cell of each zone, with the
+same result. The scores come from `strategies`.
 """
 
 from collections.abc import Hashable, Iterator, Mapping, Sequence
@@ -65,12 +66,15 @@ class PlacementRules:
 
     @cached_property
     def fixed(self) -> Mapping[str, FixedFilter]:
-        """The filters with cacheable results. Computed once, because protocol checks are slow."""
+        """The filters whose results can be cached.
+
+        This mapping is computed once, because `isinstance` is slow for a protocol.
+        """
         return {n: each for n, each in self.filters.items() if isinstance(each, FixedFilter)}
 
     @cached_property
     def ranking(self) -> Mapping[str, RankingStrategy]:
-        """The strategies that can use the fast path."""
+        """The strategies for which the auction can cache rankings of the cells (`rankings`)."""
         if not can_rank(self.filters):
             return {}
         return {n: each for n, each in self.strategies.items() if isinstance(each, RankingStrategy)}
@@ -79,7 +83,7 @@ class PlacementRules:
 def run_auction(
     batch: Sequence[PendingWork], cells: CellTable, rules: PlacementRules
 ) -> PlacementPlan:
-    """Place the batch in order, and book the placements in `cells`."""
+    """Place the batch's workloads in order, and reserve their resources in `cells`."""
     auction = Auction(cells, rules)
     placements = Placements(cells.cell_index, rules.default_strategy)
     rejections: list[PlacementRejection] = []
@@ -104,7 +108,7 @@ def run_auction(
 def _runs(
     batch: Sequence[PendingWork], cells: CellTable, rules: PlacementRules
 ) -> Iterator[list[Work]]:
-    """Split the batch into runs of equivalent workloads."""
+    """Split the batch into groups of consecutive workloads that have the same requirements."""
     if not rules.ranking:
         yield from ([each.work] for each in batch)
         return
@@ -126,7 +130,7 @@ def _runs(
 def run_auction_in_steps(
     batch: Sequence[PendingWork], cells: CellTable, rules: PlacementRules
 ) -> Steps[PlacementPlan]:
-    """Like `run_auction`, but place the items one by one, and yield before each."""
+    """Like `run_auction`, but interruptible: yield before placing each workload."""
     auction = Auction(cells, rules)
     placements, rejections = [], []
     for work_item in batch:
@@ -153,9 +157,11 @@ class Auction:
     def place_many(
         self, first: PendingWork, works: Sequence[Work]
     ) -> tuple[Sequence[int], Sequence[int]]:
-        """Place as many of `works`, which are equivalent to `first`, as the fast path can.
+        """Place as many of `works` as possible without scoring all cells for each workload.
 
-        Return the row of each placed one, and the number of cells that were eligible for it.
+        All of `works` must be equivalent to `first`. Return two sequences with an entry for each
+        placed workload: the table row of its cell, and the number of cells that were eligible for
+        it.
         """
         if first.waits_for or self.rules.starting_max or needs_general_path(first.work):
             return (), ()
@@ -243,7 +249,7 @@ class Auction:
         return self._rankings[name]
 
     def _admitted(self, columns: CellColumns, work: Work) -> Mask:
-        """Return the cells that pass all filters, for the fast path."""
+        """Return the mask of the cells that pass all filters. No cell passes if a filter raises."""
         admitted = np.ones(len(columns), dtype=np.bool_)
         try:
             for name, each in self.rules.filters.items():
@@ -255,7 +261,10 @@ class Auction:
     def _apply_filters(
         self, work_item: PendingWork, columns: CellColumns
     ) -> tuple[Mask, dict[str, Mask]]:
-        """Return the cells that pass, and for each filter the cells that it was first to reject."""
+        """Return the mask of the cells that pass all filters, and the cells each filter rejected.
+
+        A rejected cell appears only in the mask of the first filter that rejected it.
+        """
         admitted = np.ones(len(columns), dtype=np.bool_)
         refused_by: dict[str, Mask] = {}
         for name, placement_filter in self.rules.filters.items():
@@ -320,7 +329,7 @@ class Auction:
 
 
 def format_error(error: Exception) -> str:
-    """Format a plugin's exception as one bounded line that can be stored in a row."""
+    """Format a plugin's exception as one line of limited length, for use in a placement error."""
     try:
         return in_one_line(repr(error), _ERROR_CHARS_MAX)
     except Exception:  # `__repr__` is plugin code too
@@ -328,7 +337,7 @@ def format_error(error: Exception) -> str:
 
 
 def _preferred(columns: CellColumns, work: Work, admitted: Mask) -> Mask:
-    """Return the admitted cells with the highest total weight of satisfied preferences."""
+    """Return the cells in `admitted` that best match the workload's weighted preferences."""
     if not work.preferences:
         return admitted
     fulfilled = np.zeros(len(columns), dtype=np.int64)

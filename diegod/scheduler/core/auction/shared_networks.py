@@ -1,8 +1,9 @@
 """Keeps the workloads that share a network namespace on one cell.
 
-A guest (`network_mode` SHARED) is placed only on the cell of a started instance of its owner. The
-cell stops the guest when that instance exits, and the guest is then placed again. An owner is
-placed on a cell that its guests can run on.
+A workload with `network_mode` SHARED (a guest) joins the network namespace of an instance of
+another LRP (the owner). A guest is placed only on the cell of a started instance of the owner. The
+cell stops the guest when that instance exits, and the guest is then placed again. The owner's
+instances are placed on cells that can also run its guests.
 """
 
 from collections.abc import Iterator, Sequence
@@ -18,7 +19,11 @@ from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 
 
 def on_owners_cell(snapshot: ClusterSnapshot, work_item: PendingWork, owner: str) -> PendingWork:
-    """Restrict a guest to its owner's cell, or make it wait. `owner` is "" for other workloads."""
+    """Restrict a workload that joins the network of the LRP `owner` to the cell of that LRP.
+
+    If that LRP's instance has not started, the returned item waits for it. If `owner` is "", the
+    workload joins no network and is returned unchanged.
+    """
     if not owner or work_item.waits_for:
         return work_item
     cell_id, why = _owners_cell(snapshot, work_item.domain, owner, work_item.work.index)
@@ -30,7 +35,10 @@ def on_owners_cell(snapshot: ClusterSnapshot, work_item: PendingWork, owner: str
 def near_guests(
     snapshot: ClusterSnapshot, process_guid: str, work_items: Sequence[PendingWork]
 ) -> Sequence[PendingWork]:
-    """Restrict an owner's instances to the cells that its guests can run on, if there are any."""
+    """Restrict an LRP's instances to the cells that can also run the LRPs that join its network.
+
+    If no cell can run all of those LRPs, the instances are not restricted.
+    """
     keys = snapshot.network_guests_of(process_guid) if work_items else {}
     guests = [snapshot.desired[key.guid] for key in keys if key.kind == PROCESS]
     if not guests:
@@ -53,7 +61,11 @@ def near_guests(
 
 
 def _owners_cell(snapshot: ClusterSnapshot, domain: str, name: str, index: int) -> tuple[str, str]:
-    """Return the cell, or "" and the reason. Instances are paired by their indexes."""
+    """Find the cell of the instance of the LRP `name` whose network a workload must join.
+
+    The workload's instance `index` joins the instance with the same index, modulo the LRP's
+    instance count. Return (cell id, ""), or ("", reason) if that instance has not started.
+    """
     owner = snapshot.desired.get(snapshot.guid_of(Dependency(lrp=name), domain))
     if owner is None or owner.domain != domain or name_of(owner) != name:
         return "", "it does not exist in this domain"
@@ -71,7 +83,10 @@ def _owners_cell(snapshot: ClusterSnapshot, domain: str, name: str, index: int) 
 
 
 def _has_started(row: ActualLrp) -> bool:
-    """Health does not matter, because the owner's health check may need its guests."""
+    """Return whether the instance has a network that other workloads can join.
+
+    The instance need not be healthy, because its health check may depend on those workloads.
+    """
     is_on_cell = row.state in (ActualLrp.CLAIMED, ActualLrp.RUNNING)
     return is_on_cell and row.HasField("net_info") and not row.stopping
 

@@ -1,8 +1,9 @@
-"""Temporarily withholds capacity on a cell that rejected a placement or did not claim it.
+"""Briefly keeps capacity reserved on a cell that rejected a placement or did not claim it.
 
-A cell frees a container's resources some time after its row is completed, and has load that no row
-shows. So a returned workload still counts against that cell for a while, which prevents placing it
-there repeatedly. Does not belong here: why it was returned (`convergence.placements`).
+A cell can be fuller than the BBS shows: it frees a container's resources some time after the
+workload is recorded as completed, and it can have load that the BBS has no record of. The
+reservation prevents the brain from placing the workload on that cell repeatedly.
+`convergence.placements` decides when an unclaimed placement is withdrawn.
 """
 
 from collections.abc import Iterator
@@ -34,16 +35,16 @@ class WithheldCapacity:
         self._held[cell_id] = [*self._on(cell_id, now), held]
 
     def forget(self, cell_id: str) -> None:
-        """Release everything withheld on a cell that has restarted or was removed."""
+        """Release all capacity reserved on a cell, because the cell restarted or was removed."""
         self._held.pop(cell_id, None)
 
     def next_at(self, now: float) -> float | None:
-        """Return when the next withheld capacity is released, or None."""
+        """Return when the next reservation expires, or None if no capacity is reserved."""
         held = chain.from_iterable(self._held.values())
         return min((each.until for each in held if each.until > now), default=None)
 
     def on(self, cell_id: str, now: float) -> tuple[int, int, int]:
-        """Return the memory, disk and containers that are withheld on the cell."""
+        """Return the memory, disk and containers reserved on the cell for failed placements."""
         held = list(self._on(cell_id, now))
         return (
             sum(each.memory_mb for each in held),

@@ -1,6 +1,6 @@
 """Defines one item in the auction: a task or an instance that waits for placement.
 
-Does not belong here: building items from rows, and ordering them (`pending_work`).
+`pending_work` builds the items from the BBS's records, and orders them.
 """
 
 from typing import TypeAlias
@@ -18,7 +18,7 @@ Turn: TypeAlias = tuple[int, int, float, int, list[str], str, str, int]
 
 @value
 class PendingWork:
-    """One item in the auction: a workload, and the version of the row that it comes from."""
+    """One item in the auction: a task or an instance to place, and the revision of its record."""
 
     work: Work
     row_guid: str  # task_guid or instance_guid
@@ -38,7 +38,7 @@ class PendingWork:
 
     @property
     def title(self) -> str:
-        """The name shown to users: a task's guid, or an instance's process and index."""
+        """The name shown to users: a task's guid, or an instance's name, such as `web/0`."""
         return self.work.guid if self.work.kind == TASK else f"{self.work.guid}/{self.work.index}"
 
 

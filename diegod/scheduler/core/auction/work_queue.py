@@ -1,8 +1,9 @@
-"""Queues pending workloads in lines; all workloads in one line have the same requirements.
+"""Queues pending workloads, with one queue (a `_Line`) for each distinct set of requirements.
 
-If the cells reject the first of a line, they would reject the rest too, so the line is closed until
-capacity becomes free. The cost of a round depends on the number of lines and new placements, not on
-how many tasks wait. Does not belong here: the order (`pending_work.turn`) and the rules (`run`).
+If no cell accepts the first workload of a queue, no cell would accept the others. So the queue is
+closed: auctions skip it until capacity becomes free. The cost of an auction thus depends on the
+number of queues and new placements, not on how many tasks wait. `pending_work.turn` defines the
+order within a queue, and `run` chooses the cells.
 """
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
@@ -77,7 +78,7 @@ class WorkQueue:
         self._passed_over = 0  # `FairShareQueue.passed_over`, kept between auctions
 
     def review(self, snapshot: ClusterSnapshot, keys: Iterable[Key]) -> Steps[None]:
-        """Queue the waiting workloads of these changed tasks and processes."""
+        """Queue the waiting workloads of the changed tasks and LRPs in `keys`."""
         for chunk in in_chunks(keys):
             yield
             for key in chunk:
@@ -85,7 +86,10 @@ class WorkQueue:
                     self._add(work_item, with_numbers=False)
 
     def rebuild(self, snapshot: ClusterSnapshot) -> Steps[None]:
-        """Rebuild the queue, to catch missed items and refresh the numbers in errors."""
+        """Rebuild all queues from the snapshot.
+
+        This adds any workload that was missed, and updates the numbers in the placement errors.
+        """
         self._lines, self._versions = {}, {}
         self._aside, self._unreported = [], {}
         tasks = (Key(TASK, guid) for guid in snapshot.pending)
@@ -97,7 +101,7 @@ class WorkQueue:
                     self._add(work_item, with_numbers=True)
 
     def reopen(self) -> None:
-        """Reopen all lines, because a cell may have more free capacity."""
+        """Make the next auction retry all rejected workloads, because capacity may be free now."""
         for line in self._lines.values():
             line.rejection = None
         aside, self._aside = self._aside, []
@@ -105,17 +109,20 @@ class WorkQueue:
             self._push(work_item)
 
     def has_work(self) -> bool:
-        """Return whether an auction would have anything to place or report."""
+        """Return whether an auction has a workload to place, or a placement error to store."""
         return bool(self._unreported) or any(self._open_lines())
 
     def backlog(self) -> int:
-        """Return about how many workloads the next auctions can place."""
+        """Return approximately how many queued workloads the next auctions will try to place."""
         return sum(len(line.waiting) for _, line in self._open_lines())
 
     def auction_in_steps(
         self, auction: Auction, view: AuctionView, at_most: int
     ) -> Steps[PlacementPlan]:
-        """Run an auction until it has `at_most` results, or every line is empty or closed."""
+        """Place queued workloads until there are `at_most` placements and rejections in total.
+
+        The auction ends earlier if every queue is empty or waits for free capacity.
+        """
         placements: list[Placement] = []
         rejections = self._take_unreported(view, at_most)
         turns = FairShareQueue(view.use, self._passed_over)
@@ -160,7 +167,10 @@ class WorkQueue:
             self._report_to_newcomer(self._push(work_item), work_item)
 
     def _report_to_newcomer(self, line: _Line, work_item: PendingWork) -> None:
-        """Give an item that joins a closed line the line's error, so its user sees why."""
+        """If the item's queue waits for capacity, give the item that queue's placement error.
+
+        The user then sees why the workload waits, although no auction has tried to place it.
+        """
         if line.rejection is None or line.newcomers == _REPORTED_MAX:
             return
         rejection = PlacementRejection(work_item, line.rejection.text, line.rejection.obstacle)
@@ -176,7 +186,10 @@ class WorkQueue:
         return line
 
     def _pop(self, line: _Line, view: AuctionView) -> PendingWork | None:
-        """Pop the first item that still waits. In-flight items are requeued later."""
+        """Pop the queue's first workload that can be placed now, and discard the entries before it.
+
+        A workload with a decision in flight is discarded too, and is queued again later.
+        """
         while line.waiting:
             _, work_item = heappop(line.waiting)
             guid = work_item.row_guid
@@ -191,7 +204,7 @@ class WorkQueue:
         return None
 
     def _reject_first_items(self, line: _Line, view: AuctionView) -> list[PlacementRejection]:
-        """Return the rejections for the first items of a line that was just closed."""
+        """Copy a queue's placement error to its first workloads, and return those rejections."""
         assert line.rejection is not None
         first: list[PendingWork] = []
         while line.reported < _REPORTED_MAX and (work_item := self._pop(line, view)) is not None:
@@ -243,7 +256,7 @@ def _waiting(snapshot: ClusterSnapshot, key: Key) -> list[PendingWork]:
 def _filter_key_function(each: PlacementFilter) -> Callable[[Work], Hashable]:
     """Return a key function for the workload properties that this filter's result depends on.
 
-    The inputs of a third-party filter are unknown, so each workload then gets its own key.
+    If a third-party filter does not declare its inputs, each workload gets its own key.
     """
     if isinstance(each, CapacityFilter):
         return each.needed_by

@@ -1,7 +1,7 @@
-"""Runs one round of autoscaling: which metrics to read, and the decisions that follow from them.
+"""Computes one round of autoscaling: which metrics to read, and how to scale each LRP.
 
-A round visits only autoscaled LRPs and their instances. Does not belong here: reading the metrics
-and submitting the decisions (`scheduler.autoscale_loop`).
+A round visits only autoscaled LRPs and their instances. `scheduler.autoscale_loop` reads the
+metrics and submits the decisions.
 """
 
 from collections.abc import Iterator
@@ -26,7 +26,7 @@ from diegod.v1.record_pb2 import DesiredLrp
 
 
 class Autoscaler:
-    """Holds the load history of one term of one brain."""
+    """Decides how to scale LRPs, from the load that this brain has measured while it is active."""
 
     def __init__(self, default_quota: DomainQuota, limits: MassLossLimits) -> None:
         self._default_quota = default_quota
@@ -38,7 +38,10 @@ class Autoscaler:
     def decide(
         self, snapshot: ClusterSnapshot, load: ReadLoadReply, now: float, elapsed_s: float
     ) -> Steps[list[Decision]]:
-        """`now` is the cluster's time, and `elapsed_s` the brain's monotonic time."""
+        """Add `load` to each LRP's history, and return the decisions that change instance counts.
+
+        `now` is the cluster's time, and `elapsed_s` is the brain's monotonic time.
+        """
         counters = dict(load.cpu_counters)
         percents, self._counters = cpu_percents(self._counters, counters), counters
         lost = mass_loss(
@@ -74,7 +77,7 @@ class Autoscaler:
             status.state, status.reason = AutoscaleStatus.BLOCKED, f"cannot scale: {message}"
 
     def status_of(self, desired: DesiredLrp) -> AutoscaleStatus:
-        """Return the result of the last round for an LRP that has a policy."""
+        """Return the autoscaling status that the last call of `decide` computed for this LRP."""
         if desired.stopped or desired.removing:
             return AutoscaleStatus(state=AutoscaleStatus.BLOCKED, reason="the LRP is stopped")
         return self._statuses.get(desired.process_guid) or AutoscaleStatus(
@@ -99,7 +102,7 @@ class Autoscaler:
 
 
 def load_request(snapshot: ClusterSnapshot) -> Steps[ReadLoadRequest]:
-    """Return the request for the metrics that the policies need."""
+    """Return the request for the metrics that the LRPs' autoscaling policies need."""
     request = ReadLoadRequest()
     for desired in _active(snapshot):
         yield
@@ -112,7 +115,11 @@ def load_request(snapshot: ClusterSnapshot) -> Steps[ReadLoadRequest]:
 
 
 def _active(snapshot: ClusterSnapshot) -> Iterator[DesiredLrp]:
-    """The snapshot may change between two LRPs."""
+    """Yield the autoscaled LRPs that are neither stopped nor being removed.
+
+    Each LRP is looked up just before it is yielded, because the snapshot may change while the
+    caller pauses.
+    """
     for guid in list(snapshot.autoscaled):
         desired = snapshot.desired[guid] if guid in snapshot.autoscaled else None
         if desired is not None and not desired.stopped and not desired.removing:

@@ -1,7 +1,8 @@
 """The recent load of one LRP, since its number of instances or its policy last changed.
 
-Only the active brain holds it, in memory. A history that covers less than a window permits no step
-in that direction. So a new brain waits, and so does every brain after each step.
+Only the active brain holds the history, in memory. An LRP is scaled up only if its history covers
+the policy's scale-up window, and down only if it covers the scale-down window. So the brain waits
+after it takes over, and after each change of the instance count.
 """
 
 from collections import deque
@@ -40,15 +41,19 @@ class LoadHistory:
             self._loads.popleft()
 
     def sustained(self, window_s: float) -> float:
-        """Return the load that was reached for most of the window, and still is."""
+        """Return the median load of the last `window_s` seconds, capped at the latest load."""
         loads = self._within(window_s)
         return min(median_low(each.low for each in loads), loads[-1].low)
 
     def peak(self, window_s: float) -> float:
-        """Return the highest load that the window may have had."""
+        """Return the highest load of the last `window_s` seconds. Missing metrics are estimated."""
         return max(each.high for each in self._within(window_s))
 
     def _within(self, window_s: float) -> list[_Load]:
-        """Samples are slightly more than `SAMPLE_EVERY_S` apart, so this allows for half a step."""
+        """Return the samples of the last `window_s` seconds.
+
+        The window is extended by half a sampling interval, because samples are slightly more than
+        `SAMPLE_EVERY_S` apart.
+        """
         oldest = self._loads[-1].at - window_s - SAMPLE_EVERY_S / 2
         return [each for each in self._loads if each.at >= oldest]

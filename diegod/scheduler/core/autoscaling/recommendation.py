@@ -1,8 +1,8 @@
 """Decides how many instances an autoscaled LRP should have now, and gives the reason.
 
-It follows Kubernetes' HorizontalPodAutoscaler: the number is proportional to the load, a deviation
-within the tolerance changes nothing, a step up is limited in size, and a step down goes by the
-highest load of its window.
+The rules follow Kubernetes' HorizontalPodAutoscaler. The instance count is proportional to the
+load, and a deviation within the tolerance changes nothing. Each scale-up is limited in size, and a
+scale-down is based on the highest load in the scale-down window.
 """
 
 from collections.abc import Sequence
@@ -30,7 +30,7 @@ class Recommendation(NamedTuple):
 
 @dataclass(frozen=True)
 class ScalingSituation:
-    """Everything that the decision about one LRP depends on."""
+    """The inputs of the scaling decision for one LRP."""
 
     desired: DesiredLrp
     rows: Sequence[ActualLrp]
@@ -120,10 +120,11 @@ def _obstacle_to_shrinking(situation: ScalingSituation) -> str:
 
 
 def _instances_for(situation: ScalingSituation, load: float) -> int:
-    """Return the number to scale down to for this load, or the current number.
+    """Return the instance count to scale down to for this load, or the current count.
 
-    Scaling down stops the highest indexes, so the remaining ones must include enough ready ones.
-    They get spare capacity, so that random variation does not cause the next step up.
+    Scaling down stops the instances with the highest indexes, so enough of the remaining instances
+    must be ready. The count includes spare capacity, so that random variation of the load does not
+    cause an immediate scale-up.
     """
     current = situation.desired.instances
     needed = max(1, ceil(load * (1 + TOLERANCE)))

@@ -17,7 +17,7 @@ CPU_PERCENT, REQUESTS_PER_SECOND = "cpu_percent", "requests_per_second"
 
 
 class LoadReading(NamedTuple):
-    """The load according to one target."""
+    """An LRP's load according to one metric, as a multiple of that metric's target per instance."""
 
     metric: str
     target: float
@@ -29,7 +29,7 @@ class LoadReading(NamedTuple):
 
 @dataclass(frozen=True)
 class LoadSample:
-    """The readings of all targets. The target that needs more instances applies."""
+    """An LRP's load readings, one per metric. The metric that needs the most instances decides."""
 
     readings: tuple[LoadReading, ...]
 
@@ -47,14 +47,14 @@ class LoadSample:
 
 
 def is_ready(row: ActualLrp) -> bool:
-    """Return whether it serves, so that its CPU usage is real load and not startup cost."""
+    """Return whether the instance serves traffic, so its CPU usage is load and not startup cost."""
     return row.state == ActualLrp.RUNNING and row.routable and not row.stopping
 
 
 def cpu_percents(
     before: Mapping[str, CpuCounter], after: Mapping[str, CpuCounter]
 ) -> dict[str, float]:
-    """Return each instance's usage between two readings of its counter, in percent of one CPU."""
+    """Return each instance's CPU usage between two counter readings, in percent of one CPU."""
     return {
         guid: 100 * (new.cpu_ns - old.cpu_ns) / (new.at_ns - old.at_ns)
         for guid, new in after.items()
@@ -96,7 +96,7 @@ def _cpu(
 
 
 def _cpu_gap(desired: DesiredLrp, row: ActualLrp, percents: Mapping[str, float]) -> str:
-    """Return why the usage of an instance that has a container is unknown, or ""."""
+    """Return why the instance's CPU usage is unknown, or "" if it is known or not needed."""
     has_container = row.state in (ActualLrp.CLAIMED, ActualLrp.RUNNING)
     if not has_container or row.stopping or is_standby(row, desired):
         return ""

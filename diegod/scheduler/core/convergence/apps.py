@@ -1,4 +1,4 @@
-"""Convergence for an app: cancels the build of a lost client, and removes the app on expiry."""
+"""Convergence for an app: removes it when it expires, and cancels a build whose client is gone."""
 
 from diegod.internal.v1.command_pb2 import ExpireApp, ExpireAppLock
 from diegod.models.cluster.outages import deadline
@@ -28,7 +28,11 @@ def repair_app(planner: RepairPlanner, key: Key) -> None:
 
 
 def _is_deploying(planner: RepairPlanner, key: Key, app: App) -> bool:
-    """A client cannot renew its lock during an outage, so that time is not counted."""
+    """Return whether a client still holds the app's lock, or the app's release command is running.
+
+    A client cannot renew the lock during a cluster outage, so outages do not count towards the
+    lock's expiry.
+    """
     if app.removing:
         return False
     if app.HasField("lock"):

@@ -1,7 +1,7 @@
-"""Convergence for one task array: when to create more elements, and when to update its row.
+"""Convergence for one task array: when to create more elements, and when to update its status.
 
-Does not belong here: the elements, and the array's dependencies, callback and expiry, which are
-those of any task (`task_repairs`).
+`task_repairs` handles each element, and the array's dependencies, callback and expiry, as it does
+for any task.
 """
 
 from diegod.internal.v1.command_pb2 import ExtendArray, ReconcileArray
@@ -21,7 +21,11 @@ _ELEMENTS_PER_PASS = 2 * ARRAY_BATCH_MAX
 
 
 def repair_array(planner: RepairPlanner, array: Task) -> bool:
-    """Return False if the rules of ordinary tasks apply: before it starts, and when it is done."""
+    """Plan the repairs of a task array, and return whether the array needs no other repair.
+
+    Return False while the array waits for its dependencies and after it has finished. The rules for
+    ordinary tasks apply then.
+    """
     status, guid, revision = array.array, array.task_guid, array.provenance.revision
     reconcile = ReconcileArray(task_guid=guid, row_revision=revision)
     active = planner.snapshot.array_index.active[guid]
@@ -46,7 +50,10 @@ def repair_array(planner: RepairPlanner, array: Task) -> bool:
 
 
 def _next_batch(snapshot: ClusterSnapshot, array: Task) -> int:
-    """Return how many elements to create now. While many are pending, wait for a full batch."""
+    """Return how many array elements to create now.
+
+    While many elements are pending, return 0 until a full batch can be created.
+    """
     status, index, window = array.array, snapshot.array_index, _pending_max(snapshot, array.domain)
     free = window - index.pending[array.task_guid]
     if free < min(ARRAY_BATCH_MAX, window // 2):
@@ -56,7 +63,11 @@ def _next_batch(snapshot: ClusterSnapshot, array: Task) -> int:
 
 
 def _pending_max(snapshot: ClusterSnapshot, domain: str) -> int:
-    """A domain's arrays share half of its quota of pending tasks, so other tasks are accepted."""
+    """Return how many pending elements each task array of the domain may have.
+
+    A domain's arrays share half of its quota of pending tasks, so that other tasks can still be
+    submitted.
+    """
     row = snapshot.domains.get(domain)
     quota = effective_quota(
         row.quota if row is not None else None, snapshot.default_quota

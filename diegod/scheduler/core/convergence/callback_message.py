@@ -1,6 +1,6 @@
 """Builds the body of a task's completion callback, and interprets the response.
 
-Does not belong here: sending it (`scheduler.callbacks`), and scheduling retries (the BBS).
+`scheduler.callbacks` sends the request, and the BBS schedules the retries.
 """
 
 import json
@@ -16,7 +16,7 @@ _ERROR_CHARS_MAX = 500
 
 @dataclass(frozen=True)
 class CallbackResponse:
-    """The result of one POST: a status, an error, or both if the status is unusable."""
+    """The result of one POST: an HTTP status, an error, or both if a redirect was not followed."""
 
     status: int = 0  # 0: no response
     error: str = ""
@@ -24,12 +24,12 @@ class CallbackResponse:
 
     @property
     def is_delivered(self) -> bool:
-        """Whether it was delivered. A 4xx counts, because a retry would be rejected too."""
+        """Whether the callback counts as delivered. A 4xx counts, since a retry would fail too."""
         return not self.error and (200 <= self.status < 300 or 400 <= self.status < 500)
 
 
 def body(task: Task) -> bytes:
-    """Return the JSON body. Attempts differ only in `revision`, which identifies later ones."""
+    """Return the callback's JSON body. Retries differ only in having a higher `revision`."""
     message: dict[str, object] = {
         "task_guid": task.task_guid,
         "domain": task.domain,
@@ -56,7 +56,10 @@ def idempotency_key(task: Task) -> str:
 
 
 def finish(claimed: Task, answer: CallbackResponse) -> Decision:
-    """Return the decision that reports an attempt to the BBS, on the row version of the claim."""
+    """Return the decision that reports the result of one POST to the BBS.
+
+    The decision applies only if the task is unchanged since its callback was claimed.
+    """
     error = answer.error or ("" if answer.is_delivered else f"status {answer.status}")
     action = FinishCallback(
         task_guid=claimed.task_guid,

@@ -1,4 +1,4 @@
-"""Stores the earliest time at which each key must be checked again."""
+"""Stores when convergence must next check each key (a task, an LRP or another object)."""
 
 from collections.abc import Iterable
 from heapq import heapify, heappop, heappush
@@ -15,7 +15,7 @@ class DeadlineQueue:
         self._heap: list[tuple[float, Key]] = []  # also holds stale entries that `_at` has replaced
 
     def replace(self, reviewed: Iterable[Key], deadlines: Iterable[Deadline]) -> None:
-        """Replace the deadlines of the keys that a pass has reviewed."""
+        """Replace the deadlines of the keys that convergence has just checked (`reviewed`)."""
         before = {key: self._at.pop(key, None) for key in reviewed}
         for deadline in deadlines:
             self._note(deadline, in_heap_at=before.get(deadline.key))
@@ -28,7 +28,11 @@ class DeadlineQueue:
         self._note(deadline, in_heap_at=None)
 
     def _note(self, deadline: Deadline, in_heap_at: float | None) -> None:
-        """Push only a changed deadline, because every pass finds the same task expiries."""
+        """Store the deadline if it is the earliest one for its key.
+
+        It is not pushed if the heap already holds it (`in_heap_at`), because every convergence pass
+        finds the same task expiries again.
+        """
         if deadline.at < self._at.get(deadline.key, float("inf")):
             self._at[deadline.key] = deadline.at
             if deadline.at != in_heap_at:

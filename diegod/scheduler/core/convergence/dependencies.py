@@ -1,8 +1,8 @@
-"""Looks up a workload's dependencies in the snapshot: which are not met, or never can be.
+"""Finds which of a workload's dependencies are not met yet, and which can never be met.
 
-Does not belong here: the rules (`models.lifecycle.dependencies`), and acting on the result
-(`task_repairs` fails a task whose dependency failed, `auction.pending_work` excludes waiting
-workloads from the auction, and `lrps.process_repairs` releases a new version).
+The rules are in `models.lifecycle.dependencies`. Other modules act on the result: `task_repairs`
+fails a task whose dependency failed, `auction.pending_work` excludes waiting workloads from the
+auction, and `lrps.process_repairs` releases a new version.
 """
 
 from collections.abc import Iterable
@@ -35,9 +35,10 @@ def unmet(
     latest: bool = False,
     since_ns: int | None = None,
 ) -> str:
-    """Describe the first that is not met: "waits for lrp db: 1 of 2 healthy". Empty: all are met.
+    """Describe the first unmet dependency, or return "" if all are met.
 
-    `domain` is that of the waiting workload. `latest` and `since_ns` are passed to `lrp_status`.
+    An example is "waits for lrp db: 1 of 2 healthy". `domain` is the domain of the waiting
+    workload. `latest` and `since_ns` are passed to `lrp_status`.
     """
     for each in dependencies:
         status = _status(snapshot, each, domain, latest, since_ns)
@@ -55,9 +56,11 @@ def task_waits_for(snapshot: ClusterSnapshot, task: Task) -> str:
 
 
 def instances_wait_for(snapshot: ClusterSnapshot, desired: DesiredLrp | None) -> str:
-    """Describe what holds back the instances of an LRP that has never been stable.
+    """Describe the dependency that the LRP's instances wait for, or return "" if there is none.
 
-    Once it has started, an update of a dependency does not delay its restarts.
+    Instances wait only until a version of the LRP has been stable. Once a cell has claimed an
+    instance, any version of a dependency is accepted, so an update of the dependency does not delay
+    restarts.
     """
     if desired is None or not (gates := initial_dependencies(desired)):
         return ""
@@ -66,21 +69,21 @@ def instances_wait_for(snapshot: ClusterSnapshot, desired: DesiredLrp | None) ->
 
 
 def version_waits_for(snapshot: ClusterSnapshot, desired: DesiredLrp) -> str:
-    """Describe what holds back the LRP's waiting version."""
+    """Describe the dependency that delays the LRP's next version, or return "" if there is none."""
     waiting = desired.waiting
     since_ns = nanoseconds(waiting.since)
     return unmet(snapshot, waiting.depends_on, desired.domain, latest=True, since_ns=since_ns)
 
 
 def met_at(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domain: str) -> float:
-    """Return when the last of these dependencies was met. All of them must be met."""
+    """Return when the last of these dependencies was met. Call this only if all of them are met."""
     return max((_met_at(snapshot, each, domain) for each in dependencies), default=0.0)
 
 
 def dependency_failure(
     snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domain: str
 ) -> str:
-    """Return why one of them can never be met, or "" if each still can."""
+    """Return why one of the dependencies can never be met, or "" if all of them still can."""
     for each in dependencies:
         task = _task(snapshot, each, domain)
         if task is not None and _status(snapshot, each, domain).state is DependencyState.FAILED:
@@ -97,9 +100,9 @@ def missing_task(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], 
 
 
 class DependencyWatch:
-    """Finds the workloads to review because an LRP that they depend on has changed its status.
+    """Finds the workloads to check again because an LRP that they depend on has changed.
 
-    The snapshot itself wakes the workloads that depend on a task.
+    For dependencies on tasks, `ClusterSnapshot.apply_changes` finds those workloads.
     """
 
     def __init__(self) -> None:
@@ -121,7 +124,7 @@ class DependencyWatch:
 
 
 def _summary(snapshot: ClusterSnapshot, process_guid: str) -> object:
-    """Return everything about an LRP that any dependency on it can observe."""
+    """Return a value that changes whenever the status of any dependency on this LRP may change."""
     desired, rows = snapshot.desired.get(process_guid), snapshot.rows_of(process_guid)
     statuses = [
         lrp_status(each, desired, rows, needs_latest=latest)

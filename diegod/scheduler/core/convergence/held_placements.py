@@ -1,7 +1,7 @@
-"""The placements of large auctions, which are sent over several rounds so that repairs overtake.
+"""Queues the placements of a large auction, so that the brain can send repairs between them.
 
-They are sent cell by cell, so each cell receives, claims and reports its share together. Their
-capacity stays reserved meanwhile.
+The placements are sorted by cell, so each cell receives, claims and reports its workloads together.
+The capacity of a queued placement stays reserved.
 """
 
 import math
@@ -34,6 +34,6 @@ class HeldPlacements:
         return True
 
     def take(self, count: int) -> list[tuple[Decision, Placement]]:
-        """Return the next ones to send now, without those whose rows have changed."""
+        """Dequeue up to `count` placements, and return those whose workloads are unchanged."""
         taken = [self._waiting.popleft() for _ in range(min(count, len(self._waiting)))]
         return [each for each in taken if self._in_flight.release(each[0])]

@@ -1,8 +1,9 @@
-"""Tracks decisions that the brain has sent but that its watch has not shown yet.
+"""Tracks the decisions in flight: the brain has sent them, but its snapshot does not show them yet.
 
-Until then, the same decision is not repeated and its capacity stays reserved. That is only an
-optimization for the same row, because the BBS rejects a decision on an old row version. It does not
-reject one on another row, so convergence checks here which instances are about to stop.
+A decision in flight is not repeated, and the capacity of a placement in flight stays reserved. Not
+repeating a decision is only an optimization, because the BBS rejects a decision on an old revision
+of a record. But the BBS does not reject an outdated decision on a different record, so convergence
+checks here which instances are about to stop.
 """
 
 from collections.abc import Iterable, Iterator
@@ -49,7 +50,7 @@ class InFlight:
         return len(self._flights)
 
     def __iter__(self) -> Iterator[RowVersion]:
-        """Iterate over the decisions that may still be applied, or are applied but not seen yet."""
+        """Iterate over the decisions that the BBS has applied or may still apply."""
         return (about for about, flight in self._flights.items() if not flight.given_up)
 
     def __contains__(self, about: object) -> bool:
@@ -60,21 +61,25 @@ class InFlight:
         return [decision for decision in decisions if decision.about not in self._flights]
 
     def rows(self) -> frozenset[str]:
-        """Return the guids of all rows with a decision in flight."""
+        """Return the guids of all tasks, instances and other records with a decision in flight."""
         return frozenset(about.guid for about in self._flights)
 
     def sent(self, decision: Decision, placement: Placement | None, now: float) -> None:
         self._flights[decision.about] = _Flight(decision, placement, now + self._timeout_s)
 
     def release(self, decision: Decision) -> bool:
-        """Forget a decision that was not sent yet. Return whether it was still current."""
+        """Stop tracking a queued, unsent decision, and return whether it was still tracked.
+
+        A queued decision is no longer tracked if its task or instance has changed.
+        """
         return self._flights.pop(decision.about, None) is not None
 
     def note_outcome(self, decision: Decision, outcome: Outcome, now: float) -> None:
         """Record the BBS's response to a decision.
 
-        An accepted decision stays until the watch shows its revision. A rejected one was based on a
-        stale row, so it is not repeated until the watch shows the new row or `retry_s` has passed.
+        An accepted decision is tracked until the snapshot reaches its revision. A rejected decision
+        was based on a stale record, so it is not repeated until the snapshot shows the new record
+        or `retry_s` has passed.
         """
         flight = self._flights.get(decision.about)
         if flight is None:  # the watch showed it before the response arrived
@@ -90,9 +95,10 @@ class InFlight:
             self._give_up(flight, now)
 
     def prune(self, snapshot: ClusterSnapshot, now: float) -> list[Key]:
-        """Remove the decisions that the snapshot shows, and those that have timed out.
+        """Stop tracking the decisions that the snapshot shows or that have timed out.
 
-        Return the keys of those that timed out, because no change will trigger their review.
+        Return the keys of the decisions that timed out. The caller must converge those keys again,
+        because no change in the BBS will trigger that.
         """
         return run_to_completion(self.prune_in_steps(snapshot, now))
 
@@ -117,7 +123,7 @@ class InFlight:
         run_to_completion(self.book_in_steps(cells))
 
     def book_in_steps(self, cells: CellTable) -> Steps[None]:
-        """Like `book_into`, but interruptible, because booking an LRP reads all its instances."""
+        """Like `book_into`, but interruptible: a reservation may read all instances of an LRP."""
         placements = [each.placement for each in self._flights.values() if each.placement]
         for chunk in in_chunks(placements, _BOOKED_AT_ONCE):
             yield
@@ -137,7 +143,7 @@ class InFlight:
 
 
 def _is_seen(snapshot: ClusterSnapshot, flight: _Flight) -> bool:
-    """Return whether the snapshot shows the change, or another one that makes it obsolete."""
+    """Return whether the snapshot shows the decision's effect, or a change that supersedes it."""
     if flight.revision is not None and snapshot.revision >= flight.revision:
         return True
     action = flight.decision.action

@@ -1,7 +1,7 @@
-"""Queues the LRPs that have no instances yet, so that a flood of them does not delay repairs.
+"""Queues the LRPs that have no instances yet, so that creating many LRPs does not delay repairs.
 
-Each round admits a limited number of instances. A higher priority goes first, and within a priority
-the domains take turns.
+Each iteration of the brain's main loop dequeues LRPs with a limited total number of instances. A
+higher priority goes first, and within a priority the domains are served round-robin.
 """
 
 from collections.abc import Iterable, Iterator
@@ -22,7 +22,7 @@ class NewLrpQueue:
         return bool(self._waiting)
 
     def without_new(self, snapshot: ClusterSnapshot, keys: Iterable[Key]) -> Iterator[Key]:
-        """Queue the keys of new LRPs, and yield the others."""
+        """Queue the keys of LRPs that have no instances yet, and yield all other keys."""
         for key in keys:
             row = snapshot.desired.get(key.guid) if key.kind == PROCESS else None
             if row is None or not row.instances or snapshot.instance_count(key.guid):
@@ -32,7 +32,10 @@ class NewLrpQueue:
                 self._waiting.setdefault(priority, {}).setdefault(row.domain, {})[key] = None
 
     def admit(self, snapshot: ClusterSnapshot, instances: int, now: float) -> list[Key]:
-        """Return LRPs with about this many instances, and at least one LRP if any is waiting."""
+        """Dequeue LRPs that together want about `instances` instances, and return their keys.
+
+        At least one LRP is dequeued unless the queue is empty.
+        """
         admitted: list[Key] = []
         while self._waiting and (instances > 0 or not admitted):
             admitted.append(self._pop())

@@ -33,9 +33,10 @@ def withdrawal_reason(planner: RepairPlanner, key: Key, row: Occupant) -> str:
 
 
 def _claim_deadline(planner: RepairPlanner, cell_id: str, placed_at: float) -> float:
-    """Return the deadline for the claim.
+    """Return the time by which the cell must claim a workload that was placed on it.
 
-    A busy cell claims its workloads one by one, so each of its claims extends the deadline.
+    A busy cell claims its workloads one by one, so each of its claims extends the deadline, up to a
+    limit.
     """
     take_up_s = planner.limits.take_up_s
     busy_until = min(

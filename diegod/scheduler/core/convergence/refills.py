@@ -1,7 +1,8 @@
-"""Chooses the cell for each volume directory that awaits a refill from a backup.
+"""Chooses the cell for each volume directory that waits to be restored from a backup (a refill).
 
-The directory's workloads must run there afterwards, so the choice follows their needs and the other
-volumes that they mount. A pass decides one directory, and the resulting change starts the next.
+The workloads that mount the directory must run on that cell afterwards, so the choice depends on
+their requirements and on their other volumes. A convergence pass assigns one directory, and the
+resulting change triggers the pass for the next directory.
 """
 
 from collections import Counter
@@ -57,7 +58,10 @@ def assign_refills(planner: RepairPlanner) -> Steps[None]:
 
 
 def awaited_refill(snapshot: ClusterSnapshot, schedule: TaskSchedule) -> str:
-    """Return why a backup schedule must skip its runs, or "" if it need not."""
+    """Return why a backup schedule must skip its runs, or "" if it may run.
+
+    The runs are skipped while a volume that the schedule backs up waits to be restored.
+    """
     for need in _backed_up_by(schedule):
         if need.volume in snapshot.refilling:
             directory = directory_of(snapshot.volumes[need.volume], need.index)
@@ -83,7 +87,10 @@ def _awaiting(snapshot: ClusterSnapshot) -> Iterator[tuple[Volume, VolumeFolder]
 
 
 class _RefillTargets:
-    """Valid for one pass, during which the snapshot does not change."""
+    """Chooses the cells on which volume directories are restored from backups.
+
+    An object is valid for one convergence pass, during which the snapshot does not change.
+    """
 
     def __init__(self, snapshot: ClusterSnapshot, now: float) -> None:
         self._snapshot = snapshot
@@ -92,7 +99,10 @@ class _RefillTargets:
         self._eligible: dict[bytes, Sequence[str]] = {}
 
     def choose(self, volume: Volume, directory: VolumeFolder) -> tuple[str, str]:
-        """Return a cell, or why there is none."""
+        """Return (cell id, "") for restoring the directory, or ("", reason) if no cell is suitable.
+
+        If a cell is still assigned to the restore, return ("", "") to clear that assignment first.
+        """
         if directory.refill.cell_id:  # the next pass sees the directory without a cell
             return "", ""
         snapshot, need = self._snapshot, VolumeNeed(volume.name, directory.index, volume.domain)
@@ -147,7 +157,7 @@ class _RefillTargets:
 
     @cached_property
     def _booked_mb(self) -> Counter[str]:
-        """By cell, the memory of the instances that will start there after a refill."""
+        """By cell, the memory of the instances that start there once their volumes are restored."""
         instances = {
             (guid, directory.index): directory.refill.cell_id
             for volume, directory in _awaiting(self._snapshot)

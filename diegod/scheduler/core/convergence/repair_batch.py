@@ -1,7 +1,8 @@
-"""Combines the repairs of many LRPs into one write.
+"""Combines the repairs of many LRPs into one write to the BBS.
 
-A slice of convergence can be a single LRP, and the brain waits for each write. With one write for
-each slice, replacing a lost cell's instances would take one round trip for each of its LRPs.
+Convergence runs in short chunks, which can be as small as one LRP, and the brain waits for each
+write. With one write per chunk, replacing a lost cell's instances would take one round trip for
+each of the cell's LRPs.
 """
 
 from collections.abc import Sequence
@@ -21,7 +22,11 @@ class RepairBatch:
         self._due_at = 0.0
 
     def add(self, decisions: Sequence[Decision], now: float) -> None:
-        """Only the repairs of LRPs wait: a slice also limits the array elements in one write."""
+        """Add decisions to the batch. A decision that is not about an LRP makes the batch due now.
+
+        Decisions about task arrays must not accumulate, because convergence limits the array
+        elements in one write only per chunk of keys.
+        """
         if not self._decisions:
             self._due_at = now + self._wait_s
         self._decisions += decisions

@@ -15,7 +15,7 @@ from diegod.v1.record_pb2 import Cell
 
 @value
 class Deadline:
-    """A time at which the key must be checked again, even if no row changes."""
+    """A time at which convergence must check the key again, even if nothing changes in the BBS."""
 
     at: float
     key: Key
@@ -23,8 +23,10 @@ class Deadline:
 
 @dataclass(frozen=True)
 class Repairs:
-    """The result of a pass. Apply the decisions in order: a replacement may need its predecessor
-    gone.
+    """The result of a convergence pass.
+
+    The decisions must be applied in order, because an old instance may have to be removed before
+    its replacement is created.
     """
 
     decisions: tuple[Decision, ...]
@@ -60,10 +62,10 @@ class RepairPlanner:
     def decide_unless_held(
         self, key: Key, steps: Sequence[tuple[Action, str]], cell_id: str = ""
     ) -> bool:
-        """Decide all of these steps, which stop or replace a workload, or none during a mass loss.
+        """Plan these steps, which stop or replace a workload on `cell_id`, and return True.
 
-        The workload is on `cell_id`. A mass loss does not delay the steps if that cell will never
-        return. Return whether they were decided.
+        While many cells are missing (a mass loss), plan none of the steps and return False, unless
+        that cell will never return.
         """
         if self.mass_loss is not None and not self.snapshot.is_given_up(cell_id):
             self.deadlines.append(Deadline(self.mass_loss.until, key))
@@ -73,7 +75,7 @@ class RepairPlanner:
         return True
 
     def deadline(self, since: float, after_s: float) -> float:
-        """Return the time that is `after_s` after `since`, not counting outages."""
+        """Return the time that is `after_s` seconds after `since`, not counting cluster outages."""
         return deadline(since, after_s, self.snapshot.standstills)
 
     def drain_deadline(self, cell: Cell) -> float:
@@ -81,7 +83,7 @@ class RepairPlanner:
         return self.deadline(began_at, seconds(cell.drain.deadline_at) - began_at)
 
     def is_due(self, key: Key, at: float) -> bool:
-        """Return whether `at` has been reached. If not, record it as a deadline for the key."""
+        """Return whether the time `at` has come. If not, schedule a check of the key for then."""
         if self.now >= at:
             return True
         self.deadlines.append(Deadline(at, key))

@@ -1,4 +1,7 @@
-"""Chooses the cells for the replicas of a directory. Its workloads must be able to run on each."""
+"""Chooses the cells for the replicas of a volume's directory.
+
+Each of those cells must be able to run the workloads that mount the directory.
+"""
 
 from collections import Counter
 from functools import cached_property
@@ -13,7 +16,10 @@ from diegod.v1.record_pb2 import DesiredLrp, Volume, VolumeFolder, VolumeReplica
 
 
 class ReplicaCells:
-    """Valid for one pass, during which the snapshot does not change."""
+    """Chooses the cells for the replicas and the moves of one volume directory.
+
+    An object is valid for one convergence pass, during which the snapshot does not change.
+    """
 
     def __init__(
         self, snapshot: ClusterSnapshot, volume: Volume, directory: VolumeFolder, now: float
@@ -31,7 +37,10 @@ class ReplicaCells:
         return [each.cell_id for each in replicas if self._suits(each.cell_id) and not each.problem]
 
     def new_replica(self) -> str:
-        """Return the best cell without a copy, or "". Other zones are preferred."""
+        """Return the best cell for a new replica, or "" if no cell is suitable.
+
+        Zones with fewer copies of the directory are preferred.
+        """
         snapshot, directory = self._snapshot, self._directory
         used = {directory.cell_id, *(each.cell_id for each in directory.replication.replicas)}
         zones = Counter(snapshot.cells[each].zone for each in (directory.cell_id, *self.working))
@@ -43,13 +52,16 @@ class ReplicaCells:
         return min(ranked)[-1] if ranked else ""
 
     def move_target(self) -> str:
-        """Return a cell on which the workloads can start now, or "". Replicas are preferred."""
+        """Return a cell that the directory can move to and its workloads can start on now, or "".
+
+        Cells that already have a replica are preferred.
+        """
         states = {each.cell_id: each.state for each in self._directory.replication.replicas}
         replicas = sorted(self.working, key=lambda each: states[each] != VolumeReplica.CURRENT)
         return next(filter(self._fits, filter(None, (*replicas, self.new_replica()))), "")
 
     def obstacle(self, cell_id: str) -> str:
-        """Return why the directory's LRPs could not start on a present cell now, or ""."""
+        """Return why the LRPs that mount the directory cannot start on a present cell, or ""."""
         if not accepts_workloads(self._snapshot, cell_id):
             cordoned = self._snapshot.cells[cell_id].cordoned
             return "is cordoned" if cordoned else "accepts no new workloads"
@@ -60,7 +72,7 @@ class ReplicaCells:
 
     @property
     def is_unused(self) -> bool:
-        """Whether the directory has instances, and the auction has found no cell for any."""
+        """Whether some instances need the directory, and the auction could place none of them."""
         rows = [
             row
             for lrp in self._lrps
@@ -71,7 +83,11 @@ class ReplicaCells:
         return bool(rows) and all(not row.cell_id and row.placement_error for row in rows)
 
     def can_stop_now(self) -> bool:
-        """The instances of a per-instance volume move one at a time, while all others serve."""
+        """Return whether the instances that mount this directory may stop now, so that it can move.
+
+        The directories of a per-instance volume move one at a time, and only while all other
+        instances are ready or are standbys.
+        """
         if any(each.moving_to for each in self._volume.folders):
             return False
         for lrp in self._lrps:
@@ -135,7 +151,10 @@ class ReplicaCells:
 def replica_obstacles(
     snapshot: ClusterSnapshot, volume: Volume, now: float
 ) -> dict[tuple[str, str], str]:
-    """Return `ReplicaCells.obstacle` for each replica that has one, by directory id and cell."""
+    """Return why each replica's cell could not run the volume's workloads after a failover.
+
+    The keys are (directory id, cell id). Replicas without such a problem are omitted.
+    """
     found = {}
     for directory in volume.folders:
         cells = ReplicaCells(snapshot, volume, directory, now)

@@ -69,7 +69,10 @@ def _stop_instances(planner: RepairPlanner, volume: Volume) -> None:
 def _plain_step(
     planner: RepairPlanner, volume: Volume, directory: VolumeFolder
 ) -> _ReplicationStep | None:
-    """Cancel a move whose target is lost, so that the instances start again."""
+    """Return the step that cancels an unreplicated directory's move to a missing cell, or None.
+
+    Cancelling the move lets the instances that were stopped for it start again.
+    """
     target = directory.moving_to
     if not (target and directory.replication.quiescing) or planner.snapshot.is_present(target):
         return None
@@ -139,7 +142,11 @@ def _move(
 def _replica_change(
     planner: RepairPlanner, volume: Volume, directory: VolumeFolder, cells: ReplicaCells
 ) -> _ReplicationStep | None:
-    """A replica is removed only when enough others are current, or to make space in the list."""
+    """Return the step that adds or removes one replica, or None if no change is needed.
+
+    A replica is removed only if enough other replicas are up to date, if its cell was removed, or
+    if its cell is missing and the list of replicas is too long to add a new one.
+    """
     replicas, wanted = directory.replication.replicas, max(0, volume.replicas - 1)
     others = [each for each in replicas if each.cell_id != directory.moving_to]
     if len(cells.working) < wanted and (cell_id := cells.new_replica()):

@@ -1,7 +1,8 @@
 """`converge`: computes the actions that bring the actual state to the desired state.
 
-A full pass calls the same function in slices, so a change triggers exactly the repairs that a later
-pass would find. Does not belong here: placement (`auction`).
+The brain calls the same function for changed objects and, in chunks, for its periodic pass over all
+objects. So a change triggers exactly the repairs that a later full pass would find. Placement is in
+`auction`.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
@@ -41,10 +42,10 @@ def converge(
     active_since: float = 0.0,
     sent: Collection[RowVersion] = (),
 ) -> Repairs:
-    """Return the repairs for these keys. A cell's key stands for the workloads on that cell.
+    """Return the repairs for the tasks, LRPs and other objects that `keys` identifies.
 
-    `active_since` is when the calling brain took over. `sent` holds its earlier decisions that the
-    snapshot does not show yet.
+    A cell's key stands for the workloads on that cell. `active_since` is when the calling brain
+    took over. `sent` holds that brain's earlier decisions that the snapshot does not show yet.
     """
     return run_to_completion(converge_in_steps(snapshot, keys, now, limits, active_since, sent))
 
@@ -58,7 +59,7 @@ def converge_in_steps(
     sent: Collection[RowVersion] = (),
     queued_until: Mapping[str, float] | None = None,
 ) -> Steps[Repairs]:
-    """Like `converge`, but interruptible: even one LRP can take too long for a single step."""
+    """Like `converge`, but interruptible, because even one large LRP could block the event loop."""
     loss = mass_loss(snapshot.missing, snapshot.present_count, now, limits, snapshot.standstills)
     planner = RepairPlanner(snapshot, now, limits, loss, active_since, sent, queued_until or {})
     reviewed = tuple(sorted(dict.fromkeys(expand_keys(snapshot, keys))))
@@ -81,9 +82,10 @@ def converge_in_steps(
 
 
 def all_keys(snapshot: ClusterSnapshot) -> Iterator[Key]:
-    """Yield all current keys, in an order that is the same for any brain that saw the same feed.
+    """Yield the keys of all objects that a full convergence pass checks.
 
-    They are not sorted, because sorting would block the event loop for too long.
+    All brains that saw the same changes yield the same order. The keys are not sorted, because
+    sorting would block the event loop for too long.
     """
     processes, leftovers, tasks = list(snapshot.desired), snapshot.started(), list(snapshot.tasks)
     schedules, apps = list(snapshot.schedules), list(snapshot.apps)
@@ -100,10 +102,11 @@ def all_keys(snapshot: ClusterSnapshot) -> Iterator[Key]:
 def slice_keys(
     snapshot: ClusterSnapshot, keys: Iterable[Key], rows: Callable[[], int]
 ) -> Iterator[list[Key]]:
-    """Yield each key once, in slices of about `rows()` rows, so that the caller can pause.
+    """Yield each key once, in chunks of about `rows()` BBS records, so the caller can pause.
 
-    `rows` is called again for each slice. There is always at least one slice, possibly empty,
-    because a mass loss ends by timeout and every slice checks for that.
+    `rows` is called again for each chunk. There is always at least one chunk, possibly empty,
+    because converging a chunk also detects that the pause of repairs after a mass loss of cells has
+    timed out.
     """
     part: list[Key] = []
     weight, limit = 0, rows()
@@ -122,10 +125,11 @@ def slice_keys(
 
 
 def expand_keys(snapshot: ClusterSnapshot, keys: Iterable[Key]) -> Iterator[Key]:
-    """Expand the keys of cells and domains. A key can be yielded more than once.
+    """Yield the keys, with each cell and domain replaced by the objects that it affects.
 
-    A cell expands to its workloads, the GLOBAL LRPs and the replicated volumes. A domain expands to
-    the processes that depend on its freshness.
+    A cell affects its workloads, the GLOBAL LRPs and the replicated volumes. A domain affects the
+    LRPs whose instances may have to stop once the domain is fresh. A key can be yielded more than
+    once.
     """
     for key in keys:
         if key.kind == CELL:

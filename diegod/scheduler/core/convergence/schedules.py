@@ -1,8 +1,9 @@
-"""Convergence for one schedule: fires its due slots, or records them as skipped or missed.
+"""Convergence for one schedule: starts a task at each scheduled time (slot), or records the slot as
+skipped or missed.
 
-One command creates the task and advances `last_slot`, conditional on the schedule's row version.
-So two brains cannot fire a slot twice, and a brain that takes over needs only the row. Does not
-belong here: computing slot times (`models.schedules.slots`).
+One command creates the task and advances `last_slot`, and applies only if the schedule's record is
+unchanged. So two brains cannot run a slot twice, and a brain that takes over needs only that
+record. `models.schedules.slots` computes the times.
 """
 
 from dataclasses import dataclass
@@ -27,7 +28,7 @@ _SECOND = 1.0
 
 @dataclass(frozen=True)
 class DueSlots:
-    """The slots of a schedule that have become due: the one to fire, and the missed ones."""
+    """The scheduled times that are due: the time to run a task for, and the missed times."""
 
     fire: float | None  # the latest slot that is not too late; older ones are missed
     missed: int  # a lower bound if it equals MISSED_COUNTED_MAX
@@ -88,7 +89,7 @@ def _fire_or_skip(planner: RepairPlanner, schedule: TaskSchedule, slot: float) -
 
 
 def _concurrency_obstacle(snapshot: ClusterSnapshot, schedule: TaskSchedule) -> str:
-    """Return why the unfinished runs prevent another one, or "" if they do not."""
+    """Return why the schedule's unfinished runs prevent another run, or "" if they do not."""
     unfinished = snapshot.unfinished_of(schedule.name)
     slots_running = {snapshot.tasks[guid].slot.seconds for guid in unfinished}
     allowed = schedule.max_running if schedule.allow_overlap else 1

@@ -1,7 +1,7 @@
-"""Convergence for a schedule's failed slot: retries it after a delay.
+"""Retries a failed run of a schedule after a delay.
 
-Like slots, retries are decided from the rows alone, conditional on the schedule's row version. Does
-not belong here: which tasks to retry (`models.schedules.retries`), and creating them (the BBS).
+A retry is decided from the BBS's records alone, and applies only if the schedule's record is
+unchanged. `models.schedules.retries` selects the tasks to retry, and the BBS creates them.
 """
 
 from diegod.internal.v1.command_pb2 import RetrySlot
@@ -12,10 +12,10 @@ from diegod.v1.record_pb2 import TaskSchedule
 
 
 def retry_if_due(planner: RepairPlanner, schedule: TaskSchedule, too_many: str) -> None:
-    """Retry the failed slot if its delay has passed.
+    """Retry the schedule's failed run if the retry delay has passed.
 
-    `too_many` is why no other run may start now. If it is set, the retry waits, and is checked
-    again when a task of the schedule finishes.
+    `too_many` is the reason why no other run may start now, or "". If it is set, the retry waits,
+    and is checked again when a task of the schedule finishes.
     """
     tasks = [planner.snapshot.tasks.get(guid) for guid in schedule.last_task_guids]
     at, key = next_retry_at(schedule, tasks), schedule_key(schedule.name)

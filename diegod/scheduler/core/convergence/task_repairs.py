@@ -1,8 +1,8 @@
 """Convergence for one task (Diego: bbs/db/sqldb/task_convergence.go).
 
 A task is started at most once: a placement can be withdrawn and repeated, but a started task is
-never placed again. It completes when its cell reports a result, or when the cell is lost. Does not
-belong here: sending its callback (`scheduler.callbacks`).
+never placed again. A task completes when its cell reports a result, or when the cell is lost.
+`scheduler.callbacks` sends the task's callback.
 """
 
 from diegod.internal.v1.command_pb2 import (
@@ -56,9 +56,10 @@ def repair_task(planner: RepairPlanner, task: Task) -> None:
 
 
 def start_deadline(snapshot: ClusterSnapshot, task: Task) -> float:
-    """Return when the task fails if it has not started, or infinity if it has no such deadline.
+    """Return the time by which the task must start, or infinity if it has no such deadline.
 
-    The time counts from when its dependencies were met, so waiting for them never makes it late.
+    The time limit starts when the task's dependencies are met, so waiting for dependencies never
+    makes the task late.
     """
     if not task.start_deadline_ms or task_waits_for(snapshot, task):
         return float("inf")
@@ -116,8 +117,8 @@ def _fail_if_dependency_failed(planner: RepairPlanner, key: Key, task: Task) -> 
 def _fail_if_cell_is_gone(planner: RepairPlanner, key: Key, task: Task) -> bool:
     """Fail the task if its cell is missing. A cell that has registered again keeps its tasks.
 
-    A mass loss does not delay this if the cell was removed or its loss was accepted, because an
-    operator has then declared that it will not return.
+    The failure is delayed while many cells are missing (a mass loss), unless an operator has
+    declared that the cell will not return, by removing it or accepting its loss.
     """
     cell = planner.snapshot.cells.get(task.cell_id)
     if cell is not None and planner.snapshot.is_present(task.cell_id):
@@ -134,7 +135,10 @@ def _fail_if_cell_is_gone(planner: RepairPlanner, key: Key, task: Task) -> bool:
 
 
 def _fail_if_drained(planner: RepairPlanner, key: Key, task: Task) -> None:
-    """Fail the task at its cell's drain deadline, even in a mass loss: an operator requested it."""
+    """Fail the task if its cell's drain deadline has passed.
+
+    This applies even while many cells are missing, because an operator requested the drain.
+    """
     cell = planner.snapshot.cells[task.cell_id]
     if cell.HasField("drain") and planner.is_due(key, planner.drain_deadline(cell)):
         why = f"its cell was drained: {task.cell_id}"

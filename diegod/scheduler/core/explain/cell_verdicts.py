@@ -1,7 +1,7 @@
-"""Reports for each cell whether it can run a workload, and why not.
+"""Reports for each cell whether it can run a workload, and if not, why.
 
-It calls the auction's own filters and strategies on the same columns, so it always agrees with the
-auction. Does not belong here: formatting (`cli`).
+This module calls the auction's own filters and strategies with the same inputs, so it always agrees
+with the auction. `cli` formats the result.
 """
 
 from collections.abc import Mapping, Sequence
@@ -26,8 +26,8 @@ PRESENCE = "presence"
 class FilterCount:
     """The number of cells that one filter excludes.
 
-    `first` counts each cell only under the first filter that rejects it. So the `first` of all
-    filters, plus the eligible cells, add up to all cells.
+    `first` counts only the cells that no earlier filter rejects. So the sum of `first` over all
+    filters, plus the number of eligible cells, is the total number of cells.
     """
 
     name: str
@@ -69,9 +69,7 @@ class PlacementView:
 
     @property
     def nearest_miss(self) -> CellVerdict | None:
-        """The rejected cell that fails the fewest filters, with the smallest shortage as
-        tiebreaker.
-        """
+        """The rejected cell that fails the fewest filters, and of those the closest to passing."""
         missed = [cell for cell in self.cells if not cell.is_possible]
         return min(missed, key=lambda c: (len(c.reasons), c.shortage, c.cell_id), default=None)
 
@@ -127,10 +125,10 @@ class _Failed:
 def _apply_filters(
     columns: CellColumns, work: Work, rules: PlacementRules
 ) -> tuple[PlacementRules, dict[str, Mask]]:
-    """Apply each filter, and return the rules and the cells that each filter rejects.
+    """Apply each filter, and return the placement rules and the cells that each filter rejects.
 
-    A filter that raises rejects all cells, as in the auction. The returned rules have a `_Failed`
-    in its place.
+    A filter that raises rejects all cells, as in the auction. In the returned rules, a `_Failed`
+    replaces that filter.
     """
     filters, refused_by = dict(rules.filters), {}
     for name, each in rules.filters.items():
@@ -145,7 +143,7 @@ def _apply_filters(
 
 
 def _outcome(table: CellTable, work: Work, rules: PlacementRules, strategy: str) -> tuple[str, str]:
-    """Auction this workload alone. Return the cell and "", or "" and the placement error."""
+    """Auction this workload alone. Return (cell id, ""), or ("", placement error)."""
     plan = run_auction([PendingWork(work, work.guid, 0, strategy)], table, rules)
     if plan.placements:
         return plan.placements[0].cell_id, ""

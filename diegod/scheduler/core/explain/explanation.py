@@ -1,7 +1,7 @@
 """`explain`: reports why a task or an instance is in its state, what happens next, and when.
 
-It runs convergence and the auction on the given rows, so it reports what a brain with those rows
-would do. Does not belong here: formatting (`cli`).
+This module runs convergence and the auction on the given snapshot, so it reports what a brain with
+that snapshot would do. `cli` formats the result.
 """
 
 from collections.abc import Iterable, Sequence
@@ -51,7 +51,7 @@ class Explanation:
 
 
 def snapshot_of(rows: Iterable[Row], now: float = 0.0) -> ClusterSnapshot:
-    """Build a snapshot that holds only these rows."""
+    """Build a snapshot that holds only these BBS records."""
     snapshot = ClusterSnapshot()
     snapshot.apply_changes(_as_change(row) for row in rows)
     snapshot.at = now
@@ -90,7 +90,10 @@ def explain_instance(
     now: float,
     limits: ConvergenceLimits = _DEFAULTS,
 ) -> Explanation:
-    """Explain the instance at this index. If there are several, explain the ordinary one."""
+    """Explain the LRP's instance at this index.
+
+    If the index has several instances, explain the one that is neither evacuating nor suspect.
+    """
     title = f"{process_guid}/{index}"
     due, deadline = _next_actions(snapshot, process_key(process_guid), now, limits)
     desired = snapshot.desired.get(process_guid)
@@ -162,7 +165,7 @@ def _placement(
     rules: PlacementRules,
     now: float,
 ) -> PlacementView:
-    """Evaluate the cells as if the row were placed now, not counting its own current load."""
+    """Evaluate all cells as if the task or instance were placed now, ignoring its current load."""
     cell_id, work = _cell_of(row), work_item.work
     if only := FirstUses(snapshot).restriction(work, eligible_cells):
         work = only.apply(work)

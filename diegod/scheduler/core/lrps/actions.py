@@ -1,4 +1,4 @@
-"""Builds the steps of instance repairs: an action on one version of a row, with a reason."""
+"""Builds the steps that repair instances. A step is an action on one instance, with a reason."""
 
 from typing import TypeAlias
 
@@ -48,7 +48,7 @@ def restart_step(row: ActualLrp) -> Step:
 
 
 def restore_step(row: ActualLrp) -> Step:
-    """Return the step that makes a suspect or evacuating instance the ordinary one again."""
+    """Return the step that changes a SUSPECT or EVACUATING instance back to ORDINARY."""
     guid, revision = row.instance_guid, row.provenance.revision
     if row.presence == ActualLrp.SUSPECT:
         return UnsuspectInstance(

@@ -1,9 +1,9 @@
 """Moves instances off a cell that is being drained (Diego: rep/evacuation).
 
 The replacement runs before the old instance stops, for at most `max_in_flight` instances of an LRP
-at a time. If an LRP must stop first, its instances stop one at a time, each only while all others
-run. Instances with data on the cell stay. At the deadline, all remaining instances are stopped.
-Standbys move before ready instances.
+at a time. If an LRP's instances must stop before their replacements start, they stop one at a time,
+each only while all others run. Standbys move before ready instances. Instances with data on the
+cell do not move. At the drain deadline, all remaining instances are stopped.
 """
 
 from diegod.models.definitions.volume_locations import is_tied

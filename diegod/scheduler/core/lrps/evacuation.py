@@ -1,7 +1,8 @@
 """Decides when to stop EVACUATING instances, which serve while their replacements start.
 
-See Diego's rep/evacuation and step 2 of its convergence. Diego also stops such an instance when its
-replacement has crashed. Here it keeps serving, because the update may fail and a rollback needs it.
+See Diego's rep/evacuation and step 2 of Diego's convergence. Diego also stops an evacuating
+instance when its replacement has crashed. In diegod the evacuating instance keeps serving, because
+the update may fail and a rollback then needs that instance.
 """
 
 from diegod.scheduler.core.lrps.process import ProcessInstances, Slot
@@ -16,8 +17,9 @@ def drop_evacuating_on_lost_cells(process: ProcessInstances, slot: Slot) -> None
 
 
 def retire_replaced(process: ProcessInstances, slot: Slot) -> None:
-    """Stop evacuating instances whose replacements have been healthy long enough, or are not
-    awaited.
+    """Stop each evacuating instance that no longer has to wait for its replacement.
+
+    The usual reason is that the replacement has been healthy for long enough.
     """
     for row in slot.evacuating:
         is_staying = row is slot.returning or process.is_lost(row)
@@ -32,7 +34,7 @@ def evacuation_stop_reason(process: ProcessInstances, slot: Slot, row: ActualLrp
 
 
 def moving_count(process: ProcessInstances) -> Steps[int]:
-    """Count the places where an instance keeps serving until its replacement is healthy."""
+    """Count the LRP's indexes at which an evacuating instance waits for a healthy replacement."""
     count = 0
     for chunk in in_chunks(process.slots.values()):
         yield

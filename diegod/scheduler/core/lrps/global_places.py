@@ -1,8 +1,8 @@
 """Determines where a GLOBAL LRP has instances: one on each eligible cell.
 
-An instance stays on a cordoned or unhealthy cell, but is not recreated there. On a missing cell it
-becomes suspect and waits for that cell; no other cell replaces it. It is removed when the cell is
-drained or removed, or is no longer eligible.
+An instance stays on a cordoned or unhealthy cell, but is not recreated there. An instance on a
+missing cell becomes SUSPECT and waits for that cell, and is not replaced on another cell. An
+instance is removed when its cell is drained or removed, or is no longer eligible.
 """
 
 from collections.abc import Collection, Iterator

@@ -14,7 +14,7 @@ from diegod.v1.record_pb2 import ActualLrp
 
 
 def withdraw_placements(process: ProcessInstances, slot: Slot) -> None:
-    """Withdraw a placement that its cell has not claimed."""
+    """Withdraw an instance's placement if its cell cannot claim it or did not claim it in time."""
     row = slot.ordinary
     if row is None or slot.returning or row.state != ActualLrp.UNCLAIMED:
         return
@@ -38,10 +38,10 @@ def create_missing(process: ProcessInstances, slot: Slot) -> None:
 
 
 def retire_unhealthy(process: ProcessInstances, slot: Slot) -> None:
-    """Stop an unhealthy instance, which counts as a crash.
+    """Stop an unhealthy instance, and count the stop as a crash.
 
-    Only as many stop at a time as the LRP can spare, because a shared dependency may be at fault,
-    and then restarts do not help.
+    Only a limited number of an LRP's instances stop at a time, because a shared dependency may be
+    at fault, and then restarts do not help.
     """
     if is_unhealthy(slot) and slot.ordinary is not None and not process.is_lost(slot.ordinary):
         process.end(slot.ordinary, f"it is unhealthy: {slot.ordinary.unhealthy_reason}")

@@ -1,4 +1,7 @@
-"""Determines the places where an LRP needs an instance, and assigns its rows to them."""
+"""Groups an LRP's instances by place: by index, or by cell if the LRP is GLOBAL.
+
+The LRP needs one instance at each place.
+"""
 
 from collections.abc import Collection
 
@@ -19,8 +22,8 @@ def needs_no_repair(
 ) -> bool:
     """Return whether the LRP needs no repair. This is a fast check for the common case.
 
-    Every index must have an ordinary instance of the current definition that runs on a cell where
-    it can stay, and no rollout may be in progress.
+    Every index must have exactly one instance, which runs the current definition on a cell that is
+    present and not being drained. No rollout may be in progress.
     """
     if len(rows) != desired.instances or desired.mode == LrpDefinition.GLOBAL:
         return False
@@ -43,7 +46,10 @@ def needs_no_repair(
 def assign_places(
     planner: RepairPlanner, desired: DesiredLrp, rows: Collection[ActualLrp]
 ) -> Steps[ProcessInstances]:
-    """Assign each row to its place. An LRP that is stopped or being removed has no places."""
+    """Group the LRP's instances by index, or by cell if the LRP is GLOBAL.
+
+    If the LRP is stopped or being removed, all of its instances are classified as `extra`.
+    """
     if desired.stopped or desired.removing:
         return ProcessInstances(planner, desired, {}, {}, _by_index(rows))
     if desired.mode == LrpDefinition.GLOBAL:

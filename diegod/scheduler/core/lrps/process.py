@@ -1,7 +1,8 @@
-"""Classifies the instances of one LRP: which run as desired, and which places need a check.
+"""Classifies the instances of one LRP: which run as desired, and which may need repair.
 
-A place is where an LRP needs one instance: an index, or a cell if the LRP is GLOBAL. The rules
-(`process_repairs`) query this view and add their steps to its planner; they do not modify the rows.
+An LRP needs one instance at each place. A place is an index, or a cell if the LRP is GLOBAL. The
+convergence rules (`process_repairs`) query `ProcessInstances` and add their steps to its planner.
+The rules do not modify the instances' records.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -30,7 +31,10 @@ Place: TypeAlias = int | str
 
 @dataclass
 class Slot:
-    """A place that needs a check: at most one ordinary instance, plus any temporary ones."""
+    """The instances at one index (or one cell of a GLOBAL LRP) that may need repair.
+
+    There is at most one ORDINARY instance, plus any number of EVACUATING and SUSPECT instances.
+    """
 
     index: int
     cell_id: str = ""  # set only for a GLOBAL LRP
@@ -70,12 +74,16 @@ class InstanceCounts:
 class ProcessInstances:
     """The instances of one LRP, classified for one convergence pass.
 
-    - `settled`: the ordinary instances, of any definition, that run where they can stay.
-    - `slots`: the places that need a check. Some have a settled instance too.
-    - `extra`: the instances that belong to no place.
+    The LRP needs one instance at each place, which is an index, or a cell if the LRP is GLOBAL.
 
-    A place with only a settled instance gets no slot, so most rows are cheap. Call `prepare`
-    before any rule, and `compute_tally` before reading `tally`.
+    - `settled` holds the ORDINARY instances, of any definition, that run on cells where they can
+      stay.
+    - `slots` holds a `Slot` for each place that may need repair. Such a place can have a settled
+      instance too.
+    - `extra` holds the instances that belong to no place.
+
+    A place with only a settled instance gets no `Slot`, so the rules skip most instances. Call
+    `prepare` before any rule, and `compute_tally` before reading `tally`.
     """
 
     def __init__(
@@ -142,29 +150,35 @@ class ProcessInstances:
     # Queries about one row.
 
     def is_old(self, row: ActualLrp) -> bool:
-        """Return whether its definition differs from the desired one. It may even be newer."""
+        """Return whether the instance's definition differs from the LRP's current one.
+
+        After a rollback, the instance's definition is the newer of the two.
+        """
         return row.definition_revision != self.desired.definition_revision
 
     def is_lost(self, row: ActualLrp) -> bool:
         return is_on_cell(row) and not self.snapshot.is_present(row.cell_id)
 
     def is_removable_now(self, row: ActualLrp) -> bool:
-        """Return whether retiring it removes the row at once, without waiting for its cell."""
+        """Return whether retiring the instance deletes it at once, without waiting for its cell."""
         return not is_on_cell(row) or self.is_lost(row)
 
     def serves(self, row: ActualLrp | None) -> bool:
-        """Return whether it runs on a present cell and is not about to stop."""
+        """Return whether the instance runs on a present cell and is not about to stop."""
         if row is None or row.state != ActualLrp.RUNNING or self._is_ending(row):
             return False
         return row.instance_guid not in self._ended and self.snapshot.is_present(row.cell_id)
 
     def is_available(self, row: ActualLrp | None) -> bool:
-        """Return whether it serves, and receives traffic or is a standby."""
+        """Return whether the instance runs, is not about to stop, and is routable or a standby."""
         return row is not None and is_ready_or_standby(row, self.desired) and self.serves(row)
 
     def is_healthy(self, row: ActualLrp | None) -> bool:
-        """Return whether it is available, passes its checks, and has run for long enough. If only
-        the time is missing, set a deadline. A finished instance is healthy."""
+        """Return whether the instance is available, passes its checks, and has run for long enough.
+
+        If the instance only has to run longer, schedule another check for that time. An instance
+        that has finished successfully counts as healthy.
+        """
         if row is not None and row.finished:
             return True
         if row is None or row.unhealthy_reason or not self.is_available(row):
@@ -176,17 +190,17 @@ class ProcessInstances:
         return self.planner.is_due(self.key, seconds(row.since) + self.rules.min_healthy_s)
 
     def must_listen_first(self, row: ActualLrp) -> bool:
-        """Return whether it is new, and does not listen yet although old instances do."""
+        """Return whether this new instance has yet to open ports that old instances listen on."""
         if not row.listening.closed_ports or self.is_old(row):
             return False
         return must_listen_first(row, self.desired, self._old_open_ports)
 
     def may_stop(self, row: ActualLrp, *, but: ActualLrp | None = None) -> Permission:
-        """Return whether the instance may stop, by the BBS's own rule
-        (`models.lifecycle.retirement`).
+        """Return whether the instance may stop, by the BBS's rule in `models.lifecycle.retirement`.
 
-        Instances that are about to stop or return are treated as if they already had. If only time
-        must pass, set a deadline. `but` is an instance that does not count as a replacement.
+        Other instances that are about to stop or to become ORDINARY again are treated as if that
+        had already happened. If the instance may stop at a known later time, schedule another check
+        for then. `but` is an instance that does not count as a replacement.
         """
         neighbours = [
             other
@@ -201,14 +215,14 @@ class ProcessInstances:
         return found
 
     def drained_cell(self, row: ActualLrp) -> Cell | None:
-        """Return the cell that it runs or is placed on, if that cell is being drained."""
+        """Return the instance's cell if that cell is being drained, or else None."""
         cell_id = row.cell_id or row.placed_cell_id
         if not cell_id or cell_id in self.snapshot.steady or not self.snapshot.is_present(cell_id):
             return None
         return self.snapshot.cells[cell_id]
 
     def is_past_deadline(self, row: ActualLrp) -> bool:
-        """Return whether its cell is being drained and the drain deadline has passed."""
+        """Return whether the instance's cell is being drained and the drain deadline has passed."""
         cell = self.drained_cell(row)
         return cell is not None and self.planner.is_due(self.key, self.planner.drain_deadline(cell))
 
@@ -216,10 +230,10 @@ class ProcessInstances:
 
     @property
     def is_rolling(self) -> bool:
-        """Whether old instances are being replaced.
+        """Whether the state of the rollout allows replacing old instances.
 
-        This includes a finished rollout, because old instances can appear later, for example when
-        they are adopted after a restore.
+        A finished rollout allows it too, because old instances can appear later, for example when
+        the BBS adopts running containers after a restore.
         """
         return self.desired.rollout.state in (Rollout.ROLLING, Rollout.DONE)
 
@@ -233,7 +247,7 @@ class ProcessInstances:
 
     @cached_property
     def has_healthy_old(self) -> bool:
-        """Whether an old instance passes its status check. Only then do new ones have to."""
+        """Whether an old instance passes its status check, so that new instances must pass too."""
         old = (row for row in self.rows() if self.is_old(row))
         return any(passes_status_check(row) and self.is_available(row) for row in old)
 
@@ -252,7 +266,7 @@ class ProcessInstances:
         return not self.waits_for_old
 
     def rows(self) -> Iterator[ActualLrp]:
-        """Yield all instances that belong to a place."""
+        """Yield all of the LRP's instances, except the surplus ones in `extra`."""
         for place, row in self.settled.items():
             if place not in self.slots:
                 yield row
@@ -261,16 +275,16 @@ class ProcessInstances:
 
     @property
     def tally(self) -> InstanceCounts:
-        """The counts of the settled instances at places without a slot."""
+        """The counts of the running instances that are in `settled` but not in `slots`."""
         assert self._tally is not None
         return self._tally
 
     def open_slots(self) -> Iterator[Slot]:
-        """Return the slots whose places can accept a new instance now."""
+        """Return the entries of `slots`, except those on cells that accept no new instance now."""
         return (slot for slot in self.slots.values() if self._accepts_instance(slot.cell_id))
 
     def _rows_at_same_place(self, row: ActualLrp) -> Iterable[ActualLrp]:
-        """Return all instances at this row's place, including the row."""
+        """Return all instances with the index of `row`, or on its cell if the LRP is GLOBAL."""
         slot = self.slots.get(self._place_of.get(row.instance_guid, row.index))
         return slot.rows() if slot is not None else (row,)
 
@@ -279,7 +293,11 @@ class ProcessInstances:
         return len(self._unserved) - (place in self._unserved)
 
     def unserved_elsewhere(self, slot: Slot) -> int:
-        """Count the other places where no instance is available. Only for LRPs that stop first."""
+        """Count the LRP's other indexes (cells, if it is GLOBAL) that have no available instance.
+
+        The count is valid only for an LRP whose instances must stop before their replacements
+        start.
+        """
         place: Place = slot.cell_id if self.is_global else slot.index
         return len(self._unserved) - (place in self._unserved)
 
@@ -295,9 +313,10 @@ class ProcessInstances:
         return action, f"{self.desired.process_guid}/{slot.index}: {reason}"
 
     def end(self, row: ActualLrp, reason: str) -> bool:
-        """Retire the instance, and return whether that was decided.
+        """Plan to retire the instance, and return whether the retirement was planned.
 
-        Do nothing if it is already stopping, may not stop yet, or is protected by a mass loss.
+        Do nothing if the instance is already stopping or may not stop yet, or if repairs are paused
+        because many cells are missing.
         """
         if row.instance_guid in self._ended or row.instance_guid in self._returned:
             return False
@@ -313,14 +332,17 @@ class ProcessInstances:
         return True
 
     def has_only_ordinary(self, slot: Slot) -> bool:
-        """Return whether the slot has no evacuating or suspect instance left after this pass."""
+        """Return whether the planned steps leave `slot` with no EVACUATING or SUSPECT instance."""
         return all(
             row.instance_guid in self._ended and self.is_removable_now(row)
             for row in slot.evacuating + slot.suspects
         )
 
     def start_evacuation(self, slot: Slot, row: ActualLrp, why: str) -> bool:
-        """Evacuate the instance and create its replacement. It keeps serving meanwhile."""
+        """Plan to evacuate the instance and create its replacement. Return False if not allowed.
+
+        The evacuating instance keeps serving while the replacement starts.
+        """
         if row.instance_guid in self._returned:
             return False
         if not self.unless_held(row, evacuation(row, why), self.creation(slot, why)):
@@ -330,9 +352,10 @@ class ProcessInstances:
         return True
 
     def mark_returned(self, slot: Slot) -> None:
-        """Make later rules see the returning instance as the ordinary one.
+        """Make later rules treat `slot.returning` as the ORDINARY instance that it will become.
 
-        No further step on it is allowed in this pass, because that needs the row's next version.
+        No further step on that instance is allowed in this pass, because a step would need the next
+        revision of the instance's record.
         """
         row = slot.returning
         assert row is not None
@@ -342,11 +365,18 @@ class ProcessInstances:
         self._returned.add(row.instance_guid)
 
     def unless_held(self, row: ActualLrp, *steps: Step) -> bool:
-        """Decide steps that stop or replace this row, unless a mass loss pauses repairs."""
+        """Plan steps that stop or replace the instance, and return whether they were planned.
+
+        No step is planned while repairs are paused because many cells are missing.
+        """
         return self.planner.decide_unless_held(self.key, steps, row.cell_id)
 
     def _count_unserved(self) -> Steps[None]:
-        """Find the places with no available instance. `end` then updates only its own place."""
+        """Record which indexes (or cells, if the LRP is GLOBAL) have no available instance.
+
+        This full scan runs once. Afterwards, `end` updates only the entry of the instance that it
+        stops.
+        """
         for places in in_chunks(list(dict.fromkeys(chain(self.settled, self.slots)))):
             yield
             for place in places:
@@ -371,16 +401,16 @@ class ProcessInstances:
         return row.instance_guid in self._ended or self._is_ending(row)
 
     def _is_ending(self, row: ActualLrp) -> bool:
-        """Return whether it is stopping, or its retirement is in flight."""
+        """Return whether the instance is stopping, or the brain has sent a command to retire it."""
         return row.stopping or self._is_sent("RetireInstance", row)
 
     def _is_sent(self, action: str, row: ActualLrp) -> bool:
-        """Return whether this action on the row was sent, but is not in the snapshot yet."""
+        """Return whether this action on the instance was sent, but is not in the snapshot yet."""
         sent = self.planner.sent
         return bool(sent) and RowVersion(action, row.instance_guid, row.provenance.revision) in sent
 
     def _accepts_instance(self, cell_id: str) -> bool:
-        """Return whether the cell accepts a new instance now. Matters only for GLOBAL LRPs."""
+        """Return whether the cell accepts a new instance now. Only GLOBAL LRPs are checked."""
         return not self.is_global or accepts_workloads(self.snapshot, cell_id)
 
     def _returning(self, slot: Slot) -> ActualLrp | None:
@@ -394,10 +424,10 @@ class ProcessInstances:
         return next((row for row in slot.evacuating if self._is_wanted_back(slot, row)), None)
 
     def _is_back(self, suspect: ActualLrp) -> bool:
-        """Return whether a suspect instance can become ordinary again, because its cell is back.
+        """Return whether a SUSPECT instance can become ORDINARY again, because its cell is back.
 
-        On a cell that is being drained, it stays suspect until its replacement runs, like an
-        evacuating instance. At the drain deadline, it becomes ordinary and is stopped.
+        If the cell is being drained, the instance stays SUSPECT until its replacement runs, like an
+        evacuating instance. At the drain deadline, the instance becomes ORDINARY and is stopped.
         """
         if self._is_ending(suspect) or not self.snapshot.is_present(suspect.cell_id):
             return False
@@ -408,8 +438,9 @@ class ProcessInstances:
     def _is_wanted_back(self, slot: Slot, row: ActualLrp) -> bool:
         """Return whether the brain evacuated the instance for a reason that no longer applies.
 
-        That is a rollback, a cancelled drain, or a preempting workload that no longer waits.
-        Evacuations that a user requested, and those for rebalancing, are never undone.
+        The reason no longer applies if the update was rolled back, the drain was cancelled, or the
+        preempting workload no longer waits. Evacuations that a user requested, and evacuations for
+        rebalancing, are never undone.
         """
         if self._is_ending(row) or self.is_old(row) or not row.provenance.by.startswith("brain/"):
             return False
@@ -424,14 +455,17 @@ class ProcessInstances:
 
 
 def is_settled(row: ActualLrp) -> bool:
-    """Return whether the instance is ordinary, running and not unhealthy, ignoring its cell."""
+    """Return whether the instance is ORDINARY, running, and neither stopping nor unhealthy.
+
+    The state of the instance's cell is not checked.
+    """
     is_ordinary = row.presence == ActualLrp.ORDINARY
     is_running = row.state == ActualLrp.RUNNING and not row.stopping
     return is_ordinary and is_running and not row.unhealthy_reason
 
 
 def is_unhealthy(slot: Slot) -> bool:
-    """Return whether the ordinary instance has failed its checks and is not stopping yet."""
+    """Return whether the instance `slot.ordinary` has failed its checks and is not stopping."""
     row = slot.ordinary
     return row is not None and row.unhealthy_reason != "" and not row.stopping
 

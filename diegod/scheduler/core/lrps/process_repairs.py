@@ -1,11 +1,12 @@
 """`repair_process`: runs all convergence rules for one LRP.
 
-The rules of Diego's convergence come first, in its order
-(bbs/controllers/lrp_convergence_controller.go), then those that Diego leaves to its clients.
+The rules that Diego's convergence also has come first, in Diego's order
+(bbs/controllers/lrp_convergence_controller.go). The rules that Diego leaves to its clients, such as
+rolling updates, come last.
 
-Each rule finds its own cases and ignores the others, so the order only affects which step comes
-first. Expired domains, Diego's first step, need no pruning: freshness is computed from the time
-(`models.cluster.domain_freshness`).
+Each rule checks for itself whether it applies, so the order of the rules affects only the order of
+the planned steps. Diego's first step, which deletes expired domains, is not needed, because a
+domain's freshness is computed from the time (`models.cluster.domain_freshness`).
 """
 
 from collections.abc import Callable
@@ -64,9 +65,10 @@ def repair_process(planner: RepairPlanner, process_guid: str) -> Steps[None]:
 
 
 def _release_version(planner: RepairPlanner, desired: DesiredLrp) -> bool:
-    """Release the LRP's waiting version if its dependencies are met.
+    """Start the update to the LRP's next version if that version's dependencies are now met.
 
-    Return whether it was released. The LRP's other repairs then wait for the new row.
+    Return whether the update was started. If so, the LRP's other repairs wait until the snapshot
+    shows the updated LRP.
     """
     if not desired.HasField("waiting") or version_waits_for(planner.snapshot, desired):
         return False

@@ -1,9 +1,10 @@
-"""Rolling updates: replaces outdated instances, gated by the health of the new ones.
+"""Rolling updates: replaces outdated instances, as fast as the new instances become healthy.
 
-Diego leaves this to its clients. Instances that are not serving are replaced immediately, so a
-working definition can replace one that cannot start. Serving instances are replaced as many at a
-time as the update policy allows. Each new instance that is not healthy yet counts against that
-limit, so a broken update stops automatically. Ready instances are replaced only after all standbys.
+Diego leaves rolling updates to its clients. Instances that are not serving are replaced
+immediately, so a working definition can replace one that cannot start. The update policy limits how
+many serving instances are replaced at a time. Each new instance that is not healthy yet counts
+against that limit, so a broken update stops automatically. Ready instances are replaced only after
+all standbys.
 """
 
 from heapq import nlargest
@@ -34,8 +35,8 @@ def replace_idle_outdated(process: ProcessInstances, slot: Slot) -> None:
 def start_replacements(process: ProcessInstances) -> Steps[None]:
     """Start replacing as many old instances as the update policy allows.
 
-    Unavailable instances go first, because they serve no traffic. The rest go from the highest
-    index down, because every LRP has index 0 and it often has a special role.
+    Unavailable instances are replaced first, because they serve no traffic. The others are replaced
+    from the highest index down, because instance 0 often has a special role.
     """
     if not process.is_rolling:
         return
@@ -87,10 +88,10 @@ def _replace(process: ProcessInstances, row: ActualLrp) -> bool:
 
 
 def _end_all_old(process: ProcessInstances) -> Steps[None]:
-    """Stop all old instances except suspect ones.
+    """Stop all old instances, except SUSPECT instances, which are on missing cells.
 
-    It is unknown whether a suspect still runs. It is stopped when its replacement runs or its cell
-    returns.
+    It is unknown whether a SUSPECT instance still runs. Such an instance is stopped when its
+    replacement runs or its cell returns.
     """
     in_order = sorted(process.rows(), key=lambda row: (row.index, row.instance_guid))
     for chunk in in_chunks(in_order):
@@ -103,7 +104,7 @@ def _end_all_old(process: ProcessInstances) -> Steps[None]:
 
 
 def _serving_old(process: ProcessInstances) -> Steps[list[ActualLrp]]:
-    """Return the serving old instances at places where no replacement is in progress."""
+    """Return the old instances that are serving and are not being replaced yet."""
     old: list[ActualLrp] = []
     for slots in in_chunks(process.open_slots()):
         yield
@@ -119,7 +120,7 @@ def _serving_old(process: ProcessInstances) -> Steps[list[ActualLrp]]:
 
 
 def _standbys_first(process: ProcessInstances, old: list[ActualLrp]) -> Steps[list[ActualLrp]]:
-    """Return those of `old` that may be replaced now.
+    """Return the instances in `old` that may be replaced now. Standbys are replaced first.
 
     Ready instances wait until every other replacement is complete, even if `max_in_flight` allows
     more. So a healthy standby of the new version can take over, and one failover is enough.
@@ -191,7 +192,9 @@ def _has_available_predecessor(process: ProcessInstances, slot: Slot) -> bool:
 
 
 def _is_dispensable(process: ProcessInstances, slot: Slot, row: ActualLrp) -> bool:
-    """Return whether the instance that `row` was to replace still serves at least as well."""
+    """Return whether `row` is not needed, because the evacuating instance that it was meant to
+    replace still serves at least as well.
+    """
     if _has_available_predecessor(process, slot):
         return True
     return not process.is_available(row) and any(map(process.serves, slot.evacuating))

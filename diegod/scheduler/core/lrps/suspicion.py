@@ -1,6 +1,7 @@
-"""Handles instances on missing cells, which are SUSPECT and routable until a replacement runs.
+"""Handles instances on missing cells. Such an instance is SUSPECT, and stays routable until its
+replacement runs.
 
-See steps 4 and 7 of Diego's convergence, and its tables of suspect cells.
+See steps 4 and 7 of Diego's convergence, and Diego's tables of suspect cells.
 """
 
 from diegod.scheduler.core.lrps.actions import restore_step, retirement, suspicion
@@ -11,8 +12,8 @@ from diegod.v1.record_pb2 import ActualLrp
 def replace_lost(process: ProcessInstances, slot: Slot) -> None:
     """Mark an instance on a missing cell as SUSPECT, and create its replacement.
 
-    Retire it instead if it was going to stop, its predecessor still exists, or its cell was
-    removed.
+    Retire the instance instead of marking it if it was going to stop anyway, if the instance that
+    it replaced still exists, or if its cell was removed.
     """
     row = slot.ordinary
     if row is None or slot.returning or not process.is_lost(row):
@@ -28,24 +29,24 @@ def replace_lost(process: ProcessInstances, slot: Slot) -> None:
 
 
 def settle_suspects(process: ProcessInstances, slot: Slot) -> None:
-    """Retire the suspects whose replacements run, or whose cells will never return."""
+    """Retire each SUSPECT instance whose replacement runs, or whose cell will never return."""
     for row in slot.suspects:
         if row is not slot.returning and (why := suspect_stop_reason(process, row)):
             process.end(row, why)
 
 
 def suspect_stop_reason(process: ProcessInstances, row: ActualLrp) -> str:
-    """Return why a suspect is retired now, or "" if it stays routable."""
+    """Return why a SUSPECT instance is retired now, or "" if it stays routable."""
     found = process.may_stop(row)
     return found.why if found.granted else ""
 
 
 def restore_returning(process: ProcessInstances, slot: Slot) -> None:
-    """Make the slot's returning instance the ordinary one again.
+    """Change the instance `slot.returning` back to ORDINARY.
 
-    It is either a suspect whose cell returned before its replacement ran, or an instance whose
-    evacuation is no longer needed. The BBS allows this only if no other ordinary instance is left,
-    so a replacement that is starting must first be stopped by its cell.
+    That instance is either SUSPECT and its cell returned before its replacement ran, or EVACUATING
+    for a reason that no longer applies. The BBS allows the change only if the index has no other
+    ORDINARY instance, so a replacement that is starting must first be stopped by its cell.
     """
     if slot.returning is None:
         return

@@ -1,8 +1,9 @@
 """Stops instances that are not desired (step 6 of Diego's convergence).
 
-Such an instance has no LRP, exceeds the desired count, or belongs to a stopped or removed LRP. A
-stop that a user requested is carried out in any domain; a mass loss delays it only for instances on
-lost cells. Without such a request, instances are stopped only while their domain is fresh.
+Such an instance has no LRP, exceeds the desired count, or belongs to a stopped or removed LRP. If a
+user requested the stop, the instance is stopped in any domain. Otherwise it is stopped only while
+its domain is fresh, which means that the domain's list of LRPs is declared complete. While many
+cells are missing, only the stops of instances on missing cells are delayed.
 """
 
 from collections.abc import Collection
@@ -38,7 +39,7 @@ def retire_extra(process: ProcessInstances) -> Steps[None]:
 
 
 def forget_removed_lrp(process: ProcessInstances) -> Steps[None]:
-    """Delete the row of an LRP that is being removed, together with its last instance."""
+    """Delete the record of an LRP that is being removed, together with its last instance."""
     desired = process.desired
     if not desired.removing:
         return
@@ -68,7 +69,7 @@ def _is_domain_fresh(planner: RepairPlanner, row: ActualLrp) -> bool:
 
 
 def _is_ended_now(process: ProcessInstances, row: ActualLrp) -> bool:
-    """Return whether this pass removes the row."""
+    """Return whether this convergence pass deletes the instance's record."""
     is_kept = waits_for_freshness(row, process.desired)
     if is_kept and not _is_domain_fresh(process.planner, row):
         return False

@@ -1,6 +1,7 @@
 """The update policy of an LRP, with the defaults filled in.
 
-Admission fills them in too, but a row that was written before update policies existed has none.
+The BBS fills in the defaults when it accepts an LRP, but an LRP that was stored before update
+policies existed has no policy.
 """
 
 from dataclasses import dataclass

@@ -94,9 +94,10 @@ def apply_verdict(process: ProcessInstances, found: Verdict) -> None:
 
 
 def _still_serving(process: ProcessInstances) -> int:
-    """Return the revision of an old definition that still serves, if no version is marked stable.
+    """Return the revision of an old definition that still serves, as the target of a rollback.
 
-    That happens if the previous version was replaced before it became stable. Otherwise return 0.
+    This target is needed if the previous version was replaced before it became stable. Return 0 if
+    some version is marked stable, or if no old instance is available.
     """
     if process.desired.rollout.stable_definition_revision:
         return 0
@@ -105,10 +106,10 @@ def _still_serving(process: ProcessInstances) -> int:
 
 
 def _failed_after_healthy(process: ProcessInstances) -> Failed | None:
-    """Fail if a new instance that had been healthy has crashed or fails its checks.
+    """Return `Failed` if a new instance that had been healthy has crashed or fails its checks.
 
-    One such instance is enough, provided that a rollback is possible. This also applies for a while
-    after the rollout has finished.
+    One such instance fails the rollout, provided that a rollback is possible. This rule also
+    applies for a while after the rollout has finished.
     """
     rollout = process.desired.rollout
     if rollout.rolled_back:
@@ -133,7 +134,10 @@ def _failed_after_healthy(process: ProcessInstances) -> Failed | None:
 
 
 def _crashed_too_often(process: ProcessInstances) -> Failed | None:
-    """Fail if a new instance has used up its immediate restarts and waits for a delayed one."""
+    """Return `Failed` if a new instance has crashed more often than the update policy allows.
+
+    Without `max_crashes`, the limit is the crash policy's number of immediate restarts.
+    """
     began_at = seconds(process.desired.rollout.began_at)
     for slot in process.slots.values():
         row = slot.ordinary
@@ -146,7 +150,7 @@ def _crashed_too_often(process: ProcessInstances) -> Failed | None:
 
 
 def _fails_status_check(process: ProcessInstances) -> Steps[Failed | None]:
-    """Fail if a new instance is unhealthy although an old one is healthy."""
+    """Return `Failed` if a new instance fails its status check while an old instance passes it."""
     for chunk in in_chunks(process.rows()):
         yield
         for row in chunk:
@@ -171,8 +175,11 @@ def _waits_for_files(process: ProcessInstances) -> bool:
 def _check_progress_deadline(
     process: ProcessInstances, healthy: list[ActualLrp], *, lacks_ready: bool = False
 ) -> Failed | None:
-    """Fail if no new instance became healthy within the progress deadline. The time does not run
-    while a first version waits for its dependencies, and restarts when another brain takes over."""
+    """Return `Failed` if no new instance became healthy within the progress deadline.
+
+    The timer does not run while the LRP's first version waits for its dependencies, and it restarts
+    when another brain takes over.
+    """
     rollout, rules = process.desired.rollout, process.rules
     if instances_wait_for(process.snapshot, process.desired) or _waits_for_files(process):
         return None

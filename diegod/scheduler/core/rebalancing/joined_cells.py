@@ -1,8 +1,8 @@
-"""Moves running instances to newly joined cells, if the settings enable it.
+"""Moves running instances to newly joined cells, if the settings enable rebalancing.
 
-The moves are planned once a new cell has been present for a while. They run one at a time, each as
-an evacuation; an instance that has changed since the plan is skipped. Does not belong here:
-choosing the moves (`moves`).
+The moves are planned once a new cell has been present for a while. The instances are then evacuated
+one at a time, and an instance that has changed since the planning is skipped. The module `moves`
+chooses which instances to move.
 """
 
 from collections import deque
@@ -24,7 +24,7 @@ _RECENTLY_S = 600.0
 
 
 class JoinedCells:
-    """The newly joined cells and the planned moves, for one term of the brain."""
+    """Tracks the newly joined cells and the planned moves, for as long as this brain is active."""
 
     def __init__(self, moves_max: int) -> None:
         """`moves_max` limits the moves of each plan. 0 disables rebalancing."""
@@ -52,7 +52,7 @@ class JoinedCells:
 
     @property
     def next_at(self) -> float | None:
-        """The time of the next planning, or None."""
+        """When the moves must be planned, or None if no cell has joined since the last plan."""
         return self._due_at
 
     @property
@@ -69,9 +69,10 @@ class JoinedCells:
         return len(self._moves)
 
     def next_move(self, snapshot: ClusterSnapshot, busy: Collection[str]) -> Decision | None:
-        """Return the next move, or None if there is none or the last one is still in progress.
+        """Return the decision that starts the next planned move.
 
-        `busy` holds the rows with a decision in flight.
+        Return None if no move is left, or if the previous move is still in progress. `busy` holds
+        the guids of the instances with a decision in flight.
         """
         if self._moving in busy or _is_leaving(snapshot.instances.get(self._moving)):
             return None

@@ -1,10 +1,12 @@
 """Plans which instances to move after cells have joined or returned.
 
-The moves spread each LRP and even out the load: within a zone, and across zones as far as each LRP
-stays spread. A move works like `lrp retire`: the replacement runs on the cell that the auction
-chooses, before the old instance stops. So the plan contains only moves that the auction would make.
-An instance with a replicated volume moves with it, and only if no other instance can move instead.
-Does not belong here: executing the moves, and checking whether an LRP is spread (`spreading`).
+The moves spread each LRP's instances and even out the memory load. Load moves between zones only if
+each LRP stays evenly spread. A move works like `lrp retire`: the replacement runs on the cell that
+the auction chooses, before the old instance stops. So the plan contains only moves that the auction
+would make. An instance with a replicated volume moves together with that volume, and only if no
+other instance can move instead.
+
+The caller executes the moves. `spreading` reports unevenly spread LRPs to the user.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -57,7 +59,11 @@ def rebalancing(
     tolerance: float = 0.05,
     moves_max: int = 100,
 ) -> RebalancePlan:
-    """Plan the moves. A cell's used memory fraction may exceed its zone's by `tolerance`."""
+    """Plan the moves that spread instances and even out the memory load.
+
+    A cell counts as balanced if its used fraction of memory is at most `tolerance` above the used
+    fraction of its zone.
+    """
     return run_to_completion(
         rebalancing_in_steps(snapshot, rules, now, tolerance, moves_max, with_volumes=True)
     )
@@ -72,7 +78,11 @@ def rebalancing_in_steps(
     *,
     with_volumes: bool = False,
 ) -> Steps[RebalancePlan]:
-    """`with_volumes`: also move replicated volumes, which interrupts their services briefly."""
+    """Like `rebalancing`, but interruptible.
+
+    Replicated volumes are moved only if `with_volumes` is set, because such a move briefly
+    interrupts the volume's service.
+    """
     stateful = [
         (row, need)
         for row, need in (sole_users(snapshot) if with_volumes else ())
@@ -159,7 +169,11 @@ class _Planner:
         return found
 
     def _fullest(self, guid: str) -> int | None:
-        """Return the LRP's fullest cell in its fullest zone, or None if it is evenly spread."""
+        """Return the table row of the cell that an instance should leave to spread the LRP better.
+
+        In the zone with the most instances of the LRP, that is the cell with the most instances.
+        Return None if the LRP is evenly spread.
+        """
         siblings, zone_of = self._cells.siblings(guid), self._cells.zone_of
         on_cell = siblings.on_cell
         taken = [row for row, count in on_cell.items() if count]
@@ -198,13 +212,17 @@ class _Planner:
         return self._try_move(row, there[-1], is_better) if there else None
 
     def _least_moves_apart(self, guid: str) -> int:
-        """Return a lower bound on the moves out of zones that have more than their share."""
+        """Return a lower bound on the number of moves that spread the LRP evenly across zones."""
         counts = self._cells.siblings(guid).in_zone
         share = -(-sum(counts) // len(self._open_in))
         return max(1, sum(max(0, count - share) for count in counts))
 
     def _move_from(self, row: int, *, across_zones: bool) -> InstanceMove | None:
-        """Move the smallest instance that removes the cell's excess, or else the largest one."""
+        """Plan to move one instance off an overloaded cell, or return None if no instance can move.
+
+        Prefer the smallest instance that brings the cell below its memory limit, or else the
+        largest instance.
+        """
         excess, candidates = self._excess_mb(row), self._movable.get(self._cells.cell_ids[row], [])
         zone_of = self._cells.zone_of
         if across_zones:
@@ -222,7 +240,7 @@ class _Planner:
         return None
 
     def _may_leave_zone(self, instance: ActualLrp, zone: int) -> bool:
-        """Return whether another zone has fewer instances of its LRP, so a move keeps it spread."""
+        """Return whether the instance can leave its zone without making its LRP's spread worse."""
         in_zone = self._cells.siblings(instance.process_guid).in_zone
         return any(in_zone[other] < in_zone[zone] for other in self._open_in)
 
@@ -249,10 +267,11 @@ class _Planner:
     def _choice(
         self, row: int, instance: ActualLrp, is_better: Callable[[int], bool]
     ) -> int | None:
-        """Return the row that the auction would move the instance to, or None if that is no better.
+        """Return the table row of the cell that the auction would move the instance to.
 
-        During the auction, the old instance does not count as a sibling, but it still uses its
-        capacity, because it runs until the new one does.
+        Return None if `is_better` rejects that cell, or if the instance would not move. During the
+        auction, the old instance is left out of its LRP's instance counts. It still uses capacity,
+        because it runs until the new instance does.
         """
         work_item, cells = pending_instance(instance), self._cells
         work = work_item.work
@@ -277,7 +296,11 @@ class _Planner:
         siblings.in_zone[self._cells.zone_of[row]] += more
 
     def _levels(self, *, cluster_wide: bool = False) -> list[float]:
-        """Return each cell's memory limit: the zone's or cluster's usage plus the tolerance."""
+        """Return for each cell the memory use, in MB, above which the cell counts as overloaded.
+
+        The limit is the used fraction of the zone's memory plus the tolerance. With `cluster_wide`,
+        it is based on the cluster's memory instead.
+        """
         used, total = [0.0] * self._cells.zone_count, [0.0] * self._cells.zone_count
         for row in self._open:
             zone = self._cells.zone_of[row]
@@ -293,9 +316,7 @@ class _Planner:
         ]
 
     def _least_moves(self, row: int) -> int:
-        """Return the fewest moves that remove this cell's excess, taking the largest instances
-        first.
-        """
+        """Return how many instances must at least leave the cell to end its overload."""
         excess, count = self._excess_mb(row), 0
         for instance in reversed(self._movable.get(self._cells.cell_ids[row], [])):
             if excess <= 0:
@@ -323,8 +344,8 @@ def _movable(
 ) -> Steps[dict[str, list[ActualLrp]]]:
     """Return the movable instances by cell, smallest first.
 
-    An LRP is excluded if it must not run twice, or if not all of its instances are running and
-    routable.
+    An LRP is excluded if an instance must not run at the same time as its replacement, or if some
+    instance is not running and routable.
     """
     found: dict[str, list[ActualLrp]] = {}
     for chunk in in_chunks(snapshot.desired):
@@ -340,7 +361,10 @@ def _movable(
 
 
 def movable_rows(snapshot: ClusterSnapshot, process_guid: str) -> Collection[ActualLrp]:
-    """Return an LRP's instances if they may move and all are running and routable, else none."""
+    """Return all of the LRP's instances if the LRP may be moved, or else an empty collection.
+
+    An LRP may be moved only while all of its instances are running and routable.
+    """
     desired = snapshot.desired.get(process_guid)
     if desired is None or not may_move(desired) or snapshot.network_guests_of(process_guid):
         return ()
@@ -371,7 +395,7 @@ def _may_follow_volume(snapshot: ClusterSnapshot, desired: DesiredLrp) -> bool:
 
 
 def is_tied_to_host(snapshot: ClusterSnapshot, desired: DesiredLrp) -> bool:
-    """Return whether its instances use host paths whose data no other cell has."""
+    """Return whether the LRP's instances use host paths whose data no other cell has."""
     if (needed := needed_grants(desired.needs)) is None:
         return False
     cells = (snapshot.cells.get(row.cell_id) for row in snapshot.rows_of(desired.process_guid))

@@ -1,9 +1,10 @@
 """Preemption: frees capacity for a workload by moving lower-priority instances to other cells.
 
-As in a drain, the replacement runs before the old instance stops, so availability does not drop and
-no task is stopped. Only instances that fit elsewhere move; if that does not free enough, none do.
-The capacity is reserved until all of it is free (`claims`). Otherwise other workloads would use it
-piece by piece, and more would have to move. Does not belong here: executing the moves (`lrps`).
+As in a drain, the replacement runs before the old instance stops, so availability does not drop.
+Tasks are never preempted. Only instances that fit on another cell are moved, and no instance is
+moved unless the moves free enough capacity. The freed capacity is reserved (`claims`) until all
+instances have left. Otherwise other workloads would use it piece by piece, and more instances would
+have to move. `lrps` completes the moves.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -62,9 +63,9 @@ def preemption(
 
 
 def claims(snapshot: ClusterSnapshot, cells: CellTable) -> dict[str, int]:
-    """Withhold capacity for each task and instance that waits for preempted instances to leave.
+    """Reserve capacity for each workload that waits for preempted instances to leave a cell.
 
-    Return the row of the cell that is being cleared for each, by guid.
+    Return a map from the guid of each waiting task or instance to the table row of that cell.
     """
     found: dict[str, int] = {}
     for mover in snapshot.preempted.values():
@@ -82,7 +83,7 @@ def claims(snapshot: ClusterSnapshot, cells: CellTable) -> dict[str, int]:
 def place_claimant(
     auction: Auction, work_item: PendingWork, row: int
 ) -> Placement | PlacementRejection:
-    """Place a preempting workload, using the capacity that is withheld for it on `row`."""
+    """Place a preempting workload, using the capacity reserved for it on the given cell."""
     cells = auction.cells
     cells.free(row, work_item.work)
     result = Auction(cells, auction.rules).place(work_item)
@@ -115,7 +116,10 @@ class _Lack:
 
 
 def _equivalence_key(work: Work) -> Work:
-    """Return a key for equivalent workloads. The guid matters only with per-cell or zone limits."""
+    """Return a key that is equal for workloads with the same requirements.
+
+    The key includes the guid only if the LRP limits its instances per cell or zone.
+    """
     has_limit = work.max_per_cell or work.max_per_zone
     return replace(work, guid=work.guid if has_limit else "", index=0)
 
@@ -123,7 +127,10 @@ def _equivalence_key(work: Work) -> Work:
 def _movers(
     snapshot: ClusterSnapshot, work_item: PendingWork, rules: PlacementRules, cells: Cells
 ) -> Sequence[ActualLrp]:
-    """Return the fewest instances of one cell that free enough capacity and fit elsewhere."""
+    """Return the fewest instances whose move off one cell makes enough capacity for `work_item`.
+
+    All of the returned instances must fit on other cells.
+    """
     table, work = cells(), work_item.work
     columns = table.columns(work)
     possible = np.ones(len(columns), dtype=np.bool_)
@@ -149,9 +156,9 @@ def _movers(
 def _choose_movers(
     snapshot: ClusterSnapshot, cell_id: str, lack: _Lack, priority: int
 ) -> list[ActualLrp]:
-    """Choose instances that cover the shortfall, or none if that is impossible.
+    """Choose instances on the cell whose resources add up to at least `lack`, or return [].
 
-    Take the smallest one that is enough. If none is, take the largest and repeat.
+    Take the smallest instance that frees enough. If no instance does, take the largest and repeat.
     """
     left = sorted(_preemptible(snapshot, cell_id, priority), key=_size)
     taken: list[ActualLrp] = []

@@ -1,8 +1,8 @@
 """Detects an LRP whose instances share a cell or zone although they could be spread.
 
-That happens after a cancelled drain, for example, or when cells join later. It is only reported to
-the user: healthy instances are not moved automatically for it. Does not belong here: how spreading
-is weighted (`strategies`).
+That happens after a cancelled drain, for example, or when cells join later. This module only
+reports the problem to the user, and moves no instance. The weights that spread instances are in
+`strategies`.
 """
 
 from collections import Counter
@@ -34,7 +34,7 @@ class _Zones(NamedTuple):
 
 
 class Distribution(NamedTuple):
-    """The instances of an LRP on present cells."""
+    """The instances of an LRP, and how many of them are on each present cell and in each zone."""
 
     rows: list[ActualLrp]
     on_cell: Counter[str]
@@ -42,7 +42,11 @@ class Distribution(NamedTuple):
 
 
 def uneven_distribution(snapshot: ClusterSnapshot, guid: str) -> Distribution | None:
-    """Return None unless the LRP is stable and unevenly spread. Reads only its own instances."""
+    """Return the LRP's instance counts per cell and zone if they are uneven, or else None.
+
+    Also return None while some instance is not running. This check is cheap, because it reads only
+    this LRP's instances.
+    """
     desired = snapshot.desired.get(guid)
     if desired is None or not _may_be_apart(desired):
         return None
@@ -58,9 +62,9 @@ def uneven_distribution(snapshot: ClusterSnapshot, guid: str) -> Distribution | 
 
 
 def crowding(snapshot: ClusterSnapshot, rules: PlacementRules, guid: str) -> Crowding | None:
-    """Return None if the instances are spread as far as the LRP's strategy allows.
+    """Return a move that would spread the LRP's instances better, or None if there is no such move.
 
-    An auction decides that, by placing one instance of the fullest cell again.
+    A trial auction with the LRP's strategy places one instance of the most crowded cell again.
     """
     if (distribution := uneven_distribution(snapshot, guid)) is None:
         return None
@@ -96,6 +100,9 @@ def _zones(snapshot: ClusterSnapshot) -> _Zones:
 
 
 def _is_even(counts: Counter[str], places: int) -> bool:
-    """`counts` omits the places that have no instance."""
+    """Return whether the instance counts of all cells (or all zones) differ by at most one.
+
+    `places` is the total number of cells or zones. `counts` omits those that have no instance.
+    """
     fewest = min(counts.values(), default=0) if len(counts) == places else 0
     return max(counts.values(), default=0) - fewest <= 1

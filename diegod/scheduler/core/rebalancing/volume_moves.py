@@ -9,9 +9,10 @@ from diegod.v1.record_pb2 import ActualLrp
 
 
 def sole_users(snapshot: ClusterSnapshot) -> Iterator[tuple[ActualLrp, VolumeNeed]]:
-    """Yield each instance that is the only user of its directory, with that directory.
+    """Yield (instance, directory) for each replicated directory that only one instance mounts.
 
-    The row is a copy that needs any cell with a pool, so that the auction can choose one.
+    The yielded instance is a modified copy. Instead of its volume, it requires only a cell that can
+    store replicated volumes, so that the auction can choose a new cell for it.
     """
     for name in sorted(snapshot.replicated):
         volume, users = snapshot.volumes[name], list(snapshot.volume_users.of(name))
