@@ -134,7 +134,7 @@ def test_directories_in_the_sandbox_and_a_rebuild_from_a_snapshot(site):
     m1.run("cd /mnt/shared; diegod ca issue user alice")
     follow(site, PAGE, "## Take a backup manually")
     m1.run("cp prod.backup /etc/diegod/keys/first.key /mnt/shared")
-    follow(site, PAGE, "## Schedule automatic backups")
+    follow(site, PAGE, "## Save local snapshots automatically")
     listing = "ls /var/backups/diegod/*.backup"
     until("a local backup exists", lambda: m1.run(listing, check=False).stdout, 60)
 

@@ -13,6 +13,8 @@ from .pages import convert, navigation
 ROOT = Path(__file__).parents[2]
 
 _SOURCES = ("*.md", "docs/**/*", "plugins/*/README.md", "diegod/telemetry/alerts/runbooks/*")
+#: These pages mention every topic, and would displace the guides in the results.
+_NOT_SEARCHED = ("CHANGELOG.md", "docs/README.md", "docs/decisions/0*")
 #: Zensical adds its own shim from a CDN unless a script has this name.
 _SHIM = "iframe-worker.js"
 #: Colours, and the traceback with which a strict build always ends after a warning.
@@ -43,7 +45,9 @@ def _copy_sources(root: Path, target: Path) -> None:
         copy = target / source.relative_to(root)
         copy.parent.mkdir(parents=True, exist_ok=True)
         if source.suffix == ".md":
-            copy.write_text(convert(source.read_text(encoding="utf-8")), encoding="utf-8")
+            is_searched = not any(map(source.match, _NOT_SEARCHED))
+            header = "" if is_searched else "---\nsearch: {exclude: true}\n---\n"
+            copy.write_text(header + convert(source.read_text(encoding="utf-8")), encoding="utf-8")
         else:
             shutil.copyfile(source, copy)
 

@@ -46,7 +46,7 @@ async def now(session: Session) -> None:
 
 @verb(app, "status")
 async def status(session: Session) -> None:
-    """Show the schedule, the last backup and what it lacks."""
+    """Show the schedule, the last backup and uncovered data."""
     async with session.client() as client:
         reply = await client.status()
     backups = reply.backups
