@@ -22,7 +22,7 @@ from diegod.security.trust import is_from, trust_also, trust_only
 
 
 def machine_identities(directory: Path) -> list[RoleTlsFiles]:
-    """Return the files of each role for which the machine has a certificate."""
+    """Return the TLS files of each role that has a certificate on this machine."""
     found = (RoleTlsFiles.of(directory, role) for role in (*SERVER_ROLES, Role.ROUTER))
     return [files for files in found if files.certificate_file.exists()]
 

@@ -92,7 +92,7 @@ AT_REST = (
         "store",
         "a value that turns up under another key is taken for that key's",
         all_of(around(f"{_PLAIN}.wrap", _anywhere), around(f"{_PLAIN}.unwrap", _anywhere)),
-        (f"{_ENVELOPE}test_value_under_another_table_or_key_is_rejected",),
+        (f"{_ENVELOPE}test_value_copied_to_another_table_or_key_is_rejected",),
     ),
     Mutant(
         "older-row-in-its-place",
@@ -100,8 +100,8 @@ AT_REST = (
         "an earlier version of a row is taken for the latest",
         around("raftbbs.store.freshness:outdated_row", says("")),
         (
-            "store/test_domain_is_fresh_until_its_ttl_expires.py::test_older_version_of_a_row_is_detected",
-            "store/test_domain_is_fresh_until_its_ttl_expires.py::test_missing_row_is_detected",
+            "store/test_freshness.py::test_older_version_of_a_row_is_detected",
+            "store/test_freshness.py::test_missing_row_is_detected",
         ),
     ),
     Mutant(
@@ -113,8 +113,8 @@ AT_REST = (
             around("security.at_rest:Opener.open", _anywhere),
         ),
         (
-            f"{_AT_REST}test_decryption_fails_with_another_key_or_place",
-            f"{_REGISTRY}test_value_under_another_table_or_key_is_rejected",
+            f"{_AT_REST}test_decryption_fails_with_another_key_or_another_storage_location",
+            f"{_REGISTRY}test_value_copied_to_another_table_or_key_is_rejected",
         ),
     ),
     Mutant(
@@ -160,7 +160,7 @@ AT_REST = (
         "encryption",
         "the walk to another key ends with values that are still under the old one",
         around("raftbbs.store.rekeying:Rekeying.run_slice", _over_after_a_slice),
-        ("store/test_rekeying.py::test_slice_stays_within_its_limits",),
+        ("store/test_rekeying.py::test_rekeying_batch_stays_within_its_size_limits",),
     ),
     Mutant(
         "key-said-to-be-free-too-early",

@@ -66,7 +66,7 @@ CLUSTER_NETWORK: tuple[Mutant, ...] = (
         "connections go to an instance that has exited until its container is destroyed",
         around("cellruntime.core.ending:remove_from_routing", nothing),
         (
-            "tests/unit/cellruntime/core/test_address_is_split_into_host_and_port.py::"
+            "tests/unit/cellruntime/core/test_addresses.py::"
             "test_an_exit_is_reported_before_the_log_is_read_and_only_once",
         ),
     ),

@@ -118,7 +118,10 @@ COMPARING = (
         "M15",
         "of two members that differ one leaves, perhaps the right one",
         around(_JUDGE, _one_convicts),
-        (_MAJORITY, f"{_LEAVES}test_tied_hashes_raise_an_alarm_without_a_quarantine"),
+        (
+            _MAJORITY,
+            f"{_LEAVES}test_differing_hashes_without_a_majority_raise_an_alarm_but_no_quarantine",
+        ),
     ),
     Mutant(
         "former-store-is-remembered",
@@ -149,14 +152,18 @@ COMPARING = (
         "M15",
         "a member leaves though its state is what the leader says is right",
         around(f"{_COMPARING}.on_quarantine", _told_is_believed),
-        (f"{_LEAVES}test_quarantine_order_needs_the_current_leader_and_a_differing_hash",),
+        (
+            f"{_LEAVES}test_member_quarantines_itself_only_on_the_leaders_request_with_a_differing_hash",
+        ),
     ),
     Mutant(
         "anybody-sends-away",
         "M15",
         "a member that does not lead sends others away",
         around("raftbbs.raft.message_filter:MessageFilter._on_quarantine", _told_by_anyone),
-        (f"{_LEAVES}test_quarantine_order_needs_the_current_leader_and_a_differing_hash",),
+        (
+            f"{_LEAVES}test_member_quarantines_itself_only_on_the_leaders_request_with_a_differing_hash",
+        ),
     ),
     Mutant(
         "hash-of-any-size",
@@ -202,8 +209,8 @@ COMPARING = (
         "the original and the copy of a disk both vote",
         around("raftbbs.raft.store_starts:StoreStarts.duplicate_error", says("")),
         (
-            "raft/test_store_starts.py::test_original_is_rejected_after_its_copy_starts",
-            "raft/test_store_starts.py::test_first_of_two_copies_with_equal_start_counts_is_accepted",
+            "raft/test_store_starts.py::test_member_is_rejected_after_a_copy_of_its_store_starts",
+            "raft/test_store_starts.py::test_only_the_first_of_two_store_copies_with_equal_start_counts_may_connect",
         ),
     ),
     Mutant(

@@ -11,7 +11,7 @@ from tests.mutants.surgery import around, says, without, without_call
 
 _FOUND = Chance("storms", 40, must=True)
 _ANOTHER_STORE = (
-    "raft/test_handshake.py::test_peer_with_a_wrong_store_is_rejected_with_all_its_frames"
+    "raft/test_handshake.py::test_all_frames_from_a_peer_with_the_wrong_store_id_are_rejected"
 )
 
 
@@ -192,7 +192,7 @@ COPIES = (
         "entries that a majority counts on vanish when a copy is installed",
         around("raftbbs.raft.snapshot_download:SnapshotDownload.is_needed", _newer_only),
         (
-            "raft/test_snapshot_download.py::test_snapshot_does_not_replace_an_acknowledged_log_tail",
+            "raft/test_snapshot_download.py::test_snapshot_is_not_needed_if_its_last_entry_is_already_in_the_log",
             "raft/test_snapshot_download.py"
             "::test_snapshot_outdated_during_preparation_is_not_installed",
         ),

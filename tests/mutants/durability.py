@@ -214,7 +214,7 @@ DURABILITY = (
         "M2",
         "appends go out before the leadership that they claim is on disk",
         around("raftbbs.raft.engine:Engine._is_leadership_durable", says(True)),
-        ("raft/test_engine.py::test_a_new_leader_sends_nothing_before_the_flush",),
+        ("raft/test_engine.py::test_new_leader_sends_no_message_before_flushing_its_state",),
     ),
     Mutant(
         "failed-commit-goes-on",
@@ -270,9 +270,9 @@ DURABILITY = (
         around(f"{_JOURNAL}._check", never_fails(Fatal)),
         (
             "raft/test_journal.py::test_damaged_store_fails_to_open",
-            "raft/test_journal.py::test_commit_index_beyond_the_log_fails_to_open",
+            "raft/test_journal.py::test_opening_fails_if_the_commit_index_is_beyond_the_log",
             "raft/test_journal.py::test_log_starting_after_the_applied_index_fails_to_open",
-            "raft/test_journal.py::test_empty_log_of_a_member_that_has_run_fails_to_open",
+            "raft/test_journal.py::test_opening_fails_if_a_member_has_run_before_but_its_log_is_empty",
         ),
     ),
     Mutant(
@@ -315,7 +315,7 @@ DURABILITY = (
         "a step reads, sends or applies as much as there is",
         around(f"{_JOURNAL}._read", _read_everything),
         (
-            "raft/test_journal.py::test_slices_are_bounded",
+            "raft/test_journal.py::test_reading_a_range_of_entries_to_apply_is_limited_by_count_and_bytes",
             "raft/test_engine.py::test_step_applies_at_most_the_configured_number_of_entries",
         ),
     ),

@@ -114,7 +114,9 @@ ELECTIONS = (
         "M6",
         "the longer log and the later term refuse each other for ever",
         around(f"{_ELECTIONS}.on_pre_vote_request", _of_no_lower_term),
-        ("raft/test_elections.py::test_longer_log_and_higher_term_do_not_deadlock_an_election",),
+        (
+            "raft/test_elections.py::test_election_succeeds_if_the_member_with_the_longer_log_has_the_lower_term",
+        ),
         RAFT,
     ),
     Mutant(
@@ -122,7 +124,9 @@ ELECTIONS = (
         "M6",
         "nobody says whether it would vote, so nobody dares to campaign",
         around(f"{_ELECTIONS}.on_pre_vote_request", nothing),
-        ("raft/test_elections.py::test_longer_log_and_higher_term_do_not_deadlock_an_election",),
+        (
+            "raft/test_elections.py::test_election_succeeds_if_the_member_with_the_longer_log_has_the_lower_term",
+        ),
         replace(RING, must=True),
     ),
     Mutant(
@@ -130,7 +134,7 @@ ELECTIONS = (
         "M6",
         "a member that can't win is encouraged to raise the term",
         around(f"{_ELECTIONS}._is_log_up_to_date", says(True)),
-        ("raft/test_elections.py::test_a_shorter_log_gets_no_pre_vote",),
+        ("raft/test_elections.py::test_candidate_with_a_shorter_log_gets_no_pre_vote",),
         RAFT,
     ),
     Mutant(

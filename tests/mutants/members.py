@@ -160,7 +160,7 @@ MEMBERS = (
         "a change is proposed before the one before it is applied (F5)",
         around("raftbbs.raft.membership:Membership.rejection_reason", says("")),
         (
-            f"{_MEMBERS}test_second_change_is_rejected_while_one_is_in_flight",
+            f"{_MEMBERS}test_second_membership_change_is_rejected_while_one_is_in_flight",
             f"{_MEMBERS}test_new_leader_rejects_changes_until_its_noop_is_applied",
         ),
     ),
@@ -169,7 +169,7 @@ MEMBERS = (
         "M12",
         "a member that is two changes behind is elected beside another leader",
         around(f"{_ELECTIONS}._may_campaign", _unapplied),
-        (f"{_MEMBERS}test_member_two_changes_behind_does_not_campaign",),
+        (f"{_MEMBERS}test_member_two_membership_changes_behind_does_not_start_an_election",),
     ),
     Mutant(
         "learner-campaigns",
@@ -203,21 +203,21 @@ MEMBERS = (
         "M12",
         "learners prove leadership",
         around("raftbbs.raft.confirmations:Confirmations.confirmed_round", _echoes_of_all),
-        (f"{_MEMBERS}test_learner_echoes_do_not_confirm_leadership",),
+        (f"{_MEMBERS}test_heartbeat_replies_from_learners_do_not_confirm_leadership",),
     ),
     Mutant(
         "learner-ready-at-once",
         "M12",
         "a learner votes before it has the log",
         around("raftbbs.raft.membership:Membership._has_caught_up", says(True)),
-        (f"{_MEMBERS}test_a_learner_is_ready_when_it_has_caught_up",),
+        (f"{_MEMBERS}test_learner_is_ready_for_promotion_when_it_has_caught_up",),
     ),
     Mutant(
         "old-store-of-a-replaced-voter-counts",
         "M12",
         "a disk that was given up votes beside the one in its place",
         around("raftbbs.raft.handshake:Handshake._membership_error", _of_any_store),
-        (f"{_MEMBERS}test_the_old_disk_of_a_replaced_voter_does_not_vote",),
+        (f"{_MEMBERS}test_voter_restarted_on_its_replaced_old_disk_cannot_vote",),
     ),
     Mutant(
         "old-acknowledgements-count-for-a-new-store",
@@ -238,7 +238,7 @@ MEMBERS = (
         "M12",
         "the vote of a store that we do not know counts as that of a member we know",
         around("raftbbs.raft.handshake:Handshake.accepts", _acquainted),
-        (f"{_MEMBERS}test_outdated_member_does_not_count_votes_from_a_new_disk",),
+        (f"{_MEMBERS}test_member_with_an_old_member_list_ignores_votes_of_a_peer_with_a_new_disk",),
     ),
     Mutant(
         "transfer-to-one-that-is-behind",
@@ -266,7 +266,7 @@ MEMBERS = (
         "M12",
         "leadership can't be given away, since all hear their leader",
         around(f"{_ELECTIONS}.on_vote_request", _asking(transfer=False)),
-        (f"{_MEMBERS}test_transfer_elects_the_target_despite_a_live_leader",),
+        (f"{_MEMBERS}test_leadership_transfer_elects_the_target_although_the_leader_is_alive",),
     ),
     Mutant(
         "called-upon-by-anyone",

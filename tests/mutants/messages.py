@@ -11,8 +11,8 @@ from tests.mutants.mutant import BBS, RAFT, STORMS, Mutant
 from tests.mutants.surgery import around, nothing, value
 
 _RECONCILE = "raftbbs.raft.append:reconcile"
-_TAKES = "raft/test_append.py::test_follower_accepts_only_entries_that_the_append_proves"
-_KEEPS = "raft/test_append.py::test_resent_range_does_not_truncate_the_log"
+_TAKES = "raft/test_append.py::test_follower_acknowledges_only_entries_known_to_match_the_leaders"
+_KEEPS = "raft/test_append.py::test_resent_entries_do_not_truncate_the_followers_log"
 _REFUSED = "raft/test_frames.py::test_invalid_frames_are_rejected"
 
 
@@ -159,7 +159,7 @@ MESSAGES = (
         "M4",
         "conflicting logs take a heartbeat for each entry (F12d)",
         around("raftbbs.raft.append:_start_of_term", _back_one_by_one),
-        ("raft/test_append.py::test_conflict_backtracks_one_term_per_heartbeat",),
+        ("raft/test_append.py::test_log_conflict_is_resolved_one_term_per_heartbeat",),
     ),
     Mutant(
         "append-without-previous",
@@ -228,7 +228,9 @@ MESSAGES = (
         "M5",
         "any reply proves leadership, also one to a round before the read",
         around("raftbbs.raft.confirmations:Confirmations.echoed", _of_every_round),
-        ("raft/test_confirmations.py::test_echo_of_an_earlier_round_does_not_confirm_a_read",),
+        (
+            "raft/test_confirmations.py::test_reply_to_an_earlier_heartbeat_round_does_not_confirm_a_read",
+        ),
         RAFT,
     ),
     Mutant(

@@ -14,7 +14,7 @@ _SCAN = "api/workloads/test_cell_rows.py::test_the_index_agrees_with_a_scan"
 _CONGESTION = "test_overload.py::test_congestion_in_a_large_cluster_delays_an_expiry"
 _FLOOD = (
     "tests/unit/scheduler/test_flood.py::"
-    "test_a_repair_does_not_wait_for_the_flood_and_no_queued_lrp_fails"
+    "test_many_new_lrps_neither_delay_a_repair_nor_fail_while_queued"
 )
 
 SCALE = tuple(

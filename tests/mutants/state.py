@@ -179,7 +179,7 @@ STATE = (
         "M13",
         "a proposal that may yet be committed is said not to be (F7)",
         around("raftbbs.raft.engine:Engine._expire", _unknown_is_not_applied),
-        ("raft/test_engine.py::test_a_proposal_that_takes_too_long_is_answered_as_unknown",),
+        ("raft/test_engine.py::test_proposal_that_times_out_has_an_unknown_outcome",),
         RAFT,
     ),
     Mutant(

@@ -2,7 +2,7 @@
 
     docker://diegod.invalid/DOMAIN/APP:ARCHITECTURE@sha256:DIGEST
 
-No real registry can have the host `diegod.invalid`. The path is only for display, and the tag
+No real registry can have the host diegod.invalid. The path is only for display, and the tag
 restricts placement to one architecture. The manifest names the domain, so the digest covers the
 domain and every cell can verify it.
 """

@@ -72,7 +72,7 @@ def allot_subnets(
     others: Sequence[NetworkNode],
     ranges: Sequence[str],
 ) -> list[Allotment]:
-    """Allot a subnet to each backend of the cell that reported `node`.
+    """Allot a subnet to each backend in `node`, which is the network record of one cell.
 
     `earlier` is the `NetworkNode` that was stored for this cell before.
     """

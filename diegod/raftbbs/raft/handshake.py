@@ -197,10 +197,10 @@ class Handshake:
 
 
 def _epoch_error(theirs: int, ours: int) -> str:
-    """Return an error if the epochs differ, or "".
+    """Return an error message if the epochs differ, and otherwise "".
 
     A store of another epoch contains entries that a restore or recovery has discarded, or lacks the
-    entries written since.
+    entries written after it.
     """
     if theirs == ours:
         return ""

@@ -131,7 +131,9 @@ async def test_running_container_reports_usage_and_file_access(bench: Bench) -> 
     assert (access.working_dir, access.uid, access.gid) == ("/tmp", 0, 0)
 
 
-async def test_next_agent_resumes_the_log_of_a_container_that_never_pauses(bench: Bench) -> None:
+async def test_restarted_agent_resumes_the_log_of_a_container_that_writes_continuously(
+    bench: Bench,
+) -> None:
     """The agent must switch back to live output, because Docker's own log drops old entries."""
     script = "n=0; while [ $n -lt 30000 ]; do n=$((n+1)); echo line $n; done; sleep 0.1"
     spec = bench.spec("/bin/sh", "-c", f"{script}; {script}")

@@ -138,7 +138,7 @@ def test_service_names_resolve_and_deleted_rules_are_restored(
     assert diegod("lrp", "rm", "shop", "-y").returncode == 0
 
 
-def test_doctor_can_connect_to_the_engine(diegod: Diegod) -> None:
+def test_doctor_can_connect_to_the_docker_engine(diegod: Diegod) -> None:
     report = diegod("doctor").stdout
     assert "cannot connect to the Docker Engine" not in report
 

@@ -41,7 +41,7 @@ def test_forwarding_stays_enabled_if_it_was_enabled_before(tmp_path: Path, setti
     assert setting.read_text() == "1\n"
 
 
-def test_second_leave_call_does_not_disable_forwarding_that_other_software_enabled(
+def test_repeated_cleanup_does_not_disable_forwarding_that_other_software_enabled(
     tmp_path: Path, setting: Path
 ) -> None:
     forwarding = Forwarding(always_exists, tmp_path / "run", setting)
@@ -90,7 +90,7 @@ def test_concurrent_cells_recreate_a_removed_lock_directory(tmp_path: Path, sett
     assert not (tmp_path / "run").exists()
 
 
-def test_leave_also_removes_the_cells_marker_file_for_another_network_namespace(
+def test_cleanup_also_removes_the_cells_marker_file_in_another_network_namespace(
     tmp_path: Path,
 ) -> None:
     """The cell died with its namespace, where forwarding was off. The host's setting stays on."""

@@ -12,7 +12,7 @@ SLOTS = st.integers(2, 5)
 HANDLES = st.sampled_from(["t-a-1", "t-b-2", "l-c", "..", "x" * 128])
 
 
-def test_slot_lease_is_persisted_across_leases_instances(tmp_path: Path) -> None:
+def test_leased_address_slot_is_still_leased_after_reloading_the_leases(tmp_path: Path) -> None:
     first = Leases(tmp_path / "leases")
     first.open()
     assert first.take(2, "t-a-1")

@@ -70,7 +70,7 @@ async def test_a_volume_keeps_owner_mode_and_links(
     assert str(spec.directory) not in Path("/proc/self/mountinfo").read_text()
 
 
-async def test_container_started_without_an_init_is_adopted_by_an_agent_with_one(
+async def test_agent_that_uses_an_init_adopts_a_container_started_without_one(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """On a host without an init program, the command runs as PID 1."""

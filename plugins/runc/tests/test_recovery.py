@@ -57,7 +57,9 @@ def descriptors() -> int:
     return len(os.listdir("/proc/self/fd"))
 
 
-async def test_nothing_is_left_after_a_sweep(bench: Bench, run_dir: Path, tmp_path: Path) -> None:
+async def test_sweep_removes_all_containers_and_their_host_resources(
+    bench: Bench, run_dir: Path, tmp_path: Path
+) -> None:
     names = Names.of(OWNER, run_dir)
     before, open_before = traces(names, tmp_path), descriptors()
     agent = await bench.agent()

@@ -29,7 +29,7 @@ def test_due_time_depends_on_the_last_backup_and_destination(state, due_s):
 @pytest.mark.parametrize(
     "other", [{"cluster_id": "copy"}, {"generation": "h"}, {"consistent": False}, {"file_bytes": 0}]
 )
-def test_new_backup_expires_only_backups_of_the_same_cluster_generation_and_quality(other):
+def test_retention_counts_backups_separately_by_cluster_generation_and_consistency(other):
     backups = [backup(1), backup(2, **other), backup(3, **other)]
     assert expired(backups, "3", BackupPolicy(keep=1, keep_weekly=0)) == ["2"]
 

@@ -70,7 +70,7 @@ def test_notification_reaches_an_abstract_socket(monkeypatch: pytest.MonkeyPatch
         assert systemd.recv(64) == b"READY=1\nSTATUS=ready"
 
 
-async def test_serving_reports_ready_to_systemd_but_not_to_the_supervisor(
+async def test_notify_serving_notifies_systemd_but_not_the_supervisor(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The supervisor waits for full readiness. Its sockets are recognized by their suffix."""

@@ -842,7 +842,7 @@ class TestABbsThatFails:
 
         play(scenario)
 
-    def test_compacted_watch_reloads_and_sees_removals(self) -> None:
+    def test_brain_reloads_the_snapshot_and_sees_removals_if_its_watch_is_compacted(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             bbs = self.started(cluster)
             cluster.actors.lrp("old", 1)

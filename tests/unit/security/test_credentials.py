@@ -323,7 +323,7 @@ async def test_client_with_a_server_only_certificate_is_rejected(
     await expect_rejection(port, pair_credentials(user, pair))
 
 
-async def test_client_of_another_cluster_is_rejected_even_if_our_ca_signed(
+async def test_client_of_another_cluster_is_rejected_even_if_our_ca_signed_its_certificate(
     user: UserDirectory, port: int
 ) -> None:
     pair = sign_unchecked(user, uri="spiffe://staging/bbs/bbs-1")
@@ -387,7 +387,7 @@ async def test_running_server_uses_renewed_files_for_the_next_connection(
     assert await call(port, channel_credentials(user.load())) == "user/alice"
 
 
-async def test_server_uses_a_new_certificate_that_other_code_in_the_process_reloaded(
+async def test_server_uses_a_renewed_certificate_even_if_another_caller_loaded_it_first(
     user: UserDirectory, cell: Cell, port: int
 ) -> None:
     """The channels of the same process also reload the files."""

@@ -7,7 +7,7 @@ DAY_S = 86_400
 CELL = Principal("prod", Role.CELL, "cell-1")
 
 
-def test_caller_is_reported_from_a_week_before_expiry_until_renewal() -> None:
+def test_expiring_client_certificate_is_reported_from_a_week_ahead_until_renewal() -> None:
     tracker = ExpiryTracker()
     tracker.note(CELL, SOON_S + 60.0)
     assert list(tracker.soon(0.0)) == []
@@ -22,7 +22,7 @@ def test_caller_is_reported_from_a_week_before_expiry_until_renewal() -> None:
     assert list(tracker.soon(2.0 * DAY_S)) == []
 
 
-def test_expired_caller_is_reported_for_one_more_day() -> None:
+def test_expired_client_certificate_is_reported_for_one_more_day() -> None:
     tracker = ExpiryTracker()
     tracker.note(CELL, 60.0)
     [(_, line)] = tracker.soon(DAY_S / 2)

@@ -23,7 +23,7 @@ def test_file_modes_do_not_depend_on_the_umask(tmp_path: Path, umask: int) -> No
     assert stat.S_IMODE((tmp_path / "tls").stat().st_mode) & 0o077 == 0
 
 
-def test_nothing_is_overwritten_not_even_through_a_link(tmp_path: Path) -> None:
+def test_existing_file_is_never_overwritten_even_through_a_symlink(tmp_path: Path) -> None:
     (tmp_path / "user.key").write_bytes(b"precious")
     with pytest.raises(SecurityError, match=r"user\.key already exists \(it is never overwr"):
         write_new(tmp_path / "user.key", b"key", SECRET)

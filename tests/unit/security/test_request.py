@@ -62,7 +62,7 @@ def test_error_for_an_unwritable_directory_names_the_path(tmp_path: Path) -> Non
         request_certificate(Role.USER, "alice", [], tmp_path / "file" / "tls")
 
 
-def test_a_request_of_another_tool_may_name_the_cluster() -> None:
+def test_csr_created_by_another_tool_may_include_the_cluster_name() -> None:
     request = parse_request(csr([uri("spiffe://prod/bbs/bbs-1"), *LOOPBACK]), "prod")
     assert request.principal == Principal("prod", Role.BBS, "bbs-1")
 

@@ -152,12 +152,12 @@ class _RefillTargets:
         return self._eligible[key]
 
     def _free_mb(self, cell_id: str) -> int:
-        used_mb = self._snapshot.load_at(cell_id, self._now).memory_mb + self._booked_mb[cell_id]
+        used_mb = self._snapshot.load_at(cell_id, self._now).memory_mb + self._reserved_mb[cell_id]
         return self._snapshot.cells[cell_id].capacity.memory_mb - used_mb
 
     @cached_property
-    def _booked_mb(self) -> Counter[str]:
-        """By cell, the memory of the instances that start there once their volumes are restored."""
+    def _reserved_mb(self) -> Counter[str]:
+        """Return the memory that each cell reserves for instances that await a volume restore."""
         instances = {
             (guid, directory.index): directory.refill.cell_id
             for volume, directory in _awaiting(self._snapshot)

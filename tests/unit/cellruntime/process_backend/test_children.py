@@ -59,7 +59,7 @@ def test_all_output_is_delivered_before_the_exit(harness: ChildrenHarness) -> No
     assert harness.output_of("stderr") == b"over\n"
 
 
-def test_one_pipe_keeps_the_order_of_two_streams(harness: ChildrenHarness) -> None:
+def test_shared_pipe_preserves_the_order_of_stdout_and_stderr(harness: ChildrenHarness) -> None:
     harness.start("for n in 1 2 3; do echo out$n; echo err$n >&2; done", ("both", "both"))
     harness.until(lambda: harness.statuses)
     assert harness.output_of("both") == b"out1\nerr1\nout2\nerr2\nout3\nerr3\n"

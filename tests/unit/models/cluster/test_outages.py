@@ -29,7 +29,7 @@ def test_infinite_deadline_stays_infinite() -> None:
     st.integers(0, 300),
 )
 @settings(derandomize=True, deadline=None, max_examples=200)
-def test_uptime_until_the_deadline_equals_the_timeout(
+def test_time_until_the_deadline_without_outages_equals_the_timeout(
     steps: list[int], since: int, after: int
 ) -> None:
     """The expected uptime is counted second by second."""

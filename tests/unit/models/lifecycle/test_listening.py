@@ -73,7 +73,7 @@ STOP_FIRST = {"order": "STOP_FIRST"}
         (DesiredLrp(instances=1, needs=VOLUME, stopped=True, routes={"http": [{}]}), True),
     ],
 )
-def test_stopping_instance_may_finish_requests_unless_an_outage_would_last_longer(
+def test_stopping_instance_finishes_its_requests_unless_that_prolongs_an_outage(
     desired: DesiredLrp, may_finish: bool
 ) -> None:
     assert may_finish_requests(ActualLrp(state="RUNNING"), desired) is may_finish

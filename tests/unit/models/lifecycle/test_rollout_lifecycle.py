@@ -16,7 +16,7 @@ def test_only_transitions_in_the_table_are_allowed() -> None:
     assert allowed == set(TRANSITIONS)
 
 
-def test_finished_rollout_allows_only_fail_rollout() -> None:
+def test_finished_rollout_accepts_only_the_fail_rollout_command() -> None:
     assert [command for command in COMMANDS if allows(Rollout.DONE, command)] == ["fail_rollout"]
 
 

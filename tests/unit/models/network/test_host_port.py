@@ -10,7 +10,7 @@ from diegod.models.network.host_port import canonical_host, host_of, join_host_p
 
 
 @pytest.mark.parametrize("host", ["10.0.0.1", "m1.test", "fd00::2", "::", "::ffff:10.0.0.1"])
-def test_a_joined_address_splits_like_a_url(host):
+def test_formatted_host_and_port_can_be_parsed_as_in_a_url(host):
     address = join_host_port(host, 8889)
     url = urlsplit(f"//{address}")
     assert split_host_port(address) == (url.hostname, url.port) == (host, 8889)

@@ -75,7 +75,7 @@ def test_fixed_or_used_subnet_is_retained(why: str) -> None:
         (node("c2", in_use=True), SpanUsage.BRIDGE),
     ],
 )
-def test_overlapping_subnet_moves_or_is_rejected_if_fixed(
+def test_overlapping_subnet_is_replaced_and_a_fixed_one_is_rejected(
     other: NetworkNode, usage: SpanUsage
 ) -> None:
     moving, fixed = allot(node("c1", in_use=True), other), allot(node("c1", fixed=True), other)
@@ -96,7 +96,7 @@ def test_cell_keeps_its_allotted_subnet_after_rebooting_with_another_subnet() ->
     assert allot(node("c1"), on_the_same_subnet, earlier="10.7.0.0/23").subnet == "10.7.0.0/23"
 
 
-def test_unused_backend_gets_a_new_subnet_if_it_needs_more_addresses() -> None:
+def test_backend_without_containers_gets_a_new_subnet_if_it_needs_more_addresses() -> None:
     assert allot(node("c1", prefix_length=22), earlier=DEFAULT).subnet.endswith("/22")
     assert allot(node("c1", prefix_length=24), earlier=DEFAULT).subnet == DEFAULT
 

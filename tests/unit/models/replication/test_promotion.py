@@ -54,7 +54,7 @@ def test_an_unusable_replica_is_ignored(unusable):
     ("snapshot", "survived"),
     [((1, 7), True), ((1, 8), False), ((2, 1), False), ((3, 99), True), ((4, 1), False)],
 )
-def test_snapshot_survives_a_failover_only_if_the_new_primary_descends_from_it(snapshot, survived):
+def test_snapshot_survives_a_failover_only_if_it_is_in_the_new_primarys_history(snapshot, survived):
     ancestors = [{"generation": 1, "sequence": 7}]
     folder = VolumeFolder(replication={"active": True, "generation": 3, "ancestors": ancestors})
     assert has_survived(folder, *snapshot) == survived

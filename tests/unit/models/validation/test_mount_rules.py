@@ -54,7 +54,7 @@ def test_mount_index_is_allowed_for_tasks_but_not_for_lrps():
     assert pending.work.volumes == {VolumeNeed("v", 2, "")}
 
 
-def test_placement_needs_list_the_host_directories():
+def test_placement_requirements_include_the_mounted_host_directories():
     mounts = [
         {"path": "/x", "tmpfs": TMPFS},
         {"path": "/y", "host_folder": "uploads"},

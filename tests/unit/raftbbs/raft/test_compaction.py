@@ -38,7 +38,7 @@ def test_backlog_is_compacted_by_one_batch_per_step() -> None:
         assert firsts[-1] > 30
 
 
-def test_compaction_rolls_back_with_a_failed_step() -> None:
+def test_compaction_is_rolled_back_if_its_transaction_fails() -> None:
     with lab("A", limits=LogLimits(log_kept_entries=4, log_cut_entries=1)) as cluster:
         cluster.settle()
         for number in range(9):

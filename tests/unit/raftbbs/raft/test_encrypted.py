@@ -89,7 +89,7 @@ def test_installed_snapshot_is_reencrypted_with_the_receivers_key(
 
 
 @pytest.mark.parametrize("receiver", [NO_KEYS, ring("B")])
-def test_snapshot_with_an_unknown_key_is_rejected(receiver: Keyring) -> None:
+def test_snapshot_encrypted_with_an_unknown_key_is_rejected(receiver: Keyring) -> None:
     with lagging(A=A, B=A, C=receiver) as cluster:
         cluster.join("C")
         cluster.settle(rounds=60)

@@ -83,7 +83,7 @@ def test_single_write_commits_without_waiting_for_a_heartbeat(stable: Lab) -> No
     assert stable.applied("B") == stable.applied("C") == [b"alone"]
 
 
-def test_an_idle_step_commits_nothing(stable: Lab) -> None:
+def test_idle_engine_step_commits_no_transaction(stable: Lab) -> None:
     counts = {who: _count_commits(stable, who) for who in "ABC"}
     stable.settle()
     assert counts == {"A": [], "B": [], "C": []}
@@ -236,7 +236,7 @@ def test_unpatched_pysyncobj_may_never_answer_a_forwarded_command() -> None:
         assert answers == []
 
 
-def test_a_proposal_that_takes_too_long_is_answered_as_unknown(stable: Lab) -> None:
+def test_proposal_that_times_out_has_an_unknown_outcome(stable: Lab) -> None:
     """The entry is in the log of a leader that lost its majority, and may still be committed."""
     stable.isolate("A")
     stable.step("A", b"late")
@@ -435,7 +435,7 @@ def test_write_answered_before_the_flush_survives_a_crash_of_all_members(stable:
     assert stable.applied("C") == [b"first"]
 
 
-def test_a_follower_acknowledges_nothing_before_the_flush(stable: Lab) -> None:
+def test_follower_acknowledges_entries_only_after_flushing_them(stable: Lab) -> None:
     peers, _ = _record_early_outputs(stable, "B")
     stable.step("A", b"first")
     stable.pump("A", "B")
@@ -443,7 +443,7 @@ def test_a_follower_acknowledges_nothing_before_the_flush(stable: Lab) -> None:
     assert (peers, stable.kinds("B", "A")) == ([], ["append_reply"])
 
 
-def test_a_new_leader_sends_nothing_before_the_flush(stable: Lab) -> None:
+def test_new_leader_sends_no_message_before_flushing_its_state(stable: Lab) -> None:
     leads_on_disk = []
     stable["B"].before_flush = lambda *early: leads_on_disk.append(stable.leadership("B").leads)
     stable.isolate("A")

@@ -65,7 +65,9 @@ def test_cluster_format_can_be_raised_only_while_all_members_are_connected(clust
     assert cluster.leadership("A").readable_format == LATEST
 
 
-def test_first_release_member_blocks_a_newer_format_and_is_rejected_under_one(cluster: Lab) -> None:
+def test_member_of_the_first_release_prevents_a_format_raise_and_is_rejected_after_one(
+    cluster: Lab,
+) -> None:
     hello = RaftHello(
         cluster_id="cluster", member_id="B", store_id="store-B", store_format=2, format_max=2
     )

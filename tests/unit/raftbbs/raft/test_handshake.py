@@ -48,7 +48,7 @@ def _hello_with(**fields: object) -> RaftHello:
         ),
     ],
 )
-def test_peer_with_a_wrong_store_is_rejected_with_all_its_frames(
+def test_all_frames_from_a_peer_with_the_wrong_store_id_are_rejected(
     cluster: Lab, hello: RaftHello, reason: str
 ) -> None:
     cluster.queues["A", "B"].clear()

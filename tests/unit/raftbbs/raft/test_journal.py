@@ -231,7 +231,7 @@ def test_entry_stored_at_the_wrong_index_fails_its_checksum(full: Disk) -> None:
 
 
 @pytest.mark.parametrize("from_index", [2, 5])
-def test_commit_index_beyond_the_log_fails_to_open(full: Disk, from_index: int) -> None:
+def test_opening_fails_if_the_commit_index_is_beyond_the_log(full: Disk, from_index: int) -> None:
     """F21: new entries would be treated as committed."""
     for index in range(from_index, 11):
         full.damage("log", key(index), None)
@@ -239,7 +239,7 @@ def test_commit_index_beyond_the_log_fails_to_open(full: Disk, from_index: int) 
         full.reopen()
 
 
-def test_empty_log_of_a_member_that_has_run_fails_to_open(full: Disk) -> None:
+def test_opening_fails_if_a_member_has_run_before_but_its_log_is_empty(full: Disk) -> None:
     for index in range(1, 11):
         full.damage("log", key(index), None)
     with pytest.raises(Fatal, match="the log is empty, but this member has run before"):

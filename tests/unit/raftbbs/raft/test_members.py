@@ -342,7 +342,7 @@ def test_voter_restarted_on_its_replaced_old_disk_cannot_vote() -> None:
         assert known in {rejection.reason for _, rejection in cluster.refused}
 
 
-def test_new_disk_of_a_replaced_voter_votes_after_promotion() -> None:
+def test_voter_with_a_replaced_disk_votes_again_after_promotion() -> None:
     with lab() as cluster:
         _replace_disk_of_b(cluster)
         cluster.start_new_member("B", by="A", store_id="new")
@@ -487,7 +487,7 @@ def test_member_follows_a_leader_missing_from_its_member_list() -> None:
 # Leadership transfer.
 
 
-def test_transfer_elects_the_target_despite_a_live_leader() -> None:
+def test_leadership_transfer_elects_the_target_although_the_leader_is_alive() -> None:
     with lab() as cluster:
         _elect_and_settle(cluster)
         cluster.step("A", b"before")

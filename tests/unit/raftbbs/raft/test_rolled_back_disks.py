@@ -76,7 +76,7 @@ def test_single_member_with_a_rolled_back_disk_catches_up(seed):
         assert cluster.applied("C") == committed
 
 
-def test_term_history_detects_logs_that_cannot_contain_an_entry():
+def test_term_history_shows_that_a_log_lacks_a_given_entry():
     own = TermStart(2, 1), TermStart(50, 2)
     assert may_contain((*own, TermStart(61, 5)), own, 60, 2)
     assert not may_contain((*own, TermStart(60, 5)), own, 60, 2)

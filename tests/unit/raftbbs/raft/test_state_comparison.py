@@ -146,7 +146,7 @@ def test_member_with_a_faulty_state_machine_is_quarantined(cluster: Lab) -> None
     assert list(_write_entries(cluster, "ABC")) == ["C"]
 
 
-def test_quarantine_frame_is_obeyed_only_from_the_leader_and_if_the_hash_differs(
+def test_member_quarantines_itself_only_on_the_leaders_request_with_a_differing_hash(
     cluster: Lab,
 ) -> None:
     _write_entries(cluster, "ABC")

@@ -50,7 +50,9 @@ def test_member_is_rejected_after_a_copy_of_its_store_starts(cluster: Lab) -> No
     assert cluster.leadership("A").alarms == ()
 
 
-def test_first_of_two_copies_with_equal_start_counts_is_accepted(cluster: Lab) -> None:
+def test_only_the_first_of_two_store_copies_with_equal_start_counts_may_connect(
+    cluster: Lab,
+) -> None:
     known = _hello(cluster, "C")
     other = RaftHello()
     other.CopyFrom(known)

@@ -41,6 +41,6 @@ def test_every_flipped_bit_is_detected() -> None:
 
 
 @pytest.mark.parametrize("elsewhere", [b"task\x00kez", b"tasl\x00key", b"task\x00"])
-def test_value_under_another_table_or_key_is_rejected(elsewhere: bytes) -> None:
+def test_value_copied_to_another_table_or_key_is_rejected(elsewhere: bytes) -> None:
     with pytest.raises(EnvelopeError, match="wrong checksum"):
         unwrap(elsewhere, wrap(PLACE, b"a payload"))

@@ -175,7 +175,9 @@ def test_empty_or_oversized_key_is_rejected(
         transaction.put(fruits, b"x" * 511, b"v")
 
 
-def test_full_map_raises_store_failed(environment: Environment, fruits: Table) -> None:
+def test_write_to_a_full_lmdb_map_raises_store_failed(
+    environment: Environment, fruits: Table
+) -> None:
     def fill() -> None:
         with environment.begin_write() as transaction:
             for number in range(1000):
@@ -279,7 +281,7 @@ def test_copy_contains_the_committed_data(
         environment.copy(tmp_path / "nowhere")
 
 
-def test_children_do_not_inherit_the_store(environment: Environment) -> None:
+def test_child_processes_do_not_inherit_the_store_file(environment: Environment) -> None:
     seen = subprocess.run(
         ["ls", "-l", "/proc/self/fd"], close_fds=False, capture_output=True, text=True, check=True
     )

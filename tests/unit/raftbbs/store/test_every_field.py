@@ -300,7 +300,7 @@ def planted_store(directory: Path, keyring: Keyring) -> tuple[set[str], set[str]
     return found_in(directory / "store" / DATA_FILE), found_in(directory / "copy" / DATA_FILE)
 
 
-def test_without_encryption_every_fields_value_is_readable_in_the_file(tmp_path: Path) -> None:
+def test_all_field_values_are_readable_in_an_unencrypted_store_file(tmp_path: Path) -> None:
     everything = {planted.canary for planted in PLANTED}
     assert planted_store(tmp_path, NO_KEYS) == (everything, everything)
 

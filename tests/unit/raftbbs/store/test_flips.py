@@ -110,14 +110,14 @@ def _flips_of_used_pages(store: Path, group: int) -> list[Flip]:
 
 
 @pytest.mark.parametrize("group", range(GROUPS))
-def test_a_flipped_byte_in_a_used_page_gives_no_wrong_answer(
+def test_corrupt_byte_in_a_used_page_never_causes_a_wrong_read(
     store: Path, expected: str, group: int
 ) -> None:
     flips = _flips_of_used_pages(store, group)
     assert _check(_start(store, flips), expected) > len(flips) // 4
 
 
-def test_flipped_bit_in_a_meta_page_gives_no_wrong_answer(small: Path) -> None:
+def test_flipped_bit_in_a_meta_page_never_causes_a_wrong_read(small: Path) -> None:
     """A flip in the later meta page could restore the previous transaction.
 
     That would lose a vote or an acknowledged entry. A member is started for each flip that passes

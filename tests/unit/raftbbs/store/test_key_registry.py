@@ -92,7 +92,7 @@ def test_plain_store_stays_readable_after_encryption_is_enabled(tmp_path: Path) 
     assert registry.named() == ("A",)
 
 
-def test_each_active_key_gets_its_own_label(tmp_path: Path) -> None:
+def test_each_newly_activated_key_gets_a_new_label_in_the_registry(tmp_path: Path) -> None:
     for number, keyring in enumerate((ring("A"), ring("B", "A"), ring("A", "B")), 1):
         with opened(tmp_path, keyring) as environment:
             put(environment, "task", **{f"v{number}": b"%d" % number})
@@ -177,7 +177,7 @@ def put_wrapped(environment: Environment, stored: bytes, table: str, name: bytes
 
 
 @pytest.mark.parametrize(("table", "name"), [("task", b"b"), ("cell", b"a")])
-def test_value_under_another_table_or_key_is_rejected(
+def test_value_copied_to_another_table_or_key_is_rejected(
     tmp_path: Path, table: str, name: bytes
 ) -> None:
     with opened(tmp_path, ring("A")) as environment:

@@ -75,7 +75,7 @@ def test_row_and_record_type_aliases_list_every_record_kind() -> None:
     assert set(get_args(Record)) == {kind.message for kind in KINDS if not kind.watched}
 
 
-def test_no_name_message_or_command_is_declared_twice() -> None:
+def test_record_kinds_have_unique_names_messages_and_commands() -> None:
     declared = Counter(
         each for kind in KINDS for each in (("table", kind.name), kind.message, *kind.commands)
     )

@@ -61,7 +61,7 @@ def _known_fields(now: Any, dumped: Any) -> Any:
     return now
 
 
-def test_store_of_an_earlier_release_reads_as_that_release_dumped_it(
+def test_store_of_an_earlier_release_has_the_same_contents_as_its_dump(
     environment: Environment, release: str
 ) -> None:
     dumped, tables = _read_dump(release), Tables.open(environment)

@@ -203,7 +203,9 @@ class TestAddresses:
         assert "is link-local" in answer.error
         assert outside.dialled == []
 
-    async def test_denied_ip_address_is_not_retried_but_a_denied_host_name_is(self) -> None:
+    async def test_denied_callback_is_retried_for_a_host_name_but_not_for_an_ip_address(
+        self,
+    ) -> None:
         assert (await post("http://169.254.169.254/")).give_up
         outside = Outside(0)
         outside.names["cloud.example"] = ["169.254.169.254"]

@@ -60,7 +60,7 @@ def test_cells_missing_since_long_ago_do_not_count() -> None:
     assert in_force(world) == MassLoss(2, 3, world.board.now + 300, ("cell-1", "cell-2"))
 
 
-def test_the_hold_ends_after_5_minutes() -> None:
+def test_repairs_are_paused_for_at_most_5_minutes_after_a_mass_loss() -> None:
     world = a_world(3)
     world.actors.lose("cell-1", "cell-2")
     world.wait(299)
@@ -69,7 +69,7 @@ def test_the_hold_ends_after_5_minutes() -> None:
     assert in_force(world) is None
 
 
-def test_hold_ends_when_enough_cells_return() -> None:
+def test_repairs_resume_when_enough_cells_return_after_a_mass_loss() -> None:
     world = a_world(3)
     world.actors.lose("cell-1", "cell-2")
     world.actors.cell("cell-1")
@@ -94,20 +94,20 @@ class TestDuringMassLoss:
         world.actors.lose("cell-1", "cell-2")
         return world
 
-    def test_no_workload_is_stopped_or_replaced_during_the_hold(self) -> None:
+    def test_no_workload_is_stopped_or_replaced_while_repairs_are_paused(self) -> None:
         repairs = self.lost().repairs()
         assert repairs.decisions == ()
         assert repairs.mass_loss.reason.startswith("2 of 3 cells were lost at once")
         assert repairs.next_deadline == repairs.mass_loss.until
 
-    def test_repairs_resume_after_the_hold(self) -> None:
+    def test_repairs_resume_when_the_mass_loss_pause_expires(self) -> None:
         world = self.lost()
         world.wait(300)
         done = world.converge()
         assert done.count("SuspectInstance web") == done.count("CreateInstance web") == 2
         assert "ExpireTask done" in done
 
-    def test_cells_that_return_during_the_hold_keep_their_instances(self) -> None:
+    def test_cells_that_return_while_repairs_are_paused_keep_their_instances(self) -> None:
         world = self.lost()
         before = world.states("web")
         world.converge()

@@ -127,7 +127,7 @@ class RandomRows:
 
 @given(st.integers(0, 10**6))
 @settings(max_examples=60, deadline=None)
-def test_pass_interrupted_at_every_yield_gives_the_same_result(seed: int) -> None:
+def test_convergence_pass_interrupted_at_every_yield_gives_the_same_result(seed: int) -> None:
     """Two passes are interleaved, to detect any state that they share."""
     rows = RandomRows(seed)
     keys = list(all_keys(rows.snapshot))

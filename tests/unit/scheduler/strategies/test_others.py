@@ -56,7 +56,7 @@ class TestBinpack:
 
 
 class TestRandom:
-    def test_random_uses_all_cells_and_depends_on_the_seed(self) -> None:
+    def test_random_strategy_uses_all_cells_and_depends_on_the_seed(self) -> None:
         cells = [a_cell(f"c{number}", memory_mb=100_000) for number in range(4)]
         pending = [task(f"t{number}", 1, disk_mb=1) for number in range(40)]
         one, other = (

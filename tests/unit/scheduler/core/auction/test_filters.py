@@ -24,7 +24,7 @@ from tests.unit.scheduler.core.auction_inputs import RULES, a_cell, a_table, tas
         (["gold", "eu"], [], ["gold"], False),
     ],
 )
-def test_tags_must_include_required_tags_and_may_add_optional_ones(
+def test_workload_needs_all_required_tags_of_a_cell_and_may_use_its_optional_tags(
     required: list[str], optional: list[str], asked: list[str], admitted: bool
 ) -> None:
     cell = a_cell("c", placement_tags=required, optional_placement_tags=optional)
@@ -50,7 +50,7 @@ def test_rootfs_must_be_offered_under_its_exact_name(
     assert RULES.filters["rootfs"].admits(columns, work).tolist() == [admitted]
 
 
-def test_only_capacity_port_and_crowding_filters_are_uncached() -> None:
+def test_all_filters_are_cached_except_those_for_capacity_ports_and_crowding() -> None:
     asked_again = [name for name, each in BUILTIN.items() if not isinstance(each, FixedFilter)]
     assert asked_again == ["crowding", "host-ports", "memory", "disk", "containers", "cpu", "pids"]
 

@@ -310,7 +310,7 @@ def test_auction_matches_a_naive_search(
 
 @settings(max_examples=100, deadline=None)
 @given(clusters, batches)
-def test_no_cell_is_overfilled_and_every_error_counts_all_cells(
+def test_no_cell_is_overfilled_and_the_cell_counts_in_each_error_add_up(
     cluster: list[dict[str, object]], batch: list[PendingWork]
 ) -> None:
     cells = make(cluster)

@@ -70,7 +70,7 @@ def test_network_of_cannot_refer_to_an_lrp_of_another_domain() -> None:
     ]
 
 
-def test_network_of_target_is_placed_where_the_lrp_that_joins_it_can_run() -> None:
+def test_lrp_is_placed_where_the_lrp_that_joins_its_network_can_run_too() -> None:
     guest, _ = a_guest()
     guest.needs.cell_id = "cell-3"
     owner = rows.an_instance("vpn", 0, ActualLrp.UNCLAIMED)

@@ -63,7 +63,7 @@ def test_decision_with_unknown_outcome_is_retried_after_a_timeout() -> None:
     assert in_flight.prune(world.snapshot(), now=10) == [Key(PROCESS, "web")]
 
 
-def test_placement_reserves_capacity_until_known_to_have_failed() -> None:
+def test_capacity_stays_reserved_until_the_placement_is_known_to_have_failed() -> None:
     world = BrainWorld()
     world.actors.cell("cell-1", memory_mb=500)
     world.actors.task("backup", memory_mb=400)

@@ -113,7 +113,7 @@ class TestLate:
         row = a_schedule(HOURLY, done=after(hours=2))
         assert decided(row, after(hours=3, seconds=1)) == ["fire 15:00"]
 
-    def test_reason_gives_the_count_and_last_time_of_missed_slots(self) -> None:
+    def test_missed_slots_are_reported_with_their_count_and_last_time(self) -> None:
         (decision,) = repaired(
             a_schedule(HOURLY), now=after(hours=3, minutes=30).timestamp()
         ).decisions
@@ -125,7 +125,7 @@ class TestLate:
         assert decided(row, after(hours=1, minutes=29)) == ["fire 13:00"]
         assert decided(row, after(hours=1, minutes=31)) == ["miss 1 until 13:00"]
 
-    def test_many_missed_slots_take_one_command_with_a_capped_count(self) -> None:
+    def test_many_missed_slots_are_recorded_in_one_command_with_a_capped_count(self) -> None:
         (decision,) = repaired(a_schedule(MINUTELY), now=after(days=30).timestamp()).decisions
         assert decision.action.count == MISSED_COUNTED_MAX
         last = after(days=30) - timedelta(minutes=1)

@@ -50,7 +50,7 @@ def test_due_retry_carries_the_observed_revision_of_its_schedule() -> None:
 @pytest.mark.parametrize(
     "row", [retried(retries_left=0), retried(paused=True), retried(last_retry=1)]
 )
-def test_no_retry_if_exhausted_paused_or_still_backing_off(
+def test_slot_is_not_retried_if_retries_are_used_up_paused_or_not_yet_due(
     row: TaskSchedule,
 ) -> None:
     assert decided(row, FAILED) == []

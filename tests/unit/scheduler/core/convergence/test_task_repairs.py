@@ -20,7 +20,7 @@ def state_of(world: BrainWorld, guid: str = "backup") -> str:
     return Task.State.Name(row.state) if row else "gone"
 
 
-def test_a_new_task_needs_no_repair_only_a_placement() -> None:
+def test_new_task_is_left_to_the_auction_without_any_repair() -> None:
     world = a_world_with()
     assert world.converge() == []
     assert [p.cell_id for p in world.auction().placements] == ["cell-1"]

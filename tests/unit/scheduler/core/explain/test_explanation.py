@@ -229,7 +229,9 @@ class TestInstances:
             ([an_lrp("web", 0, mode=LrpDefinition.GLOBAL)], 1, "it is about to be created"),
         ],
     )
-    def test_absent_instance_is_explained(self, rows: list[Row], index: int, reason: str) -> None:
+    def test_explain_gives_the_reason_why_an_instance_does_not_exist(
+        self, rows: list[Row], index: int, reason: str
+    ) -> None:
         explanation = instance(*rows, index=index)
         assert (explanation.state, explanation.reason) == ("", reason)
 

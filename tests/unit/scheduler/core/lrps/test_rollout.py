@@ -93,7 +93,7 @@ class TestStartFirst:
         assert world.converge() == ["RetireInstance web"] * 2
         assert world.converge() == []
 
-    def test_third_version_replaces_a_second_that_is_not_healthy_yet(self) -> None:
+    def test_newer_update_replaces_instances_of_an_update_that_are_not_healthy_yet(self) -> None:
         world = updated(instances=1, min_healthy_ms=10_000)
         world.converge()
         start_new(world, 0)
@@ -179,7 +179,7 @@ class TestRecreate:
         world.settle()
         assert world.rollout("web") == "DONE"
 
-    def test_recreate_also_waits_for_old_instances_that_were_scaled_away(self) -> None:
+    def test_recreate_update_also_waits_for_old_instances_removed_by_scaling_down(self) -> None:
         world = updated(instances=2, strategy=UpdatePolicy.RECREATE)
         world.actors.scale("web", 1)
         world.converge()

@@ -44,7 +44,7 @@ def test_the_brain_makes_the_moves_as_planned() -> None:
     assert after.imbalance_before <= 0.1 + 128 / 4096
 
 
-def test_returned_zone_gets_its_share_of_each_lrp() -> None:
+def test_zone_that_has_recovered_gets_its_share_of_each_lrp() -> None:
     world = BrainWorld()
     world.actors.cell("cell-0", zone="z0")
     for number in range(6):
