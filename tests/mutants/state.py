@@ -230,7 +230,7 @@ STATE = (
         around(f"{_WRITER}.advance_time", _as_stamped),
         (
             "store/test_state.py::test_replicated_time_never_decreases",
-            "core/test_rules.py::test_replicated_time_never_decreases",
+            "core/test_rules.py::test_time_never_goes_back",
         ),
     ),
     Mutant(
