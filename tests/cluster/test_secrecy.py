@@ -109,6 +109,7 @@ def on_disk(folder: Path) -> list[str]:
 
 
 @pytest.mark.ci
+@pytest.mark.timeout(400)
 def test_nothing_of_the_platform_has_a_secret(site: Site, processes: Processes) -> None:
     user = site.user()
     shown: list[str] = []
