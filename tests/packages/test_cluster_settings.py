@@ -31,7 +31,7 @@ def test_the_page(site):
     m1, m2 = site.cluster(2)
     m1.path("/root/receiver.py").write_text(RECEIVER)
     m1.start("python3 receiver.py 2> requests")
-    m1.run(f"diegod lrp run web -n 2 {WEB}")
+    m1.run(f"diegod lrp run web -n 2 --automatic-hostname {WEB}")
     containers = [host.run("pidof httpd").stdout for host in (m1, m2)]
 
     follow(site, PAGE, "## Set a value")

@@ -105,6 +105,9 @@ def test_outsiders_reach_only_published_ports_and_requested_names(site, backend)
         assert open_ports(site, address, AUTOMATIC) == {public}
     m1.run("systemctl start diegod-cell")
     assert open_ports(site, m1.address, AUTOMATIC) == {public}
+    # The scans can outlast the cell's lease. A task runs only after the agent has registered again.
+    assert fetch(m1, "m1", f"http://{m1.address}:{public}").endswith("hello\n")
+    assert open_ports(site, m1.address, AUTOMATIC) == {public}
 
     m1.run(f"diegod config set host-port-clients {GATEWAY} {GATEWAY6}/127")
     private = host_port(m1, "db", "shop")
