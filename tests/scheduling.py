@@ -46,7 +46,13 @@ APART = (
 )
 #: Tests that run last, while the other workers pause. They check a time limit that the product
 #: states for a machine without other load.
-ALONE = ("tests/cluster/test_demo.py::test_all_is_seen",)
+ALONE = (
+    "tests/cluster/test_demo.py::test_all_is_seen",
+    # An agent must restart within its lease.
+    "tests/cluster/test_sdk.py::test_a_lost_cell_and_a_restarted_agent_are_distinct",
+    # Each cell must remove an instance from its rules within the 3 s of `drain_ms`.
+    "tests/cluster/test_service_moves.py::test_no_request_is_lost_while_everything_moves",
+)
 #: The paths in each group share a worker.
 TOGETHER = (
     # Each of these directories has one cluster, or one Wine.

@@ -33,10 +33,10 @@ def _container_on(dev: Dev, cell_id: str) -> int:
     return container_pids(dev)[f"l-{guid}"]
 
 
-@pytest.fixture(params=[BEST_BACKEND])
-def large(request: pytest.FixtureRequest, terminal: Terminal) -> Iterator[Dev]:
-    """Whose parts can be missed."""
-    with dev_cluster(terminal, request.param, "--members", "3", "--cells", "3") as dev:
+@pytest.fixture
+def large(terminal: Terminal) -> Iterator[Dev]:
+    """A cluster that tolerates the loss of any one part."""
+    with dev_cluster(terminal, BEST_BACKEND, "--members", "3", "--cells", "3") as dev:
         yield dev
 
 
