@@ -98,7 +98,8 @@ class SupportsAttach(Protocol):
         The process's output still goes to the log. On the returned object, `wait` returns when the
         main process exits, and `kill` kills it if it has not received all of its input. If the
         agent dies, the next agent must do the same, so that the process never mistakes truncated
-        input for complete input.
+        input for complete input. The result of `wait` is unspecified: the backend's own `wait`
+        reports the exit status.
 
         If the container has a terminal, `streams.stdin` is a terminal too. Forward its size and
         keystrokes.
