@@ -1,12 +1,12 @@
 """Checks cluster-wide values, so that a value never prevents a role from starting."""
 
 import json
-import shutil
 from pathlib import Path
 
 from diegod.config.cluster_keys import HAPROXY, MESH, is_within
 from diegod.config.schema import Settings, contradictions
 from diegod.config.toml_lines import Path as KeyPath
+from diegod.world.background import find_program
 
 
 def start_problems(role: str, settings: Settings) -> list[tuple[KeyPath, str]]:
@@ -38,7 +38,7 @@ def missing_programs(role: str, settings: Settings) -> dict[str, str]:
     return {
         key: f"{program} is not installed. Run apt-get install {packages}"
         for key, (program, packages) in needed.items()
-        if not shutil.which(program)
+        if not find_program(program)
     }
 
 
