@@ -15,6 +15,7 @@ from diegod.rpc.assigned_member import AssignedMember
 from diegod.rpc.backoff import RetryDelays
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.methods import Method, method
+from diegod.rpc.stream_age import StreamTooOldError
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
 from diegod.world import Clock, Ids
 
@@ -37,8 +38,6 @@ _PAUSE_S_MAX = 0.5
 _WATCH_SILENCE_S = 6.0
 _PROGRESS_S = 2.0
 _QUEUEING_S = 10.0
-#: A little less than the age at which a server closes a stream.
-_LASTED_S = 590.0
 
 #: Wraps the replies of one connection. It may update the request with which the next one resumes.
 StreamAdapter = Callable[[AsyncIterator[Any], Any], AsyncIterator[Any]]
@@ -162,7 +161,7 @@ class ClusterClient:
         position.CopyFrom(request)
         row, delays = method(name), RetryDelays(self._ids, _PAUSE_S, _PAUSE_S_MAX)
         while True:
-            address, opened_at = self._choose(row), self._clock.monotonic()
+            address = self._choose(row)
             replies = self._audible(self._dialer.stream(address, row, position, None))
             replies = adapt(replies, position) if adapt else replies
             try:
@@ -177,10 +176,7 @@ class ClusterClient:
             except DomainError as error:
                 if not self._worth_repeating(row, error):
                     raise
-                # A stream also ends at its maximum age, which is no reason to change the member.
-                has_lasted = self._clock.monotonic() - opened_at > _LASTED_S
-                if not (has_lasted and address == self.assigned.address):
-                    self._learn(row, address, error)
+                self._learn(row, address, error)
             del replies  # ends the call
             await asyncio.sleep(delays.next_s() + self.spread_s())
 
@@ -218,7 +214,9 @@ class ClusterClient:
         return error.reason is Reason.UNKNOWN_OUTCOME and row.repeatable
 
     def _learn(self, row: Method, address: str, error: DomainError) -> None:
-        """Where to go next: to the leader that was named, or away from who didn't answer."""
+        """Switch to the leader that the error names, or away from the member that has failed."""
+        if isinstance(error, StreamTooOldError):
+            return
         if not row.leader_only:
             self.assigned.note_failure(address)
         if error.reason is Reason.NOT_LEADER and error.leader_address:

@@ -12,6 +12,7 @@ from google.rpc.error_details_pb2 import BadRequest, ErrorInfo, RetryInfo
 from google.rpc.status_pb2 import Status
 
 from diegod.models.errors import DomainError, Problem, Reason
+from diegod.rpc.stream_age import TOO_OLD_KEY, StreamTooOldError
 
 DETAILS_KEY = "grpc-status-details-bin"
 ERROR_DOMAIN = "diegod"
@@ -85,6 +86,8 @@ def error_of(call: grpc.aio.AioRpcError, address: str) -> DomainError:
     for key, value in call.trailing_metadata() or ():
         if key == DETAILS_KEY and isinstance(value, bytes):
             return _decoded(Status.FromString(value))
+        if key == TOO_OLD_KEY:
+            return StreamTooOldError()
     return _without_details(call, address)
 
 

@@ -25,7 +25,7 @@ from diegod.rpc.handlers import Handler, Handlers
 from diegod.rpc.methods import BULK_BYTES_MAX, Method
 from diegod.rpc.peer_trust import PeerTrust
 from diegod.rpc.revocation import CallerRules
-from diegod.rpc.stream_age import StreamTooOldError, limited_to, max_age_s
+from diegod.rpc.stream_age import TOO_OLD_KEY, StreamTooOldError, limited_to, max_age_s
 from diegod.security.credentials import IdentitySource
 from diegod.security.errors import SecurityError
 from diegod.security.expiry import ExpiryTracker
@@ -214,8 +214,8 @@ def _streaming(served: Served) -> Any:
                 limited_to(age_s),
             ):
                 await _write_all(replies, context, served.trust)
-        except StreamTooOldError:  # without details: callers handle it as a lost connection
-            await context.abort(grpc.StatusCode.UNAVAILABLE, "the stream reached its maximum age")
+        except StreamTooOldError as error:
+            await context.abort(grpc.StatusCode.UNAVAILABLE, error.message, ((TOO_OLD_KEY, "1"),))
         except DomainError as error:
             await _refuse(context, served.method, error)
 

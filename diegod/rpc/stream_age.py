@@ -10,14 +10,20 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from zlib import crc32
 
+from diegod.models.errors import DomainError, Reason
 from diegod.rpc.methods import Method
 
+#: The trailing metadata of such a stream. A caller that ignores it sees a lost connection.
+TOO_OLD_KEY = "diegod-stream-too-old"
 #: Streams that started together, as after an election, must not all end together.
 _SPREAD = 0.1
 
 
-class StreamTooOldError(Exception):
-    """The stream has reached its maximum age."""
+class StreamTooOldError(DomainError):
+    """The server is healthy, so the caller can resume the stream there."""
+
+    def __init__(self) -> None:
+        super().__init__(Reason.UNKNOWN_OUTCOME, "the stream reached its maximum age")
 
 
 def max_age_s(method: Method, connection_age_s: float, expires_in_s: float, peer: str) -> float:

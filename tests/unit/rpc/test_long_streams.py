@@ -12,10 +12,11 @@ import pytest
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc import channel, server
 from diegod.rpc.channel import GrpcDialer
+from diegod.rpc.client import ClusterClient
 from diegod.rpc.methods import METHODS, Method
 from diegod.security.credentials import server_credentials
 from diegod.security.identity import Principal
-from diegod.world import SystemClock
+from diegod.world import RandomIds, SystemClock
 from tests.unit.rpc.test_channel import Place
 
 AGE_S = 0.3
@@ -56,6 +57,7 @@ class Source:
     count: int
     pause_s: float = 0.05
     data: bytes = b""
+    calls: int = 0
     has_ended: asyncio.Event = field(default_factory=asyncio.Event)
 
 
@@ -64,6 +66,7 @@ async def serving(
     place: Place, row: Method, source: Source, clock: SystemClock | None = None
 ) -> AsyncIterator[tuple[GrpcDialer, int]]:
     async def handler(request: Any, caller: Principal) -> AsyncIterator[Any]:
+        source.calls += 1
         try:
             for _ in range(source.count):
                 yield row.reply(data=source.data) if source.data else row.reply()
@@ -151,6 +154,39 @@ async def test_another_stream_is_ended_like_a_lost_connection(place: Place) -> N
         with pytest.raises(DomainError) as ended:
             await counted(replies(dialer, port, NO_TRANSFER))
     assert ended.value.reason is Reason.UNKNOWN_OUTCOME
+
+
+@pytest.mark.usefixtures("short_age")
+async def test_a_client_keeps_its_leader_when_a_stream_reaches_its_maximum_age(place):
+    row = METHODS["diegod.internal.v1.RingService/Renew"]
+
+    async def requests():
+        yield row.request()
+
+    async with serving(place, row, Source(10**6)) as (dialer, port):
+        members = [f"127.0.0.1:{port}", f"127.0.0.2:{port}"]
+        client = ClusterClient(dialer, members, SystemClock(), RandomIds())
+        with pytest.raises(DomainError, match="maximum age"):
+            await counted(client.duplex(row.name, requests()))
+    assert client.leader_address == members[0]
+
+
+@pytest.mark.usefixtures("short_age")
+@pytest.mark.parametrize("is_assigned", [False, True])
+async def test_a_watch_resumes_at_the_same_member_after_its_maximum_age(place, is_assigned):
+    row = METHODS["diegod.v1.EventService/Watch"]
+    first, second = Source(10**6), Source(10**6)
+    async with (
+        serving(place, row, first) as (dialer, port),
+        serving(place, row, second) as (_, other_port),
+    ):
+        members = [f"127.0.0.1:{port}", f"127.0.0.1:{other_port}"]
+        client = ClusterClient(dialer, members, SystemClock(), RandomIds())
+        client.assigned.assign(members[0] if is_assigned else "")
+        async for _ in client.watch(row.request(from_revision=1)):
+            if first.calls + second.calls >= 2:
+                break
+    assert second.calls == 0
 
 
 @pytest.mark.usefixtures("short_age")
