@@ -87,6 +87,10 @@ def _judged(file: Path, problems: list[str]) -> int:
     print("\n".join(map(str, found)))
     print(verdict.processor_time(samples))
     problems += [f"grows: {trend}" for trend in found if not trend.is_flat]
+    for part, age_s in verdict.oldest_connections_s(samples).items():
+        print(line := f"{part:<10} kept a connection for {age_s / 60:.1f} min")
+        if age_s > verdict.CONNECTION_LIFETIME_S:
+            problems.append(line)
     for problem in problems[:_PROBLEMS_SHOWN]:
         print(f"PROBLEM {problem}", file=sys.stderr)
     if len(problems) > _PROBLEMS_SHOWN:

@@ -2,7 +2,7 @@
 
 import json
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,7 +15,7 @@ from tests.stress.soak.site import Site
 
 MEMORY, FILES, THREADS, STORE = "memory_mb", "files", "threads", "store_mb"
 CONTAINERS = "containers"  # their directories on a cell
-#: Established TCP connections, which FILES excludes. Clients move theirs from one member to
+#: Established TCP connections, which FILES excludes. An election moves them from one member to
 #: another, so the members' connections are judged as a sum, under the part MEMBERS.
 CONNECTIONS, MEMBERS = "connections", "members"
 _MEMBER_CONNECTIONS = "member_connections"
@@ -31,6 +31,7 @@ class Sample:
     pid: int
     cpu_s: float
     figures: Mapping[str, float]
+    sockets: Sequence[int] = ()  # the inodes of its connections
 
     def line(self) -> str:
         return json.dumps(self.__dict__)
@@ -51,12 +52,12 @@ def _sample_processes(site: Site, began: float) -> Iterator[Sample]:
     for part, pid in site.pids().items():
         at_s = round(time.monotonic() - began, 1)
         try:
-            files, connections = count_descriptors(pid)
+            files, sockets = read_descriptors(pid)
             is_member = part.startswith("bbs-")
             figures = {
                 MEMORY: round(rss_anon_mb(pid), 2),
                 FILES: files,
-                _MEMBER_CONNECTIONS if is_member else CONNECTIONS: connections,
+                _MEMBER_CONNECTIONS if is_member else CONNECTIONS: len(sockets),
                 THREADS: float(len(list(Path(f"/proc/{pid}/task").iterdir()))),
             }
             data = site.layout.directory / "parts" / part / "data"
@@ -64,24 +65,24 @@ def _sample_processes(site: Site, began: float) -> Iterator[Sample]:
                 figures |= _stored(data)
             if part.startswith("cell-"):
                 figures[CONTAINERS] = float(len(list((data / "containers").iterdir())))
-            yield Sample(at_s, part, pid, cpu_s(pid), figures)
+            yield Sample(at_s, part, pid, cpu_s(pid), figures, sockets)
         except OSError:
             continue
 
 
-def count_descriptors(pid: int) -> tuple[int, int]:
-    """Return the numbers of files and of connections. A half-closed socket counts as a file."""
+def read_descriptors(pid: int) -> tuple[int, list[int]]:
+    """Return the number of files, and the connections' inodes. A half-closed socket is a file."""
     tables = (Path(f"/proc/{pid}/net/{name}") for name in ("tcp", "tcp6"))
     rows = [
         row.split() for each in tables if each.exists() for row in each.read_text().splitlines()
     ]
-    established = {f"socket:[{row[9]}]" for row in rows if row[3] == "01"}
+    established = {f"socket:[{row[9]}]": int(row[9]) for row in rows if row[3] == "01"}
     targets = []
     for descriptor in Path(f"/proc/{pid}/fd").iterdir():
         with suppress(FileNotFoundError):
             targets.append(str(descriptor.readlink()))
-    connections = sum(target in established for target in targets)
-    return len(targets) - connections, connections
+    sockets = [established[target] for target in targets if target in established]
+    return len(targets) - len(sockets), sockets
 
 
 def _stored(data: Path) -> dict[str, float]:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.stress.soak import verdict
-from tests.stress.soak.samples import FILES, MEMORY, Sample, count_descriptors
+from tests.stress.soak.samples import FILES, MEMORY, Sample, read_descriptors
 
 HOURS = 1.5
 EVERY_S = 20.0
@@ -51,10 +51,23 @@ def test_a_part_that_went_away_for_good_is_not_flat() -> None:
 
 
 def test_a_connection_counts_as_a_file_once_its_peer_has_closed_it() -> None:
+    def counts():
+        files, sockets = read_descriptors(os.getpid())
+        return files, len(sockets)
+
     with socket.create_server(("127.0.0.1", 0)) as server:
-        files, connections = count_descriptors(os.getpid())
+        files, connections = counts()
         with socket.create_connection(server.getsockname()) as client:
             with server.accept()[0]:
-                assert count_descriptors(os.getpid()) == (files, connections + 2)
+                assert counts() == (files, connections + 2)
             assert client.recv(1) == b""
-            assert count_descriptors(os.getpid()) == (files + 1, connections)
+            assert counts() == (files + 1, connections)
+
+
+def test_one_leaked_connection_is_found_among_replaced_ones():
+    samples = [
+        Sample(at, part, 1, 0.0, {}, [first + at // 600, *leaked])
+        for at in range(0, 3601, 20)
+        for part, first, leaked in (("cell-1", 100, []), ("cell-2", 200, [7]))
+    ]
+    assert verdict.oldest_connections_s(samples) == {"cell-1": 580, "cell-2": 3600}
