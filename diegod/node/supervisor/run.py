@@ -22,7 +22,7 @@ from diegod.node.settings.follower import ProcessSettings, RestartNeeded, RoleMa
 from diegod.node.settings.log_output import ProcessLog
 from diegod.node.supervisor.hosted import HostedRole, Main
 from diegod.node.supervisor.supervise import RoleProcess, Supervisor
-from diegod.process import notify, parent, self_restart
+from diegod.process import allocator, notify, parent, self_restart
 from diegod.process.statuses import (
     DONE,
     FAILED,
@@ -50,6 +50,7 @@ def run_roles(roles: Sequence[str], config: Path | None) -> int:
     """Run until SIGTERM or SIGINT. Returns the exit status; messages for people go to stderr."""
     # gRPC's fork handlers deadlock beside subprocesses, and nothing here forks without exec.
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
+    allocator.use_one_arena()
     is_supervised = bool(parent.supervisor_pid())
     try:
         load_settings(config, os.environ)  # validates them together with the cluster's values
