@@ -172,7 +172,7 @@ REPLICATION: tuple[Mutant, ...] = (
         "newer-snapshot-deleted",
         "a replica deletes writes that the new primary lacks",
         rewrite(f"{_PROMOTION}:has_survived", " and sequence <= each.sequence", ""),
-        _story("newest_replica_is_absent"),
+        _story("newest_replica_returns_to_a_primary_of_format_4"),
     ),
     _mutant(
         "writes-not-set-aside",
@@ -190,7 +190,7 @@ REPLICATION: tuple[Mutant, ...] = (
             "_is_primary_in_doubt(view.folder)",
             "False",
         ),
-        _story("replaced_replica_has_the_last_copy"),
+        _story("replaced_replica_reaches_a_lost_primary"),
     ),
     _mutant(
         "handover-with-a-writer",

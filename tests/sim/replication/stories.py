@@ -1,9 +1,11 @@
 """Directed fault sequences for a replicated volume. A seed selects a story and its timing."""
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from unittest.mock import patch
 
+from diegod.cellruntime.volumes.replication import receiver, role_changes
 from diegod.internal.v1.ring_pb2 import SubmitRequest
 from diegod.models.limits import SET_ASIDE_MAX
 from diegod.models.replication.timing import BBS_LEASE_EXTRA_S
@@ -129,6 +131,16 @@ async def newest_replica_is_absent(ring: VolumeCluster) -> None:
 
 
 @_story
+async def newest_replica_returns_to_a_primary_of_format_4(ring: VolumeCluster) -> None:
+    """Such a primary sends no history, so only the ancestors in the BBS protect the snapshot."""
+    with (
+        patch.object(receiver, "history_of", lambda message: ()),
+        patch.object(role_changes, "history_of", lambda message: ()),
+    ):
+        await newest_replica_is_absent(ring)
+
+
+@_story
 async def primary_returns_with_an_empty_disk(ring: VolumeCluster) -> None:
     await ring.deploy()
     ring.primary.replace_disk()
@@ -136,18 +148,29 @@ async def primary_returns_with_an_empty_disk(ring: VolumeCluster) -> None:
     await _expect_writer(ring, *ring.replicas)
 
 
-@_story
-async def replaced_replica_has_the_last_copy(ring: VolumeCluster) -> None:
+async def _return_after_replacement(ring: VolumeCluster, lose: Callable[[PoolCell], None]) -> None:
     await ring.deploy()
     [replaced] = ring.replicas
     replaced.cut_power()
     await ring.expect("the replica is replaced", lambda: replaced not in ring.replicas)
-    for cell in (ring.primary, *ring.replicas):
+    lose(ring.primary)
+    for cell in ring.replicas:
         cell.cut_power()
     await asyncio.sleep(15)
     replaced.power_on()
     await asyncio.sleep(8)
     ring.require("it retains its data", any(c.snapshots for c in replaced.pool.copies.values()))
+
+
+@_story
+async def replaced_replica_has_the_last_copy(ring: VolumeCluster) -> None:
+    await _return_after_replacement(ring, PoolCell.cut_power)
+
+
+@_story
+async def replaced_replica_reaches_a_lost_primary(ring: VolumeCluster) -> None:
+    """The primary confirms that it has the replica's data, but may never rejoin the cluster."""
+    await _return_after_replacement(ring, lambda primary: ring.disconnect(primary, ring.members))
 
 
 @_story
