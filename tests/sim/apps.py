@@ -10,7 +10,7 @@ from contextlib import suppress
 from itertools import count
 
 from diegod.client.apps import Apps
-from diegod.models.errors import DomainError
+from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.apps import LOCK_TTL_S
 from diegod.v1.app_pb2 import Release
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -89,13 +89,21 @@ class Deployer:
             await self._run(lock, cause, "build", suspended)
             release = await lock.add_release(Release(image="preloaded:busybox"))
             await self._run(lock, cause, "migrate", suspended)
-            if suspended == "rollout":
-                await self._suspend()
             lrp = LrpDefinition(process_guid="shop", app="shop", rootfs=release.image, memory_mb=64)
             lrp.action.run.path, lrp.annotation = "/bin/server", cause
             request = DesireLrpRequest(definition=lrp, cause=cause, app_lock_token=lock.token)
+            if suspended == "rollout":
+                await asyncio.shield(self._send_late(request))
             await self.client.call("diegod.v1.LrpService/Desire", request)
             await lock.finish_release(release.number)
+
+    async def _send_late(self, request):
+        """A request in flight still arrives after the loss of the lock cancels its deployment."""
+        await self._suspend()
+        try:
+            await self.client.call("diegod.v1.LrpService/Desire", request)
+        except DomainError as error:
+            self.ring.counts["late rollouts rejected"] += error.reason is Reason.LOCK_COLLISION
 
     async def abandon_preview(self):
         async with self.apps.locked("shop", cause="preview") as lock:

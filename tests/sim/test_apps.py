@@ -12,4 +12,5 @@ def test_deployments_never_interleave():
     report = simulate(1, tell=deployments_never_interleave)
     assert report.violations == []
     assert report.counts["takeovers"] >= 1
+    assert report.counts["late rollouts rejected"] == 1
     assert report.counts["releases"] >= 3
