@@ -48,12 +48,17 @@ class Database:
         running = (each for each in members if each["State"] == "running")
         return {each["Role"]: int(each["Member"].removeprefix("patroni-")) for each in running}
 
+    def states(self) -> list[str]:
+        return [row["state"] for row in self.app.instances("patroni").values()]
+
     def primary_cell(self) -> str:
         return self.app.instances("patroni")[self.roles()["Leader"]]["cell_id"]
 
     def await_standbys(self) -> None:
         query = "select sync_state from pg_stat_replication where state = 'streaming' order by 1"
         self.app.until("both standbys stream", lambda: self.sql(query) == "async\nsync")
+        # A standby streams before its next startup check, and `exec` needs a RUNNING instance.
+        self.app.until("all have started", lambda: self.states() == ["RUNNING"] * 3)
         self.app.until("a standby can be promoted", lambda: "Sync Standby" in self.roles())
 
     @contextmanager
