@@ -106,9 +106,8 @@ async def kill_exec(child: "subprocess.Popen[bytes]") -> None:
         process.signal(signal.SIGKILL)
     if not stopped:  # runc has not started the command yet
         child.kill()
-    with suppress(TimeoutError):
-        async with asyncio.timeout(_REAP_TIMEOUT_S):
-            await processes.wait_for_exit(child)
-            return
+    with suppress(TimeoutError):  # in Python 3.11.2, `asyncio.timeout` fails in a cancelled task
+        await asyncio.wait_for(processes.wait_for_exit(child), _REAP_TIMEOUT_S)
+        return
     child.kill()
     await processes.wait_for_exit(child)
