@@ -22,7 +22,13 @@ def test_from_packages_to_a_service_that_survives_a_reboot(site):
     m1.run(run)
     assert "<h1>web/" in m1.run(request).stdout
 
+    slow_to_stop = "trap 'sleep 4; exit' TERM; echo ready; sleep 1000 & wait"
+    task = m1.run(f'diegod task run --detach --on m2 -- sh -c "{slow_to_stop}"').stdout.strip()
+    logs = f"diegod logs {task}"
+    until("the task runs", lambda: "ready" in m1.run(logs, check=False).stdout, 60)
     m2.shut_down()
+    # The cell has waited for the container, and reported its exit.
+    assert "HOST_SHUT_DOWN" in m1.run(f"diegod task show {task} -o json").stdout
     m2 = site.boot("m2", 2)
     assert m2.run("systemctl is-system-running --wait").stdout == "running\n"
     # Until its lease expires, the cell would be PRESENT even without an agent.

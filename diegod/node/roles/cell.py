@@ -124,17 +124,19 @@ async def _announce(cell: AssembledCell, ready: Callable[[], None]) -> None:
 
 
 async def run_until_cancelled(agent: Agent, is_last: Callable[[], Awaitable[bool]]) -> None:
-    """Containers outlive an agent that is told to end. Only with the host they end, and before it.
+    """Leave the containers running afterwards, unless `is_last` reports a shutdown of the host."""
 
-    `is_last`: whether the host is being shut down.
-    """
+    async def stop_containers() -> None:
+        if not running.done() and await is_last():
+            _log.info("host.shuts_down")
+            await agent.stop_for_shutdown()
+
     running = asyncio.create_task(agent.run())
     try:
         await asyncio.shield(running)
     except asyncio.CancelledError:
-        if not running.done() and await is_last():
-            _log.info("host.shuts_down")
-            await agent.stop_for_shutdown()
+        # In a cancelled task, Python 3.11.2 raises CancelledError when `asyncio.timeout` expires.
+        await asyncio.create_task(stop_containers())
         running.cancel()
         await asyncio.wait([running])
         raise

@@ -1,6 +1,7 @@
-"""What a cell does when it is told to end."""
+"""What a cell does after a stop signal."""
 
 import asyncio
+from contextlib import suppress
 
 import pytest
 
@@ -18,7 +19,9 @@ class Agent:
             self.did.append("left")
 
     async def stop_for_shutdown(self) -> None:
-        await asyncio.sleep(0)
+        with suppress(TimeoutError):  # the real one polls like this while a container stops
+            async with asyncio.timeout(0):
+                await asyncio.Event().wait()
         self.did.append("ended containers")
 
 
