@@ -13,6 +13,7 @@ from diegod.contracts.backend import BackendError, PublishedRange
 from diegod.models.network.published_ports import PortClaim, first_overlap, is_loopback
 from diegod.world import host_sockets
 from diegod.world.background import find_program
+from diegod.world.conntrack import change_entries
 from diegod.world.programs import run_program
 
 #: The published ranges of each container, keyed by its address.
@@ -97,13 +98,10 @@ def _forget_flows(
     conntrack: str, family: str, ranges: Sequence[PublishedRange], gateway: str
 ) -> None:
     """Delete the flows to published ports, except queries to the cell's DNS server at `gateway`."""
-
-    def run(verb: str, *filters: str) -> str:
-        command = [conntrack, verb, "-f", family, "-p", "udp", *filters]  # ports must follow -p
-        return run_program(command, _TIMEOUT_S).text
-
-    flows = filter(None, map(_FLOW.search, run("-L").splitlines()))
+    udp = ["-f", family, "-p", "udp"]  # ports must follow -p
+    listing = run_program([conntrack, "-L", *udp], _TIMEOUT_S).text
+    flows = filter(None, map(_FLOW.search, listing.splitlines()))
     for host_ip, port in sorted({(flow[1], int(flow[2])) for flow in flows}):
         is_published = any(port in e.host_ports and e.host_ip in ("", host_ip) for e in ranges)
         if is_published and host_ip != gateway and host_sockets.is_own_address(host_ip):
-            run("-D", "--orig-dst", host_ip, "--orig-port-dst", str(port))
+            change_entries(["-D", *udp, "--orig-dst", host_ip, "--orig-port-dst", str(port)])

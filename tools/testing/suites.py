@@ -79,6 +79,7 @@ USING_PROGRAMS = (
     "tests/cluster/test_volumes.py",
     "tests/repo/test_programs.py",
     "tests/unit/cellruntime/images/",
+    "tests/unit/cellruntime/network/test_busy_conntrack.py",
     "tests/unit/cellruntime/services/",
     "tests/unit/haproxy/",
     "tests/unit/router/",

@@ -6,13 +6,13 @@ connection that got no answer, stays with an instance that is gone until its ent
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
 from enum import Enum
 from typing import NamedTuple
 
 from diegod.cellruntime.network import programs
 from diegod.cellruntime.network.ruleset import CUT_MARK
 from diegod.v1.cluster_pb2 import Alarm
+from diegod.world.conntrack import change_entries
 
 _ENTRY = re.compile(
     r"^(?P<protocol>tcp|udp) +\d+ \d+ (?:(?P<state>[A-Z_0-9]+) )?"
@@ -88,8 +88,7 @@ def commands(
 def run_commands(arguments: Iterable[Sequence[str]]) -> None:
     """Blocking."""
     for each in arguments:
-        with suppress(programs.NetworkError):  # it also fails if the entry has expired meanwhile
-            programs.run_blocking("conntrack", each)
+        change_entries(each)
 
 
 def conntrack_alarms(count: int, limit: int) -> Iterator[Alarm]:

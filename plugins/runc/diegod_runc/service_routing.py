@@ -1,5 +1,6 @@
 """The routing from containers to services. It is stored, so that it survives agent restarts."""
 
+import asyncio
 import json
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
@@ -12,9 +13,7 @@ from diegod.contracts.backend import (
 )
 from diegod.contracts.network import ClusterNetwork
 from diegod.world.atomic_files import write_atomically
-from diegod.world.background import find_program
-
-from diegod_runc import processes
+from diegod.world.conntrack import change_entries
 
 
 class StoredRouting:
@@ -110,7 +109,5 @@ async def _forget_flows(address: str, port: int) -> None:
     The kernel routes a sender to the same instance for as long as it keeps sending. Without
     conntrack(8), that lasts until the sender has been silent for 2 min.
     """
-    if (program := find_program("conntrack")) is None:
-        return
     words = ["-D", "-p", "udp", "--reply-src", address, "--reply-port-src", str(port)]
-    await processes.run([program, *words])  # fails if there is no such flow
+    await asyncio.to_thread(change_entries, words)
