@@ -257,7 +257,7 @@ def _named_on_command_line(context: typer.Context, option: str) -> bool:
 
 def run(arguments: Sequence[str]) -> int:
     """Run a command line and return its exit status. Tracebacks are printed only with --debug."""
-    _use_utf8()
+    _configure_output()
     if "_DIEGOD_COMPLETE" in os.environ:  # shell completion
         from typer._completion_classes import completion_init
 
@@ -291,8 +291,10 @@ def _report(error: Exception, invocation: Invocation) -> int:
     return _failed(CliError(message), invocation)
 
 
-def _use_utf8() -> None:
-    """Our lines have dashes and arrows; a terminal or pipe that can't show one gets a "?"."""
+def _configure_output() -> None:
+    """Keep the order of lines under `2>&1`, and print "?" for what the encoding lacks."""
+    if hasattr(sys.stdout, "reconfigure"):
+        sys.stdout.reconfigure(line_buffering=True)
     for stream in (sys.stdout, sys.stderr):
         if hasattr(stream, "reconfigure") and (stream.encoding or "").lower() != "utf-8":
             stream.reconfigure(errors="replace")

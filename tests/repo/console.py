@@ -98,7 +98,7 @@ def page_folder(path: str) -> Iterator[dict[str, str]]:
 
 def _kept(environment: Mapping[str, str]) -> dict[str, str]:
     """What of ours a reader of the page would not have is left out; the leak check's mark stays."""
-    ours = ("DIEGOD_", "XDG_")
+    ours = ("DIEGOD_", "XDG_", "PYTHONUNBUFFERED")
     return {k: v for k, v in environment.items() if k == RUN_VARIABLE or not k.startswith(ours)}
 
 
