@@ -14,7 +14,7 @@ from diegod.process.statuses import FAILED, PERMANENT_FAILURE, StartError
 
 HOLDER = (
     "import sys; from diegod.process import directory_lock; directory_lock.hold({!r});"
-    "print(); sys.stdin.read()"
+    "print(flush=True); sys.stdin.read()"
 )
 
 
