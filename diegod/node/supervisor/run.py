@@ -102,6 +102,7 @@ async def _run(roles: Sequence[str], process: ProcessSettings) -> int:
     on_stop(stop.set)
     following = parent.follow()
     waiting = asyncio.create_task(notify.extend_start_timeout())
+    releasing = asyncio.create_task(allocator.release_free_memory())
     try:
         if len(roles) == 1 and following is not None:
             async with role_health.served() as watch:
@@ -112,6 +113,7 @@ async def _run(roles: Sequence[str], process: ProcessSettings) -> int:
         with health_endpoint(settings.telemetry.metrics) as endpoint:
             return await _run_children(roles, process, stop, endpoint)
     finally:
+        releasing.cancel()
         waiting.cancel()
         reaping.cancel()
         if following is not None:
