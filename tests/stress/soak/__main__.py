@@ -16,7 +16,7 @@ from pathlib import Path
 
 from diegod.telemetry import logs
 from tests import needs
-from tests.stress.soak import site, verdict
+from tests.stress.soak import connections, site, verdict
 from tests.stress.soak.samples import Sample, sampled
 from tests.stress.soak.work import Work
 
@@ -83,13 +83,13 @@ async def _sample(
 
 def _judged(file: Path, problems: list[str]) -> int:
     samples = [Sample(**json.loads(line)) for line in file.read_text().splitlines()]
-    found = verdict.trends(samples)
+    found = verdict.trends(connections.without_replaced(samples))
     print("\n".join(map(str, found)))
     print(verdict.processor_time(samples))
     problems += [f"grows: {trend}" for trend in found if not trend.is_flat]
-    for part, age_s in verdict.oldest_connections_s(samples).items():
+    for part, age_s in connections.oldest_s(samples).items():
         print(line := f"{part:<10} kept a connection for {age_s / 60:.1f} min")
-        if age_s > verdict.CONNECTION_LIFETIME_S:
+        if age_s > connections.LIFETIME_S:
             problems.append(line)
     for problem in problems[:_PROBLEMS_SHOWN]:
         print(f"PROBLEM {problem}", file=sys.stderr)

@@ -1,11 +1,13 @@
 """Samples the memory, files, connections and threads of each process, and each member's store."""
 
 import json
+import os
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import NamedTuple
 
 import lmdb
 
@@ -21,6 +23,7 @@ CONNECTIONS, MEMBERS = "connections", "members"
 _MEMBER_CONNECTIONS = "member_connections"
 #: Tables that retain their rows for a day or longer.
 _KEPT_BY_PROMISE = ("tombstone", "tombstone_by_end", "story", "audit")
+_ESTABLISHED, _LISTENING = "01", "0A"
 _MIB = 1024.0 * 1024.0
 
 
@@ -32,19 +35,59 @@ class Sample:
     cpu_s: float
     figures: Mapping[str, float]
     sockets: Sequence[int] = ()  # the inodes of its connections
+    links: Sequence[str] = ()  # the client and the server's port of each of `sockets`
 
     def line(self) -> str:
         return json.dumps(self.__dict__)
 
 
 def sampled(site: Site, began: float) -> list[Sample]:
-    samples = list(_sample_processes(site, began))
+    samples = _with_links(list(_sample_processes(site, began)))
     members = [each for each in samples if _MEMBER_CONNECTIONS in each.figures]
     if len(members) == len(site.layout.bbs_addresses):
         total = {CONNECTIONS: sum(each.figures[_MEMBER_CONNECTIONS] for each in members)}
         cpu = sum(each.cpu_s for each in members)
-        samples.append(Sample(members[0].at_s, MEMBERS, 0, cpu, total))
+        sockets = [inode for each in members for inode in each.sockets]
+        links = [link for each in members for link in each.links]
+        samples.append(Sample(members[0].at_s, MEMBERS, 0, cpu, total, sockets, links))
     return samples
+
+
+def _with_links(samples: Sequence[Sample]) -> list[Sample]:
+    links = read_links({each.part: each.sockets for each in samples})
+    return [replace(each, links=[links.get(i, "") for i in each.sockets]) for each in samples]
+
+
+def read_links(sockets_by_part: Mapping[str, Sequence[int]]) -> dict[int, str]:
+    """Return "CLIENT>PORT" for each connected socket. CLIENT is a part, or empty."""
+    parts = {inode: part for part, inodes in sockets_by_part.items() for inode in inodes}
+    rows = _tcp_sockets(os.getpid())
+    listening = {row.port for row in rows if row.state == _LISTENING}
+    connected = [row for row in rows if row.state == _ESTABLISHED]
+    owners = {(row.port, row.remote_port): parts.get(row.inode, "") for row in connected}
+    links = {}
+    for row in connected:
+        is_server = row.port in listening
+        client, server = (row.remote_port, row.port) if is_server else (row.port, row.remote_port)
+        links[row.inode] = f"{owners.get((client, server), '')}>{server}"
+    return links
+
+
+class _TcpSocket(NamedTuple):
+    inode: int
+    state: str
+    port: int
+    remote_port: int
+
+
+def _tcp_sockets(pid: int) -> list[_TcpSocket]:
+    """Return the sockets in the network namespace of a process."""
+    tables = (Path(f"/proc/{pid}/net/{name}") for name in ("tcp", "tcp6"))
+    lines = [line for each in tables if each.exists() for line in each.read_text().splitlines()[1:]]
+    return [
+        _TcpSocket(int(row[9]), row[3], int(row[1][-4:], 16), int(row[2][-4:], 16))
+        for row in map(str.split, lines)
+    ]
 
 
 def _sample_processes(site: Site, began: float) -> Iterator[Sample]:
@@ -72,11 +115,8 @@ def _sample_processes(site: Site, began: float) -> Iterator[Sample]:
 
 def read_descriptors(pid: int) -> tuple[int, list[int]]:
     """Return the number of files, and the connections' inodes. A half-closed socket is a file."""
-    tables = (Path(f"/proc/{pid}/net/{name}") for name in ("tcp", "tcp6"))
-    rows = [
-        row.split() for each in tables if each.exists() for row in each.read_text().splitlines()
-    ]
-    established = {f"socket:[{row[9]}]": int(row[9]) for row in rows if row[3] == "01"}
+    rows = [row for row in _tcp_sockets(pid) if row.state == _ESTABLISHED]
+    established = {f"socket:[{row.inode}]": row.inode for row in rows}
     targets = []
     for descriptor in Path(f"/proc/{pid}/fd").iterdir():
         with suppress(FileNotFoundError):

@@ -7,8 +7,15 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.stress.soak import verdict
-from tests.stress.soak.samples import FILES, MEMORY, Sample, read_descriptors
+from tests.stress.soak import connections, verdict
+from tests.stress.soak.samples import (
+    CONNECTIONS,
+    FILES,
+    MEMORY,
+    Sample,
+    read_descriptors,
+    read_links,
+)
 
 HOURS = 1.5
 EVERY_S = 20.0
@@ -64,10 +71,48 @@ def test_a_connection_counts_as_a_file_once_its_peer_has_closed_it() -> None:
             assert counts() == (files + 1, connections)
 
 
+def test_both_ends_of_a_connection_have_the_same_link():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = server.getsockname()[1]
+        with socket.create_connection(("127.0.0.1", port)) as client, server.accept()[0] as served:
+            outgoing, incoming = (os.fstat(each.fileno()).st_ino for each in (client, served))
+            links = read_links({"cell-1": [outgoing], "bbs-1": [incoming]})
+    assert links[outgoing] == links[incoming] == f"cell-1>{port}"
+
+
 def test_one_leaked_connection_is_found_among_replaced_ones():
     samples = [
-        Sample(at, part, 1, 0.0, {}, [first + at // 600, *leaked])
+        Sample(at, part, 1, 0.0, {}, sockets, ["a>1"] * len(sockets))
         for at in range(0, 3601, 20)
-        for part, first, leaked in (("cell-1", 100, []), ("cell-2", 200, [7]))
+        for part, sockets in (("cell-1", [100 + at // 600]), ("cell-2", [200 + at // 600, 7]))
     ]
-    assert verdict.oldest_connections_s(samples) == {"cell-1": 580, "cell-2": 3600}
+    assert connections.oldest_s(samples) == {"cell-1": 580, "cell-2": 3600}
+
+
+def channel_samples(started_at_s):
+    """Return two hours of channels to one server. Their old connections stay open ever longer."""
+    intervals = [
+        (opened, opened + 600 + opened / 13)
+        for start in started_at_s
+        for opened in range(start, 7200, 600)
+    ]
+    samples = []
+    for at in range(0, 7200, 20):
+        sockets = [n for n, (opened, closed) in enumerate(intervals) if opened <= at < closed]
+        figures = {CONNECTIONS: len(sockets)}
+        samples.append(Sample(at, "cell-1", 1, 0.0, figures, sockets, ["a>1"] * len(sockets)))
+    return samples
+
+
+def test_replaced_connections_are_not_growth():
+    samples = channel_samples([0, 100, 200, 300, 400, 500])
+    [with_replaced] = verdict.trends(samples)
+    [trend] = verdict.trends(connections.without_replaced(samples))
+    assert not with_replaced.is_flat
+    assert (trend.level, trend.growth) == (6, 0)
+
+
+def test_a_leaked_channel_every_half_hour_is_found_although_it_reconnects():
+    samples = channel_samples([0, 100, 200, 1900, 3700, 5500, 7000])
+    [trend] = verdict.trends(connections.without_replaced(samples))
+    assert not trend.is_flat

@@ -10,13 +10,9 @@ from dataclasses import dataclass
 from itertools import combinations
 from statistics import median
 
-from diegod.rpc.server import CONNECTION_AGE_S
 from tests.stress.soak.samples import CONNECTIONS, CONTAINERS, FILES, MEMORY, STORE, THREADS, Sample
 
 WARM_UP_SHARE = 0.4
-#: A connection accepts streams for CONNECTION_AGE_S, and its last stream lasts as long again. Each
-#: time varies by a tenth.
-CONNECTION_LIFETIME_S = 2 * 1.1 * CONNECTION_AGE_S + 60
 _BINS = 48
 _HOUR_S = 3600.0
 
@@ -73,17 +69,6 @@ def trends(samples: Iterable[Sample]) -> list[Trend]:
         _trend(part, figure, [point for point in points if point[0] >= begin_s])
         for (part, figure), points in sorted(series.items())
     ]
-
-
-def oldest_connections_s(samples: Iterable[Sample]) -> dict[str, float]:
-    """Return the highest age that a connection has reached in each process."""
-    opened_at: dict[int, float] = {}
-    oldest: dict[str, float] = {}
-    for sample in samples:
-        for inode in sample.sockets:
-            age_s = sample.at_s - opened_at.setdefault(inode, sample.at_s)
-            oldest[sample.part] = max(age_s, oldest.get(sample.part, 0.0))
-    return oldest
 
 
 def _trend(part: str, figure: str, points: Sequence[tuple[float, float]]) -> Trend:
