@@ -50,12 +50,12 @@ def shortcomings(ring: "Ring") -> Iterator[str]:
 
 
 def _waits(ring: "Ring", task: Task) -> bool:
-    """For an LRP that nobody has made, or not whole: that may take as long as it does.
-
-    The same applies to a task that waits for such a task.
-    """
+    """Return whether a task waits for capacity, for an incomplete LRP, or for such a task."""
     if task.state != Task.PENDING:
         return False
+    cells = open_cells(ring)
+    if cells and not any(has_room(cell, task.needs) for cell in cells):
+        return True
     others = (ring.history.rows.tasks.get(each.task) for each in task.depends_on)
     if any(other is not None and _waits(ring, other) for other in others):
         return True
@@ -183,8 +183,10 @@ def _is_whole(ring: "Ring", process_guid: str) -> bool:
     lrp = rows.lrps.get(process_guid)
     if lrp is None or lrp.stopped or lrp.removing:
         return False
-    upload = [row for row in rows.instances_of(process_guid) if row.state == ActualLrp.RUNNING]
-    return len({row.index for row in upload}) >= lrp.instances
+    running = [row for row in rows.instances_of(process_guid) if row.state == ActualLrp.RUNNING]
+    # An instance that is being replaced does not satisfy a dependency.
+    staying = {row.index for row in running if row.presence != ActualLrp.EVACUATING}
+    return len(staying) >= lrp.instances
 
 
 def open_cells(ring: "Ring") -> list["SimCell"]:

@@ -128,8 +128,10 @@ class SimulatedSystem:
             role.machine.wall_error_s += seconds
 
     def revive_later(self, role: SimRole, seconds: float | None = None) -> None:
-        delay_s = self.chance("revivals").uniform(0.2, 5.0) if seconds is None else seconds
-        self.network.at(delay_s, role.start)
+        if seconds is None:
+            # A supervisor restarts a role at once, so a longer delay ends with the other faults.
+            seconds = self.chance("revivals").uniform(0.2, 1.0 if self.round else 5.0)
+        self.network.at(seconds, role.start)
 
     def process_ended(self, process: Process, error: BaseException | None) -> None:
         """A role's own process must not end; here it is started again, as a supervisor would."""
