@@ -25,8 +25,11 @@ def _build(archive: Path, scratch: Path) -> None:
     """Chroot isolation adds no rules to the host's firewall."""
     buildah = ("buildah", "--storage-driver=vfs", f"--root={scratch}/graph")
     buildah += (f"--runroot={scratch}/run",)
+    # buildah would derive the image's name from its path, and a random path can be an invalid name.
+    stored = f"containers-storage:[vfs@{scratch}/graph+{scratch}/run]localhost/base"
+    run("skopeo", "copy", "-q", _base_image(scratch), stored)
     run(
-        *(*buildah, "build", "--isolation=chroot", f"--from={_base_image(scratch)}"),
+        *(*buildah, "build", "--isolation=chroot", "--pull-never", "--from=localhost/base"),
         *("--ulimit=nofile=1024:1024", "--ulimit=nproc=1024:1024", "--tag=patroni", str(_CONTEXT)),
     )
     run(*buildah, "push", "localhost/patroni", f"oci-archive:{archive}")
