@@ -38,8 +38,9 @@ def test_the_ring_keeps_its_promises(seeds: Sequence[int]) -> None:
         assert report.faults.total() >= 10
 
 
-# In 531095, the last majority needs a snapshot. In 531119, the cells are full at the end.
-@pytest.mark.parametrize("seed", [1, 2, 3, 531095, 531119])
+# At the end of the last three, the majority needs a snapshot, the cells are full, and a first
+# version waits for a missing LRP.
+@pytest.mark.parametrize("seed", [1, 2, 3, 531095, 531119, 531169])
 def test_it_keeps_them_with_the_behavior_of_a_large_cluster(seed):
     assert large_ring.simulate(seed).violations == [], f"make sim SIM=large SEEDS={seed}..{seed}"
 

@@ -381,6 +381,20 @@ def test_a_rollout_has_its_progress_deadline() -> None:
     assert found == RecordStatus(False, "rolling out version 3: 1 of 2 running", NOW - 5 + 600)
 
 
+def test_the_progress_deadline_of_a_first_version_starts_after_its_dependencies():
+    first = lrp(rollout=Rollout(state=Rollout.ROLLING, began_at=at(NOW - 3600)))
+    first.depends_on.add(lrp="db")
+    why = "waits for lrp db: it does not exist"
+    waiting = instance(
+        ActualLrp.UNCLAIMED, placement_obstacle="WAITS_FOR_DEPENDENCY", placement_error=why
+    )
+    assert look(first, instances=[waiting]) == RecordStatus(
+        False, f"rolling out version 3: 0 of 2 running; {why}", NOW + 30
+    )
+    claimed = instance(ActualLrp.CLAIMED, since=at(NOW - 5))
+    assert look(first, instances=[claimed]).deadline == NOW - 5 + 600
+
+
 def test_a_rollout_has_no_deadline_while_an_image_is_being_fetched() -> None:
     rolling = lrp(rollout=Rollout(state=Rollout.ROLLING, began_at=at(BEGAN)))
     image = "docker://nginx:1.27@sha256:12"
