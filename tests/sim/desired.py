@@ -53,13 +53,28 @@ def _waits(ring: "Ring", task: Task) -> bool:
     """Return whether a task waits for capacity, for an incomplete LRP, or for such a task."""
     if task.state != Task.PENDING:
         return False
-    cells = open_cells(ring)
-    if cells and not any(has_room(cell, task.needs) for cell in cells):
+    if _has_no_cell(ring, task) and not _is_past_start_deadline(ring.history.rows, task):
         return True
     others = (ring.history.rows.tasks.get(each.task) for each in task.depends_on)
     if any(other is not None and _waits(ring, other) for other in others):
         return True
     return any(each.lrp and not _is_whole(ring, each.lrp) for each in task.depends_on)
+
+
+def _has_no_cell(ring: "Ring", task: Task) -> bool:
+    cells = open_cells(ring)
+    allowed = (cell for cell in cells if task.needs.cell_id in ("", cell.name))
+    return bool(cells) and not any(has_room(cell, task.needs) for cell in allowed)
+
+
+def _is_past_start_deadline(rows: Rows, task: Task) -> bool:
+    """The time counts from when the task's dependencies were met."""
+    times = [task.created_at]
+    for each in task.depends_on:
+        times += [row.since for row in rows.instances_of(each.lrp)]
+        times += [rows.tasks[each.task].since] if each.task in rows.tasks else []
+    waited_s = rows.at_s - max(each.ToNanoseconds() for each in times) / 1e9
+    return 0 < task.start_deadline_ms / 1000 < waited_s
 
 
 def _is_just_made(rows: Rows, task: Task) -> bool:
