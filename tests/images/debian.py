@@ -34,15 +34,19 @@ def with_dependencies(packages: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(line.split()[1] for line in plan.splitlines() if line.startswith("Inst "))
 
 
-def unpack(packages: tuple[str, ...], cache: Path, root: Path) -> None:
-    """Download what `cache` does not have, and unpack all of it into `root`."""
+def fill_cache(packages: tuple[str, ...], cache: Path) -> list[str]:
+    """Download what `cache` does not have. Return the names of all packages that an image needs."""
     cache.mkdir(parents=True, exist_ok=True)
-    root.mkdir(parents=True)
     wanted = list(dict.fromkeys([*_ALWAYS, *packages]))
     with (cache / "download.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         _download([name for name in wanted if not list(cache.glob(f"{name}_*.deb"))], cache)
-    for name in wanted:
+    return wanted
+
+
+def unpack(packages: tuple[str, ...], cache: Path, root: Path) -> None:
+    root.mkdir(parents=True)
+    for name in fill_cache(packages, cache):
         package = next(iter(cache.glob(f"{name}_*.deb")))
         subprocess.run(["dpkg", "-x", str(package), str(root)], check=True)
     _merge_usr(root)

@@ -7,7 +7,7 @@ from pathlib import Path
 from tests.images.debian import unpack
 from tests.images.packing import flags, pack
 
-_PACKAGES = (
+PACKAGES = (
     "nginx", "nginx-common", "libcrypt1", "libpcre2-8-0", "libssl3", "zlib1g",
 )  # fmt: skip
 _SITE = "server {{ listen 80; root /var/www/html; location / {{ return 200 '{page}\\n'; }} }}\n"
@@ -18,7 +18,7 @@ _ENTRY = '#!/bin/sh\nset -e\necho "entry point: $*"\nexec "$@"\n'
 
 def make(layout: Path, tag: str, cache: Path, scratch: Path, page: str = "nginx") -> None:
     root = scratch / f"nginx-{tag}"
-    unpack(_PACKAGES, cache, root)
+    unpack(PACKAGES, cache, root)
     entry = root / "docker-entrypoint.sh"
     entry.write_text(_ENTRY)
     entry.chmod(0o755)

@@ -11,7 +11,7 @@ UID = 101  # of redis, in the passwd that `unpack` writes
 #: What an official server is compiled with: others may ask it without a password.
 OPEN_TO_OTHERS = ("--protected-mode", "no")
 
-_PACKAGES = (
+PACKAGES = (
     "redis-server", "redis-tools", "gosu", "libatomic1", "libcap2", "libgcc-s1", "libgcrypt20",
     "libgpg-error0", "libjemalloc2", "liblz4-1", "liblzf1", "liblzma5", "libssl3", "libstdc++6",
     "libsystemd0", "libzstd1",
@@ -33,7 +33,7 @@ exec "$@"
 
 def make(layout: Path, tag: str, cache: Path, scratch: Path) -> None:
     root = scratch / f"redis-{tag}"
-    unpack(_PACKAGES, cache, root)
+    unpack(PACKAGES, cache, root)
     entry = root / "usr/local/bin/docker-entrypoint.sh"
     entry.parent.mkdir(parents=True, exist_ok=True)
     entry.write_text(_ENTRY)

@@ -23,8 +23,9 @@ def run_suite(guard: Guard, suite: Suite | None, arguments: Sequence[str], worke
     if suite != PROGRAMS:
         return guard.run([*command, *arguments])
     choice = os.environ.get("PROGRAMS") or "newest"
-    if status := guard.run([sys.executable, "-m", "tools.programs", choice]):
-        return status
+    for preparation in (["tools.programs", choice], ["tests.images.prefetch"]):
+        if status := guard.run([sys.executable, "-m", *preparation]):
+            return status
     programs = ROOT / ".cache/programs" / choice / "bin"
     variables = [
         f"PATH={programs}:{os.environ['PATH']}",
