@@ -19,6 +19,8 @@ from tests.push.packages import PACKAGES, fill_index
 #: The password of the package index's /private path.
 INDEX_TOKEN = "s3cr3t+t0ken-of-the-index"
 _COMMAND_S = 600.0
+#: The cells have unpacked the images of all tests.
+_REMOVAL_S = 1500.0
 
 
 @dataclass(frozen=True)
@@ -103,7 +105,7 @@ def push_cluster(directory: Path, cells: int = 2, **environ: str) -> Iterator[Pu
                 yield cluster
             finally:  # deleting many images takes longer than `dev_cluster` waits
                 dev.run("dev", "stop", timeout_s=_COMMAND_S)
-                dev.run("dev", "rm", timeout_s=_COMMAND_S)
+                dev.run("dev", "rm", timeout_s=_REMOVAL_S)
 
 
 def _start_index(cluster: PushCluster) -> None:
