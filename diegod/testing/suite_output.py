@@ -74,8 +74,13 @@ class OutputSuite(SuiteFixtures):
         """Log rotation loses no line. Skipped unless the backend implements `ReopensLog`."""
         declared(isinstance(backend, ReopensLog), "reopen_log")
         assert isinstance(backend, ReopensLog)
-        script = "n=0; while [ $n -lt 30000 ]; do n=$((n+1)); echo $n; done"
-        spec = bench.spec("/bin/sh", "-c", f"{script}; sleep 1")
+        # After a burst, it writes slowly until TERM, so that every new file gets a line.
+        spec = bench.spec(
+            "/bin/sh",
+            "-c",
+            "trap 'stop=1' TERM; n=0; while [ $n -lt 30000 ] || [ -z \"$stop\" ]; do "
+            'n=$((n+1)); echo $n; [ $n -lt 30000 ] || sleep 0.1; done; echo "last $n"',
+        )
         log = spec.directory / LOG_FILE
         await bench.start(backend, spec)
         await backend.reopen_log(spec.handle)  # must do nothing while the file has only one link
@@ -83,11 +88,15 @@ class OutputSuite(SuiteFixtures):
             await bench.until(lambda: log.stat().st_size > 0, "the log is not empty")
             complete_part(log)
             await bench.in_time(backend.reopen_log(spec.handle))
+        await backend.signal(spec.handle, "TERM")
         await bench.in_time(backend.wait(spec.handle))
         await backend.reopen_log(spec.handle)
         written = b"".join(path.read_bytes() for path in (*numbered_parts(log).values(), log))
-        said = b"".join(record.data for record in parse(written))  # a line may span two records
-        assert said.splitlines() == [str(number).encode() for number in range(1, 30_001)]
+        # A line may span two records. A shell reports on stderr if TERM has also hit `sleep`.
+        said = b"".join(record.data for record in parse(written) if record.stream == "stdout")
+        *lines, last = said.splitlines()
+        assert lines == [str(number).encode() for number in range(1, len(lines) + 1)]
+        assert last == f"last {len(lines)}".encode()
         assert len(numbered_parts(log)) == 4
 
     async def test_log_times_never_go_back(self, bench: Bench, backend: ContainerBackend) -> None:
