@@ -1,12 +1,15 @@
-"""Configures the C library's memory allocator for a long-running process."""
+"""Limits the unused memory that a long-running process retains."""
 
 import asyncio
 import ctypes
+import gc
 import os
 import sys
 
 _M_ARENA_MAX = -8
 _RELEASE_EVERY_S = 30.0
+#: About twice an idle role's. A larger process would pause for too long in each collection.
+_SMALL_HEAP_BLOCKS = 600_000
 
 
 def use_one_arena() -> None:
@@ -23,14 +26,17 @@ def use_one_arena() -> None:
 
 
 async def release_free_memory(every_s: float = _RELEASE_EVERY_S) -> None:
-    """Return the heap's free pages to the kernel at intervals, until this is cancelled.
+    """Return unused memory to the kernel at intervals, until this is cancelled.
 
-    glibc shrinks the heap only at its end. So the buffers of a backup or a transfer stay resident
-    for as long as any later allocation is in use.
+    Python starts a full collection after a number of allocations, which takes hours in a quiet
+    role. glibc shrinks the heap only at its end, so the buffers of a backup or a transfer stay
+    resident for as long as any later allocation is in use.
     """
-    if sys.platform != "linux":
-        return
-    trim = getattr(ctypes.CDLL(None), "malloc_trim", None)  # musl has none
-    while trim:
+    is_linux = sys.platform == "linux"
+    trim = is_linux and getattr(ctypes.CDLL(None), "malloc_trim", None)  # musl has none
+    while True:
         await asyncio.sleep(every_s)
-        trim(ctypes.c_size_t(0))
+        if sys.getallocatedblocks() < _SMALL_HEAP_BLOCKS:
+            gc.collect()
+        if trim:
+            trim(ctypes.c_size_t(0))

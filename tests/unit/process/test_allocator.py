@@ -54,3 +54,11 @@ def test_threads_share_one_arena_unless_the_operator_sets_a_number(environment, 
 def test_free_memory_below_a_buffer_in_use_is_released():
     output = subprocess.check_output([sys.executable, "-c", FRAGMENTING_PROGRAM], text=True)
     assert output.split() == ["True", "False"]
+
+
+def test_cycles_are_collected_without_new_allocations():
+    program = FRAGMENTING_PROGRAM.replace(
+        "del buffers[:-1]", "cycle = buffers[:-1]; cycle.append(cycle); del cycle, buffers[:-1]"
+    )
+    output = subprocess.check_output([sys.executable, "-c", program], text=True)
+    assert output.split() == ["True", "False"]
