@@ -44,7 +44,7 @@ class Story:
             if now() >= second_ends_at:
                 writes, second_ends_at = 0, now() + 1.0
             writes += len(self._waiting)
-            await self.flush()
+            await asyncio.shield(self.flush())  # the agent's last flush waits for this one
             if writes >= _WRITES_A_SECOND:
                 await asyncio.sleep(second_ends_at - now())
 
