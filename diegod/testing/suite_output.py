@@ -95,6 +95,7 @@ class OutputSuite(SuiteFixtures):
         # A line may span two records. A shell reports on stderr if TERM has also hit `sleep`.
         said = b"".join(record.data for record in parse(written) if record.stream == "stdout")
         *lines, last = said.splitlines()
+        assert len(lines) >= 30_000
         assert lines == [str(number).encode() for number in range(1, len(lines) + 1)]
         assert last == f"last {len(lines)}".encode()
         assert len(numbered_parts(log)) == 4
