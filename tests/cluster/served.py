@@ -14,3 +14,10 @@ def serve(dev: Dev, instances: int, *options: str, guid: str = "web") -> None:
 def said(dev: Dev, script: str) -> str:
     """What a container says."""
     return dev.run("task", "run", "--rm", "--", "sh", "-c", script).succeeded().out
+
+
+def lookup(dev: Dev, domain: str, *names: str) -> dict[str, str]:
+    """Return the address that a container of this domain gets for each name, or "" if none."""
+    script = 'for each; do echo "$each $(nslookup -type=a $each. | sed -n "s/^Address: //p")"; done'
+    done = dev.run("task", "run", "--rm", "-d", domain, "--", "sh", "-c", script, "sh", *names)
+    return dict(line.split(" ", 1) for line in done.succeeded().out.splitlines())

@@ -15,6 +15,7 @@ from diegod.cellruntime.services import dnsmasq
 from diegod.contracts.backend import DNS_QUERIES_PER_S_MAX
 from tests.cluster.dev import Dev, dev_cluster
 from tests.cluster.leftovers import container_pids
+from tests.cluster.served import lookup
 from tests.cluster.terminal import Terminal
 from tests.cluster.test_lrps import ps
 from tests.cluster.waiting import until
@@ -103,12 +104,6 @@ def get(port: int, path: str) -> str:
     except urllib.error.HTTPError as error:
         error.close()
         return str(error.code)
-
-
-def lookup(dev: Dev, domain: str, *names: str) -> dict[str, str]:
-    script = 'for each; do echo "$each $(nslookup -type=a $each. | sed -n "s/^Address: //p")"; done'
-    done = dev.run("task", "run", "--rm", "-d", domain, "--", "sh", "-c", script, "sh", *names)
-    return dict(line.split(" ", 1) for line in done.succeeded().out.splitlines())
 
 
 def test_bare_names_resolve_at_any_resolver_and_hide_no_upstream_name(

@@ -1,9 +1,12 @@
 """Services by name, from container to container."""
 
+from ipaddress import IPv4Address
+
 import pytest
 
+from diegod.models.network.services import NETWORK
 from tests.cluster.dev import Dev
-from tests.cluster.served import said, serve
+from tests.cluster.served import lookup, said, serve
 from tests.cluster.terminal import ended
 from tests.cluster.waiting import until
 
@@ -11,6 +14,10 @@ from tests.cluster.waiting import until
 def cells(dev: Dev) -> dict[int, str]:
     rows = dev.run("lrp", "ps", "-o", "json", "web").succeeded().records
     return {row.get("index", 0): row.get("cell_id", "") for row in rows}
+
+
+def address_of_web(dev: Dev) -> str:
+    return lookup(dev, "default", "web.internal")["web.internal"]
 
 
 @pytest.mark.root
@@ -30,9 +37,10 @@ def test_containers_find_services_by_name(dev: Dev) -> None:
             assert set(said(dev, asked).split()) == answers, name
         assert said(dev, "echo $DIEGOD_SERVICE_WEB").strip() == "web.internal:8080"
         assert said(dev, "nc -z web 81 || echo refused") == "refused\n"
+        assert IPv4Address(address_of_web(dev)) in NETWORK
     finally:
         dev.run("lrp", "rm", "-y", "web").succeeded()
-    until("its name is gone", lambda: "240." not in said(dev, "nslookup web.internal || true"))
+    until("its name is gone", lambda: not address_of_web(dev))
 
 
 _ANSWER = """
