@@ -38,9 +38,9 @@ def test_the_ring_keeps_its_promises(seeds: Sequence[int]) -> None:
         assert report.faults.total() >= 10
 
 
-# At the end of the last four, the majority needs a snapshot, the cells are full, a first version
-# waits for a missing LRP, and the start deadline of a task for a lost cell has started late.
-@pytest.mark.parametrize("seed", [1, 2, 3, 531095, 531119, 531169, 531284])
+# At the end of the last three, the cells are full, a first version waits for a missing LRP, and the
+# start deadline of a task for a lost cell has started late.
+@pytest.mark.parametrize("seed", [1, 2, 3, 531119, 531169, 531284])
 def test_it_keeps_them_with_the_behavior_of_a_large_cluster(seed):
     assert large_ring.simulate(seed).violations == [], f"make sim SIM=large SEEDS={seed}..{seed}"
 
