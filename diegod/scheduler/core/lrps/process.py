@@ -388,10 +388,14 @@ class ProcessInstances:
         slot = self.slots.get(place)
         takes = self._accepts_instance(slot.cell_id if slot else self.settled[place].cell_id)
         rows = self._rows_at(place)
-        if takes and not any(row.finished or self.is_available(row) for row in rows):
+        if takes and not any(self._stays_finished(row) or self.is_available(row) for row in rows):
             self._unserved.add(place)
         else:
             self._unserved.discard(place)
+
+    def _stays_finished(self, row: ActualLrp) -> bool:
+        """An update immediately replaces a finished instance with one that is not ready yet."""
+        return row.finished and not self.is_old(row)
 
     def _rows_at(self, place: Place) -> list[ActualLrp]:
         slot = self.slots.get(place)
@@ -415,7 +419,7 @@ class ProcessInstances:
 
     def _returning(self, slot: Slot) -> ActualLrp | None:
         ordinary = slot.ordinary
-        if ordinary is not None and ordinary.finished and not self.is_old(ordinary):
+        if ordinary is not None and self._stays_finished(ordinary):
             return None
         if not self.serves(ordinary):
             for row in slot.suspects:

@@ -74,6 +74,20 @@ def test_finished_instance_completes_an_update(world: BrainWorld) -> None:
     assert (world.rollout("web"), world.board.desired_lrp("web").version) == ("DONE", 2)
 
 
+@pytest.mark.parametrize(("definition", "is_stopped"), [("v1", True), ("v2", False)])
+def test_a_stop_first_drain_waits_for_a_finished_instance_that_an_update_replaces(
+    world: BrainWorld, definition: str, is_stopped: bool
+) -> None:
+    fields = {"crash_policy": FINISH, "update": UpdatePolicy(order=UpdatePolicy.STOP_FIRST)}
+    world.actors.lrp("web", 2, definition="v1", **fields)
+    world.settle_in_time()
+    finish(world)
+    world.actors.lrp("web", 2, definition=definition, **fields)
+    world.actors.control_cell("DRAIN", world.instance("web", 1).cell_id)
+    world.converge()
+    assert world.instance("web", 1).stopping == is_stopped
+
+
 def test_an_update_tolerates_crashes_up_to_max_crashes(world: BrainWorld) -> None:
     policy = CrashPolicy(immediate_restarts=0, backoff_ms=0)
     world.actors.lrp("web", 1, crash_policy=policy, update=UpdatePolicy(max_crashes=3))
