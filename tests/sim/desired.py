@@ -51,6 +51,8 @@ def shortcomings(ring: "Ring") -> Iterator[str]:
 
 def _waits(ring: "Ring", task: Task) -> bool:
     """Return whether a task waits for capacity, for an incomplete LRP, or for such a task."""
+    if task.state == Task.RUNNING and task.HasField("array"):
+        return _waits_for_elements(ring, task)
     if task.state != Task.PENDING:
         return False
     if _has_no_cell(ring, task) and not _is_past_start_deadline(ring.history.rows, task):
@@ -59,6 +61,15 @@ def _waits(ring: "Ring", task: Task) -> bool:
     if any(other is not None and _waits(ring, other) for other in others):
         return True
     return any(each.lrp and not _is_whole(ring, each.lrp) for each in task.depends_on)
+
+
+def _waits_for_elements(ring: "Ring", array: Task) -> bool:
+    """Return whether an array can create no further element, and all unfinished ones wait."""
+    tasks = ring.history.rows.tasks.values()
+    elements = (each for each in tasks if each.element.array_guid == array.task_guid)
+    active = [each for each in elements if each.state in (Task.PENDING, Task.RUNNING)]
+    is_full = not array.array.waiting or len(active) == array.array.max_running
+    return bool(active) and is_full and all(_waits(ring, each) for each in active)
 
 
 def _has_no_cell(ring: "Ring", task: Task) -> bool:

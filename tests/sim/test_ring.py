@@ -38,9 +38,17 @@ def test_the_ring_keeps_its_promises(seeds: Sequence[int]) -> None:
         assert report.faults.total() >= 10
 
 
-# At the end of the last three, the cells are full, a first version waits for a missing LRP, and the
-# start deadline of a task for a lost cell has started late.
-@pytest.mark.parametrize("seed", [1, 2, 3, 531119, 531169, 531284])
+@pytest.mark.parametrize(
+    "seed",
+    [
+        *(1, 2, 3),
+        pytest.param(531119, id="the cells are full"),
+        pytest.param(531169, id="a first version waits for a missing LRP"),
+        pytest.param(531284, id="the start deadline of a task starts late"),
+        pytest.param(532106, id="a drain meets an outdated finished instance"),
+        pytest.param(532117, id="an array waits for memory"),
+    ],
+)
 def test_it_keeps_them_with_the_behavior_of_a_large_cluster(seed):
     assert large_ring.simulate(seed).violations == [], f"make sim SIM=large SEEDS={seed}..{seed}"
 
