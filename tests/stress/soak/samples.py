@@ -17,6 +17,7 @@ from tests.stress.soak.site import Site
 
 MEMORY, FILES, THREADS, STORE = "memory_mb", "files", "threads", "store_mb"
 CONTAINERS = "containers"  # their directories on a cell
+GRPC_WORKERS = "grpc_pool"  # the threads of gRPC's own pool, which THREADS excludes
 #: Established TCP connections, which FILES excludes. An election moves them from one member to
 #: another, so the members' connections are judged as a sum, under the part MEMBERS.
 CONNECTIONS, MEMBERS = "connections", "members"
@@ -101,7 +102,7 @@ def _sample_processes(site: Site, began: float) -> Iterator[Sample]:
                 MEMORY: round(rss_anon_mb(pid), 2),
                 FILES: files,
                 _MEMBER_CONNECTIONS if is_member else CONNECTIONS: len(sockets),
-                THREADS: float(len(list(Path(f"/proc/{pid}/task").iterdir()))),
+                **count_threads(pid),
             }
             data = site.layout.directory / "parts" / part / "data"
             if is_member:
@@ -123,6 +124,15 @@ def read_descriptors(pid: int) -> tuple[int, list[int]]:
             targets.append(str(descriptor.readlink()))
     sockets = [established[target] for target in targets if target in established]
     return len(targets) - len(sockets), sockets
+
+
+def count_threads(pid: int) -> dict[str, int]:
+    names = []
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(FileNotFoundError, ProcessLookupError):
+            names.append((thread / "comm").read_text().strip())
+    workers = names.count("event_engine")
+    return {THREADS: len(names) - workers, GRPC_WORKERS: workers}
 
 
 def _stored(data: Path) -> dict[str, float]:

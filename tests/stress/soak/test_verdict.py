@@ -3,16 +3,22 @@
 import os
 import random
 import socket
+import subprocess
+import sys
 from collections.abc import Callable
 
 import pytest
 
+from tests.cluster.waiting import until
 from tests.stress.soak import connections, verdict
 from tests.stress.soak.samples import (
     CONNECTIONS,
     FILES,
+    GRPC_WORKERS,
     MEMORY,
+    THREADS,
     Sample,
+    count_threads,
     read_descriptors,
     read_links,
 )
@@ -47,6 +53,32 @@ def test_bursts_are_no_leak() -> None:
 
 def test_a_file_that_stays_open_now_and_then_is_seen() -> None:
     assert grows(FILES, lambda h: 20 + int(4 * h))
+
+
+def test_two_more_threads_are_growth_unless_they_are_workers_of_grpc():
+    def count(hours):
+        return 5 + (hours > 0.9) + (hours > 1.1)
+
+    assert grows(THREADS, count)
+    assert not grows(GRPC_WORKERS, count)
+    assert grows(GRPC_WORKERS, lambda hours: 4 + int(10 * hours))
+
+
+_STARTS_THREADS = """
+import grpc, os, sys, threading
+channel = grpc.insecure_channel("127.0.0.1:1")
+for line in sys.stdin:
+    threading.Thread(target=threading.Event().wait, daemon=True).start()
+os._exit(0)
+"""
+
+
+def test_the_workers_of_grpc_are_counted_separately():
+    command = [sys.executable, "-c", _STARTS_THREADS]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0) as process:
+        until("gRPC has a pool", lambda: count_threads(process.pid)[GRPC_WORKERS] >= 2)
+        process.stdin.write(b"\n" * 20)
+        until("the other threads are counted", lambda: count_threads(process.pid)[THREADS] > 20)
 
 
 def test_a_part_that_went_away_for_good_is_not_flat() -> None:

@@ -10,7 +10,16 @@ from dataclasses import dataclass
 from itertools import combinations
 from statistics import median
 
-from tests.stress.soak.samples import CONNECTIONS, CONTAINERS, FILES, MEMORY, STORE, THREADS, Sample
+from tests.stress.soak.samples import (
+    CONNECTIONS,
+    CONTAINERS,
+    FILES,
+    GRPC_WORKERS,
+    MEMORY,
+    STORE,
+    THREADS,
+    Sample,
+)
 
 WARM_UP_SHARE = 0.4
 _BINS = 48
@@ -30,6 +39,9 @@ LIMITS = {
     FILES: Limit(1.5, 0.0),
     CONNECTIONS: Limit(1.5, 0.0),
     THREADS: Limit(1.5, 0.0),
+    # gRPC adds a worker whenever all are busy, and one exits only after a long time without work.
+    # So the pool remains at its peak. Members have gained up to four workers in two hours.
+    GRPC_WORKERS: Limit(6.5, 0.0),
     STORE: Limit(0.25, 0.02),
     CONTAINERS: Limit(1.5, 0.0),
 }
