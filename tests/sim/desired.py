@@ -128,10 +128,17 @@ def _of_cell(ring: "Ring", cell: "SimCell") -> Iterator[str]:
     for spec in cell.host.specs():
         if any(spec.handle.startswith(f"t-{guid}-") for guid in due):
             continue
-        if spec.handle not in live:
+        if spec.handle not in live and not _crashes_until_next_version(rows, spec):
             yield f"{cell.name} still has {spec.handle}"
         elif row is not None and row.HasField("drain"):
             yield f"{cell.name} is drained, and has {spec.handle}"
+
+
+def _crashes_until_next_version(rows: Rows, spec: ContainerSpec) -> bool:
+    """A broken version is restarted for as long as the next one waits for its dependencies."""
+    row = rows.instances.get(spec.handle.removeprefix("l-"))
+    lrp = rows.lrps.get(row.process_guid) if row is not None and row.crash_count else None
+    return lrp is not None and lrp.HasField("waiting") and lrp.rollout.state == Rollout.PAUSED
 
 
 def _of_lrp(ring: "Ring", lrp: DesiredLrp, running: Running) -> Iterator[str]:

@@ -53,6 +53,10 @@ def test_it_keeps_them_with_the_behavior_of_a_large_cluster(seed):
     assert large_ring.simulate(seed).violations == [], f"make sim SIM=large SEEDS={seed}..{seed}"
 
 
+def test_a_broken_version_restarts_while_the_next_one_waits():
+    assert simulate(532134).violations == [], "make sim SIM=ring SEEDS=532134..532134"
+
+
 def test_it_keeps_them_when_every_kind_of_fault_comes_in_quick_succession() -> None:
     faults: Counter[str] = Counter()
     for seed in range(1, 9):
