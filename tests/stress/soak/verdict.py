@@ -40,7 +40,7 @@ LIMITS = {
     CONNECTIONS: Limit(1.5, 0.0),
     THREADS: Limit(1.5, 0.0),
     # gRPC adds a worker whenever all are busy, and one exits only after a long time without work.
-    # So the pool remains at its peak. Members have gained up to four workers in two hours.
+    # So the pool remains at its peak. Members have gained up to four threads in two hours.
     GRPC_WORKERS: Limit(6.5, 0.0),
     STORE: Limit(0.25, 0.02),
     CONTAINERS: Limit(1.5, 0.0),
