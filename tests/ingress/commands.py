@@ -33,13 +33,12 @@ def in_background(terminal: Terminal, *arguments: str) -> Iterator[Background]:
         directory = Path(name)
         with (directory / "out").open("wb") as out, (directory / "err").open("wb") as err:
             process = subprocess.Popen(
-                [str(PROGRAM), *arguments],
+                # A test run in the background of a shell ignores SIGINT, and would pass that on.
+                ["env", "--default-signal=INT", str(PROGRAM), *arguments],
                 env=terminal.environ,
                 stdin=subprocess.DEVNULL,
                 stdout=out,
                 stderr=err,
-                # A test run in the background of a shell ignores SIGINT, and would pass that on.
-                preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
             )
         command = Background(process, directory)
         try:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from diegod_runc import host
 from diegod_runc.host_programs import make_restic_rootfs, restic_rootfs_path
 
 pytestmark = [
@@ -23,14 +24,9 @@ def test_restic_runs_in_the_built_rootfs(tmp_path: Path) -> None:
         list(pool.map(make_restic_rootfs, [{"restic": root}] * 3))
     assert [each.name for each in tmp_path.iterdir()] == [root.name]
     for command in (["restic", "version"], ["sh", "-c", "echo restic"]):
-        result = subprocess.run(
-            ["/usr/bin/env", *command],
-            capture_output=True,
-            check=True,
-            text=True,
-            preexec_fn=lambda: os.chroot(root),
-            cwd="/",
-        )
+        # With preexec_fn, gRPC's fork handlers would run, and they can abort the child.
+        argv = [host.find("chroot"), root, "/usr/bin/env", *command]
+        result = subprocess.run(argv, capture_output=True, check=True, text=True)
         assert result.stdout.startswith("restic")
 
 
