@@ -1,7 +1,7 @@
-"""`python -m tests.mutants [NAME…]`: which mutant is found out by whom.
+"""`python -m tests.mutants [NAME…]` prints the tests that kill each mutant.
 
-Exit status 1 if there is one that nobody finds, or that is out of touch with the product; 2 if
-there is no such mutant.
+It exits with 1 if a mutant survives or no longer matches the source, and with 2 for an unknown
+name.
 """
 
 import argparse
@@ -22,13 +22,13 @@ _WRONG_USAGE = 2
 
 def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.mutants", description=__doc__)
-    parser.add_argument("names", nargs="*", metavar="NAME", help="or the beginning of names")
-    parser.add_argument("--list", action="store_true", help="only say what each of them breaks")
-    parser.add_argument("--no-seeds", action="store_true", help="run only the tests that are named")
+    parser.add_argument("names", nargs="*", metavar="NAME", help="a mutant's name, or a prefix")
+    parser.add_argument("--list", action="store_true", help="only list what each mutant breaks")
+    parser.add_argument("--no-seeds", action="store_true", help="skip the simulations")
     wanted = parser.parse_args(arguments)
     chosen = _chosen(wanted.names)
     if not chosen:
-        print(f"no mutant is called {' or '.join(wanted.names)}", file=sys.stderr)
+        print(f"no mutant's name starts with {' or '.join(wanted.names)}", file=sys.stderr)
         return _WRONG_USAGE
     if wanted.list:
         for mutant in chosen:
@@ -49,7 +49,7 @@ def _try(chosen: Sequence[Mutant], seeds: bool) -> int:
     began = time.monotonic()
     if complaint := sound(chosen):
         print(complaint)
-        print("the product as it is does not pass the tests that mutants have to fail")
+        print("these tests fail without a mutant, so fix them first")
         return 1
     verdicts = []
     with ThreadPoolExecutor(os.cpu_count() or 1) as pool:

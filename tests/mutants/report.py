@@ -1,4 +1,4 @@
-"""Verdicts as lines: which mutant is killed by whom, or by nobody."""
+"""Formats the result of each mutant, and the summary of a run."""
 
 from collections.abc import Sequence
 
@@ -8,7 +8,7 @@ _COMMON = "tests/unit/raftbbs/"
 
 
 def line(verdict: Verdict) -> str:
-    """mutant → killed by → seeds needed; or what is wrong with it."""
+    """Return `mutant → tests that kill it → seeds needed`, or why it is not killed."""
     if verdict.complaints:
         return f"{verdict.mutant.name} → NOT KILLED: {'; '.join(verdict.complaints)}"
     return f"{verdict.mutant.name} → {_killers(verdict)} → {verdict.seeds}"
@@ -18,10 +18,10 @@ def summary(verdicts: Sequence[Verdict], seconds: float) -> str:
     alive = [verdict for verdict in verdicts if verdict.complaints]
     found = [verdict for verdict in verdicts if verdict.needed]
     tried = [verdict for verdict in verdicts if verdict.tried]
-    fate = f"{len(alive)} NOT KILLED" if alive else "all of them killed"
+    outcome = f"{len(alive)} NOT KILLED" if alive else "all of them killed"
     return (
-        f"{len(verdicts)} mutants, {fate}; chance alone found {len(found)} of the {len(tried)} "
-        f"that seeds were tried on; {seconds:.0f} s"
+        f"{len(verdicts)} mutants, {outcome}; simulations caught {len(found)} of the {len(tried)} "
+        f"that were simulated; {seconds:.0f} s"
     )
 
 

@@ -1,6 +1,6 @@
-"""One mutant on trial: the tests that are named for it, and seeds of a simulation.
+"""Runs the listed tests and the simulation seeds of one mutant.
 
-Each runs in a process of its own, which installs the mutant and ends with it.
+The tests and the seeds each run in a separate process, which installs the mutant.
 """
 
 import json
@@ -17,24 +17,23 @@ from tests.mutants.mutant import Mutant
 from tests.mutants.plugin import NAME_VARIABLE, REPORT_VARIABLE, VANISHED_STATUS
 
 ROOT = Path(__file__).resolve().parents[2]
-LIMIT_S = 900  # of a process; a single test ends by itself long before
-#: How a test says that a promise is broken: an assertion, an exception that did not come, the
-#: product's own last guard, or that the test waited in vain, within a limit of its own.
+LIMIT_S = 900  # for one process; each test has a much shorter timeout
+#: These failures kill a mutant: an assertion, a missing exception, a safety check of the product,
+#: and a timeout that the test itself set.
 _REAL = ("AssertionError", "Failed", "Fatal", "Quarantined", "Replaced", "TimeoutError")
-#: So, too, if the test itself does not find what it expects. Anywhere else it may be a mistake in
-#: the mutant.
+#: These kill a mutant only if the test raises them. Elsewhere, they may be a bug in the mutant.
 _REAL_IN_A_TEST = ("IndexError", "KeyError", "ValueError", "StopIteration", "AttributeError")
 _WRONG_USAGE = 4
 _PYTEST = (
     *("-m", "pytest", "-q", "--no-header", "--tb=no", "-p", "no:cacheprovider"),
-    "--confcutdir=tests/unit",  # what holds for a whole run does not hold here
+    "--confcutdir=tests/unit",  # the root conftest.py applies only to complete runs
     *("-p", "tests.suite_plugin"),  # it registers the markers
 )
 
 
 @dataclass
 class Verdict:
-    """What became of a mutant. It is dead when there are no complaints."""
+    """The result for one mutant. It is killed if there are no complaints."""
 
     mutant: Mutant
     killers: list[str] = field(default_factory=list)
@@ -45,7 +44,7 @@ class Verdict:
 
     @property
     def seeds(self) -> str:
-        """How many seeds it took."""
+        """The number of seeds that ran until one caught the mutant."""
         chance = self.mutant.chance
         if chance is None or not self.tried:
             return "–"
@@ -53,19 +52,19 @@ class Verdict:
 
 
 def judge(mutant: Mutant, seeds: bool = True) -> Verdict:
-    """Run everything that has to find the mutant out, and some that may."""
+    """Run the mutant's tests, and then its simulation if they all fail."""
     verdict = Verdict(mutant)
     try:
         _by_tests(verdict)
         if seeds and not verdict.complaints and mutant.chance is not None:
             _by_chance(verdict)
     except subprocess.TimeoutExpired as error:
-        verdict.complaints.append(f"no end after {error.timeout:.0f} s")
+        verdict.complaints.append(f"timed out after {error.timeout:.0f} s")
     return verdict
 
 
 def sound(mutants: Sequence[Mutant]) -> str:
-    """What the named tests say of the product as it is; "" when they all pass."""
+    """Run the listed tests without a mutant. Return their output, or "" if they all pass."""
     nodes = sorted({node for mutant in mutants for node in mutant.nodes})
     with tempfile.TemporaryDirectory(prefix="diegod-mutant-") as folder:
         done = _run([*_PYTEST, f"--basetemp={folder}/t", *nodes], {})
@@ -80,7 +79,7 @@ def _by_tests(verdict: Verdict) -> None:
         variables = {NAME_VARIABLE: mutant.name, REPORT_VARIABLE: str(report)}
         done = _run([*arguments, *mutant.nodes], variables)
         if done.returncode == VANISHED_STATUS:
-            verdict.complaints.append(f"its target has vanished: {_last_line(done)}")
+            verdict.complaints.append(f"its target no longer exists: {_last_line(done)}")
         elif done.returncode == _WRONG_USAGE or not report.exists():
             verdict.complaints.append(f"its tests can't be run: {_last_line(done)}")
         else:
@@ -90,10 +89,10 @@ def _by_tests(verdict: Verdict) -> None:
 def _weigh(verdict: Verdict, found: dict[str, Any]) -> None:
     """Every named test has to fail, and for the right kind of reason."""
     if not found["reached"]:
-        verdict.complaints.append("not reached: no test ran into it")
+        verdict.complaints.append("not reached: no test runs the mutated code")
         return
     if found["stumbled"]:
-        verdict.complaints.append(f"the mutant itself stumbles: {found['stumbled'][0]}")
+        verdict.complaints.append(f"the mutant raised an error: {found['stumbled'][0]}")
         return
     real = [failure for failure in found["failed"] if _is_real(failure)]
     for node in verdict.mutant.nodes:
@@ -103,7 +102,7 @@ def _weigh(verdict: Verdict, found: dict[str, Any]) -> None:
             verdict.says = verdict.says or _short(of_node[0])
         else:
             others = [each for each in found["failed"] if _belongs(each["node"], node)]
-            why = f": {_short(others[0])} is no finding" if others else ""
+            why = f": {_short(others[0])} may be a bug in the mutant" if others else ""
             verdict.complaints.append(f"survived {node}{why}")
 
 
@@ -135,9 +134,9 @@ def _by_chance(verdict: Verdict) -> None:
     verdict.needed, verdict.tried = found["needed"], chance.seeds
     if found["unsound"]:
         seeds = ", ".join(map(str, found["unsound"]))
-        verdict.complaints.append(f"{chance.world} finds fault with the product itself: {seeds}")
+        verdict.complaints.append(f"{chance.world} fails without the mutant, in seeds {seeds}")
     if not found["reached"]:
-        verdict.complaints.append(f"not reached: no seed of {chance.world} ran into it")
+        verdict.complaints.append(f"not reached: no seed of {chance.world} runs the mutated code")
     elif chance.must and verdict.needed is None:
         verdict.complaints.append(f"survived {chance.seeds} seeds of {chance.world}")
     if verdict.needed and not verdict.mutant.tests:

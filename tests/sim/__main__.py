@@ -1,9 +1,8 @@
-"""`python -m tests.sim [NAME] [A..B] [--story]`: the seeds from A to B, or new ones.
+"""`python -m tests.sim [NAME] [A..B] [--story]` runs the seeds from A to B, or new ones.
 
-Without a name, all simulations run, one after the other. Prints for each block of seeds what went
-wrong how often, and a digest of its traces; and the seeds that broke a promise, with the command
-that runs them again. Exit status 1 if there is one, or if something that must happen in each block
-did not happen at all.
+Without a name, it runs all simulations in turn. For each block of seeds, it prints the number of
+each fault and a digest of the traces. For a seed that violates an invariant, it prints the command
+that repeats it. It exits with 1 after a violation, or if a block lacks a required event.
 """
 
 import os
@@ -50,7 +49,7 @@ SIMULATIONS = {
 
 
 class Tally:
-    """What came of some seeds."""
+    """The combined results of several seeds."""
 
     def __init__(self) -> None:
         self.seeds: list[str] = []
@@ -94,7 +93,7 @@ def main(arguments: list[str]) -> int:
         print(USAGE, file=sys.stderr)
         return 2
     if is_story:
-        return max(_tell(each.simulate((asked or [1])[0], verbose=True)) for each in chosen)
+        return max(_print_story(each.simulate((asked or [1])[0], verbose=True)) for each in chosen)
     return max(_run(each, asked or _new_seeds(each.block)) for each in chosen)
 
 
@@ -111,7 +110,7 @@ def _new_seeds(number: int) -> range:
     return range(first, first + number)
 
 
-def _tell(report: Report) -> int:
+def _print_story(report: Report) -> int:
     print("\n".join(report.notes))
     for violation in report.violations:
         print(violation)
@@ -122,7 +121,7 @@ def _tell(report: Report) -> int:
 def _run(simulation: Simulation, seeds: range) -> int:
     began, cpu_before = time.monotonic(), _cpu_s()
     whole, lacking = Tally(), False
-    forking = get_context("fork")  # so that what a test has changed holds there, too
+    forking = get_context("fork")  # the workers inherit a test's patches
     with ProcessPoolExecutor(min(len(seeds), os.cpu_count() or 1), forking) as pool:
         reports = iter(pool.map(simulation.simulate, seeds, chunksize=1 + len(seeds) // 200))
         while block := _block(simulation, reports, whole):
@@ -135,15 +134,15 @@ def _run(simulation: Simulation, seeds: range) -> int:
         f"{simulation.name}: {len(seeds)} seeds ({whole.name}), {whole.faults} faults, "
         f"{whole.simulated_s:.0f} simulated seconds in {seconds:.1f} s "
         f"({len(seeds) / seconds:.1f} seeds/s, {cpu_s / len(seeds):.3f} s of CPU each); "
-        f"healed after at most {whole.slowest_s:.1f} s; digest {whole.digest}"
+        f"recovered after at most {whole.slowest_s:.1f} s; digest {whole.digest}"
     )
     failed = whole.failed
-    print(f"{failed} seeds broke a promise" if failed else "no promise was broken")
+    print(f"{failed} seeds violated an invariant" if failed else "no invariant was violated")
     return 1 if failed or lacking else 0
 
 
 def _block(simulation: Simulation, reports: Iterator[Report], whole: Tally) -> Tally | None:
-    """The next block of seeds; None when there are no more."""
+    """Return the results of the next block of seeds, or None after the last one."""
     block = Tally()
     for report in islice(reports, simulation.block):
         block.add(report)
@@ -155,7 +154,7 @@ def _block(simulation: Simulation, reports: Iterator[Report], whole: Tally) -> T
 
 def _print_failure(simulation: Simulation, report: Report) -> None:
     again = f"make sim SIM={simulation.name} SEEDS={report.seed}..{report.seed}"
-    print(f"seed {report.seed} broke a promise: {again}")
+    print(f"seed {report.seed} violated an invariant: {again}")
     for violation in report.violations:
         print(f"    {violation}")
     sys.stdout.flush()
@@ -171,7 +170,7 @@ def _print_block(simulation: Simulation, block: Tally) -> None:
 
 
 def _cpu_s() -> float:
-    """Of all processes that have ended, and of this one."""
+    """Return the CPU time of this process and of its children that have exited."""
     spent = [resource.getrusage(who) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN)]
     return sum(each.ru_utime + each.ru_stime for each in spent)
 

@@ -82,7 +82,7 @@ def test_the_command_counts_and_names_what_did_not_occur(
     said = capsys.readouterr().out
     assert all(f"× {name}" in said for name in SIMULATIONS["bbs"].needed)
     assert "bbs: 2 seeds (5..6)" in said
-    assert "no promise was broken" in said
+    assert "no invariant was violated" in said
     assert main(["bbs", "6..5"]) == 2
 
 

@@ -91,7 +91,7 @@ def test_the_command_counts_faults_and_names_the_seeds(capsys: pytest.CaptureFix
     said = capsys.readouterr().out
     assert all(f"× {kind}" in said for kind in KINDS)
     assert "ring: 2 seeds (5..6)" in said
-    assert "no promise was broken" in said
+    assert "no invariant was violated" in said
     assert main(["ring", "6..5"]) == 2
 
 
@@ -101,5 +101,5 @@ def test_the_command_names_the_seed_that_failed(
     monkeypatch.setattr("tests.sim.ring.CONVERGED_WITHIN_S", 0.1)
     assert main(["ring", "5..5"]) == 1
     said = capsys.readouterr().out
-    assert "seed 5 broke a promise: make sim SIM=ring SEEDS=5..5" in said
+    assert "seed 5 violated an invariant: make sim SIM=ring SEEDS=5..5" in said
     assert "not as desired after 0.1 s" in said

@@ -1,5 +1,4 @@
-"""Hours of mixed use against a real cluster, and whether anything of diegod grows meanwhile.
+"""Runs a real cluster under light, mixed use for hours, and checks its processes for leaks.
 
-`make stress KIND=soak`. The pace is gentle, so that it can run beside other work: what leaks does
-so by the number of things done, and most of all by the hours.
+Start it with `make stress KIND=soak`.
 """

@@ -1,7 +1,7 @@
 """`python -m tests.stress.soak [--hours H] [--judge FILE]`
 
-Exit status 0: nothing grows, and everything worked; 1: something does, or did not; 2: it can't be
-run here. The samples are in .cache/soak, a line each, and can be judged while it goes on.
+It exits with 1 if a measurement grows or an operation fails, and with 2 if this machine cannot run
+it. The samples are in .cache/soak, one per line, and --judge can evaluate them during the run.
 """
 
 import argparse
@@ -57,8 +57,8 @@ async def _soak(folder: Path, lasts_s: float) -> int:
         await asyncio.wait([working])
         problems = [*work.problems]
         if not working.cancelled():
-            problems.append(f"the work ended: {working.exception()!r}")
-        problems += [f"{name} began again {n} times" for name, n in running.begun_again().items()]
+            problems.append(f"the workload stopped: {working.exception()!r}")
+        problems += [f"{name} restarted {n} times" for name, n in running.restart_counts().items()]
     print("\n".join(f"{count:7} {name}" for name, count in sorted(work.done.items())))
     (folder / "problems").write_text("\n".join(problems))
     return _judged(file, problems)

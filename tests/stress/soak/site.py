@@ -1,6 +1,6 @@
 """The cluster of a soak: three members, a brain, two cells, a router and a dashboard.
 
-Each is a process. All that it has lies in one folder, and is gone afterwards, with its containers.
+Each is a process. The cluster's directory and its containers are removed afterwards.
 """
 
 import asyncio
@@ -26,7 +26,7 @@ from diegod.world import RandomIds, SystemClock
 
 ROUTER = "router-1"
 DASHBOARD = "dashboard"
-#: Kept for less long than usual, so that hours are enough to see what does not go away.
+#: The history is shorter than usual, so that it reaches its limit during the warm-up.
 _HISTORY = "history_changes = 1000\nlog_kept_entries = 1000\n"
 _BACKUPS = '[bbs.backup]\ndirectory = "{folder}"\nevery_h = 0.1\nkeep = 3\n'
 _READY_S = 60.0
@@ -34,24 +34,24 @@ _READY_S = 60.0
 
 @dataclass
 class Site:
-    """A cluster that runs."""
+    """A running cluster."""
 
     layout: Layout
     dev: DevCluster
     router: Supervisor
     client: Client
-    metrics: dict[str, int]  # of each part: the port where it tells them
+    metrics: dict[str, int]  # the metrics port of each part
     http_port: int  # of the router
     dashboard_url: str = ""
     dashboard_pid: int = 0
 
     def pids(self) -> dict[str, int]:
-        """Each process of diegod that is to live as long as the cluster; 0: it is away just now."""
+        """Return the pid of each long-running process, or 0 while it is not running."""
         children = {**self.dev.supervisor.children, **self.router.children}
         found = {name: child.pid for name, child in children.items()}
         return {**found, DASHBOARD: self.dashboard_pid}
 
-    def begun_again(self) -> dict[str, int]:
+    def restart_counts(self) -> dict[str, int]:
         children = {**self.dev.supervisor.children, **self.router.children}
         return {name: child.restarts for name, child in children.items() if child.restarts}
 
@@ -64,7 +64,7 @@ async def cluster(folder: Path) -> AsyncIterator[Site]:
     http_port, *ports = free_ports(1 + len(names))
     metrics = dict(zip(names, ports, strict=True))
     for part in layout.parts:
-        _settle(layout, part, metrics[part.name])
+        _configure(layout, part, metrics[part.name])
     foreground.give_birth(layout, ids)
     dev = DevCluster(layout, clock, ids)
     router = Supervisor([_router(layout, metrics[ROUTER], http_port)])
@@ -93,7 +93,7 @@ async def cluster(folder: Path) -> AsyncIterator[Site]:
 
 
 def remove(folder: Path) -> None:
-    """The cluster of a run has ended; its logs stay."""
+    """Delete a stopped cluster, except its logs."""
     logs = [*folder.glob("cluster/parts/*/log"), *folder.glob("cluster/*/log")]
     for log in [*logs, *folder.glob("cluster/*.log")]:
         name = log.parent.name if log.name == "log" else log.stem
@@ -101,8 +101,8 @@ def remove(folder: Path) -> None:
     shutil.rmtree(folder / "cluster", ignore_errors=True)
 
 
-def _settle(layout: Layout, part: Part, port: int) -> None:
-    """The settings of a dev cluster, and what a cluster at work has besides."""
+def _configure(layout: Layout, part: Part, port: int) -> None:
+    """Add metrics, backups and a short history to the settings of a dev cluster."""
     config = layout.config(part)
     text = config.read_text().replace('metrics = ""', f'metrics = "{HOST}:{port}"')
     if part.role == "bbs":
@@ -156,7 +156,7 @@ def _dashboard(layout: Layout) -> "subprocess.Popen[bytes]":
 
 
 def environment(layout: Layout) -> Mapping[str, str]:
-    """With which the command line talks to this cluster."""
+    """Return the variables that connect the CLI to this cluster."""
     own = layout.client_dir
     return {
         **os.environ,

@@ -1,8 +1,8 @@
-"""Whether something grows: pure, from samples.
+"""Decides from the samples whether a measurement grows.
 
-The first part of a run is warm-up. Over the rest each figure has a slope, the median of those
-between any two of its points, which one burst does not move. What the slope makes of the whole of
-that time is the growth, and has a limit: so the longer the run, the slower a leak it sees.
+The first part of a run is warm-up. In the rest, the slope of a measurement is the median of the
+slopes between all pairs of points, so one burst does not change it. The limit applies to that slope
+times the duration, so a longer run detects slower leaks.
 """
 
 from collections.abc import Iterable, Sequence
@@ -28,7 +28,7 @@ _HOUR_S = 3600.0
 
 @dataclass(frozen=True)
 class Limit:
-    """Of what is gained after warm-up: so much, and this share of what there was."""
+    """The allowed growth after the warm-up: a fixed amount plus a share of the median."""
 
     at_least: float
     share: float
@@ -51,8 +51,8 @@ LIMITS = {
 class Trend:
     part: str
     figure: str
-    level: float  # the median of what was judged
-    growth: float  # over all that was judged
+    level: float  # the median after the warm-up
+    growth: float  # from the warm-up to the end of the run
     an_hour: float
     allowed: float
 
@@ -85,7 +85,7 @@ def trends(samples: Iterable[Sample]) -> list[Trend]:
 
 def _trend(part: str, figure: str, points: Sequence[tuple[float, float]]) -> Trend:
     if len(points) < 2:
-        return Trend(part, figure, 0.0, float("inf"), float("inf"), 0.0)  # gone, and not flat
+        return Trend(part, figure, 0.0, float("inf"), float("inf"), 0.0)  # the process has exited
     slope = _slope(_binned(points))
     level = median(value for _, value in points)
     limit = LIMITS[figure]
@@ -95,7 +95,7 @@ def _trend(part: str, figure: str, points: Sequence[tuple[float, float]]) -> Tre
 
 
 def _binned(points: Sequence[tuple[float, float]]) -> list[tuple[float, float]]:
-    """Few enough that each can be compared with each, also after a day."""
+    """Reduce the points, so that all pairs can be compared even after a day."""
     size = max(1, len(points) // _BINS)
     bins = [points[at : at + size] for at in range(0, len(points), size)]
     return [(median(at for at, _ in each), median(value for _, value in each)) for each in bins]
@@ -107,7 +107,7 @@ def _slope(points: Sequence[tuple[float, float]]) -> float:
 
 
 def processor_time(samples: Sequence[Sample]) -> str:
-    """What each process took after its first sample, in percent of one core."""
+    """Return each process's CPU use since its first sample, in percent of one core."""
     ends: dict[tuple[str, int], list[Sample]] = {}
     for sample in samples:
         ends.setdefault((sample.part, sample.pid), []).append(sample)
@@ -116,4 +116,4 @@ def processor_time(samples: Sequence[Sample]) -> str:
         for (part, _), each in ends.items()
         if each[-1].at_s > each[0].at_s
     ]
-    return "of a core: " + ", ".join(shares)
+    return "CPU use, as a share of one core: " + ", ".join(shares)

@@ -1,6 +1,6 @@
-"""What is done to the cluster meanwhile: all that people do, one thing after the other.
+"""The workload of a soak: common user operations, one at a time.
 
-A chore that fails is a problem: nothing is broken here on purpose but an instance now and then.
+Every operation must succeed, because the only injected fault is an occasional instance crash.
 """
 
 import asyncio
@@ -39,7 +39,7 @@ WEB = "web"
 _PAUSE_S = 5.0
 _CHORE_S = 90.0
 _SCRAPE_EVERY_S = 15.0
-_PAGE_S = 300.0  # how long somebody looks at the dashboard
+_PAGE_S = 300.0  # the time between reloads of the dashboard
 _MEMORY_MB = 16
 
 
@@ -52,14 +52,14 @@ class Work:
         self.problems: list[str] = []
 
     async def run(self) -> None:
-        """Without an end."""
+        """Run until cancelled."""
         await self._client.lrps.desire(_web(0))
         await self._client.schedules.desire(_schedule())
         await self._all_run()
         async with asyncio.TaskGroup() as group:
             group.create_task(self._chores())
             group.create_task(self._scrapes())
-            group.create_task(self._looks())
+            group.create_task(self._follow_dashboard())
 
     async def _chores(self) -> None:
         chores: list[Callable[[], Awaitable[None]]] = [
@@ -73,13 +73,13 @@ class Work:
             self._everything_listed,
             self._a_watch,
             self._a_service_for_a_while,
-            self._left_alone,
+            self._abandoned_streams,
             self._a_volume,
             self._a_secret,
             self._dispatched,
             self._crashed,
             self._backed_up,
-            self._as_typed,
+            self._a_cli_command,
         ]
         while True:
             self._rounds += 1
@@ -117,7 +117,7 @@ class Work:
         await self._all_run()
 
     async def _updated(self) -> None:
-        """Every other time all begin anew, as they are."""
+        """Alternate between a new version and a restart."""
         if self._rounds % 2:
             definition = _web(self._rounds)
             definition.instances = 2 + self._rounds % 3
@@ -127,15 +127,15 @@ class Work:
         await self._all_run()
 
     async def _a_shell(self) -> None:
-        assert await self._beside("echo here") == b"here\n"
+        assert await self._exec("echo here") == b"here\n"
 
     async def _crashed(self) -> None:
-        await self._beside("kill -9 -1")
+        await self._exec("kill -9 -1")
         await asyncio.sleep(1.0)
         await self._all_run()
 
-    async def _beside(self, script: str) -> bytes:
-        """What a program says beside that of an instance."""
+    async def _exec(self, script: str) -> bytes:
+        """Run a script in an instance, and return its output."""
         [instance, *_] = await self._all_run()
         said = b""
         async with self._client.exec(instance, ["sh", "-c", script]) as program:
@@ -148,7 +148,7 @@ class Work:
         await self._client.logs(instance, tail_lines=20).text()
 
     async def _requests(self) -> None:
-        """Through the router, as browsers do."""
+        """Send HTTP requests through the router."""
         async with aiohttp.ClientSession() as session:
             for _ in range(10):
                 url, headers = f"http://{HOST}:{self._site.http_port}/", {"Host": "web.test"}
@@ -180,8 +180,8 @@ class Work:
         await asyncio.sleep(2 * _PAUSE_S)
         await self._client.lrps.remove(definition.process_guid)
 
-    async def _left_alone(self) -> None:
-        """Whoever follows something just goes away, as people do, and so does a connection."""
+    async def _abandoned_streams(self) -> None:
+        """Abandon a log stream, a watch and an exec session, and close their connection."""
         [instance, *_] = await self._all_run()
         client = Client(self._site.layout.bbs_addresses, self._site.layout.client_dir)
         try:
@@ -191,7 +191,7 @@ class Work:
                 asyncio.create_task(_to_the_end(client.exec(instance, ["sleep", "60"]))),
             ]
             done, _ = await asyncio.wait(following, timeout=_PAUSE_S)
-            assert not done, "something that is followed ended by itself"
+            assert not done, "a stream closed before it was abandoned"
             for each in following:
                 each.cancel()
             await asyncio.wait(following)
@@ -212,7 +212,7 @@ class Work:
             size += len(piece)
         assert size > 0
 
-    async def _as_typed(self) -> None:
+    async def _a_cli_command(self) -> None:
         process = await asyncio.create_subprocess_exec(
             *(sys.executable, "-m", "diegod", "status"),
             env=environment(self._site.layout),
@@ -223,7 +223,7 @@ class Work:
         assert process.returncode == 0, said.decode(errors="replace")
 
     async def _all_run(self) -> list[ActualLrp]:
-        """The instances of the service, once there are as many as it is to have."""
+        """Wait until exactly the desired number of instances run, and return them."""
         while True:
             reply = await self._client.lrps.get(WEB)
             running = [each for each in reply.instances if each.state == ActualLrp.RUNNING]
@@ -233,7 +233,7 @@ class Work:
             await asyncio.sleep(0.5)
 
     async def _scrapes(self) -> None:
-        """As Prometheus does."""
+        """Scrape the metrics of each process, as Prometheus does."""
         async with aiohttp.ClientSession() as session:
             while True:
                 for port in self._site.metrics.values():
@@ -243,8 +243,8 @@ class Work:
                             await answer.read()
                 await asyncio.sleep(_SCRAPE_EVERY_S)
 
-    async def _looks(self) -> None:
-        """Somebody has the dashboard open, and opens it anew now and then."""
+    async def _follow_dashboard(self) -> None:
+        """Follow the dashboard's updates, and reconnect at intervals."""
         url = self._site.dashboard_url
         jar = aiohttp.CookieJar(unsafe=True)
         async with aiohttp.ClientSession(cookie_jar=jar, timeout=_NO_END) as session:
@@ -289,7 +289,7 @@ def _web(version: int) -> LrpDefinition:
 
 
 def _schedule() -> TaskScheduleDefinition:
-    """Each minute; what it leaves is gone a minute later."""
+    """Return a schedule that runs every minute, and retains each task for a minute."""
     task = task_definition("", rootfs=ROOTFS, argv=["true"], memory_mb=_MEMORY_MB)
     task.retention_ms = 60_000
     return TaskScheduleDefinition(name="tick", cron="* * * * *", task=task)

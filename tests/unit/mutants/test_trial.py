@@ -55,7 +55,7 @@ def test_a_mutant_that_a_named_test_does_not_find_has_survived() -> None:
 
 def test_a_mutant_that_no_test_reaches_is_not_killed() -> None:
     verdict = judge(replace(HARMLESS, tests=("raft/test_flow.py",)))
-    assert verdict.complaints == ["not reached: no test ran into it"]
+    assert verdict.complaints == ["not reached: no test runs the mutated code"]
 
 
 def test_a_test_that_is_not_there_finds_nothing() -> None:
@@ -82,13 +82,13 @@ def test_what_may_be_a_mistake_of_the_mutant_is_no_finding(failure: dict[str, st
     verdict = Verdict(HARMLESS)
     _weigh(verdict, {"reached": 1, "stumbled": [], "failed": [_failure(**failure)]})
     assert verdict.complaints[0].startswith("survived")
-    assert "is no finding" in verdict.complaints[0]
+    assert "may be a bug in the mutant" in verdict.complaints[0]
 
 
 def test_a_mutant_that_stumbles_proves_nothing() -> None:
     verdict = Verdict(HARMLESS)
     _weigh(verdict, {"reached": 1, "stumbled": ["apply: TypeError()"], "failed": [_failure()]})
-    assert verdict.complaints == ["the mutant itself stumbles: apply: TypeError()"]
+    assert verdict.complaints == ["the mutant raised an error: apply: TypeError()"]
 
 
 def test_seeds_that_have_to_find_a_mutant_and_do_not_are_a_failure() -> None:
@@ -131,7 +131,7 @@ def test_the_command_says_who_killed_whom_and_ends_with_1_where_nobody_did(
     assert "1 NOT KILLED" in capsys.readouterr().out
     monkeypatch.setattr(command, "sound", lambda chosen: "a test fails")
     assert command.main(["any-role"]) == 1
-    assert "the product as it is does not pass" in capsys.readouterr().out
+    assert "fail without a mutant" in capsys.readouterr().out
     assert command.main(["nobody"]) == 2
 
 
