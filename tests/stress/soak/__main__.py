@@ -83,6 +83,10 @@ async def _sample(
 
 def _judged(file: Path, problems: list[str]) -> int:
     samples = [Sample(**json.loads(line)) for line in file.read_text().splitlines()]
+    if not samples:
+        problems.append(f"{file} has no samples")
+    duration_s = max((sample.at_s for sample in samples), default=0.0)
+    print(f"The samples cover {duration_s / 60:.0f} min, including the warm-up.")
     found = verdict.trends(connections.without_replaced(samples))
     print("\n".join(map(str, found)))
     print(verdict.processor_time(samples))

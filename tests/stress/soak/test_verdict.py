@@ -11,6 +11,7 @@ import pytest
 
 from tests.cluster.waiting import until
 from tests.stress.soak import connections, verdict
+from tests.stress.soak.__main__ import main
 from tests.stress.soak.samples import (
     CONNECTIONS,
     FILES,
@@ -148,3 +149,14 @@ def test_a_leaked_channel_every_half_hour_is_found_although_it_reconnects():
     samples = channel_samples([0, 100, 200, 1900, 3700, 5500, 7000])
     [trend] = verdict.trends(connections.without_replaced(samples))
     assert not trend.is_flat
+
+
+@pytest.mark.parametrize(("count", "status", "minutes"), [(0, 1, 0), (1, 1, 0), (31, 0, 30)])
+def test_a_verdict_needs_samples_and_states_their_duration(
+    count, status, minutes, tmp_path, capsys
+):
+    samples = (Sample(60.0 * n, "brain-1", 1, 0.0, {FILES: 20}) for n in range(count))
+    file = tmp_path / "samples"
+    file.write_text("".join(f"{each.line()}\n" for each in samples))
+    assert main(["--judge", str(file)]) == status
+    assert f" {minutes} min" in capsys.readouterr().out
