@@ -17,7 +17,7 @@ from pathlib import Path
 from diegod.client import Client
 from diegod.dev import foreground, provision
 from diegod.dev.cluster import DevCluster
-from diegod.dev.layout import HOST, Layout, Part
+from diegod.dev.layout import HOST, Layout
 from diegod.node.supervisor.supervise import RoleProcess, Supervisor
 from diegod.process.ports import free_ports
 from diegod.security.authority import issue, load_authority
@@ -40,7 +40,6 @@ class Site:
     dev: DevCluster
     router: Supervisor
     client: Client
-    metrics: dict[str, int]  # the metrics port of each part
     http_port: int  # of the router
     dashboard_url: str = ""
     dashboard_pid: int = 0
@@ -60,16 +59,15 @@ class Site:
 async def cluster(folder: Path) -> AsyncIterator[Site]:
     clock, ids = SystemClock(), RandomIds()
     layout = provision.create("soak", folder, "runc", 3, 2, ids.new_id(), clock)
-    names = [*(part.name for part in layout.parts), ROUTER]
-    http_port, *ports = free_ports(1 + len(names))
-    metrics = dict(zip(names, ports, strict=True))
-    for part in layout.parts:
-        _configure(layout, part, metrics[part.name])
+    [http_port] = free_ports(1)
+    for part in layout.of_role("bbs"):
+        with layout.config(part).open("a") as config:
+            config.write(_HISTORY + _BACKUPS.format(folder=layout.part_dir(part) / "backups"))
     foreground.give_birth(layout, ids)
     dev = DevCluster(layout, clock, ids)
-    router = Supervisor([_router(layout, metrics[ROUTER], http_port)])
+    router = Supervisor([_router(layout, http_port)])
     client = Client(layout.bbs_addresses, layout.client_dir)
-    site = Site(layout, dev, router, client, metrics, http_port)
+    site = Site(layout, dev, router, client, http_port)
     dashboard: subprocess.Popen[bytes] | None = None
     try:
         await dev.start()
@@ -101,16 +99,7 @@ def remove(folder: Path) -> None:
     shutil.rmtree(folder / "cluster", ignore_errors=True)
 
 
-def _configure(layout: Layout, part: Part, port: int) -> None:
-    """Add metrics, backups and a short history to the settings of a dev cluster."""
-    config = layout.config(part)
-    text = config.read_text().replace('metrics = ""', f'metrics = "{HOST}:{port}"')
-    if part.role == "bbs":
-        text += _HISTORY + _BACKUPS.format(folder=layout.part_dir(part) / "backups")
-    config.write_text(text)
-
-
-def _router(layout: Layout, port: int, http_port: int) -> RoleProcess:
+def _router(layout: Layout, http_port: int) -> RoleProcess:
     folder = layout.directory / ROUTER
     authority = load_authority(layout.directory / "ca")
     issue(authority, Role.ROUTER, ROUTER, (), folder / "tls", SystemClock().wall())
@@ -127,8 +116,6 @@ data_dir = {json.dumps(str(folder / "data"))}
 run_dir = {json.dumps(str(folder / "run"))}
 [tls]
 dir = {json.dumps(str(folder / "tls"))}
-[telemetry]
-metrics = "{HOST}:{port}"
 [router.emitters]
 haproxy = {{ address = "{HOST}", http_port = {http_port} }}
 """

@@ -16,6 +16,7 @@ from diegod.client import Client
 from diegod.client.tasks import task_definition
 from diegod.dev.layout import HOST
 from diegod.models.errors import DomainError
+from diegod.node.metrics import role_health
 from diegod.v1.definition_pb2 import (
     Action,
     Check,
@@ -233,15 +234,17 @@ class Work:
             await asyncio.sleep(0.5)
 
     async def _scrapes(self) -> None:
-        """Scrape the metrics of each process, as Prometheus does."""
-        async with aiohttp.ClientSession() as session:
-            while True:
-                for port in self._site.metrics.values():
-                    with suppress(aiohttp.ClientError, TimeoutError):
-                        async with session.get(f"http://{HOST}:{port}/metrics") as answer:
-                            self.done["scrapes"] += answer.status == 200
-                            await answer.read()
-                await asyncio.sleep(_SCRAPE_EVERY_S)
+        while True:
+            await self._try("scrapes", self._scrape)
+            await asyncio.sleep(_SCRAPE_EVERY_S)
+
+    async def _scrape(self) -> None:
+        """Collect each role's metrics as its supervisor does. A supervised role opens no port."""
+        for supervisor in (self._site.dev.supervisor, self._site.router):
+            metrics = await role_health.of_children(supervisor).measure()
+            cpu_times = (each for each in metrics if each.name == "role_cpu_seconds_total")
+            missing = supervisor.children.keys() - {each.labels["role"] for each in cpu_times}
+            assert not missing, f"no metrics from {', '.join(sorted(missing))}"
 
     async def _follow_dashboard(self) -> None:
         """Follow the dashboard's updates, and reconnect at intervals."""
@@ -252,8 +255,9 @@ class Work:
                 assert answer.status == 200, f"the dashboard: status {answer.status}"
             board = url.partition("?")[0] + "board"
             while True:
-                with suppress(TimeoutError, aiohttp.ClientError):
+                with suppress(TimeoutError):
                     async with asyncio.timeout(_PAGE_S), session.get(board) as answer:
+                        answer.raise_for_status()
                         async for _ in answer.content.iter_any():
                             self.done["changes of the dashboard"] += 1
                 await asyncio.sleep(1.0)
