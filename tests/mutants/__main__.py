@@ -1,7 +1,6 @@
 """`python -m tests.mutants [NAME…]` prints the tests that kill each mutant.
 
-It exits with 1 if a mutant survives or no longer matches the source, and with 2 for an unknown
-name.
+It exits with 1 if a mutant survives or its target is missing, and with 2 for an unknown name.
 """
 
 import argparse

@@ -79,7 +79,7 @@ def _by_tests(verdict: Verdict) -> None:
         variables = {NAME_VARIABLE: mutant.name, REPORT_VARIABLE: str(report)}
         done = _run([*arguments, *mutant.nodes], variables)
         if done.returncode == VANISHED_STATUS:
-            verdict.complaints.append(f"its target no longer exists: {_last_line(done)}")
+            verdict.complaints.append(f"its target is missing: {_last_line(done)}")
         elif done.returncode == _WRONG_USAGE or not report.exists():
             verdict.complaints.append(f"its tests can't be run: {_last_line(done)}")
         else:

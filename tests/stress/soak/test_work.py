@@ -17,20 +17,17 @@ async def wait_until(condition, working):
             assert not working.done(), working.exception()
 
 
-def test_a_role_without_metrics_is_reported(tmp_path):
-    async def run():
-        async with site.cluster(tmp_path / "cluster") as running:
-            work = Work(running)
-            working = asyncio.create_task(work.run())
-            try:
-                activities = {"scrapes", "changes of the dashboard"}
-                await wait_until(lambda: activities <= work.done.keys(), working)
-                assert work.problems == []
-                running.dev.supervisor.children["cell-2"].health_socket.unlink()
-                await wait_until(lambda: work.problems, working)
-                assert "no metrics from cell-2" in work.problems[0]
-            finally:
-                working.cancel()
-                await asyncio.wait([working])
-
-    asyncio.run(run())
+async def test_a_role_without_metrics_is_reported(tmp_path):
+    async with site.cluster(tmp_path / "cluster") as running:
+        work = Work(running)
+        working = asyncio.create_task(work.run())
+        try:
+            activities = {"scrapes", "changes of the dashboard"}
+            await wait_until(lambda: activities <= work.done.keys(), working)
+            assert work.problems == []
+            running.dev.supervisor.children["cell-2"].health_socket.unlink()
+            await wait_until(lambda: work.problems, working)
+            assert "no metrics from cell-2" in work.problems[0]
+        finally:
+            working.cancel()
+            await asyncio.wait([working])
