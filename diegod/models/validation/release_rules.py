@@ -8,10 +8,12 @@ from collections.abc import Iterator
 
 from diegod.models import limits
 from diegod.models.errors import Problem
+from diegod.models.schedules import cron
 from diegod.models.validation import field_rules as rules
 from diegod.models.validation.secret_rules import secret_references
 from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildConfig, Release
 from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.record_pb2 import AppSchedule
 
 _PROCESS_BOUNDS = {
     "instances": (0, limits.INSTANCES_MAX),
@@ -35,6 +37,7 @@ def config_problems(path: str, config: AppConfig) -> Iterator[Problem]:
     yield from _environment(path, config)
     yield from _environment(f"{path}.build", config.build)
     yield from rules.argument(f"{path}.release_command", config.release_command)
+    yield from _schedules(f"{path}.schedules", config)
     path, count, allowed = f"{path}.processes", len(config.processes), limits.APP_PROCESS_TYPES_MAX
     if count > allowed:
         yield Problem(path, f"{count} process types, at most {allowed} are allowed")
@@ -42,6 +45,28 @@ def config_problems(path: str, config: AppConfig) -> Iterator[Problem]:
     for number, process in enumerate(config.processes):
         yield from _process(f"{path}[{number}]", process)
     yield from rules.unique(path, (each.type for each in config.processes), ".type")
+
+
+def schedule_problems(schedule: AppSchedule) -> Iterator[Problem]:
+    too_long = [*rules.at_most_bytes("name", schedule.name, limits.APP_SCHEDULE_NAME_BYTES_MAX)]
+    yield from too_long or rules.guid("name", schedule.name)
+    missing = [*rules.required("cron", schedule.cron)]
+    yield from missing or cron.problems(schedule.cron, schedule.time_zone)
+    command = schedule.command
+    yield from rules.required("command", command.strip())
+    too_long = [*rules.at_most_bytes("command", command, limits.APP_SCHEDULE_COMMAND_BYTES_MAX)]
+    yield from too_long or rules.argument("command", command)
+
+
+def _schedules(path: str, config: AppConfig) -> Iterator[Problem]:
+    count, allowed = len(config.schedules), limits.APP_SCHEDULES_MAX
+    if count > allowed:
+        yield Problem(path, f"{count} schedules, at most {allowed} are allowed")
+        return
+    for number, schedule in enumerate(config.schedules):
+        for problem in schedule_problems(schedule):
+            yield Problem(f"{path}[{number}].{problem.path}", problem.message)
+    yield from rules.unique(path, (each.name for each in config.schedules), ".name")
 
 
 def _environment(path: str, config: AppConfig | BuildConfig) -> Iterator[Problem]:
