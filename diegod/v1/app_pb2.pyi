@@ -26,7 +26,7 @@ DESCRIPTOR: _descriptor.FileDescriptor
 
 @_typing.final
 class Release(_message.Message):
-    """An image and the configuration that it runs with. Only `state` and `failure_reason` change."""
+    """An image and the configuration that it runs with. Only `state`, `failure_reason` and `changed_in_place` change."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -61,6 +61,8 @@ class Release(_message.Message):
     BY_FIELD_NUMBER: _builtins.int
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     SOURCE_IDS_FIELD_NUMBER: _builtins.int
+    ROLLOUT_CHECKS_FIELD_NUMBER: _builtins.int
+    CHANGED_IN_PLACE_FIELD_NUMBER: _builtins.int
     app: _builtins.str
     domain: _builtins.str
     number: _builtins.int
@@ -87,6 +89,14 @@ class Release(_message.Message):
     def source_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Identifies the project that was pushed: git:HASH for each way to recognize its repository, and directory:PARENT/NAME."""
 
+    @_builtins.property
+    def rollout_checks(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.Check]:
+        """Additional startup checks for the new instances of `web`, while the release is pending"""
+
+    @_builtins.property
+    def changed_in_place(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.DesiredLrp]:
+        """While it is pending: the earlier state of each LRP that it changed without a new version"""
+
     def __init__(
         self,
         *,
@@ -104,10 +114,12 @@ class Release(_message.Message):
         by: _builtins.str = ...,
         request_id: _builtins.str = ...,
         source_ids: _abc.Iterable[_builtins.str] | None = ...,
+        rollout_checks: _abc.Iterable[_definition_pb2.Check] | None = ...,
+        changed_in_place: _abc.Iterable[_record_pb2.DesiredLrp] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["config", b"config", "created_at", b"created_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "builder", b"builder", "by", b"by", "config", b"config", "created_at", b"created_at", "description", b"description", "domain", b"domain", "failure_reason", b"failure_reason", "image", b"image", "number", b"number", "request_id", b"request_id", "rollback_of", b"rollback_of", "source_ids", b"source_ids", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "builder", b"builder", "by", b"by", "changed_in_place", b"changed_in_place", "config", b"config", "created_at", b"created_at", "description", b"description", "domain", b"domain", "failure_reason", b"failure_reason", "image", b"image", "number", b"number", "request_id", b"request_id", "rollback_of", b"rollback_of", "rollout_checks", b"rollout_checks", "source_ids", b"source_ids", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -165,6 +177,12 @@ class AppConfig(_message.Message):
     NO_ROUTE_FIELD_NUMBER: _builtins.int
     BUILD_FIELD_NUMBER: _builtins.int
     MANIFEST_VARIABLES_FIELD_NUMBER: _builtins.int
+    VOLUMES_FIELD_NUMBER: _builtins.int
+    VOLUME_DEFINITIONS_FIELD_NUMBER: _builtins.int
+    ROUTE_OPTIONS_FIELD_NUMBER: _builtins.int
+    SCHEDULES_FIELD_NUMBER: _builtins.int
+    REMOVED_PROCESSES_FIELD_NUMBER: _builtins.int
+    MANIFEST_FIELD_NUMBER: _builtins.int
     release_command: _builtins.str
     """A shell command that runs once before the rollout. Empty: none"""
     no_route: _builtins.bool
@@ -187,6 +205,30 @@ class AppConfig(_message.Message):
     def manifest_variables(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """The variables of manifest.yml at the last push. The next push applies only those that have changed since."""
 
+    @_builtins.property
+    def volumes(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.VolumeMount]:
+        """Mounted in every process, the release command and one-off commands"""
+
+    @_builtins.property
+    def volume_definitions(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.VolumeDefinition]:
+        """How to create a mounted volume that does not exist"""
+
+    @_builtins.property
+    def route_options(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.HttpRoute]:
+        """The options of the route with each host name and path. Without a host name: of all routes"""
+
+    @_builtins.property
+    def schedules(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.AppSchedule]:
+        """The schedules that pushes have declared. The differences apply when the release becomes current"""
+
+    @_builtins.property
+    def removed_processes(self) -> _containers.RepeatedCompositeFieldContainer[Global___RemovedProcess]:
+        """Set by the cluster"""
+
+    @_builtins.property
+    def manifest(self) -> Global___AppConfig:
+        """The other settings of manifest.yml at the last push. The next push applies only what has changed since"""
+
     def __init__(
         self,
         *,
@@ -198,14 +240,48 @@ class AppConfig(_message.Message):
         no_route: _builtins.bool = ...,
         build: Global___BuildConfig | None = ...,
         manifest_variables: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        volumes: _abc.Iterable[_definition_pb2.VolumeMount] | None = ...,
+        volume_definitions: _abc.Iterable[_definition_pb2.VolumeDefinition] | None = ...,
+        route_options: _abc.Iterable[_definition_pb2.HttpRoute] | None = ...,
+        schedules: _abc.Iterable[_record_pb2.AppSchedule] | None = ...,
+        removed_processes: _abc.Iterable[Global___RemovedProcess] | None = ...,
+        manifest: Global___AppConfig | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "routes", b"routes"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "manifest", b"manifest", "routes", b"routes"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "environment_variables", b"environment_variables", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "processes", b"processes", "release_command", b"release_command", "routes", b"routes", "secrets", b"secrets"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "environment_variables", b"environment_variables", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "processes", b"processes", "release_command", b"release_command", "removed_processes", b"removed_processes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___AppConfig: _TypeAlias = AppConfig  # noqa: Y015
+
+@_typing.final
+class RemovedProcess(_message.Message):
+    """The settings that a process type regains when it returns. `web` also has an entry while it has no routes."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PROCESS_FIELD_NUMBER: _builtins.int
+    DEFINITION_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def process(self) -> Global___AppProcess: ...
+    @_builtins.property
+    def definition(self) -> _definition_pb2.LrpDefinition:
+        """Its last definition, without the image, the variables and the secrets"""
+
+    def __init__(
+        self,
+        *,
+        process: Global___AppProcess | None = ...,
+        definition: _definition_pb2.LrpDefinition | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "process", b"process"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "process", b"process"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RemovedProcess: _TypeAlias = RemovedProcess  # noqa: Y015
 
 @_typing.final
 class AppProcess(_message.Message):
@@ -247,6 +323,10 @@ class AppProcess(_message.Message):
     READINESS_CHECK_TIMEOUT_MS_FIELD_NUMBER: _builtins.int
     READINESS_CHECK_INTERVAL_MS_FIELD_NUMBER: _builtins.int
     SIDECARS_FIELD_NUMBER: _builtins.int
+    STOP_TIMEOUT_MS_FIELD_NUMBER: _builtins.int
+    UPDATE_ORDER_FIELD_NUMBER: _builtins.int
+    VOLUMES_FIELD_NUMBER: _builtins.int
+    AUTOSCALE_FIELD_NUMBER: _builtins.int
     type: _builtins.str
     """Such as "web" or "worker" """
     command: _builtins.str
@@ -267,8 +347,17 @@ class AppProcess(_message.Message):
     """With HTTP: the path to request. Empty: "/" """
     readiness_check_timeout_ms: _builtins.int
     readiness_check_interval_ms: _builtins.int
+    stop_timeout_ms: _builtins.int
+    """How long an instance may take to exit after SIGTERM; default 30 s"""
+    update_order: _definition_pb2.UpdatePolicy.Order.ValueType
     @_builtins.property
     def sidecars(self) -> _containers.RepeatedCompositeFieldContainer[Global___AppSidecar]: ...
+    @_builtins.property
+    def volumes(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.VolumeMount]:
+        """Mounted only in this process type"""
+
+    @_builtins.property
+    def autoscale(self) -> _definition_pb2.AutoscalePolicy: ...
     def __init__(
         self,
         *,
@@ -287,10 +376,14 @@ class AppProcess(_message.Message):
         readiness_check_timeout_ms: _builtins.int | None = ...,
         readiness_check_interval_ms: _builtins.int | None = ...,
         sidecars: _abc.Iterable[Global___AppSidecar] | None = ...,
+        stop_timeout_ms: _builtins.int | None = ...,
+        update_order: _definition_pb2.UpdatePolicy.Order.ValueType | None = ...,
+        volumes: _abc.Iterable[_definition_pb2.VolumeMount] | None = ...,
+        autoscale: _definition_pb2.AutoscalePolicy | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_disk_mb", b"_disk_mb", "_health_check_interval_ms", b"_health_check_interval_ms", "_health_check_timeout_ms", b"_health_check_timeout_ms", "_instances", b"_instances", "_memory_mb", b"_memory_mb", "_readiness_check_interval_ms", b"_readiness_check_interval_ms", "_readiness_check_timeout_ms", b"_readiness_check_timeout_ms", "_start_timeout_ms", b"_start_timeout_ms", "disk_mb", b"disk_mb", "health_check_interval_ms", b"health_check_interval_ms", "health_check_timeout_ms", b"health_check_timeout_ms", "instances", b"instances", "memory_mb", b"memory_mb", "readiness_check_interval_ms", b"readiness_check_interval_ms", "readiness_check_timeout_ms", b"readiness_check_timeout_ms", "start_timeout_ms", b"start_timeout_ms"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_disk_mb", b"_disk_mb", "_health_check_interval_ms", b"_health_check_interval_ms", "_health_check_timeout_ms", b"_health_check_timeout_ms", "_instances", b"_instances", "_memory_mb", b"_memory_mb", "_readiness_check_interval_ms", b"_readiness_check_interval_ms", "_readiness_check_timeout_ms", b"_readiness_check_timeout_ms", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "_update_order", b"_update_order", "autoscale", b"autoscale", "disk_mb", b"disk_mb", "health_check_interval_ms", b"health_check_interval_ms", "health_check_timeout_ms", b"health_check_timeout_ms", "instances", b"instances", "memory_mb", b"memory_mb", "readiness_check_interval_ms", b"readiness_check_interval_ms", "readiness_check_timeout_ms", b"readiness_check_timeout_ms", "start_timeout_ms", b"start_timeout_ms", "stop_timeout_ms", b"stop_timeout_ms", "update_order", b"update_order"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_disk_mb", b"_disk_mb", "_health_check_interval_ms", b"_health_check_interval_ms", "_health_check_timeout_ms", b"_health_check_timeout_ms", "_instances", b"_instances", "_memory_mb", b"_memory_mb", "_readiness_check_interval_ms", b"_readiness_check_interval_ms", "_readiness_check_timeout_ms", b"_readiness_check_timeout_ms", "_start_timeout_ms", b"_start_timeout_ms", "command", b"command", "disk_mb", b"disk_mb", "health_check", b"health_check", "health_check_interval_ms", b"health_check_interval_ms", "health_check_path", b"health_check_path", "health_check_timeout_ms", b"health_check_timeout_ms", "instances", b"instances", "memory_mb", b"memory_mb", "readiness_check", b"readiness_check", "readiness_check_interval_ms", b"readiness_check_interval_ms", "readiness_check_path", b"readiness_check_path", "readiness_check_timeout_ms", b"readiness_check_timeout_ms", "sidecars", b"sidecars", "start_timeout_ms", b"start_timeout_ms", "type", b"type"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_disk_mb", b"_disk_mb", "_health_check_interval_ms", b"_health_check_interval_ms", "_health_check_timeout_ms", b"_health_check_timeout_ms", "_instances", b"_instances", "_memory_mb", b"_memory_mb", "_readiness_check_interval_ms", b"_readiness_check_interval_ms", "_readiness_check_timeout_ms", b"_readiness_check_timeout_ms", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "_update_order", b"_update_order", "autoscale", b"autoscale", "command", b"command", "disk_mb", b"disk_mb", "health_check", b"health_check", "health_check_interval_ms", b"health_check_interval_ms", "health_check_path", b"health_check_path", "health_check_timeout_ms", b"health_check_timeout_ms", "instances", b"instances", "memory_mb", b"memory_mb", "readiness_check", b"readiness_check", "readiness_check_interval_ms", b"readiness_check_interval_ms", "readiness_check_path", b"readiness_check_path", "readiness_check_timeout_ms", b"readiness_check_timeout_ms", "sidecars", b"sidecars", "start_timeout_ms", b"start_timeout_ms", "stop_timeout_ms", b"stop_timeout_ms", "type", b"type", "update_order", b"update_order", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__disk_mb: _TypeAlias = _typing.Literal["disk_mb"]  # noqa: Y015
     _WhichOneofArgType__disk_mb: _TypeAlias = _typing.Literal["_disk_mb", b"_disk_mb"]  # noqa: Y015
@@ -308,6 +401,10 @@ class AppProcess(_message.Message):
     _WhichOneofArgType__readiness_check_timeout_ms: _TypeAlias = _typing.Literal["_readiness_check_timeout_ms", b"_readiness_check_timeout_ms"]  # noqa: Y015
     _WhichOneofReturnType__start_timeout_ms: _TypeAlias = _typing.Literal["start_timeout_ms"]  # noqa: Y015
     _WhichOneofArgType__start_timeout_ms: _TypeAlias = _typing.Literal["_start_timeout_ms", b"_start_timeout_ms"]  # noqa: Y015
+    _WhichOneofReturnType__stop_timeout_ms: _TypeAlias = _typing.Literal["stop_timeout_ms"]  # noqa: Y015
+    _WhichOneofArgType__stop_timeout_ms: _TypeAlias = _typing.Literal["_stop_timeout_ms", b"_stop_timeout_ms"]  # noqa: Y015
+    _WhichOneofReturnType__update_order: _TypeAlias = _typing.Literal["update_order"]  # noqa: Y015
+    _WhichOneofArgType__update_order: _TypeAlias = _typing.Literal["_update_order", b"_update_order"]  # noqa: Y015
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__disk_mb) -> _WhichOneofReturnType__disk_mb | None: ...
     @_typing.overload
@@ -324,6 +421,10 @@ class AppProcess(_message.Message):
     def WhichOneof(self, oneof_group: _WhichOneofArgType__readiness_check_timeout_ms) -> _WhichOneofReturnType__readiness_check_timeout_ms | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__start_timeout_ms) -> _WhichOneofReturnType__start_timeout_ms | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__stop_timeout_ms) -> _WhichOneofReturnType__stop_timeout_ms | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__update_order) -> _WhichOneofReturnType__update_order | None: ...
 
 Global___AppProcess: _TypeAlias = AppProcess  # noqa: Y015
 
@@ -469,6 +570,7 @@ class LockAppReply(_message.Message):
     APP_FIELD_NUMBER: _builtins.int
     CURRENT_RELEASE_FIELD_NUMBER: _builtins.int
     PENDING_RELEASE_FIELD_NUMBER: _builtins.int
+    DRAFT_RELEASE_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def app(self) -> _record_pb2.App: ...
     @_builtins.property
@@ -479,16 +581,21 @@ class LockAppReply(_message.Message):
     def pending_release(self) -> Global___Release:
         """A release that an earlier holder did not finish. Not set in the reply to a renewal"""
 
+    @_builtins.property
+    def draft_release(self) -> Global___Release:
+        """As in GetAppReply. Not set in the reply to a renewal"""
+
     def __init__(
         self,
         *,
         app: _record_pb2.App | None = ...,
         current_release: Global___Release | None = ...,
         pending_release: Global___Release | None = ...,
+        draft_release: Global___Release | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "current_release", b"current_release", "pending_release", b"pending_release"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "current_release", b"current_release", "draft_release", b"draft_release", "pending_release", b"pending_release"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "current_release", b"current_release", "pending_release", b"pending_release"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "current_release", b"current_release", "draft_release", b"draft_release", "pending_release", b"pending_release"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -556,6 +663,9 @@ class UpdateAppRequest(_message.Message):
     SOURCE_LAYER_FIELD_NUMBER: _builtins.int
     STAGING_CELL_ID_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
+    SET_SCHEDULE_FIELD_NUMBER: _builtins.int
+    REMOVE_SCHEDULE_FIELD_NUMBER: _builtins.int
+    DRAFT_CONFIG_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     domain: _builtins.str
     name: _builtins.str
@@ -567,6 +677,16 @@ class UpdateAppRequest(_message.Message):
     staging_cell_id: _builtins.str
     """Empty: unchanged"""
     cause: _builtins.str
+    remove_schedule: _builtins.str
+    """Remove the schedule with this name"""
+    @_builtins.property
+    def set_schedule(self) -> _record_pb2.AppSchedule:
+        """Add this schedule, or replace the one with its name"""
+
+    @_builtins.property
+    def draft_config(self) -> Global___AppConfig:
+        """Before the first successful release: the configuration that the next push starts from"""
+
     def __init__(
         self,
         *,
@@ -578,10 +698,13 @@ class UpdateAppRequest(_message.Message):
         source_layer: _builtins.str = ...,
         staging_cell_id: _builtins.str = ...,
         cause: _builtins.str = ...,
+        set_schedule: _record_pb2.AppSchedule | None = ...,
+        remove_schedule: _builtins.str = ...,
+        draft_config: Global___AppConfig | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_expires_in_ms", b"_expires_in_ms", "expires_in_ms", b"expires_in_ms"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expires_in_ms", b"_expires_in_ms", "draft_config", b"draft_config", "expires_in_ms", b"expires_in_ms", "set_schedule", b"set_schedule"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expires_in_ms", b"_expires_in_ms", "cause", b"cause", "domain", b"domain", "expires_in_ms", b"expires_in_ms", "name", b"name", "request_id", b"request_id", "source_layer", b"source_layer", "staging_cell_id", b"staging_cell_id", "token", b"token"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expires_in_ms", b"_expires_in_ms", "cause", b"cause", "domain", b"domain", "draft_config", b"draft_config", "expires_in_ms", b"expires_in_ms", "name", b"name", "remove_schedule", b"remove_schedule", "request_id", b"request_id", "set_schedule", b"set_schedule", "source_layer", b"source_layer", "staging_cell_id", b"staging_cell_id", "token", b"token"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__expires_in_ms: _TypeAlias = _typing.Literal["expires_in_ms"]  # noqa: Y015
     _WhichOneofArgType__expires_in_ms: _TypeAlias = _typing.Literal["_expires_in_ms", b"_expires_in_ms"]  # noqa: Y015
@@ -617,9 +740,14 @@ class AddReleaseRequest(_message.Message):
     RELEASE_FIELD_NUMBER: _builtins.int
     TOKEN_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
+    REPLACE_SETTINGS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     token: _builtins.int
     cause: _builtins.str
+    replace_settings: _builtins.bool
+    """Use the release's volumes, route options, schedules, stop times, update orders and autoscaling. By default,
+    it gets those of the current release.
+    """
     @_builtins.property
     def release(self) -> Global___Release: ...
     def __init__(
@@ -629,10 +757,11 @@ class AddReleaseRequest(_message.Message):
         release: Global___Release | None = ...,
         token: _builtins.int = ...,
         cause: _builtins.str = ...,
+        replace_settings: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["release", b"release"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "release", b"release", "request_id", b"request_id", "token", b"token"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "release", b"release", "replace_settings", b"replace_settings", "request_id", b"request_id", "token", b"token"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -754,6 +883,8 @@ class GetAppReply(_message.Message):
     REVISION_FIELD_NUMBER: _builtins.int
     LRPS_FIELD_NUMBER: _builtins.int
     TASKS_FIELD_NUMBER: _builtins.int
+    SCHEDULES_FIELD_NUMBER: _builtins.int
+    DRAFT_RELEASE_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     @_builtins.property
     def app(self) -> _record_pb2.App: ...
@@ -767,6 +898,12 @@ class GetAppReply(_message.Message):
     def tasks(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.Task]:
         """Its 20 most recent tasks, newest first, without definitions"""
 
+    @_builtins.property
+    def schedules(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.TaskSchedule]: ...
+    @_builtins.property
+    def draft_release(self) -> Global___Release:
+        """Until a release succeeds: the configuration of the last attempt, and the last image if one was built"""
+
     def __init__(
         self,
         *,
@@ -775,10 +912,12 @@ class GetAppReply(_message.Message):
         revision: _builtins.int = ...,
         lrps: _abc.Iterable[_record_pb2.DesiredLrp] | None = ...,
         tasks: _abc.Iterable[_record_pb2.Task] | None = ...,
+        schedules: _abc.Iterable[_record_pb2.TaskSchedule] | None = ...,
+        draft_release: Global___Release | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "current_release", b"current_release"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "current_release", b"current_release", "draft_release", b"draft_release"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "current_release", b"current_release", "lrps", b"lrps", "revision", b"revision", "tasks", b"tasks"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "current_release", b"current_release", "draft_release", b"draft_release", "lrps", b"lrps", "revision", b"revision", "schedules", b"schedules", "tasks", b"tasks"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

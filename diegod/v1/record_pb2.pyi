@@ -1507,6 +1507,10 @@ class TaskSchedule(_message.Message):
     NEXT_RETRY_AT_FIELD_NUMBER: _builtins.int
     LAST_RETRIED_AT_FIELD_NUMBER: _builtins.int
     LAST_SLOT_BLOCKED_FIELD_NUMBER: _builtins.int
+    APP_FIELD_NUMBER: _builtins.int
+    APP_SCHEDULE_FIELD_NUMBER: _builtins.int
+    APP_SCHEDULE_BY_FIELD_NUMBER: _builtins.int
+    PAUSED_WITH_APP_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     cron: _builtins.str
@@ -1534,7 +1538,13 @@ class TaskSchedule(_message.Message):
     """For the last fired slot: the number of remaining retries, and the number of retries so far."""
     last_retry: _builtins.int
     last_slot_blocked: _builtins.bool
-    """The latest slot did not run, because another task had its guid"""
+    """The latest slot did not run, because another task had its guid or its app had a problem"""
+    app: _builtins.str
+    """The app that owns it. Each task is defined by that app's current release"""
+    app_schedule_by: _builtins.str
+    """Who stored `app_schedule`: role/ID"""
+    paused_with_app: _builtins.bool
+    """It resumes when its app starts"""
     @_builtins.property
     def parameters(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.TaskParameter]: ...
     @_builtins.property
@@ -1571,6 +1581,8 @@ class TaskSchedule(_message.Message):
     def last_retried_at(self) -> _timestamp_pb2.Timestamp:
         """When a slot was last retried"""
 
+    @_builtins.property
+    def app_schedule(self) -> Global___AppSchedule: ...
     def __init__(
         self,
         *,
@@ -1605,10 +1617,14 @@ class TaskSchedule(_message.Message):
         next_retry_at: _timestamp_pb2.Timestamp | None = ...,
         last_retried_at: _timestamp_pb2.Timestamp | None = ...,
         last_slot_blocked: _builtins.bool = ...,
+        app: _builtins.str = ...,
+        app_schedule: Global___AppSchedule | None = ...,
+        app_schedule_by: _builtins.str = ...,
+        paused_with_app: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "definition", b"definition", "last_retried_at", b"last_retried_at", "last_skipped_slot", b"last_skipped_slot", "last_slot", b"last_slot", "next_retry_at", b"next_retry_at", "provenance", b"provenance", "task", b"task"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["app_schedule", b"app_schedule", "created_at", b"created_at", "definition", b"definition", "last_retried_at", b"last_retried_at", "last_skipped_slot", b"last_skipped_slot", "last_slot", b"last_slot", "next_retry_at", b"next_retry_at", "provenance", b"provenance", "task", b"task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["allow_overlap", b"allow_overlap", "created_at", b"created_at", "cron", b"cron", "definition", b"definition", "domain", b"domain", "fired", b"fired", "last_failure", b"last_failure", "last_outcome", b"last_outcome", "last_retried_at", b"last_retried_at", "last_retry", b"last_retry", "last_skip_reason", b"last_skip_reason", "last_skipped_slot", b"last_skipped_slot", "last_slot", b"last_slot", "last_slot_blocked", b"last_slot_blocked", "last_task_guid", b"last_task_guid", "last_task_guids", b"last_task_guids", "late_ms", b"late_ms", "max_running", b"max_running", "missed", b"missed", "name", b"name", "next_retry_at", b"next_retry_at", "parameters", b"parameters", "paused", b"paused", "provenance", b"provenance", "retries", b"retries", "retries_left", b"retries_left", "retry_backoff_ms", b"retry_backoff_ms", "skipped", b"skipped", "steps", b"steps", "task", b"task", "time_zone", b"time_zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["allow_overlap", b"allow_overlap", "app", b"app", "app_schedule", b"app_schedule", "app_schedule_by", b"app_schedule_by", "created_at", b"created_at", "cron", b"cron", "definition", b"definition", "domain", b"domain", "fired", b"fired", "last_failure", b"last_failure", "last_outcome", b"last_outcome", "last_retried_at", b"last_retried_at", "last_retry", b"last_retry", "last_skip_reason", b"last_skip_reason", "last_skipped_slot", b"last_skipped_slot", "last_slot", b"last_slot", "last_slot_blocked", b"last_slot_blocked", "last_task_guid", b"last_task_guid", "last_task_guids", b"last_task_guids", "late_ms", b"late_ms", "max_running", b"max_running", "missed", b"missed", "name", b"name", "next_retry_at", b"next_retry_at", "parameters", b"parameters", "paused", b"paused", "paused_with_app", b"paused_with_app", "provenance", b"provenance", "retries", b"retries", "retries_left", b"retries_left", "retry_backoff_ms", b"retry_backoff_ms", "skipped", b"skipped", "steps", b"steps", "task", b"task", "time_zone", b"time_zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -3501,6 +3517,8 @@ class App(_message.Message):
     RELEASE_TASK_GUID_FIELD_NUMBER: _builtins.int
     UNLOCKED_AT_FIELD_NUMBER: _builtins.int
     REMOVING_FIELD_NUMBER: _builtins.int
+    ROLLOUT_FIELD_NUMBER: _builtins.int
+    UNDONE_RELEASE_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     current_release: _builtins.int
@@ -3519,6 +3537,8 @@ class App(_message.Message):
     """The task of the last release command"""
     removing: _builtins.bool
     """Its tasks are being deleted, and then the app is"""
+    undone_release: _builtins.int
+    """A release that failed after its client was lost. The next unlock clears it"""
     @_builtins.property
     def lock(self) -> Global___AppLock:
         """Set while a deployment is in progress, or if its client was lost"""
@@ -3534,6 +3554,10 @@ class App(_message.Message):
     @_builtins.property
     def unlocked_at(self) -> _timestamp_pb2.Timestamp:
         """When the lock was last released"""
+
+    @_builtins.property
+    def rollout(self) -> Global___AppRollout:
+        """The progress of the pending release"""
 
     def __init__(
         self,
@@ -3553,14 +3577,115 @@ class App(_message.Message):
         release_task_guid: _builtins.str = ...,
         unlocked_at: _timestamp_pb2.Timestamp | None = ...,
         removing: _builtins.bool = ...,
+        rollout: Global___AppRollout | None = ...,
+        undone_release: _builtins.int = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "expires_at", b"expires_at", "lock", b"lock", "provenance", b"provenance", "unlocked_at", b"unlocked_at"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "expires_at", b"expires_at", "lock", b"lock", "provenance", b"provenance", "rollout", b"rollout", "unlocked_at", b"unlocked_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "current_release", b"current_release", "domain", b"domain", "expires_at", b"expires_at", "last_release", b"last_release", "lock", b"lock", "name", b"name", "pending_release", b"pending_release", "provenance", b"provenance", "release_task_guid", b"release_task_guid", "removing", b"removing", "source_layer", b"source_layer", "staging_cell_id", b"staging_cell_id", "staging_task_guid", b"staging_task_guid", "unlocked_at", b"unlocked_at"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "current_release", b"current_release", "domain", b"domain", "expires_at", b"expires_at", "last_release", b"last_release", "lock", b"lock", "name", b"name", "pending_release", b"pending_release", "provenance", b"provenance", "release_task_guid", b"release_task_guid", "removing", b"removing", "rollout", b"rollout", "source_layer", b"source_layer", "staging_cell_id", b"staging_cell_id", "staging_task_guid", b"staging_task_guid", "undone_release", b"undone_release", "unlocked_at", b"unlocked_at"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___App: _TypeAlias = App  # noqa: Y015
+
+@_typing.final
+class AppRollout(_message.Message):
+    """What the cluster needs to complete or undo a pending release without its client."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PROCESS_COUNT_FIELD_NUMBER: _builtins.int
+    PROCESSES_FIELD_NUMBER: _builtins.int
+    IS_UNDOING_FIELD_NUMBER: _builtins.int
+    process_count: _builtins.int
+    """The number of the release's process types"""
+    is_undoing: _builtins.bool
+    """The client has started to undo the rollout"""
+    @_builtins.property
+    def processes(self) -> _containers.RepeatedCompositeFieldContainer[Global___ProcessRollout]:
+        """The LRPs that the deployment has stored so far"""
+
+    def __init__(
+        self,
+        *,
+        process_count: _builtins.int = ...,
+        processes: _abc.Iterable[Global___ProcessRollout] | None = ...,
+        is_undoing: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_undoing", b"is_undoing", "process_count", b"process_count", "processes", b"processes"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AppRollout: _TypeAlias = AppRollout  # noqa: Y015
+
+@_typing.final
+class ProcessRollout(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PROCESS_GUID_FIELD_NUMBER: _builtins.int
+    VERSION_FIELD_NUMBER: _builtins.int
+    PREVIOUS_VERSION_FIELD_NUMBER: _builtins.int
+    PREVIOUS_INSTANCES_FIELD_NUMBER: _builtins.int
+    process_guid: _builtins.str
+    version: _builtins.int
+    """The version of the LRP that runs the release"""
+    previous_version: _builtins.int
+    """0: the release created the LRP"""
+    previous_instances: _builtins.int
+    """Set if the release changed their number"""
+    def __init__(
+        self,
+        *,
+        process_guid: _builtins.str = ...,
+        version: _builtins.int = ...,
+        previous_version: _builtins.int = ...,
+        previous_instances: _builtins.int | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_previous_instances", b"_previous_instances", "previous_instances", b"previous_instances"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_previous_instances", b"_previous_instances", "previous_instances", b"previous_instances", "previous_version", b"previous_version", "process_guid", b"process_guid", "version", b"version"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__previous_instances: _TypeAlias = _typing.Literal["previous_instances"]  # noqa: Y015
+    _WhichOneofArgType__previous_instances: _TypeAlias = _typing.Literal["_previous_instances", b"_previous_instances"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__previous_instances) -> _WhichOneofReturnType__previous_instances | None: ...
+
+Global___ProcessRollout: _TypeAlias = ProcessRollout  # noqa: Y015
+
+@_typing.final
+class AppSchedule(_message.Message):
+    """A command that runs on a cron schedule, with the image and the variables of an app's current release."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    CRON_FIELD_NUMBER: _builtins.int
+    TIME_ZONE_FIELD_NUMBER: _builtins.int
+    COMMAND_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    """Unique in the app, of the characters [A-Za-z0-9_-]"""
+    cron: _builtins.str
+    """A cron expression with five fields, or a shortcut such as @hourly"""
+    time_zone: _builtins.str
+    """The IANA time zone of the cron expression. Empty: UTC"""
+    command: _builtins.str
+    """A shell command. It has the memory limit, volumes and networks of the first process type"""
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        cron: _builtins.str = ...,
+        time_zone: _builtins.str = ...,
+        command: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["command", b"command", "cron", b"cron", "name", b"name", "time_zone", b"time_zone"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AppSchedule: _TypeAlias = AppSchedule  # noqa: Y015
 
 @_typing.final
 class AppLock(_message.Message):
