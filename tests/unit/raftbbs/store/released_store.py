@@ -1,6 +1,6 @@
 """Dumps a store's contents as JSON, to check that later releases read the same data.
 
-Each release in `tests/releases` ran this on its own store, to write its `dump_store.jsonl.gz`.
+Each release in `tests/releases` ran this on its own store, to write its `told.jsonl.gz`.
 """
 
 from collections.abc import Iterator
@@ -9,14 +9,15 @@ from typing import Any
 from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import Message
 
-from diegod.internal.v1.command_pb2 import StoredLogin, StoredSecret
+from diegod.internal.v1.command_pb2 import StoredLogin, StoredRouter, StoredSecret
 from diegod.raftbbs.store.environment import ReadTransaction
 from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.store.tables import Tables
+from diegod.v1.app_pb2 import Release
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition, TaskScheduleDefinition
 from diegod.v1.imported_image_pb2 import ImportedImage
-from diegod.v1.record_pb2 import Cell, Domain, Lock, Volume
-from diegod.v1.user_pb2 import User
+from diegod.v1.record_pb2 import App, Cell, Domain, Lock, NetworkNode, Setting, Volume
+from diegod.v1.user_pb2 import Credential, User
 
 Line = dict[str, Any]
 
@@ -65,6 +66,12 @@ def dump_store(tables: Tables, transaction: ReadTransaction) -> Iterator[Line]:
         ("login", tables.of(StoredLogin)),
         ("user", tables.of(User)),
         ("imported_image", tables.of(ImportedImage)),
+        ("app", tables.of(App)),
+        ("release", tables.of(Release)),
+        ("setting", tables.of(Setting)),
+        ("router", tables.of(StoredRouter)),
+        ("network_node", tables.of(NetworkNode)),
+        ("credential", tables.of(Credential)),
     ):
         for record in records.scan(transaction):
             yield _line(kind, record)

@@ -1,4 +1,8 @@
-"""This version opens the store of each release, and reads all its data."""
+"""This version opens the store of each release, and reads all its data.
+
+The stores of formats 4 and 5 have the app `store` in the domain `shop`, with two successful
+releases and a failed one. Only its LRPs have its volume, its allow-list and its update order.
+"""
 
 import gzip
 import json
@@ -8,13 +12,18 @@ from typing import Any
 
 import pytest
 
+from diegod.raftbbs.core.formats import FIRST_RELEASE
 from diegod.raftbbs.raft.engine import Engine
 from diegod.raftbbs.replica import Replica
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.environment import DATA_FILE, Environment
 from diegod.raftbbs.store.identity import read
 from diegod.raftbbs.store.opening import open_verified
+from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.store.tables import Tables
+from diegod.raftbbs.store.verification import verify
 from diegod.world.ids import SeededIds
+from tests.unit.raftbbs import bbs as member
 from tests.unit.raftbbs.store.released_store import dump_store
 
 RELEASES = Path(__file__).parents[3] / "releases"
@@ -22,13 +31,21 @@ _FIRST_KINDS = {
     *("counters", "task", "schedule", "lrp", "instance", "cell", "domain", "lock", "members"),
     "tombstone",
 }
+_FORMAT_4_KINDS = _FIRST_KINDS | {
+    *("volume", "secret", "user", "imported_image", "app", "release", "setting", "router"),
+    *("network_node", "credential"),
+}
 KINDS = {
     "format-2": _FIRST_KINDS,
     "format-3": _FIRST_KINDS | {"volume", "secret", "login", "user", "imported_image"},
+    "format-4": _FORMAT_4_KINDS,
+    "format-5": _FORMAT_4_KINDS,
 }
 STATES = {
     "format-2": {"PENDING", "RUNNING", "COMPLETED", "RESOLVING"},
     "format-3": {"PENDING", "RUNNING", "COMPLETED"},
+    "format-4": {"PENDING", "RUNNING", "COMPLETED"},
+    "format-5": {"PENDING", "RUNNING", "COMPLETED"},
 }
 
 
@@ -39,11 +56,15 @@ def release(request: pytest.FixtureRequest) -> str:
 
 @pytest.fixture
 def environment(tmp_path: Path, release: str) -> Iterator[Environment]:
-    packed = (RELEASES / release / "data.mdb.gz").read_bytes()
-    (tmp_path / DATA_FILE).write_bytes(gzip.decompress(packed))
+    _unpack(release, tmp_path)
     environment, _ = open_verified(tmp_path, member_id="bbs-1")
     yield environment
     environment.close()
+
+
+def _unpack(release: str, directory: Path) -> None:
+    packed = (RELEASES / release / "data.mdb.gz").read_bytes()
+    (directory / DATA_FILE).write_bytes(gzip.decompress(packed))
 
 
 def _read_dump(release: str) -> list[dict[str, Any]]:
@@ -85,3 +106,23 @@ def test_member_resumes_with_the_log_and_term_of_an_earlier_releases_store(
     assert known.term > 0
     assert known.applied_index == known.log_last > 0
     engine.close()
+
+
+@pytest.mark.parametrize("release", sorted(KINDS)[1:])  # the store of format 2 has two members
+async def test_member_upgrades_the_store_and_retains_its_apps(tmp_path, monkeypatch, release):
+    monkeypatch.setattr(member, "MEMBER", "bbs-1")
+    _unpack(release, tmp_path)
+    async with member.running(tmp_path) as bbs:
+        environment = bbs.member.environment
+        verify(environment)
+        tables = Tables.open(environment)
+        with environment.begin_read() as transaction:
+            assert StateView(tables, transaction).cluster_format() == CLUSTER_FORMAT
+            now = list(dump_store(tables, transaction))
+    for kind in ("app", "release", "schedule"):
+        dumped = [line for line in _read_dump(release) if line["kind"] == kind]
+        assert _known_fields([line for line in now if line["kind"] == kind], dumped) == dumped
+
+
+def test_every_earlier_format_has_a_store() -> None:
+    assert set(KINDS) >= {f"format-{each}" for each in range(FIRST_RELEASE, CLUSTER_FORMAT)}
