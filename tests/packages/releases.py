@@ -11,7 +11,8 @@ from diegod import __version__
 from tests.repo import tree
 
 FORMAT_3_COMMIT = "350641a"
-PREVIOUS_RELEASE = "77aff79"
+FORMAT_4_COMMIT = "77aff79"
+PREVIOUS_RELEASE = "920c60d"
 
 
 def package_of(commit: str, directory: Path) -> Path:

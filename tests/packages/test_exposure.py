@@ -15,7 +15,7 @@ from tests.packages.outsider import (
     import_busybox,
     open_ports,
 )
-from tests.packages.releases import PREVIOUS_RELEASE, package_of
+from tests.packages.releases import FORMAT_4_COMMIT, package_of
 from tests.packages.site import GATEWAY, GATEWAY6
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
@@ -152,7 +152,7 @@ def test_a_container_reaches_the_router_of_its_machine_and_no_other_host_service
 
 
 def test_an_upgrade_closes_nothing_until_the_user_does(site, package, tmp_path_factory):
-    previous = package_of(PREVIOUS_RELEASE, tmp_path_factory.mktemp("source"))
+    previous = package_of(FORMAT_4_COMMIT, tmp_path_factory.mktemp("source"))
     site.layers = layers_with(previous, tmp_path_factory.mktemp("previous"))
     m1 = init(site, "runc")
     m1.network.run("ip address add 198.51.100.1 dev eth0")

@@ -8,7 +8,7 @@ import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
 from diegod.internal.v1 import command_pb2
-from diegod.v1 import definition_pb2, record_pb2
+from diegod.v1 import app_pb2, definition_pb2, record_pb2
 from tests.packages.releases import PREVIOUS_RELEASE
 from tests.repo import tree
 
@@ -35,7 +35,7 @@ def misplaced_fields(messages_before, messages_now):
         yield from misplaced_fields(before.nested_type, now.nested_types_by_name)
 
 
-@pytest.mark.parametrize("module", [command_pb2, definition_pb2, record_pb2])
+@pytest.mark.parametrize("module", [app_pb2, command_pb2, definition_pb2, record_pb2])
 def test_a_new_field_of_a_stored_message_has_a_higher_number_than_the_released_ones(module):
     now = module.DESCRIPTOR.message_types_by_name
     assert list(misplaced_fields(released(module).message_type, now)) == []

@@ -36,6 +36,8 @@ differ and one of them is quarantined. So each change to a rule applies only fro
         rejected if it would drop a moved route by accident, close a redirect loop, or send all
         requests to canaries. A workload can be in a network of another domain. Users sign in to
         the dashboard, whose host name no route can have.
+    6   A release has its app's volumes and schedules, and the cluster finishes or undoes a release
+        whose client is lost.
 
 A rule checks `view.cluster_format() >= FORMAT_3`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster
@@ -57,6 +59,7 @@ FIRST_RELEASE = 2
 FORMAT_3 = 3
 FORMAT_4 = 4
 FORMAT_5 = 5
+FORMAT_6 = 6
 
 
 def knows_health(view: View) -> bool:
