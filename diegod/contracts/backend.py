@@ -139,6 +139,9 @@ class Mount:
     inner: Sequence["Mount"] = ()
     uid: int = 0  # the owner of a tmpfs, as an ID in the container
     gid: int = 0  # the group of a tmpfs, as an ID in the container
+    #: If the directory is empty after any copy and belongs to root, give it to the container's user
+    #: and group. `diegod.rootfs.volume_owner` implements this.
+    chown_if_empty: bool = False
 
 
 @dataclass(frozen=True)
@@ -316,6 +319,7 @@ class Capabilities:
     trial: Sequence[str] = ("true",)
     #: The supported features of `Mount`: "subpath", "no_copy", "descriptor", and "tmpfs_access"
     #: (`uid`, `gid` and `read_only` of a tmpfs). The cell never sends an unsupported one.
+    #: A backend without "chown_if_empty" ignores that field.
     mounts: frozenset[str] = frozenset()
     #: The capabilities that a container may have without a grant, or ALL. If it is empty, the
     #: cluster places workloads without checking their capabilities.

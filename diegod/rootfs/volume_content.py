@@ -73,7 +73,7 @@ def _fill_empty(root: Path, path: str, volume: Path, finish: FinishCopy) -> None
     """
     copy = volume.with_name(f"{volume.name}.fill")
     if not copy.exists():  # otherwise an agent crashed while it moved the entries
-        if not _is_empty(volume) or not stat.S_ISDIR(within.mode(root, path) or 0):
+        if not is_empty(volume) or not stat.S_ISDIR(within.mode(root, path) or 0):
             return
         copy_directory(root, path, copy, finish)
     has, wanted = volume.stat(), copy.stat()
@@ -87,7 +87,7 @@ def _fill_empty(root: Path, path: str, volume: Path, finish: FinishCopy) -> None
     shutil.rmtree(copy)
 
 
-def _is_empty(directory: Path) -> bool:
+def is_empty(directory: Path) -> bool:
     with os.scandir(directory) as entries:
         return next(entries, None) is None
 

@@ -4,6 +4,7 @@ Each test is skipped unless the backend lists its feature in `Capabilities.mount
 """
 
 import os
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -125,6 +126,27 @@ class MountsSuite(SuiteFixtures):
         assert not (outer / "inner/made").exists()
         assert (inner / "made").exists()
         assert (empty / "busybox").exists()
+
+    async def test_only_an_empty_volume_of_root_is_given_to_the_user(
+        self, bench: Bench, backend: ContainerBackend, tmp_path: Path
+    ) -> None:
+        self._needs_mounts(backend, "chown_if_empty")
+        for name in ("empty", "used/data", "owned"):
+            (tmp_path / name).mkdir(parents=True)
+        os.chown(tmp_path / "owned", 7, 7)
+        mounts = [
+            Mount("/new", tmp_path / "new", is_new=True),
+            Mount("/new/empty", tmp_path / "empty"),
+            Mount("/part", tmp_path / "part", is_new=True, subpath="a", create_subpath=True),
+            Mount("/used", tmp_path / "used"),
+            Mount("/bin", tmp_path / "copied", is_new=True),
+            Mount("/owned", tmp_path / "owned"),
+        ]
+        options = ContainerOptions(mounts=[replace(each, chown_if_empty=True) for each in mounts])
+        paths = [each.path for each in mounts]
+        spec = bench.spec("stat", "-c", "%u:%g", *paths, user="101:102", options=options)
+        await bench.run(backend, spec)
+        assert output(spec).split() == [*[b"101:102"] * 3, b"0:0", b"0:0", b"7:7"]
 
     async def test_a_tmpfs_has_an_owner_or_is_read_only(
         self, bench: Bench, backend: ContainerBackend

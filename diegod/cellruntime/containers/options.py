@@ -115,14 +115,14 @@ def _mounts(
         elif mount.HasField("host_folder"):
             yield _of_host(mount, definition.domain, offered)
         elif mount.path in given:
-            yield _of_volume(mount, given[mount.path])
+            yield _of_volume(mount, given[mount.path], is_app=bool(definition.app))
         else:
             raise BackendError(
                 f"cannot mount volume {mount.volume}: this cell does not support volumes"
             )
 
 
-def _of_volume(mount: VolumeMount, directory: VolumeDirectory) -> Mount:
+def _of_volume(mount: VolumeMount, directory: VolumeDirectory, *, is_app: bool) -> Mount:
     """Cells cannot coordinate the filling of a shared volume after its first use."""
     has_own_content = mount.no_copy or mount.subpath or mount.seed_layer or mount.layer
     return Mount(
@@ -134,6 +134,7 @@ def _of_volume(mount: VolumeMount, directory: VolumeDirectory) -> Mount:
         create_subpath=mount.create_subpath,
         no_copy=mount.no_copy,
         fill_if_empty=not (has_own_content or mount.cache or mount.image or directory.is_shared),
+        chown_if_empty=is_app and bool(mount.volume) and not mount.read_only,
     )
 
 

@@ -34,6 +34,7 @@ from diegod.contracts.network import BridgeNetwork, ClusterNetwork
 from diegod.rootfs.busybox import build_busybox
 from diegod.rootfs.devices import device_nodes
 from diegod.rootfs.volume_content import fill_mounts
+from diegod.rootfs.volume_owner import chown_empty_mounts
 
 from diegod_docker import (
     daemon,
@@ -78,7 +79,7 @@ CAPABILITIES = Capabilities(
     options=frozenset(each.name for each in fields(ContainerOptions))
     - {"user_namespace", "egress"},
     secrets=frozenset({"secret_variables", "secret_files"}),
-    mounts=frozenset({"subpath", "no_copy", "tmpfs_access", "descriptor"}),
+    mounts=frozenset({"subpath", "no_copy", "tmpfs_access", "descriptor", "chown_if_empty"}),
 )
 
 
@@ -245,6 +246,7 @@ class DockerBackend:
         if spec.options.mounts:  # after `prepare`, the cell records that a new volume exists
             root = self._images.resolve_rootfs(spec.rootfs)
             await asyncio.to_thread(fill_mounts, root, spec.options.mounts)
+            await asyncio.to_thread(chown_empty_mounts, root, spec.options.mounts, spec.user)
         if (mode := spec.options.network_mode) is not NetworkMode.BRIDGE:
             address = "127.0.0.1" if mode is NetworkMode.HOST else ""
             record = DockerRecord(spec.handle, str(spec.directory), address, image)

@@ -10,11 +10,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from diegod.contracts.backend import ContainerSpec, Mount, SecretFile
-from diegod.rootfs import within
-from diegod.rootfs.identity import identify
+from diegod.rootfs.volume_owner import resolve_user
 
 _IN_MEMORY = ("tmpfs", "ramfs")
-_BYTES_MAX = 1024 * 1024  # the read limit for /etc/passwd and /etc/group
 _MOUNTS = Path("/proc/self/mountinfo")
 
 
@@ -43,9 +41,8 @@ def write(
 ) -> Path:
     """Create one secret file. An empty `owner` means the container's user."""
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    passwd, group = (_text(root, f"/etc/{name}") for name in ("passwd", "group"))
     with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as written:
-        ids = identify(owner or spec.user, passwd, group)
+        ids = resolve_user(root, owner or spec.user)
         written.write(content)
         os.fchown(written.fileno(), ids.uid, ids.gid)
         os.fchmod(written.fileno(), mode)
@@ -74,7 +71,3 @@ def renew(directory: Path, paths: Sequence[str], files: Sequence[SecretFile]) ->
 def remove(directory: Path) -> None:
     """Remove the directory, if it exists."""
     shutil.rmtree(directory, ignore_errors=True)
-
-
-def _text(root: Path, path: str) -> str:
-    return (within.read_beginning(root, path, _BYTES_MAX) or b"").decode(errors="replace")

@@ -93,7 +93,7 @@ class RuncPreparation(RuncState):
         bundle_dir.mkdir(mode=0o700, exist_ok=True)
         spec = network_modes.with_hostname(spec, network)
         root = ids.mount_rootfs(lower, bundle_dir, network.etc)
-        volumes.attach(bundle_dir, root, spec.options.volumes, spec.options.mounts, ids)
+        volumes.attach(bundle_dir, root, spec.options.volumes, spec.options.mounts, ids, spec.user)
         passwd, group = (safe_paths.read_text(root, name) for name in ("etc/passwd", "etc/group"))
         identity = identify(spec.user, passwd, group, spec.options.groups)
         cgroup = self._names.container_cgroup(spec.handle)

@@ -20,6 +20,7 @@ from diegod.rootfs.identity import ProcessUser
 from diegod.rootfs.inner_mounts import attach_inner
 from diegod.rootfs.subpaths import open_beneath
 from diegod.rootfs.volume_content import copy_directory, fill_mounts
+from diegod.rootfs.volume_owner import chown_empty_mounts
 
 from diegod_runc import syscalls
 from diegod_runc.userns import HostIds, IdMapping
@@ -33,6 +34,7 @@ def attach(
     volumes: Sequence[str],
     mounts: Sequence[Mount] = (),
     ids: IdMapping | None = None,
+    user: str = "",
 ) -> None:
     """Mount the volumes, outer paths first. A retry after a crash reuses existing mounts."""
     ids = ids or HostIds()
@@ -52,6 +54,7 @@ def attach(
         else:
             steps[destination] = partial(_attach_source, mount, mount.source, rootfs, ids)
     fill_mounts(rootfs, mounts, ids.chown_for_bind)  # before an outer mount hides the image's files
+    chown_empty_mounts(rootfs, mounts, user)  # volumes store the container's IDs, not mapped ones
     for destination in _in_order(steps):
         with _mount_errors(destination):
             steps[destination]()

@@ -6,6 +6,7 @@ import pytest
 
 from diegod.contracts.backend import Mount
 from diegod.rootfs.volume_content import fill_mounts
+from diegod.rootfs.volume_owner import chown_empty_mounts
 
 
 @pytest.fixture
@@ -44,3 +45,19 @@ def test_a_subpath_does_not_prevent_the_copy_for_another_mount(root: Path, tmp_p
     part = Mount("/part", volume, is_new=True, subpath="image")
     fill_mounts(root, [part, Mount("/data", volume, is_new=True)])
     assert names(volume) == ["image"]
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(
+    ("user", "owner"), [("web", (33, 34)), ("web:media", (33, 44)), ("9", (9, 0)), ("", (0, 0))]
+)
+def test_the_owner_of_an_empty_volume_is_looked_up_in_the_image(root, tmp_path, user, owner):
+    (root / "etc").mkdir()
+    (root / "etc/passwd").write_text("web:x:33:34::/www:\n")
+    (root / "etc/group").write_text("media:x:44:\n")
+    own, other = tmp_path / "own", tmp_path / "other"
+    mounts = [Mount("/a", own, is_new=True, chown_if_empty=True), Mount("/b", other, is_new=True)]
+    fill_mounts(root, mounts)
+    chown_empty_mounts(root, mounts, user)
+    assert (own.stat().st_uid, own.stat().st_gid) == owner
+    assert other.stat().st_uid == 0

@@ -5,7 +5,9 @@ from pathlib import Path
 import pytest
 
 from diegod.cellruntime.containers.options import container_options
+from diegod.cellruntime.volumes.folders import VolumeDirectory
 from diegod.contracts.backend import BackendError, ContainerOptions, Mount
+from diegod.v1.definition_pb2 import VolumeMount
 from diegod.v1.record_pb2 import HostFolder
 from tests.unit.models.samples import a_task
 
@@ -61,3 +63,15 @@ def test_settings_that_changed_since_the_placement():
         BackendError, match=r"not offer host directory gone: check \[cell.volumes.host\]"
     ):
         container_options(task)
+
+
+@pytest.mark.parametrize(("app", "expected"), [("shop", ["/written"]), ("", [])])
+def test_only_the_writable_volumes_of_an_app_get_its_user_as_owner(app, expected) -> None:
+    mounts = [
+        VolumeMount(path="/written", volume="a"),
+        VolumeMount(path="/read", volume="b", read_only=True),
+        VolumeMount(path="/cache", cache="c"),
+    ]
+    given = {each.path: VolumeDirectory(Path("/source"), False, "") for each in mounts}
+    options = container_options(a_task(app=app, volume_mounts=mounts), given=given)
+    assert [each.path for each in options.mounts if each.chown_if_empty] == expected
