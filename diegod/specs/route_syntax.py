@@ -4,6 +4,7 @@ Each parser raises ValueError with a message for the user. Validation checks the
 """
 
 import re
+from collections.abc import Callable
 
 from diegod.models.hints.units import exact_number_for, number_for
 from diegod.models.network.host_names import split_route
@@ -13,6 +14,7 @@ from diegod.v1.definition_pb2 import HttpRoute, RateLimit
 _OFF = ("0", "0s", "off")
 _ROUTE = re.compile(r"([^/=][^=]*)(?:=([0-9]{1,9}))?")
 _RATE = re.compile(r"([0-9]{1,9})(?:/(.+))?")
+_ERROR_PAGE = re.compile(r"([0-9]{3}(?:,[0-9]{3})*)=(.+)", re.DOTALL)
 _UINT32_MAX = 2**32 - 1
 _UINT64_MAX = 2**64 - 1
 
@@ -69,3 +71,10 @@ def protocol(text: str) -> HttpRoute.Protocol.ValueType:
     if name not in HttpRoute.Protocol.keys():  # noqa: SIM118 - it is not a mapping
         raise ValueError(f'"{shortened(text)}" is not http1, http2 or tls')
     return HttpRoute.Protocol.Value(name)
+
+
+def error_pages(text: str, read_page: Callable[[str], str]) -> dict[int, str]:
+    """Parse `502,503=FILE`. `read_page` returns the content of the file."""
+    if not (found := _ERROR_PAGE.fullmatch(text)):
+        raise ValueError(f'"{shortened(text)}" is not STATUS=FILE, such as 503=down.html')
+    return dict.fromkeys(map(int, found[1].split(",")), read_page(found[2]))

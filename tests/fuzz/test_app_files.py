@@ -19,6 +19,7 @@ from tests.fuzz.damage import damaged
 from tests.unit.client.sources.trees import git, uploaded, write_files
 
 MANIFEST = (Path(__file__).parents[1] / "unit/specs/apps/manifest.yml").read_bytes()
+SETTINGS = (Path(__file__).parents[1] / "unit/specs/apps/manifest_settings.yml").read_bytes()
 PROCFILE = b"# a\nweb: cd a && A='b c' gunicorn a:b -b \":${PORT:-80}\" 2>&1\nrelease: ./migrate\n"
 IGNORE_FILE = b"# a\n*.py[cod]\n/a/**/b/\n!a/[[:alpha:]-z]?\\ \n**.log\n!.env\n"
 DOCKERFILE = b'FROM a\nCOPY --chown=1 a/* \\\n .env /\nADD ["a/b", "/"]\n'
@@ -34,15 +35,16 @@ def check_manifest(text):
     assert manifest.applications or manifest.errors or not manifest.is_cloud_foundry
 
 
-@given(damaged([MANIFEST]))
+@given(damaged([MANIFEST, SETTINGS]))
 def test_manifests(content):
     with suppress(TextError):
         check_manifest(plain_text(content))
 
 
-@given(st.sampled_from(MANIFEST.decode().splitlines()), st.sampled_from(VALUES))
-def test_manifests_with_a_wrong_value(line, value):
-    check_manifest(MANIFEST.decode().replace(line, f"{line.partition(':')[0]}: {value}", 1))
+@given(st.sampled_from([MANIFEST.decode(), SETTINGS.decode()]), st.sampled_from(VALUES), st.data())
+def test_manifests_with_a_wrong_value(text, value, data):
+    line = data.draw(st.sampled_from(text.splitlines()))
+    check_manifest(text.replace(line, f"{line.partition(':')[0]}: {value}", 1))
 
 
 @given(damaged([b"count: 2\nname: 'a'\n"]))

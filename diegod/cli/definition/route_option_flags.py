@@ -1,6 +1,5 @@
 """The flags that set the options of HTTP routes, for `route set`, `lrp run` and `lrp update`."""
 
-import re
 from collections.abc import Callable, MutableMapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -10,7 +9,7 @@ from typing import Annotated, Any, ClassVar, TypeVar
 import typer
 
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.models import limits
+from diegod.deploy.error_pages import read_error_page
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.network.host_names import ascii_hostname
@@ -19,13 +18,11 @@ from diegod.models.network.route_options import add_redirect, redirects_to
 from diegod.models.network.routes import route_name
 from diegod.specs import route_syntax
 from diegod.v1.definition_pb2 import HttpRoute, Routes
-from diegod.world.text_files import TextError, plain_text, read_bytes
 
 T = TypeVar("T")
 
 _REDIRECT_FROM = "redirect-from"
 _FIELD_OF_OPTION = {name: field for field, name in OPTION_NAMES.items()}
-_ERROR_PAGE = re.compile(r"([0-9]{3}(?:,[0-9]{3})*)=(.+)", re.DOTALL)
 
 
 def _switch(name: str, text: str) -> Any:
@@ -247,15 +244,7 @@ def _parsed(option: str, text: str, parse: Callable[[str], T]) -> T:
 
 
 def _error_pages(text: str) -> dict[int, str]:
-    if not (found := _ERROR_PAGE.fullmatch(text)):
-        raise ValueError(f'"{text}" is not STATUS=FILE, such as 503=down.html')
-    try:
-        page = plain_text(read_bytes(Path(found[2]), limits.ERROR_PAGE_BYTES_MAX))
-    except TextError as error:
-        raise ValueError(f"{found[2]} {error.message}") from None
-    except OSError as error:
-        raise ValueError(f"cannot read {found[2]}: {error.strerror}") from None
-    return dict.fromkeys(map(int, found[1].split(",")), page)
+    return route_syntax.error_pages(text, lambda name: read_error_page(Path(name)))
 
 
 def _remove_header(headers: MutableMapping[str, str], name: str) -> bool:

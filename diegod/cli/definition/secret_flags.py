@@ -7,6 +7,7 @@ import typer
 
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models.validation.admission import Work
+from diegod.specs import secret_syntax
 from diegod.v1.definition_pb2 import SecretReference
 
 
@@ -39,14 +40,7 @@ def _target(reference: SecretReference) -> tuple[str, str]:
 
 def secret_reference(text: str, flag: str = "--secret") -> SecretReference:
     """Without a key, the whole secret is mounted as a directory with one file for each key."""
-    source, equals, target = text.partition("=")
-    name, _, key = source.partition("/")
-    if not (name and equals and target):
-        raise CliError(
-            f'{flag}: "{text}" is not NAME/KEY=VARIABLE or NAME/KEY=/PATH. To store a value, '
-            "run diegod secret set",
-            USAGE,
-        )
-    if target.startswith("/"):
-        return SecretReference(name=name, key=key, path=target)
-    return SecretReference(name=name, key=key, environment_variable=target)
+    try:
+        return secret_syntax.reference(text)
+    except ValueError as error:
+        raise CliError(f"{flag}: {error}", USAGE) from None

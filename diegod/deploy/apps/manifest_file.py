@@ -2,9 +2,12 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
+from os.path import realpath
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from diegod.deploy.error_pages import read_error_page
 from diegod.deploy.errors import DeployError
 from diegod.models import limits
 from diegod.models.errors import Reason
@@ -34,7 +37,8 @@ class ManifestOptions:
     def read(self, path: Path) -> "CloudFoundryManifest":
         from diegod.specs.apps.manifest import read_manifest  # slow to import
 
-        return read_manifest(read_app_file(path), str(path), self._variables())
+        read_page = partial(_read_page, path.parent)
+        return read_manifest(read_app_file(path), str(path), self._variables(), read_page)
 
     def _variables(self) -> dict[str, str]:
         variables: dict[str, str] = {}
@@ -65,3 +69,10 @@ def _read_variables(path: Path) -> dict[str, str]:
         return read_variables(read_app_file(path))
     except DocumentError as error:
         raise DeployError(Reason.INVALID_REQUEST, f"{path}:{error.line}: {error.message}") from None
+
+
+def _read_page(directory: Path, name: str) -> str:
+    """The routers publish the page, so a manifest must not select any other file of the client."""
+    if not Path(realpath(directory / name)).is_relative_to(realpath(directory)):
+        raise ValueError(f"{name} is outside the manifest's directory: copy it there")
+    return read_error_page(directory / name)

@@ -11,6 +11,8 @@ from diegod.deploy.apps.naming import directory_app_name, valid_app_name
 from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError
 from diegod.models.errors import Reason
+from diegod.specs.apps.config import AppConfigError
+from diegod.specs.apps.manifest_preview import adapt_to_preview, mounts_of
 from diegod.v1.app_pb2 import AppConfig
 
 if TYPE_CHECKING:
@@ -69,10 +71,17 @@ def _entries(caller: Caller, path: Path, flags: ManifestOptions) -> list["Manife
 
 def _target(caller: Caller, entry: "ManifestApp", name: str, directory: Path) -> PushTarget:
     config = deepcopy(entry.config)
-    if name and entry.name not in ("", name) and config.HasField("routes"):
-        # A preview must not claim the host names of production.
-        caller.note(f"note: the manifest's routes are for {entry.name}, and do not apply to {name}")
-        config.ClearField("routes")
     chosen = valid_app_name(name or entry.name or directory_app_name(directory))
+    if name and not entry.name and mounts_of(config):
+        raise DeployError(
+            Reason.INVALID_REQUEST,
+            "the manifest does not specify which app owns its volumes. To use --name, add `name`",
+        )
+    if name and entry.name not in ("", name):
+        try:
+            for note in adapt_to_preview(config, entry.name, name):
+                caller.note(f"note: {note}")
+        except AppConfigError as error:
+            raise DeployError(Reason.INVALID_REQUEST, str(error)) from None
     is_named = bool(name or entry.name)
     return PushTarget(chosen, directory, config, entry.image, entry.buildpacks, is_named)

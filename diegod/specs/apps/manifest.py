@@ -2,23 +2,25 @@
 
 import re
 import unicodedata
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from diegod.models import limits
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.models.validation import field_rules as rules
-from diegod.specs.apps.manifest_keys import ManifestKeys, require_valid
-from diegod.specs.apps.manifest_processes import mappings, read_processes
+from diegod.specs.apps.manifest_keys import ManifestKeys
+from diegod.specs.apps.manifest_processes import read_processes
 from diegod.specs.apps.manifest_reading import part_of
 from diegod.specs.apps.manifest_routes import read_routes
+from diegod.specs.apps.manifest_settings import read_build, read_environment, read_schedules
+from diegod.specs.apps.manifest_values import command, mappings
+from diegod.specs.apps.manifest_volumes import read_volumes
 from diegod.specs.compose import values
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.parts import (
     ComposeError,
     ComposeMap,
-    ComposePart,
     ComposePlace,
     ComposeText,
     mapping,
@@ -34,7 +36,7 @@ MANIFEST_NAMES = ("manifest.yml", "manifest.yaml")
 _APPLICATIONS = re.compile(r"""^[ \t{]*["']?applications["']?[ \t]*:""", re.MULTILINE)
 _LINE_CHARS_MAX = 500
 #: A word in a buildpack's name or URL -> the builder that replaces it.
-_BUILDERS = {
+BUILDERS = {
     **{name: name for name in ("python", "node", "go", "java", "ruby", "php", "rust")},
     "nodejs": "node",
     "staticfile": "static",
@@ -90,8 +92,15 @@ class CloudFoundryManifest:
             yield line[:10] + in_one_line(line[10:], _LINE_CHARS_MAX)
 
 
+def _no_page(name: str) -> str:
+    raise ValueError(f"cannot read {name}, because the manifest is not a file")
+
+
 def read_manifest(
-    text: str, file_name: str = MANIFEST_NAMES[0], variables: Mapping[str, str] | None = None
+    text: str,
+    file_name: str = MANIFEST_NAMES[0],
+    variables: Mapping[str, str] | None = None,
+    read_page: Callable[[str], str] = _no_page,
 ) -> CloudFoundryManifest:
     """Read decoded text. `variables` has the values for `((name))`. Never raises."""
     if not _APPLICATIONS.search(text):
@@ -103,7 +112,7 @@ def read_manifest(
             root = part_of(node, file_name) if node else None
             if not isinstance(root, ComposeMap) or not _has_applications(root):
                 return CloudFoundryManifest(is_cloud_foundry=False)
-            keys = ManifestKeys(root, "", report, variables or {}, ExpansionBudget())
+            keys = ManifestKeys(root, "", report, variables or {}, ExpansionBudget(), read_page)
             return CloudFoundryManifest(tuple(_applications(keys)), report)
     except DocumentError as error:
         report.add(replace(start, line=error.line), "", Conversion.REFUSED, error.message)
@@ -129,7 +138,7 @@ def _applications(top: ManifestKeys) -> Iterator[ManifestApp]:
         label = given.text if isinstance(given, ComposeText) else number
         path = f"applications.{rules.shortened(str(label)).replace('.', '-')}"
         keys = ManifestKeys(
-            _with_defaults(entry, root), path, top.report, top.variables, top.budget
+            _with_defaults(entry, root), path, top.report, top.variables, top.budget, top.read_page
         )
         app = _application(keys)
         if len(entries) > 1 and (given is None or (app.name and app.name in names)):
@@ -139,33 +148,30 @@ def _applications(top: ManifestKeys) -> Iterator[ManifestApp]:
 
 
 def _with_defaults(entry: ComposeMap, root: ComposeMap) -> ComposeMap:
-    """Top-level keys are defaults for each application, and the variables of both apply."""
+    """Top-level keys are defaults for each application, but two mappings are combined."""
     members = {k: v for k, v in root.members.items() if k not in ("applications", "version")}
-    shared, own = root.get("env"), entry.get("env")
     members |= entry.members
-    if isinstance(shared, ComposeMap) and isinstance(own, ComposeMap):
-        both = {**shared.members, **own.members}
-        members["env"] = ComposeMap(both, own.place, {**shared.keys, **own.keys})
+    for key in ("env", "route-options"):
+        shared, own = root.get(key), entry.get(key)
+        if isinstance(shared, ComposeMap) and isinstance(own, ComposeMap):
+            both = {**shared.members, **own.members}
+            members[key] = ComposeMap(both, own.place, {**shared.keys, **own.keys})
     keys = {**root.keys, **entry.keys}
     return ComposeMap(members, entry.place, {name: keys[name] for name in members})
 
 
 def _application(keys: ManifestKeys) -> ManifestApp:
     name = _name(keys)
-    config = AppConfig(
-        environment_variables=keys.read("env", _environment), processes=read_processes(keys)
-    )
-    routes = read_routes(keys, name)
-    if keys.read("no-route", values.truth):
-        config.no_route = True
-        keys.note("routes", Conversion.LEFT_OUT, "no-route is set")
-    elif routes is None:
-        config.no_route = True
-    elif routes.ByteSize():
-        config.routes.CopyFrom(routes)
+    config = AppConfig(release_command=keys.read("release-command", command) or "")
+    read_environment(keys, config)
+    config.volumes.extend(read_volumes(keys, config))
+    config.processes.extend(read_processes(keys, config))
+    read_routes(keys, name, config)
+    read_schedules(keys, config)
+    read_build(keys, config.build)
     keys.read("default-route", values.truth)
     buildpacks = _buildpacks(keys)
-    if buildpacks and buildpacks[-1] in _BUILDERS.values():
+    if buildpacks and buildpacks[-1] in BUILDERS.values():
         config.build.builder = buildpacks[-1]
     app = ManifestApp(
         name,
@@ -201,18 +207,6 @@ def _name(keys: ManifestKeys) -> str:
     return name
 
 
-def _environment(part: ComposePart) -> dict[str, str]:
-    variables = {}
-    for name, value in mapping(part).members.items():
-        if not isinstance(value, ComposeText):
-            why = f"{rules.shortened(name)} must be a string: put its value in quotes"
-            raise ComposeError(why, value.place)
-        variables[name] = value.text or ""
-        require_valid(rules.environment_name(rules.shortened(name), name), value)
-    require_valid(rules.environment("env", variables), part)
-    return variables
-
-
 def _buildpacks(keys: ManifestKeys) -> tuple[str, ...]:
     """The last buildpack starts the app. If it is unknown, the others decide nothing."""
     key = "buildpacks" if keys.given.get("buildpacks") else "buildpack"
@@ -221,10 +215,10 @@ def _buildpacks(keys: ManifestKeys) -> tuple[str, ...]:
     names = [n for n in keys.read(key, values.texts) or () if n not in ("default", "null")]
     if not names:
         return ()
-    known = _BUILDERS | _UNSUPPORTED
+    known = BUILDERS | _UNSUPPORTED
     words = (re.split(r"[^a-z]+", name.lower()) for name in names)
     *others, builder = (next(filter(None, map(known.get, each)), "") for each in words)
-    if builder not in _BUILDERS.values():
+    if builder not in BUILDERS.values():
         why = f"no builder replaces {rules.shortened(names[-1])}: add a Dockerfile"
         keys.note(key, Conversion.LEFT_OUT, why, breaking=True)
     elif set(others) - {"node"}:

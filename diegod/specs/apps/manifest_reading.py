@@ -14,7 +14,10 @@ from diegod.specs.compose.parts import (
 from diegod.specs.expansion import ExpansionBudget, size_of
 from diegod.specs.nodes import Node, Scalar, Sequence
 
-_VARIABLE = re.compile(r"\(\(([-/.\w]{1,200})\)\)")
+#: If one of these keys were ignored, the app would lose its data or its protection.
+ESSENTIAL_KEYS = ("volumes", "route-options", "allow-from", "basic-auth")
+
+_VARIABLE = re.compile(r"\(\((=*[-/.\w]{1,200})\)\)")
 
 
 def part_of(node: Node, file_name: str) -> ComposePart:
@@ -28,9 +31,13 @@ def part_of(node: Node, file_name: str) -> ComposePart:
         return ComposeList(tuple(part_of(each, file_name) for each in node.items), place)
     members: dict[str, ComposePart] = {}
     keys: dict[str, ComposePlace] = {}
+    own: set[str] = set()
     for entry in node.entries:
         name, value = entry.key.source, part_of(entry.node, file_name)
+        if name in own and (name in ESSENTIAL_KEYS or has_essential_key(members[name])):
+            raise ComposeError(f"{name} is repeated later: combine the two entries", keys[name])
         if name != "<<":
+            own.add(name)
             members[name], keys[name] = value, ComposePlace(file_name, entry.key.line)
             continue
         for merged in value.items if isinstance(value, ComposeList) else (value,):
@@ -40,6 +47,17 @@ def part_of(node: Node, file_name: str) -> ComposePart:
                 members.setdefault(key, member)
                 keys.setdefault(key, merged.keys[key])
     return ComposeMap(members, place, keys)
+
+
+def has_essential_key(part: ComposePart) -> bool:
+    if isinstance(part, ComposeMap):
+        return any(k in ESSENTIAL_KEYS or has_essential_key(v) for k, v in part.members.items())
+    return isinstance(part, ComposeList) and any(map(has_essential_key, part.items))
+
+
+def escaped(text: str) -> str:
+    """Return the form of a text in which `with_values` finds no variable."""
+    return _VARIABLE.sub(r"((=\1))", text)
 
 
 def with_values(
@@ -54,8 +72,11 @@ def with_values(
         return ComposeMap(members, part.place, part.keys)
 
     def value_of(found: re.Match[str]) -> str:
-        if (name := found[1]) not in variables:
-            raise ComposeError(f"(({name})) has no value: pass --var {name}=VALUE", part.place)
+        if (name := found[1]).startswith("="):
+            return f"(({name[1:]}))"
+        if name not in variables:
+            fix = f"pass --var {name}=VALUE, or write ((={name})) for the literal text"
+            raise ComposeError(f"(({name})) has no value: {fix}", part.place)
         budget.spend(size_of(variables[name]))
         return variables[name]
 

@@ -3,23 +3,70 @@
 import re
 
 from diegod.models import limits
-from diegod.models.network.host_names import split_route
+from diegod.models.network.host_names import ascii_hostname, split_route
+from diegod.models.network.route_options import (
+    add_redirect,
+    is_protected,
+    option_fields,
+    same_route,
+)
 from diegod.models.network.routes import claims, convert_to_ascii, route_problems
-from diegod.specs.apps.manifest_keys import ManifestKeys, require_valid
+from diegod.specs.apps.manifest_keys import ManifestKeys
+from diegod.specs.apps.manifest_route_options import read_options
+from diegod.specs.apps.manifest_values import at_most, parsed, require_valid
 from diegod.specs.compose import values
 from diegod.specs.compose.conversion_report import Conversion
-from diegod.specs.compose.parts import ComposeError, ComposeMap, ComposePart, listed
+from diegod.specs.compose.parts import ComposeError, ComposeMap, ComposePart, listed, mapping
+from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, PortMapping, Routes, TcpRoute
 
 _TCP = re.compile(r"(?:tcp://)?[^/:]+:([0-9]{1,9})")
 _LEGACY = ("host", "hosts", "domain", "domains", "no-hostname")
 
 
-def read_routes(app: ManifestKeys, name: str) -> Routes | None:
+def read_routes(app: ManifestKeys, name: str, config: AppConfig) -> None:
+    """Set `routes`, `route_options` and `no_route`."""
+    shared = _shared_options(app)
+    if shared.ByteSize():
+        config.route_options.append(shared)
+    routes = _public_routes(app, name, shared)
+    if app.read("no-route", values.truth):
+        config.no_route = True
+        app.note("routes", Conversion.LEFT_OUT, "no-route is set")
+    elif routes is None:
+        config.no_route = True
+    elif routes.ByteSize():
+        config.routes.tcp.extend(routes.tcp)
+        # Earlier clients would remove options that are stored in `routes`.
+        for each in routes.http:
+            config.routes.http.add(hostname=each.hostname, path=each.path, protocol=each.protocol)
+            each.ClearField("protocol")
+        config.route_options.extend(filter(option_fields, routes.http))
+    if config.routes.tcp and is_protected(shared):
+        why = "the TCP routes are not protected, because options apply only to HTTP routes"
+        app.note("route-options", Conversion.CHANGED, why, breaking=True)
+
+
+def _shared_options(app: ManifestKeys) -> HttpRoute:
+    shared = HttpRoute()
+    if not app.reject_empty("route-options") and (given := app.read("route-options", mapping)):
+        keys = app.inner(given, "route-options")
+        read_options(keys, shared, HttpRoute())
+        keys.note("redirect-from", Conversion.REFUSED, "move it to the options of one route")
+        keys.finish(is_strict=True)
+    return shared
+
+
+def _public_routes(app: ManifestKeys, name: str, shared: HttpRoute) -> Routes | None:
     """Return None if all routes are internal, so that the app must not get a public one."""
     routes = Routes()
     for number, entry in enumerate(app.read("routes", _entries) or ()):
-        _add(routes, _entry(app.inner(entry, f"routes[{number}]")))
+        keys = app.inner(entry, f"routes[{number}]")
+        one = _entry(keys, shared)
+        has_options = any({*option_fields(each)} - {"protocol"} for each in one.http)
+        if has_options and any(same_route(each, routes) for each in one.http):
+            keys.reject("options", "an earlier entry has the same route: combine the two entries")
+        _add(routes, one)
     if app.given.get("routes") is None:
         _add_legacy(app, name, routes)
     else:
@@ -55,10 +102,9 @@ def _add(routes: Routes, one: Routes) -> None:
         routes.MergeFrom(one)
 
 
-def _entry(keys: ManifestKeys) -> Routes:
+def _entry(keys: ManifestKeys, shared: HttpRoute) -> Routes:
     one = keys.read("route", lambda part: _route(values.text(part), part)) or Routes()
-    if keys.given.get("route") is None:
-        keys.report.add(keys.given.place, keys.path, Conversion.REFUSED, "route is required")
+    keys.require("route")
     protocol = keys.read("protocol", values.text)
     if protocol not in (None, "http1", "http2", "tcp"):
         keys.note("protocol", Conversion.REFUSED, "must be http1, http2 or tcp")
@@ -70,9 +116,26 @@ def _entry(keys: ManifestKeys) -> Routes:
         why = f"the routers listen on port {one.tcp[0].external_port} for every host name"
         keys.note("route", Conversion.CHANGED, why)
     _report_internal(keys, "route", one)
-    keys.note("options", Conversion.LEFT_OUT, "set route options with `diegod route set`")
+    if given := keys.read("options", mapping):
+        _set_options(keys.inner(given, "options"), one, shared)
     keys.finish()
     return one
+
+
+def _set_options(keys: ManifestKeys, one: Routes, shared: HttpRoute) -> None:
+    route = one.http[0] if one.http else HttpRoute()
+    read_options(keys, route, shared)
+
+    def add_redirects(part: ComposePart) -> None:
+        for each in at_most(limits.ROUTES_MAX, part):
+            parsed(lambda host: add_redirect(one, route, ascii_hostname(host).lower()), each)
+        if not keys.is_rejected:
+            _validate(one, part)
+
+    keys.read("redirect-from", add_redirects)
+    if one.tcp and (one.http or option_fields(route)):
+        keys.reject("", "a TCP route has no options: remove them, or use an HTTP route")
+    keys.finish(is_strict=True)
 
 
 def _route(text: str, part: ComposePart) -> Routes:
@@ -82,10 +145,14 @@ def _route(text: str, part: ComposePart) -> Routes:
         host, path = split_route(text.strip())
         one = Routes(http=[HttpRoute(hostname=host.lower(), path=path)])
         convert_to_ascii(one)
-    lrp = LrpDefinition(routes=one, ports=[PortMapping(container_port=1)])
+    _validate(one, part)
+    return one
+
+
+def _validate(routes: Routes, part: ComposePart) -> None:
+    lrp = LrpDefinition(routes=routes, ports=[PortMapping(container_port=1)])
     for problem in route_problems("", lrp):
         require_valid([type(problem)("", problem.message)], part)
-    return one
 
 
 def _add_legacy(app: ManifestKeys, name: str, routes: Routes) -> None:

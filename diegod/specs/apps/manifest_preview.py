@@ -1,0 +1,54 @@
+"""Adapts a manifest's application to a push under another name, such as a preview. Pure."""
+
+from collections.abc import Sequence
+from functools import reduce
+from ipaddress import ip_network
+
+from diegod.models.network.route_options import is_protected
+from diegod.specs.apps.config import AppConfigError
+from diegod.v1.app_pb2 import AppConfig
+from diegod.v1.definition_pb2 import HttpRoute, VolumeMount
+
+
+def mounts_of(config: AppConfig) -> list[VolumeMount]:
+    return [*config.volumes, *(mount for each in config.processes for mount in each.volumes)]
+
+
+def adapt_to_preview(config: AppConfig, original: str, name: str) -> list[str]:
+    """Replace the original's host names and volumes, and return notes. Raises AppConfigError."""
+    notes = []
+    if config.HasField("routes"):
+        config.ClearField("routes")
+        notes.append(f"the manifest's routes are for {original}, and do not apply to {name}")
+    shared = next((each for each in config.route_options if not each.hostname), HttpRoute())
+    if any(each.hostname and is_protected(each) for each in config.route_options):
+        _combine_protection(shared, config.route_options, name)
+        notes.append(f"the protection of those routes applies to every route of {name}")
+    del config.route_options[:]
+    if shared.ByteSize():
+        config.route_options.append(shared)
+    for mount in mounts_of(config):
+        own = f"{name}-{mount.volume}"
+        notes.append(f"volume {mount.volume} is for {original}, so {name} mounts {own}")
+        mount.volume = own
+    for volume in config.volume_definitions:
+        volume.name = f"{name}-{volume.name}"
+    return [*dict.fromkeys(notes)]
+
+
+def _combine_protection(into: HttpRoute, routes: Sequence[HttpRoute], name: str) -> None:
+    """Allow only the clients that every route allows."""
+    secrets = {each.basic_auth_secret for each in routes} - {""}
+    lists = [[*each.allow_from] for each in routes if each.allow_from]
+    networks = reduce(_intersection, lists) if lists else []
+    if len(secrets) > 1 or (lists and not networks):
+        raise AppConfigError(
+            f"the manifest's routes have conflicting basic-auth or allow-from options, so {name} "
+            "cannot inherit them. Write a manifest for it with route-options, and pass that with -f"
+        )
+    into.basic_auth_secret, into.allow_from[:] = "".join(secrets), networks
+
+
+def _intersection(first: list[str], second: list[str]) -> list[str]:
+    pairs = ((a, b) for a in first for b in second if ip_network(a).overlaps(ip_network(b)))
+    return [*dict.fromkeys(max(pair, key=lambda x: ip_network(x).prefixlen) for pair in pairs)]
