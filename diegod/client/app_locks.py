@@ -7,7 +7,7 @@ from typing import Any
 
 from diegod.models.errors import DomainError, Reason
 from diegod.v1 import app_pb2
-from diegod.v1.record_pb2 import App
+from diegod.v1.record_pb2 import App, AppSchedule
 
 #: Sends a request to a method of AppService, and returns the reply.
 AppCall = Callable[[str, Any], Awaitable[Any]]
@@ -31,7 +31,8 @@ class HeldAppLock:
     `app` is the app after the last write through this object. Pass `token` as `app_lock_token`
     with every other write of the deployment. `current_release` is the release that serves, and
     `abandoned_release` is one that an earlier holder left PENDING; its LRPs may be running. Both
-    describe the time when the lock was acquired, and can be None.
+    describe the time when the lock was acquired, and can be None. So can `draft_release`, the last
+    attempt of an app that has no current release.
     """
 
     def __init__(self, call: AppCall, reply: app_pb2.LockAppReply, cause: str) -> None:
@@ -41,13 +42,19 @@ class HeldAppLock:
         self.token = reply.app.lock.token
         self.current_release = reply.current_release if reply.app.current_release else None
         self.abandoned_release = reply.pending_release if reply.app.pending_release else None
+        self.draft_release = reply.draft_release if reply.HasField("draft_release") else None
 
-    async def add_release(self, release: app_pb2.Release) -> app_pb2.Release:
+    async def add_release(
+        self, release: app_pb2.Release, *, replace_settings: bool = False
+    ) -> app_pb2.Release:
         """Add a PENDING release, and return it with its number. An earlier PENDING one fails.
 
-        Only `image`, `config`, `description`, `builder` and `rollback_of` are read.
+        Only `image`, `config`, `description`, `builder`, `rollback_of`, `source_ids` and
+        `rollout_check` are read. `AddReleaseRequest` describes `replace_settings`.
         """
-        request = app_pb2.AddReleaseRequest(release=release, token=self.token, cause=self._cause)
+        request = app_pb2.AddReleaseRequest(
+            release=release, token=self.token, cause=self._cause, replace_settings=replace_settings
+        )
         request.release.app, request.release.domain = self.app.name, self.app.domain
         reply: app_pb2.AddReleaseReply = await self._call("AddRelease", request)
         self.app = reply.app
@@ -60,11 +67,23 @@ class HeldAppLock:
         return self.app
 
     async def update(
-        self, *, expires_in_ms: int | None = None, source_layer: str = "", staging_cell_id: str = ""
+        self,
+        *,
+        expires_in_ms: int | None = None,
+        source_layer: str = "",
+        staging_cell_id: str = "",
+        set_schedule: AppSchedule | None = None,
+        remove_schedule: str = "",
+        draft_config: app_pb2.AppConfig | None = None,
     ) -> App:
         """Change the given fields of the app. `expires_in_ms=0` means that it never expires."""
         request = app_pb2.UpdateAppRequest(
-            expires_in_ms=expires_in_ms, source_layer=source_layer, staging_cell_id=staging_cell_id
+            expires_in_ms=expires_in_ms,
+            source_layer=source_layer,
+            staging_cell_id=staging_cell_id,
+            set_schedule=set_schedule,
+            remove_schedule=remove_schedule,
+            draft_config=draft_config,
         )
         self.app = (await self._send("Update", request)).app
         return self.app

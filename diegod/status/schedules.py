@@ -6,6 +6,8 @@ from diegod.v1.record_pb2 import TaskSchedule
 
 
 def of_schedule(schedule: TaskSchedule, facts: StatusFacts, now: float) -> RecordStatus:
+    if schedule.paused_with_app:
+        return at_rest(f"paused until its app starts: diegod app start {schedule.app}")
     if schedule.paused:
         return at_rest(f"paused. To resume it: diegod task schedule resume {schedule.name}")
     if not schedule.cron:

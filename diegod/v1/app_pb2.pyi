@@ -61,7 +61,7 @@ class Release(_message.Message):
     BY_FIELD_NUMBER: _builtins.int
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     SOURCE_IDS_FIELD_NUMBER: _builtins.int
-    ROLLOUT_CHECKS_FIELD_NUMBER: _builtins.int
+    ROLLOUT_CHECK_FIELD_NUMBER: _builtins.int
     CHANGED_IN_PLACE_FIELD_NUMBER: _builtins.int
     app: _builtins.str
     domain: _builtins.str
@@ -90,8 +90,8 @@ class Release(_message.Message):
         """Identifies the project that was pushed: git:HASH for each way to recognize its repository, and directory:PARENT/NAME."""
 
     @_builtins.property
-    def rollout_checks(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.Check]:
-        """Additional startup checks for the new instances of `web`, while the release is pending"""
+    def rollout_check(self) -> _definition_pb2.HttpCheck:
+        """While it is pending: replaces the request of the first startup check of the new `web` instances"""
 
     @_builtins.property
     def changed_in_place(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.DesiredLrp]:
@@ -114,12 +114,12 @@ class Release(_message.Message):
         by: _builtins.str = ...,
         request_id: _builtins.str = ...,
         source_ids: _abc.Iterable[_builtins.str] | None = ...,
-        rollout_checks: _abc.Iterable[_definition_pb2.Check] | None = ...,
+        rollout_check: _definition_pb2.HttpCheck | None = ...,
         changed_in_place: _abc.Iterable[_record_pb2.DesiredLrp] | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["config", b"config", "created_at", b"created_at"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["config", b"config", "created_at", b"created_at", "rollout_check", b"rollout_check"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "builder", b"builder", "by", b"by", "changed_in_place", b"changed_in_place", "config", b"config", "created_at", b"created_at", "description", b"description", "domain", b"domain", "failure_reason", b"failure_reason", "image", b"image", "number", b"number", "request_id", b"request_id", "rollback_of", b"rollback_of", "rollout_checks", b"rollout_checks", "source_ids", b"source_ids", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "builder", b"builder", "by", b"by", "changed_in_place", b"changed_in_place", "config", b"config", "created_at", b"created_at", "description", b"description", "domain", b"domain", "failure_reason", b"failure_reason", "image", b"image", "number", b"number", "request_id", b"request_id", "rollback_of", b"rollback_of", "rollout_check", b"rollout_check", "source_ids", b"source_ids", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -52,7 +52,7 @@ APPS: tuple[Mutant, ...] = (
             _any_revision,
             f"test_the_brain_is_fenced[{kind}]",
         )
-        for kind in ("expire_app", "expire_app_lock")
+        for kind in ("expire_app", "expire_app_lock", "settle_release")
     ),
     _guard(
         "lock_app/locked",
@@ -89,6 +89,13 @@ APPS: tuple[Mutant, ...] = (
         "a migration is interrupted by the next push",
         around("models.lifecycle.apps:is_release_command_running", says(False)),
         _STORY,
+    ),
+    Mutant(
+        "app-rollouts-are-not-undone",
+        "core",
+        "the process types of an app run different releases",
+        around("raftbbs.core.apps.rollouts:undo", says([])),
+        ("tests/sim/test_apps.py::test_the_cluster_finishes_the_releases_of_lost_clients[1]",),
     ),
     Mutant(
         "apps-never-expire",

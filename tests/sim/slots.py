@@ -56,7 +56,7 @@ class SlotBook:
 
     def _expect(self, before: TaskSchedule, slot_s: float, count: int, what: str) -> None:
         """From the last slot that is done up to this one there are so many, this one the last."""
-        period_s = SCHEDULES[before.name][2]
+        period_s = _period_s(before)
         if slot_s % period_s or round((slot_s - _done_s(before)) // period_s) < 0:
             self._complain(f"schedule {before.name} {what}, which is no slot of it")
         slots = int((slot_s - (next_slot_s(before) or 0.0)) // period_s) + 1
@@ -66,8 +66,13 @@ class SlotBook:
 
 def next_slot_s(row: TaskSchedule) -> float | None:
     """The first slot after the last one that is done; None: it has no clock."""
-    period_s = SCHEDULES[row.name][2]
+    period_s = _period_s(row)
     return (period_s or None) and (_done_s(row) // period_s + 1) * period_s
+
+
+def _period_s(row: TaskSchedule) -> float:
+    """The schedules of simulated apps run every minute."""
+    return 60 if row.app else SCHEDULES[row.name][2]
 
 
 def _done_s(row: TaskSchedule) -> float:

@@ -575,10 +575,13 @@ class FireSchedule(_message.Message):
     SLOT_NS_FIELD_NUMBER: _builtins.int
     APP_TASK_FIELD_NUMBER: _builtins.int
     APP_PROBLEM_FIELD_NUMBER: _builtins.int
+    APP_RELEASE_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     row_revision: _builtins.int
     slot_ns: _builtins.int
     app_problem: _builtins.str
+    app_release: _builtins.int
+    """The release that the leader read"""
     @_builtins.property
     def app_task(self) -> Global___DesireTask:
         """For the schedule of an app, the leader adds the task of the current release, or why there is none."""
@@ -591,10 +594,11 @@ class FireSchedule(_message.Message):
         slot_ns: _builtins.int = ...,
         app_task: Global___DesireTask | None = ...,
         app_problem: _builtins.str = ...,
+        app_release: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["app_task", b"app_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app_problem", b"app_problem", "app_task", b"app_task", "name", b"name", "row_revision", b"row_revision", "slot_ns", b"slot_ns"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app_problem", b"app_problem", "app_release", b"app_release", "app_task", b"app_task", "name", b"name", "row_revision", b"row_revision", "slot_ns", b"slot_ns"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

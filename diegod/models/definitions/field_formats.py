@@ -52,6 +52,10 @@ class NewerFields(NamedTuple):
         return f"{why}: upgrade every BBS member first"
 
 
+#: From this format on, the cluster also records and finishes the rollouts of apps.
+APP_SETTINGS = NewerFields(6, "an app's volumes, schedules, route options and update settings")
+
+
 def _lrp_only(is_used: Callable[[LrpDefinition], object]) -> Callable[[Definition], object]:
     return lambda each: isinstance(each, LrpDefinition) and is_used(each)
 

@@ -5,6 +5,8 @@ from collections.abc import Callable
 from diegod.models.timestamps import seconds
 from diegod.v1.record_pb2 import App, Task
 
+#: The process type that receives an app's requests.
+WEB = "web"
 #: The feature of a brain that removes expired apps.
 APP_EXPIRY = "app-expiry"
 #: A lock expires this long after its last renewal.
@@ -19,6 +21,10 @@ TaskLookup = Callable[[str], Task | None]
 def app_key(domain: str, name: str) -> str:
     """Return DOMAIN/NAME. Neither part can contain a slash."""
     return f"{domain}/{name}"
+
+
+def lrp_name(app: str, process_type: str) -> str:
+    return app if process_type == WEB else f"{app}-{process_type}"
 
 
 def unfinished_task(app: App, guid: str, find: TaskLookup) -> Task | None:

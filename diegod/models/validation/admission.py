@@ -95,7 +95,7 @@ def _schedule(schedule: definition_pb2.TaskScheduleDefinition) -> Iterator[Probl
         if task.name:
             yield Problem(f"{path}.name", "must be omitted: a schedule generates its tasks' names")
         if task.app:
-            yield Problem(f"{path}.app", "must be omitted: a schedule cannot belong to an app")
+            yield Problem(f"{path}.app", "must be omitted: for an app, use `diegod app schedule`")
         for problem in _task(task):
             yield Problem(f"{path}.{problem.path}", problem.message)
 

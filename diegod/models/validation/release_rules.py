@@ -10,6 +10,7 @@ from diegod.models import limits
 from diegod.models.errors import Problem
 from diegod.models.schedules import cron
 from diegod.models.validation import field_rules as rules
+from diegod.models.validation.http_check_rules import http_check_options
 from diegod.models.validation.secret_rules import secret_references
 from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildConfig, Release
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -30,6 +31,8 @@ def release_problems(release: Release) -> Iterator[Problem]:
         return
     yield from rules.rootfs("image", release.image)
     yield from rules.plugin_name("builder", release.builder)
+    yield from rules.url_path("rollout_check.path", release.rollout_check.path)
+    yield from http_check_options("rollout_check", release.rollout_check)
     yield from config_problems("config", release.config)
 
 

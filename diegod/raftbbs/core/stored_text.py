@@ -49,6 +49,11 @@ def outcome_unknown(epoch_cause: str) -> str:
 
 RELEASE_ABANDONED = "the deployment was interrupted"
 
+
+def release_undone(failure: str) -> str:
+    return f"{RELEASE_ABANDONED}, and then {failure}" if failure else RELEASE_ABANDONED
+
+
 # `ActualLrp.crash_reason`
 
 

@@ -61,6 +61,9 @@ class View(Protocol):
 
     def task_schedule(self, name: str) -> TaskSchedule | None: ...
 
+    def task_schedules(self, prefix: str) -> Iterator[TaskSchedule]:
+        """Yield the schedules whose names start with `prefix`."""
+
     def schedule_definition(self, name: str) -> bytes | None:
         """Closed, and without its task."""
 

@@ -6,10 +6,11 @@ changes in one Raft log entry, such as the creation of thousands of tasks, share
 
 from diegod.internal.v1.command_pb2 import Command
 from diegod.models.timestamps import stamp
-from diegod.raftbbs.core.decision import Changed, Decision, RecordRemoved, RecordsKept
+from diegod.raftbbs.core.decision import Changed, Decision, Record, RecordRemoved, RecordsKept
 from diegod.raftbbs.core.kinds import RULES, key_of
 from diegod.raftbbs.store.environment import WriteTransaction
 from diegod.raftbbs.store.tables import Tables, number_key
+from diegod.v1.app_pb2 import Release
 from diegod.v1.audit_pb2 import AuditEntry
 from diegod.v1.record_pb2 import ActualLrp
 
@@ -56,8 +57,8 @@ class AuditTrail:
 def _name(decision: Decision) -> str:
     """Return the name of the record that a command changed, or the LRP's guid for an instance."""
     match decision:
-        case Changed(records=[*_, record]):  # the rows changed because of this record
-            return key_of(record)
+        case Changed(records=[*_, record]) if not _is_bookkeeping(record):
+            return key_of(record)  # the rows changed because of this record
         case Changed():
             row = decision.row
             return row.process_guid if isinstance(row, ActualLrp) else key_of(row)
@@ -66,3 +67,8 @@ def _name(decision: Decision) -> str:
         case RecordRemoved():
             return key_of(decision.record)
     return ""
+
+
+def _is_bookkeeping(record: Record) -> bool:
+    """A draft, and what a release stores for its undo, accompany the change of a row."""
+    return isinstance(record, Release) and (not record.number or bool(record.changed_in_place))

@@ -132,6 +132,9 @@ class StateView:
     def task_schedule(self, name: str) -> TaskSchedule | None:
         return self.tables.task_schedules.get(self.transaction, name)
 
+    def task_schedules(self, prefix: str) -> Iterator[TaskSchedule]:
+        return self.tables.task_schedules.scan(self.transaction, prefix)
+
     def schedule_definition(self, name: str) -> bytes | None:
         return self.transaction.get(self.tables.schedule_definitions, name.encode())
 

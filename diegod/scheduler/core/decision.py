@@ -37,6 +37,7 @@ from diegod.internal.v1.command_pb2 import (
     ReopenTask,
     RetireInstance,
     RetrySlot,
+    SettleRelease,
     SkipSlots,
     SuspectInstance,
     UnclaimInstance,
@@ -59,7 +60,7 @@ OnTask: TypeAlias = (
     | ReconcileArray
 )
 OnSchedule: TypeAlias = FireSchedule | SkipSlots | RetrySlot
-OnApp: TypeAlias = ExpireApp | ExpireAppLock
+OnApp: TypeAlias = ExpireApp | ExpireAppLock | SettleRelease
 OnInstance: TypeAlias = (
     PlaceInstance
     | RefuseInstance

@@ -219,6 +219,8 @@ class ClusterSnapshot:
                     key = Key(PROCESS, change.desired_lrp.process_guid)
                     keys[key] = None
                     keys.update(self._note_name(key, change.desired_lrp, removed))
+                    if app := change.desired_lrp.app:  # it may decide a pending release
+                        keys[Key(APP, app_key(change.desired_lrp.domain, app))] = None
                     self._set_desired(change.desired_lrp, removed)
                     self.volume_users.update(change.desired_lrp, removed=removed)
                     keys.update(self.network_guests_of(key.guid))

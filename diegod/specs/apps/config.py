@@ -6,13 +6,25 @@ the Procfile, the manifest, and the flags. There are three exceptions:
 - Process types, commands and sidecars never come from the previous release, so what is removed from
   the source disappears.
 - A Procfile that has a process type replaces all detected processes.
-- A variable of the manifest applies only when it is new or has changed in the manifest. So a value
-  that was set with `app env` survives a push.
+- A variable, size or volume of the manifest applies only when it is new or has changed in the
+  manifest. So a value that was set with `app env` or `app scale` survives a push.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from copy import deepcopy
 from dataclasses import dataclass
+from typing import Any
 
+from google.protobuf.message import Message
+
+from diegod.models.definitions.repeated_fields import put_by_key, remove_where
+from diegod.specs.apps.declared_settings import (
+    merge_settings,
+    mount_path,
+    mounted_paths,
+    retained_volume_notes,
+    unmount,
+)
 from diegod.specs.apps.procfile import RELEASE, WEB, Procfile
 from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildConfig
 from diegod.v1.definition_pb2 import SecretReference
@@ -68,8 +80,14 @@ def merge_config(
     config = AppConfig(build=_merge_build(previous))
     merge_environment(config, previous)
     config.manifest_variables.update(previous.manifest_variables)
-    notes = [] if manifest is None else _apply_manifest_variables(config, manifest, flags)
-    notes += unset_variables(config, unset)
+    if previous.HasField("manifest"):
+        config.manifest.CopyFrom(previous.manifest)
+    notes = [] if manifest is None else _apply_manifest(config, manifest, flags)
+    unmounted = mounted_paths(previous, unset)
+    notes += unset_variables(config, [each for each in unset if each not in unmounted])
+    previous = deepcopy(previous)
+    unmount(previous, unmounted)
+    merge_settings(config, previous, manifest, flags)
     merge_environment(config, flags)
     config.build.CopyFrom(_merge_build(config, flags))
     layers = (manifest or AppConfig(), flags)
@@ -83,13 +101,19 @@ def merge_config(
             "`web: COMMAND`, where COMMAND listens on $PORT"
         )
     for name in sorted(commands, key=lambda name: (name != WEB, name)):
-        config.processes.append(_process(name, commands[name], previous, layers))
-    notes += _unused_settings(config, layers)
+        config.processes.append(_process(name, commands[name], previous, *layers))
+    notes += (*_unused_settings(config, layers), *retained_volume_notes(config, previous))
     return MergedConfig(config, tuple(notes))
 
 
 def process_of(config: AppConfig | None, process_type: str) -> AppProcess | None:
     processes = config.processes if config else ()
+    return next((each for each in processes if each.type == process_type), None)
+
+
+def known_process(config: AppConfig, process_type: str) -> AppProcess | None:
+    """Return the process type, also if an earlier release has removed it."""
+    processes = (*config.processes, *(each.process for each in config.removed_processes))
     return next((each for each in processes if each.type == process_type), None)
 
 
@@ -147,16 +171,23 @@ def _target(secret: SecretReference) -> str:
     return secret.environment_variable or secret.path
 
 
-def _apply_manifest_variables(
-    config: AppConfig, manifest: AppConfig, flags: AppConfig
-) -> list[str]:
+def _apply_manifest(config: AppConfig, manifest: AppConfig, flags: AppConfig) -> list[str]:
     """Apply what has changed in the manifest since the last push, and return notes."""
     before, now = dict(config.manifest_variables), manifest.environment_variables
     for name, value in before.items():
         if name not in now and config.environment_variables.get(name) == value:
             del config.environment_variables[name]
     changed = {name: value for name, value in now.items() if before.get(name) != value}
-    merge_environment(config, AppConfig(environment_variables=changed, secrets=manifest.secrets))
+    dropped = [each for each in config.manifest.secrets if each not in manifest.secrets]
+    remove_where(config.secrets, dropped.__contains__)
+    secrets = [each for each in manifest.secrets if each not in config.manifest.secrets]
+    merge_environment(config, AppConfig(environment_variables=changed, secrets=secrets))
+    build = _changed_fields(manifest.build, config.manifest.build)
+    build.pop("builder", None)  # detection reads the buildpacks
+    config.build.CopyFrom(_merge_build(config, AppConfig(build=BuildConfig(**build))))
+    config.manifest.CopyFrom(manifest)
+    config.manifest.SetInParent()
+    config.manifest.ClearField("environment_variables")
     config.manifest_variables.clear()
     config.manifest_variables.update(now)
     return [
@@ -190,18 +221,31 @@ def _commands(
     return commands
 
 
+def _changed_fields(now: Message, before: Message) -> dict[str, Any]:
+    old = dict(before.ListFields())
+    return {field.name: value for field, value in now.ListFields() if old.get(field) != value}
+
+
 def _process(
-    name: str, command: str, previous: AppConfig, layers: tuple[AppConfig, ...]
+    name: str, command: str, previous: AppConfig, manifest: AppConfig, flags: AppConfig
 ) -> AppProcess:
-    process = AppProcess(type=name)
-    if old := process_of(previous, name):
-        process.CopyFrom(old)
-        process.ClearField("sidecars")
-    for layer in layers:
-        if given := process_of(layer, name):
-            if given.sidecars:
-                process.ClearField("sidecars")
-            process.MergeFrom(given)
+    old = known_process(previous, name)
+    declared = deepcopy(process_of(manifest, name) or AppProcess())
+    if old and (before := process_of(previous.manifest, name)):
+        changed = _changed_fields(declared, before)
+        for field in ("instances", "memory_mb", "disk_mb", "volumes"):
+            if field not in changed:
+                declared.ClearField(field)
+    process = deepcopy(old or AppProcess(type=name))
+    process.ClearField("sidecars")
+    for given in (declared, deepcopy(process_of(flags, name) or AppProcess())):
+        if given.sidecars:
+            process.ClearField("sidecars")
+        if given.HasField("autoscale"):
+            process.ClearField("autoscale")
+        put_by_key(process.volumes, given.volumes, mount_path)
+        given.ClearField("volumes")
+        process.MergeFrom(given)
     process.command = command
     return process
 

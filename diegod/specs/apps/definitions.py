@@ -1,16 +1,19 @@
 """Converts a release to the definitions of its LRPs and tasks. Pure.
 
 The release sets an LRP's image, command, variables and secrets. It sets the number of instances,
-the sizes, the checks and the routes only where they differ from the previous release. Everything
-else that was set on the LRP, such as autoscaling or a volume, is retained.
+the sizes, checks, volumes and routes only where they differ from the previous release. Everything
+else that was set on the LRP is retained, also for a process type that was removed and returns.
 """
 
 import shlex
 from collections.abc import Mapping, Sequence
 
 from diegod.models import limits
+from diegod.models.definitions.repeated_fields import put_by_key, remove_where
+from diegod.models.lifecycle.apps import lrp_name
 from diegod.models.validation.defaults import fill_defaults
-from diegod.specs.apps.config import changed_variables, process_of
+from diegod.specs.apps.config import changed_variables, known_process, process_of
+from diegod.specs.apps.declared_settings import mount_path
 from diegod.specs.apps.process_checks import check_definition, checks_port
 from diegod.specs.apps.procfile import WEB
 from diegod.specs.apps.profile_scripts import profile_prefix
@@ -27,6 +30,7 @@ from diegod.v1.definition_pb2 import (
     SecretReference,
     TaskDefinition,
     UpdatePolicy,
+    VolumeMount,
 )
 from diegod.v1.record_pb2 import DesiredLrp
 
@@ -47,10 +51,6 @@ _HTTP_PORTS = (APP_PORT, 80, 8000, 3000, 5000)
 _INHERITED = ("networks", "egress_rules", "extra_hosts", "placement_tags", "volume_mounted_files")
 
 
-def lrp_name(app: str, process_type: str) -> str:
-    return app if process_type == WEB else f"{app}-{process_type}"
-
-
 def has_own_image(release: Release) -> bool:
     """Whether the user made the image, so that its EXPOSE applies and it may lack a shell."""
     return release.builder in ("", DOCKERFILE_BUILDER)
@@ -68,29 +68,41 @@ def lrp_definitions(
     """Return the definition of each process type. Desire them with `by_name`.
 
     `present`: the app's LRPs with their definitions, by name. `previous`: the configuration of the
-    current release. `flags`: sizes that apply even if the previous release has them too.
+    current release. `flags`: settings that apply even if the previous release has them too.
     """
+    previous, flags, ingress = (
+        previous or AppConfig(),
+        flags or AppConfig(),
+        ingress or AppIngress(),
+    )
+    removed = {each.process.type: each.definition for each in previous.removed_processes}
     definitions = {}
     for process in release.config.processes:
         lrp = (present or {}).get(lrp_name(release.app, process.type)) or DesiredLrp()
-        before = process_of(previous, process.type) if lrp.HasField("definition") else None
+        is_running = lrp.HasField("definition") and process_of(previous, process.type) is not None
+        if not lrp.HasField("definition") and (last := removed.get(process.type)):
+            lrp = DesiredLrp(definition=last, instances=last.instances)
+            lrp.definition.process_guid, lrp.definition.name = (
+                lrp_name(release.app, process.type),
+                "",
+            )
+        before = known_process(previous, process.type) if lrp.HasField("definition") else None
         definition = _base(release, process, lrp)
         _set_sizes(definition, process, before)
         if given := process_of(flags, process.type):
             _set_sizes(definition, given, None)
+        now, old = _mounts(release.config, process), _mounts(previous, before)
+        _set_mounts(definition, now, old, is_running=is_running)
+        put_by_key(definition.volume_mounts, flags.volumes, mount_path)
         if process.type == WEB:
-            routes = web_routes(
-                release.config, previous or AppConfig(), lrp, ingress or AppIngress()
-            )
+            routes = web_routes(release.config, previous, lrp, ingress)
             definition.ClearField("routes")
             if routes.http or routes.tcp:
                 definition.routes.CopyFrom(routes)
         port = _port(release, exposed_ports if has_own_image(release) else ())
         _set_port_and_checks(definition, process, before, port, release.config)
         if process.type == WEB:
-            set_exposure(
-                definition, release.config, previous or AppConfig(), ingress or AppIngress()
-            )
+            set_exposure(definition, release.config, previous, ingress)
         fill_defaults(definition)
         definitions[process.type] = definition
     return definitions
@@ -139,6 +151,12 @@ def one_off_task(
     return _task(release, guid, run, like)
 
 
+def scheduled_task(release: Release, command: str, *, like: LrpDefinition | None) -> TaskDefinition:
+    """Return the task of a schedule's shell command, without a guid."""
+    line = profile_prefix(release.config) + command
+    return _task(release, "", run_action(line, may_lack_shell=has_own_image(release)), like)
+
+
 def _base(release: Release, process: AppProcess, lrp: DesiredLrp) -> LrpDefinition:
     definition = LrpDefinition(
         memory_mb=APP_MEMORY_MB, stop_timeout_ms=_STOP_TIMEOUT_MS, update=_UPDATE
@@ -169,7 +187,7 @@ def _set_release(definition: LrpDefinition | TaskDefinition, release: Release) -
 
 
 def _set_sizes(definition: LrpDefinition, process: AppProcess, before: AppProcess | None) -> None:
-    for name in ("instances", "memory_mb", "disk_mb", "start_timeout_ms"):
+    for name in ("instances", "memory_mb", "disk_mb", "start_timeout_ms", "stop_timeout_ms"):
         now = getattr(process, name) if process.HasField(name) else None
         old = getattr(before, name) if before and before.HasField(name) else None
         if now == old:
@@ -178,8 +196,35 @@ def _set_sizes(definition: LrpDefinition, process: AppProcess, before: AppProces
             setattr(definition, name, now)
         elif name == "memory_mb":
             definition.memory_mb = APP_MEMORY_MB
-        elif name != "instances":
+        elif name not in ("instances", "stop_timeout_ms"):
             definition.ClearField(name)
+    before = before or AppProcess()
+    if process.HasField("autoscale") and process.autoscale != before.autoscale:
+        definition.autoscale.CopyFrom(process.autoscale)
+    is_new = not before.HasField("update_order") or process.update_order != before.update_order
+    if (
+        process.HasField("update_order")
+        and is_new
+        and process.update_order != definition.update.order
+    ):
+        definition.update.order = process.update_order
+        definition.update.ClearField("max_unavailable")  # its default depends on the order
+
+
+def _mounts(config: AppConfig, process: AppProcess | None) -> list[VolumeMount]:
+    mounts = [*config.volumes]
+    put_by_key(mounts, process.volumes if process else (), mount_path)
+    return mounts
+
+
+def _set_mounts(
+    definition: LrpDefinition, now: list[VolumeMount], old: list[VolumeMount], *, is_running: bool
+) -> None:
+    """Apply the differences. A process type that starts also gets the mounts that it lacks."""
+    mounts = definition.volume_mounts
+    remove_where(mounts, lambda each: each in old and each not in now)
+    lacking = set() if is_running else {*map(mount_path, now)} - {*map(mount_path, mounts)}
+    put_by_key(mounts, [x for x in now if x not in old or mount_path(x) in lacking], mount_path)
 
 
 def _port(release: Release, exposed: Sequence[int]) -> int:
@@ -265,4 +310,8 @@ def _task(
         task.volume_mounts.extend(like.volume_mounts)
         for name in _INHERITED:
             getattr(task, name).extend(getattr(like, name))
+    elif release.config.processes:  # a first push can fail before it has an LRP
+        first = release.config.processes[0]
+        task.memory_mb = first.memory_mb or APP_MEMORY_MB
+        task.volume_mounts.extend(_mounts(release.config, first))
     return task

@@ -1,7 +1,14 @@
 """Builds the health checks of an app's process type. Pure."""
 
 from diegod.v1.app_pb2 import AppProcess
-from diegod.v1.definition_pb2 import Check, CheckDefinition, HttpCheck, TcpCheck
+from diegod.v1.definition_pb2 import (
+    Check,
+    CheckDefinition,
+    HttpCheck,
+    HttpRoute,
+    LrpDefinition,
+    TcpCheck,
+)
 
 #: An app often loads its code during its first request.
 _FIRST_RESPONSE_TIMEOUT_MS = 10_000
@@ -31,6 +38,40 @@ def check_definition(process: AppProcess, port: int, *, serves_http: bool) -> Ch
         _set_times(check, process.readiness_check_timeout_ms, process.readiness_check_interval_ms)
         checks.readiness_checks.append(check)
     return checks
+
+
+def has_default_checks(web: LrpDefinition) -> bool:
+    """Whether no user has chosen a check, in the release or on the LRP."""
+    port = web.ports[0].container_port if web.ports else 0
+    default = check_definition(AppProcess(), port, serves_http=True)
+    checks = web.check_definition
+    return (
+        [each.http_check for each in checks.startup_checks]
+        == [each.http_check for each in default.startup_checks]
+        and [each.tcp_check for each in checks.checks]
+        == [each.tcp_check for each in default.checks]
+        and not checks.readiness_checks
+    )
+
+
+def start_page_request(web: LrpDefinition) -> HttpCheck | None:
+    """Return the request that a router sends for the app's URL. None: it does not serve HTTP/1.
+
+    Without the host name, Django and Rails reject a request before the app's own code runs.
+    """
+    port = web.ports[0].container_port if web.ports else 0
+    routes = [x for x in web.routes.http if x.protocol == HttpRoute.HTTP1 and not x.redirect_to]
+    route = next((each for each in routes if each.port == port), None)
+    if route is None and not (port and has_default_checks(web)):
+        return None
+    route = route or HttpRoute(hostname="localhost")
+    return HttpCheck(
+        port=port,
+        path="/" if route.strip_prefix else route.path or "/",
+        host=route.hostname.replace("*", "www"),
+        headers={"X-Forwarded-Proto": "https", "Accept": "text/html,*/*"},
+        statuses=["200-499"],
+    )
 
 
 def _check(kind: AppProcess.HealthCheck.ValueType, port: int, path: str) -> Check:

@@ -10,10 +10,11 @@ from dataclasses import dataclass
 
 from diegod.models import limits
 from diegod.models.hints.invisible_characters import first_invisible
+from diegod.models.lifecycle import apps
 from diegod.models.validation.field_rules import shortened
 
 PROCFILE = "Procfile"
-WEB = "web"
+WEB = apps.WEB
 RELEASE = "release"
 PROCESS_TYPE = re.compile(r"[A-Za-z0-9_-]{1,63}")
 

@@ -2,15 +2,21 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import Any
 
-from diegod.models.network.route_options import is_protected, same_route
+from diegod.models.network.route_options import PROTECTION, is_protected, same_route
 from diegod.models.network.routes import claims, http_claim
+from diegod.specs.apps.config import AppConfigError, process_of
+from diegod.specs.apps.procfile import WEB
+from diegod.specs.apps.route_protection import check_protection, common_protection
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, Routes, TcpRoute
 from diegod.v1.record_pb2 import DesiredLrp
 
 #: Marks an LRP whose first port a push has made public.
 _PUBLIC_TAG = "app.public_port"
+#: The fields that a route does not pass on to the one that replaces it.
+_NOT_INHERITED = ("hostname", "path", "protocol", "https_redirect", "hsts_ms")
 
 
 @dataclass(frozen=True)
@@ -27,15 +33,15 @@ class AppIngress:
 def web_routes(
     config: AppConfig, previous: AppConfig, present: DesiredLrp, ingress: AppIngress
 ) -> Routes:
-    """Return the routes. Routes and options that were set on the LRP directly are retained."""
+    """Return the routes. Routes and options that were set on the LRP directly are retained.
+
+    Raise AppConfigError if they would serve a protected app without its protection.
+    """
     stored = Routes() if config.no_route and not previous.no_route else present.definition.routes
     removed = set(claims(previous.routes)) - set(claims(config.routes))
     routes = {_claim(each): each for each in _each(stored) if _claim(each) not in removed}
     for route in _each(config.routes):
-        if isinstance(route, HttpRoute):
-            routes[_claim(route)] = _with_options(route, previous.routes, stored)
-        else:
-            routes.setdefault(_claim(route), route)
+        routes.setdefault(_claim(route), route)
     if not routes and not config.no_route and ingress.default_hostname:
         default = HttpRoute(hostname=ingress.default_hostname)
         routes[_claim(default)] = default
@@ -44,10 +50,20 @@ def web_routes(
     # The release's own routes come first, so that the first URL is not the default one.
     own = set(claims(config.routes))
     ordered = sorted(routes.values(), key=lambda each: _claim(each) not in own)
+    before = stored
+    if previous.no_route and not stored.http:
+        last = (x.definition.routes for x in previous.removed_processes if x.process.type == WEB)
+        before = next(last, stored)
+    replaced = [each for each in before.http if _claim(each) not in routes]
+    http = (each for each in ordered if isinstance(each, HttpRoute))
     merged = Routes(
-        http=[each for each in ordered if isinstance(each, HttpRoute)],
+        http=[_with_options(each, config, previous, before, replaced) for each in http],
         tcp=[each for each in ordered if isinstance(each, TcpRoute)],
     )
+    if not config.no_route:
+        check_protection(before, merged)
+        if not merged.http and any(is_protected(x) for x in config.route_options if not x.hostname):
+            raise AppConfigError("the app has no route that could protect it. Specify --route HOST")
     redirect_to_https(merged, ingress.has_certificate)
     return merged
 
@@ -90,14 +106,53 @@ def _claim(route: HttpRoute | TcpRoute) -> str:
     return next(claims(Routes(tcp=[route])))
 
 
-def _with_options(route: HttpRoute, previous: Routes, stored: Routes) -> HttpRoute:
-    """Return the stored route with the options that have changed since the previous release."""
+def _with_options(
+    route: HttpRoute,
+    config: AppConfig,
+    previous: AppConfig,
+    stored: Routes,
+    replaced: list[HttpRoute],
+) -> HttpRoute:
+    """Return the stored route with the options that have changed since the previous release.
+
+    A release never removes protection: only `route set --unset` does.
+    """
+    now = _declared(route, config)
     if (old := same_route(route, stored)) is None:
-        return route
-    before = dict((same_route(route, previous) or HttpRoute()).ListFields())
-    now = dict(route.ListFields())
-    values = {field.name: value for field, value in old.ListFields()}
-    for field in before.keys() - now.keys():
-        values.pop(field.name, None)
-    values |= {field.name: value for field, value in now.items() if before.get(field) != value}
-    return HttpRoute(**values)
+        inherited = {} if "redirect_to" in now else _inherited(route, stored, replaced)
+        return HttpRoute(**inherited | _values(route) | now)
+    values, before = _values(old), _declared(route, previous)
+    for name in before.keys() - now.keys() - {*PROTECTION}:
+        values.pop(name, None)
+    # Options can be declared while the app has no route, or no web process.
+    was_applied = process_of(previous, WEB) is not None and not previous.no_route
+    return HttpRoute(
+        **values
+        | {k: v for k, v in now.items() if before.get(k) != v or not (was_applied or k in values)}
+    )
+
+
+def _declared(route: HttpRoute, config: AppConfig) -> dict[str, Any]:
+    """Return the options that a release specifies for a route."""
+    options = Routes(http=config.route_options)
+    layers = (
+        same_route(HttpRoute(), options),
+        same_route(route, config.routes),
+        same_route(route, options),
+    )
+    values = {name: value for each in filter(None, layers) for name, value in _values(each).items()}
+    return {name: value for name, value in values.items() if name not in ("hostname", "path")}
+
+
+def _inherited(route: HttpRoute, stored: Routes, replaced: list[HttpRoute]) -> dict[str, Any]:
+    """A new route gets the options of the one that it replaces, or else the common protection."""
+    path = route.path.rstrip("/")
+    same_path = [
+        each for each in replaced if each.path.rstrip("/") == path and not each.redirect_to
+    ]
+    source = same_path[0] if len(same_path) == 1 else common_protection(stored)
+    return {name: value for name, value in _values(source).items() if name not in _NOT_INHERITED}
+
+
+def _values(route: HttpRoute) -> dict[str, Any]:
+    return {field.name: value for field, value in route.ListFields()}

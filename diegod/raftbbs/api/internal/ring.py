@@ -16,6 +16,7 @@ from diegod.raftbbs.api.resources.secret_references import (
     resolved,
     unresolved,
 )
+from diegod.raftbbs.api.workloads.app_tasks import add_app_task
 from diegod.raftbbs.core.cluster.leases import Key
 from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.tick import SUBMISSION_BYTES_MAX
@@ -89,6 +90,8 @@ class RingService:
             refuse_long_words(command)
             if command.HasField("register_cell") and caller.role is Role.CELL:
                 await self._clones.admit(caller.id, command.register_cell.cell.machine_id)
+            elif command.HasField("fire_schedule") and caller.role is Role.BRAIN:
+                await add_app_task(self._handle, command)
         over_quota = await self._over_quota(commands)
         commands = [each for number, each in enumerate(commands) if number not in over_quota]
         is_small = request.ByteSize() + 8 * len(commands) <= SUBMISSION_BYTES_MAX

@@ -6,14 +6,20 @@ from typing import Any
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import limits
+from diegod.models.definitions.field_formats import APP_SETTINGS
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.lifecycle.apps import APP_EXPIRY, app_key
 from diegod.models.lifecycle.instance_counts import instance_counts
+from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import nanoseconds
 from diegod.models.validation import field_rules as rules
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.name_rules import app_name
-from diegod.models.validation.release_rules import release_problems
+from diegod.models.validation.release_rules import (
+    config_problems,
+    release_problems,
+    schedule_problems,
+)
 from diegod.raftbbs.api.member_handle import (
     PAGE_BYTES_MAX,
     PAGE_ROWS,
@@ -23,12 +29,16 @@ from diegod.raftbbs.api.member_handle import (
     unhurried,
 )
 from diegod.raftbbs.api.workloads.brain_support import require_brain_features
+from diegod.raftbbs.api.workloads.lrps import latest_definition
+from diegod.raftbbs.api.workloads.schedules import tell_outcome
 from diegod.raftbbs.core.apps import records
-from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.core.apps.schedules import schedules_of
+from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.tasks.rows import shortened
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
+from diegod.specs.apps.retained import has_app_settings, removed_processes, retain_settings
 from diegod.v1 import app_pb2 as api
 from diegod.v1.record_pb2 import App
 
@@ -68,6 +78,7 @@ class AppService:
                 app=app,
                 current_release=records.release_of(state, app, app.current_release),
                 pending_release=records.release_of(state, app, app.pending_release),
+                draft_release=records.draft_of(state, app),
             )
 
     async def unlock(self, request: api.UnlockAppRequest, caller: Principal) -> api.UnlockAppReply:
@@ -82,7 +93,12 @@ class AppService:
             expires_in_ms=request.expires_in_ms if request.HasField("expires_in_ms") else None,
             source_layer=request.source_layer,
             staging_cell_id=request.staging_cell_id,
+            set_schedule=request.set_schedule if request.HasField("set_schedule") else None,
+            remove_schedule=request.remove_schedule,
+            draft_config=request.draft_config if request.HasField("draft_config") else None,
         )
+        if update.HasField("set_schedule") or update.remove_schedule:
+            self._require_app_settings()
         _reject(_update_problems(request))
         if request.expires_in_ms:
             require_brain_features(self._handle, {"expires_in_ms": APP_EXPIRY})
@@ -103,6 +119,18 @@ class AppService:
             request_id=request.request_id,
             source_ids=given.source_ids,
         )
+        release.config.ClearField("removed_processes")
+        if has_app_settings(release.config):
+            self._require_app_settings()
+        if self._handle.has_format(FORMAT_6):
+            if given.HasField("rollout_check"):
+                release.rollout_check.CopyFrom(given.rollout_check)
+            await self._handle.read(stale=False)
+            with self._handle.state() as state:
+                app = _existing(state, **key)
+                _inherit(state, app, release.config, replace=request.replace_settings)
+        else:
+            release.config.ClearField("manifest")  # earlier members would not redact it
         _reject([*rules.required("request_id", request.request_id), *release_problems(release)])
         add = c.AddRelease(**key, token=request.token, release=release)
         app = (await self._write(caller, request, c.Command(add_release=add))).app
@@ -150,7 +178,11 @@ class AppService:
                 current_release=records.release_of(state, app, app.current_release),
                 revision=state.counters().revision,
                 tasks=nlargest(_RECENT_TASKS, tasks, key=lambda task: nanoseconds(task.created_at)),
+                schedules=schedules_of(state, app).values(),
+                draft_release=records.draft_of(state, app),
             )
+            for schedule in reply.schedules:
+                tell_outcome(state, schedule)
             async for lrp in unhurried(records.lrps_of(state, app)):
                 lrp.counts.CopyFrom(instance_counts(state.instances(lrp.process_guid)))
                 reply.lrps.append(lrp)
@@ -187,11 +219,28 @@ class AppService:
                 reply.releases.append(release)
         return reply
 
+    def _require_app_settings(self) -> None:
+        if not self._handle.has_format(FORMAT_6):
+            raise DomainError(Reason.INVALID_REQUEST, str(APP_SETTINGS))
+
     async def _write(self, caller: Principal, request: Any, command: c.Command) -> c.Outcome:
         if not self._handle.has_format(FORMAT_4):
             why = "apps need cluster format 4: upgrade every BBS member first"
             raise DomainError(Reason.UNIMPLEMENTED, why)
         return await self._handle.write(caller, request, command)
+
+
+def _inherit(state: StateView, app: App, config: api.AppConfig, *, replace: bool) -> None:
+    """Add what the app retains. A client of an earlier release knows none of those fields."""
+    if (current := records.release_of(state, app, app.current_release)) is None:
+        return
+    if not replace:
+        retain_settings(config, current.config)
+    lrps = (each for each in records.lrps_of(state, app) if not each.removing)
+    definitions = {name_of(each): latest_definition(state, each) for each in lrps}
+    config.removed_processes.extend(
+        removed_processes(app.name, config, current.config, definitions)
+    )
 
 
 def _reject(problems: Iterable[Problem]) -> None:
@@ -217,3 +266,12 @@ def _update_problems(request: api.UpdateAppRequest) -> Iterator[Problem]:
     yield from rules.between("expires_in_ms", request.expires_in_ms, 0, limits.APP_EXPIRY_MS_MAX)
     yield from rules.at_most_bytes("source_layer", request.source_layer, limits.NAME_BYTES_MAX)
     yield from rules.domain("staging_cell_id", request.staging_cell_id)
+    yield from rules.at_most_bytes(
+        "remove_schedule", request.remove_schedule, limits.NAME_BYTES_MAX
+    )
+    if request.HasField("set_schedule"):
+        yield from schedule_problems(request.set_schedule)
+    yield from rules.between(
+        "draft_config", request.draft_config.ByteSize(), 0, limits.RELEASE_BYTES_MAX
+    )
+    yield from config_problems("draft_config", request.draft_config)

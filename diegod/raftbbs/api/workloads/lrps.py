@@ -108,7 +108,7 @@ class LrpService:
         reply.desired_lrp.CopyFrom(outcome.desired_lrp)
         row = reply.desired_lrp
         with self._handle.state() as state:
-            row.definition.CopyFrom(_latest_definition(state, row))
+            row.definition.CopyFrom(latest_definition(state, row))
         return reply
 
     def _fit_to_format(self, desire: c.DesireLrp) -> None:
@@ -219,7 +219,7 @@ class LrpService:
             desired = _existing(state, request.process_guid, request.in_domain)
             instances = state.instances(desired.process_guid)
             desired.counts.CopyFrom(instance_counts(instances))
-            desired.definition.CopyFrom(_latest_definition(state, desired))
+            desired.definition.CopyFrom(latest_definition(state, desired))
             return api.GetLrpReply(
                 desired_lrp=desired, instances=instances, revision=state.counters().revision
             )
@@ -257,14 +257,14 @@ class LrpService:
         """Return the image of the LRP's waiting version, or ""."""
         with self._handle.state() as state:
             row = state.desired_lrp(present.process_guid) if present.process_guid else None
-            return _latest_definition(state, row).rootfs if row and row.HasField("waiting") else ""
+            return latest_definition(state, row).rootfs if row and row.HasField("waiting") else ""
 
     def _admit_routes(self, request: api.DesireLrpRequest, present: LrpDefinition) -> None:
         """Raises DomainError."""
         routes = request.definition.routes
         with self._handle.state() as state:
             row = state.desired_lrp(present.process_guid) if present.process_guid else None
-            before = _latest_definition(state, row) if row and not row.removing else LrpDefinition()
+            before = latest_definition(state, row) if row and not row.removing else LrpDefinition()
             problems = [*route_change_problems(state, routes, before.routes)]
             if state.cluster_format() >= FORMAT_5:
                 problems += traffic_problems(state, request.definition, before)
@@ -325,7 +325,7 @@ def _definition(state: StateView, desired: DesiredLrp, revision: int) -> LrpDefi
     return definition
 
 
-def _latest_definition(state: StateView, desired: DesiredLrp) -> LrpDefinition:
+def latest_definition(state: StateView, desired: DesiredLrp) -> LrpDefinition:
     """Return the definition that was stored last, which is the one that a client would edit."""
     row, revision = desired, desired.definition_revision
     if desired.HasField("waiting"):

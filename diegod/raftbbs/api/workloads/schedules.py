@@ -13,6 +13,7 @@ from diegod.models.validation.defaults import value_of
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, request_digest, unhurried
 from diegod.raftbbs.api.resources.images import ImageNames
 from diegod.raftbbs.api.resources.secret_references import unresolved
+from diegod.raftbbs.api.workloads.app_tasks import fill_app_schedule
 from diegod.raftbbs.api.workloads.restrictions import restrict
 from diegod.raftbbs.core.formats import FORMAT_3
 from diegod.raftbbs.store.state import StateView
@@ -88,12 +89,13 @@ class TaskScheduleService:
             )
         await self._handle.read(stale=False)
         with self._handle.state() as state:
-            schedule = state.task_schedule(request.name)
-            if schedule is None:
-                raise _missing(request.name)
-            definition = _definition(state, request.name)
+            schedule = _with_definition(state, request.name)
+            definition = schedule.definition
             if found := [*unresolved(state, definition)]:
                 raise invalid(found)
+        if schedule.app:
+            await self._handle.admit(definition)
+            definition.task.app = schedule.app
         reply = api.DispatchTaskReply()
         # A task that is waited for may come later: whoever waits for it does so for a while.
         for command in _dispatched(schedule, definition, request):
@@ -105,10 +107,7 @@ class TaskScheduleService:
     async def get(self, request: api.GetScheduleRequest, caller: Principal) -> api.GetScheduleReply:
         await self._handle.read(request.stale)
         with self._handle.state() as state:
-            schedule = state.task_schedule(request.name)
-            if schedule is None:
-                raise _missing(request.name)
-            schedule.definition.CopyFrom(_definition(state, request.name))
+            schedule = _with_definition(state, request.name)
             tell_outcome(state, schedule)
             return api.GetScheduleReply(schedule=schedule, revision=state.counters().revision)
 
@@ -239,5 +238,12 @@ def _rows(state: StateView, after: bytes) -> Iterator[tuple[bytes, TaskSchedule]
             yield key, schedule
 
 
-def _missing(name: str) -> DomainError:
-    return DomainError(Reason.RESOURCE_NOT_FOUND, f'schedule "{name}" not found')
+def _with_definition(state: StateView, name: str) -> TaskSchedule:
+    schedule = state.task_schedule(name)
+    if schedule is None:
+        raise DomainError(Reason.RESOURCE_NOT_FOUND, f'schedule "{name}" not found')
+    if schedule.app:
+        fill_app_schedule(state, schedule)
+    else:
+        schedule.definition.CopyFrom(_definition(state, name))
+    return schedule

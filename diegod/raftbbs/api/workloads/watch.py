@@ -11,6 +11,7 @@ from diegod.models.cluster.quotas import effective_quota
 from diegod.models.cluster.size import is_large, progress_interval_s
 from diegod.models.errors import DomainError, Reason
 from diegod.models.limits import NAME_BYTES_MAX
+from diegod.models.network.workload_names import name_of
 from diegod.models.settings.keys import GRANTS
 from diegod.models.settings.table import setting_key
 from diegod.models.timestamps import stamp
@@ -18,6 +19,7 @@ from diegod.raftbbs.api.auth.redaction import hide_setting
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
 from diegod.raftbbs.api.start_queue import StartQueue
 from diegod.raftbbs.api.workloads.cell_rows import INDEXED_KINDS, RowsByCell
+from diegod.raftbbs.core.apps.records import find_app, release_of
 from diegod.raftbbs.core.kinds import WATCHED_KINDS
 from diegod.raftbbs.feed import KINDS, FeedEntry, FeedWatcher, Interest, cells_of
 from diegod.raftbbs.store.counters import Counters
@@ -364,8 +366,37 @@ def _open_definition(
         encoded = state.lrp_definition(actual.process_guid, actual.definition_revision)
         if encoded is not None:
             actual.definition.CopyFrom(LrpDefinition.FromString(encoded))
+            if actual.definition.app:
+                _set_rollout_check(state, actual)
             _add_domain_limits(actual, domain_of(actual.domain))
             actual.grants.extend(_grants(state, actual.needs, actual.domain, cell_id))
+
+
+def _set_rollout_check(state: StateView, instance: ActualLrp) -> None:
+    """Give a new `web` instance the check of its pending release.
+
+    The stored definition lacks it, so that restarts and rollbacks do not depend on it. It replaces
+    a check, because a cell requires that the number of an instance's checks never changes.
+    """
+    definition = instance.definition
+    app, checks = (
+        find_app(state, definition.domain, definition.app),
+        definition.check_definition.startup_checks,
+    )
+    if app is None or not app.pending_release or not checks or name_of(definition) != app.name:
+        return
+    lrp = state.desired_lrp(instance.process_guid)
+    release = release_of(state, app, app.pending_release)
+    if lrp is None or release is None or not release.HasField("rollout_check"):
+        return
+    is_new = instance.definition_revision == lrp.definition_revision and any(
+        each.process_guid == lrp.process_guid
+        and each.previous_version < each.version == lrp.version
+        for each in app.rollout.processes
+    )
+    if is_new and (port := checks[0].http_check.port):
+        checks[0].http_check.CopyFrom(release.rollout_check)
+        checks[0].http_check.port = port
 
 
 def _grants(state: StateView, needs: PlacementNeeds, domain: str, cell_id: str) -> Iterable[str]:

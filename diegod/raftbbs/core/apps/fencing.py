@@ -7,6 +7,7 @@ from diegod.models.errors import Reason
 from diegod.models.lifecycle.apps import unfinished_task
 from diegod.models.network.workload_names import name_of
 from diegod.raftbbs.core.apps.locks import cancellations, locked_app
+from diegod.raftbbs.core.apps.rollouts import with_write_recorded
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, changed
 from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.record_kind import CommandRule
@@ -30,7 +31,7 @@ def fenced(
     decision = rule.decide(view, body, context)
     if isinstance(workload, Task) and isinstance(decision, Changed):
         return _with_task_recorded(view, app, workload.task_guid, decision, context)
-    return decision
+    return with_write_recorded(view, app, body, decision) if app.HasField("rollout") else decision
 
 
 def _workload(view: View, body: Any) -> Task | DesiredLrp | None:

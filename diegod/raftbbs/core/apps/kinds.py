@@ -5,7 +5,7 @@ from typing import Any
 from diegod.models.lifecycle.apps import app_key
 from diegod.raftbbs.core.apps import deployments, locks, removal
 from diegod.raftbbs.core.apps.records import find_app, release_key
-from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.record_kind import BRAIN, USER, Carried, CommandRule, RecordKind
 from diegod.raftbbs.core.view import Opening, View
 from diegod.v1.app_pb2 import Release
@@ -46,6 +46,7 @@ APP_KIND = RecordKind(
         ),
         "expire_app_lock": CommandRule(BRAIN, locks.expire, retry=_app),
         "expire_app": CommandRule(BRAIN, removal.expire, retry=_app),
+        "settle_release": CommandRule(BRAIN, deployments.settle, retry=_app, from_format=FORMAT_6),
     },
 )
 

@@ -74,6 +74,7 @@ def unlock(view: View, command: c.UnlockApp, context: CommandContext) -> Decisio
         return app_not_found(command.domain, command.name)
     if not _is_holder(app, command.token, context):
         return Unchanged(app)
+    app.undone_release = 0  # the holder has reported it
     clear_lock(app, context.at_ns)
     return _with_tasks_cancelled(view, app, context)
 
@@ -88,7 +89,9 @@ def expire(view: View, command: c.ExpireAppLock, context: CommandContext) -> Dec
     return _with_tasks_cancelled(view, app, context)
 
 
-def app_at_revision(view: View, command: c.ExpireApp | c.ExpireAppLock) -> App | Refused:
+def app_at_revision(
+    view: View, command: c.ExpireApp | c.ExpireAppLock | c.SettleRelease
+) -> App | Refused:
     """Return the app, if it is still as the brain saw it."""
     app = find_app(view, command.domain, command.name)
     if app is None:

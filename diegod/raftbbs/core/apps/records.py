@@ -24,13 +24,18 @@ def release_key(domain: str, app: str, number: int) -> str:
 
 
 def release_of(view: View, app: App, number: int) -> Release | None:
-    return view.get(Release, release_key(app.domain, app.name, number))
+    return view.get(Release, release_key(app.domain, app.name, number)) if number else None
+
+
+def draft_of(view: View, app: App) -> Release | None:
+    """Return the last attempt of an app that has no current release. It has the number 0."""
+    return view.get(Release, release_key(app.domain, app.name, 0))
 
 
 def releases_of(view: View, app: App) -> list[Release]:
     """Return the retained releases, newest first."""
     releases = view.scan(Release, f"{app_key(app.domain, app.name)}/")
-    return sorted(releases, key=lambda release: -release.number)
+    return sorted((each for each in releases if each.number), key=lambda each: -each.number)
 
 
 def added_by(releases: Iterable[Release], by: str, requested: Release) -> Release | None:

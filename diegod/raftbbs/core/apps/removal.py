@@ -1,4 +1,4 @@
-"""Rules for removing an app with its releases, LRPs and tasks.
+"""Rules for removing an app with its releases, LRPs, schedules and tasks.
 
 Removal can need several commands: one command changes a limited number of rows, and a task is
 cancelled before it is deleted. The app is `removing` in between, and accepts no new workloads.
@@ -13,11 +13,20 @@ from diegod.models.lifecycle.apps import unreleased_until
 from diegod.models.timestamps import NS_PER_S, nanoseconds
 from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.apps.locks import app_at_revision, deployment_in_progress
-from diegod.raftbbs.core.apps.records import app_not_found, find_app, lrps_of, releases_of, tasks_of
+from diegod.raftbbs.core.apps.records import (
+    app_not_found,
+    draft_of,
+    find_app,
+    lrps_of,
+    releases_of,
+    tasks_of,
+)
+from diegod.raftbbs.core.apps.schedules import schedules_of
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, RowChange, changed, removed
 from diegod.raftbbs.core.lrps import desired
 from diegod.raftbbs.core.tasks.rows import GUID_KEPT_NS, failed
 from diegod.raftbbs.core.view import CommandContext, View
+from diegod.v1.app_pb2 import Release
 from diegod.v1.record_pb2 import App, Change, Task
 
 #: The store numbers the changes of one command with one byte.
@@ -54,7 +63,8 @@ def expire(view: View, command: c.ExpireApp, context: CommandContext) -> Decisio
         return _step(view, app, context)
     until = unreleased_until(app)
     if until is not None and until <= context.at_ns / NS_PER_S:
-        return removed(app)  # any LRP that names it was applied from a file, and must remain
+        # Any LRP that names it was applied from a file, and must remain.
+        return Changed(removed(app).changes, forgotten=_records(view, app))
     return Refused(Reason.INVALID_STATE_TRANSITION, f"app {app.name} has not expired")
 
 
@@ -66,10 +76,16 @@ def _step(view: View, app: App, context: CommandContext) -> Changed:
     )
     if app.removing:
         return Changed((*changes, *changed(app).changes))
-    return Changed((*changes, *removed(app).changes), forgotten=tuple(releases_of(view, app)))
+    return Changed((*changes, *removed(app).changes), forgotten=_records(view, app))
+
+
+def _records(view: View, app: App) -> tuple[Release, ...]:
+    return tuple(filter(None, (*releases_of(view, app), draft_of(view, app))))
 
 
 def _workload_changes(view: View, app: App, context: CommandContext) -> Iterator[RowChange]:
+    for schedule in schedules_of(view, app).values():
+        yield from removed(schedule).changes
     for lrp in lrps_of(view, app):
         decision = desired.remove(view, c.RemoveLrp(process_guid=lrp.process_guid), context)
         if isinstance(decision, Changed):

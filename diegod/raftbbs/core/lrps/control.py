@@ -14,6 +14,7 @@ from diegod.models.lifecycle import rollout_lifecycle
 from diegod.models.replication.mounts import combination_problem
 from diegod.models.timestamps import set_stamp, stamp
 from diegod.models.validation.defaults import value_of
+from diegod.raftbbs.core.apps.schedules import pause_changes
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, RowChange, Unchanged, changed
 from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.guards import not_found
@@ -61,7 +62,8 @@ def _start(asked: _ControlRequest) -> Decision:
         return decision
     rows = asked.view.instances(asked.desired.process_guid)
     removals = [RowChange(Change.REMOVED, row) for row in rows if row.finished]
-    return Changed((*removals, *changed(asked.desired).changes)) if removals else decision
+    writes = decision if isinstance(decision, Changed) else changed(asked.desired)
+    return Changed((*removals, *writes.changes)) if removals else decision
 
 
 def _set_stopped(asked: _ControlRequest, stopped: bool) -> Decision:
@@ -72,7 +74,7 @@ def _set_stopped(asked: _ControlRequest, stopped: bool) -> Decision:
     desired.scaled_revision = asked.context.revision
     if not stopped and desired.rollout.state != Rollout.DONE:  # it has its full time again
         desired.rollout.began_at.CopyFrom(stamp(asked.context.at_ns))
-    return changed(desired)
+    return Changed((*pause_changes(asked.view, desired, asked.context), *changed(desired).changes))
 
 
 def _restart(asked: _ControlRequest) -> Decision:

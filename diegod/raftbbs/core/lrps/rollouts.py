@@ -71,14 +71,26 @@ def fail(view: View, command: c.FailRollout, context: CommandContext) -> Decisio
         desired.rollout.state = Rollout.PAUSED
         desired.rollout.reason = reason
         return changed(desired, versions=failed)
+    entries = roll_back_automatically(view, desired, target, past, reason, context)
+    return changed(desired, versions=(*failed, *entries))
+
+
+def roll_back_automatically(
+    view: View,
+    desired: DesiredLrp,
+    target: LrpVersion,
+    past: Sequence[LrpVersion],
+    reason: str,
+    context: CommandContext,
+) -> tuple[LrpVersion, ...]:
+    """Start a rollout to `target` that has no canaries. Return the history entries to write."""
     abandoned = versions.abandoned_revision(view, desired)
     versions.go_back(view, desired, target)
     routes.leave_taken(view, desired, context)
     versions.begin_rollout(desired, target.definition_revision, context, abandoned)
     desired.rollout.rolled_back = True
     desired.rollout.reason = reason
-    entries = versions.next_version(desired, past, context, copy_of=target.version)
-    return changed(desired, versions=(*failed, *entries))
+    return versions.next_version(desired, past, context, copy_of=target.version)
 
 
 def _reason(view: View, desired: DesiredLrp, command: c.FailRollout) -> str:

@@ -56,7 +56,7 @@ def history(view: View, desired: DesiredLrp) -> list[LrpVersion]:
         version=1,
         definition_revision=desired.definition_revision,
         outcome=LrpVersion.STABLE,
-        scheduling=_scheduling(desired),
+        scheduling=scheduling_fields(desired),
     )
     first.at.CopyFrom(desired.created_at)
     return [first]
@@ -79,7 +79,7 @@ def as_it_is(view: View, desired: DesiredLrp) -> tuple[LrpVersion, ...]:
     past = history(view, desired)
     for each in past:
         if each.version == desired.version:
-            each.scheduling.CopyFrom(_scheduling(desired))
+            each.scheduling.CopyFrom(scheduling_fields(desired))
             return (each,)
     return ()
 
@@ -92,7 +92,7 @@ def _begun(desired: DesiredLrp, context: CommandContext, copy_of: int) -> LrpVer
         cause=context.cause,
         outcome=LrpVersion.CURRENT,
         copy_of=copy_of,
-        scheduling=_scheduling(desired),
+        scheduling=scheduling_fields(desired),
     )
     set_stamp(begun.at, context.at_ns)
     return begun
@@ -116,7 +116,7 @@ def go_back(view: View, desired: DesiredLrp, target: LrpVersion) -> None:
     carry_moves(present, desired)
 
 
-def _scheduling(desired: DesiredLrp) -> DesiredLrp:
+def scheduling_fields(desired: DesiredLrp) -> DesiredLrp:
     kept = DesiredLrp()
     kept.CopyFrom(desired)
     for field in kept.DESCRIPTOR.fields_by_name:

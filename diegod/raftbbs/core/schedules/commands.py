@@ -9,6 +9,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.limits import SCHEDULE_NAME_BYTES_MAX
 from diegod.models.timestamps import NS_PER_S, nanoseconds, set_stamp, stamp
+from diegod.raftbbs.core.apps.records import find_app
 from diegod.raftbbs.core.decision import (
     Changed,
     Decision,
@@ -36,24 +37,34 @@ _HISTORY = (
 
 
 def desire(view: View, command: c.DesireSchedule, context: CommandContext) -> Decision:
-    new = TaskSchedule()
-    new.CopyFrom(command.schedule)
-    old = view.task_schedule(new.name)
-    refusal = _unexpected(old, new.name, command.expected_revision) or _unnameable(new.name)
-    if refusal:
+    name = command.schedule.name
+    old = view.task_schedule(name)
+    if refusal := _unexpected(old, name, command.expected_revision) or _unnameable(name):
         return refusal
-    if old is None:
-        set_stamp(new.created_at, context.at_ns)
-        return _stored(Change.CREATED, new, command)
-    if _is_same(view, command):
+    if old is not None and old.app:
+        why = f"schedule {name} belongs to app {old.app}. Change it with `diegod app schedule`"
+        return Refused(Reason.RESOURCE_CONFLICT, why)
+    if old is not None and _is_same(view, command):
         return Unchanged(old)
-    if old.domain != new.domain:
+    if old is not None and old.domain != command.schedule.domain:
         return Refused(
             Reason.INVALID_REQUEST,
             f"{old.name} is in domain {old.domain}; the domain of a schedule cannot be changed",
         )
-    _keep_history(new, old, context)
-    return _stored(Change.CHANGED, new, command)
+    return stored(old, command, context)
+
+
+def stored(old: TaskSchedule | None, command: c.DesireSchedule, context: CommandContext) -> Changed:
+    """Create the command's schedule, or replace `old` with it."""
+    new = TaskSchedule()
+    new.CopyFrom(command.schedule)
+    if old is None:
+        set_stamp(new.created_at, context.at_ns)
+    else:
+        _keep_history(new, old, context)
+    verb = Change.CREATED if old is None else Change.CHANGED
+    change = RowChange(verb, new, command.definition, task_definition=command.task_definition)
+    return Changed((change,))
 
 
 def control(view: View, command: c.ControlSchedule, context: CommandContext) -> Decision:
@@ -64,14 +75,17 @@ def control(view: View, command: c.ControlSchedule, context: CommandContext) -> 
         return removed(schedule)
     if command.verb not in (Control.PAUSE, Control.RESUME):
         return Refused(Reason.INVALID_REQUEST, "verb: must be one of PAUSE, RESUME, REMOVE")
-    if schedule.paused == (command.verb == Control.PAUSE):
+    if schedule.paused == (command.verb == Control.PAUSE) and not schedule.paused_with_app:
         return Unchanged(schedule)
-    schedule.paused = not schedule.paused
-    schedule.retries_left = 0  # who pauses it wants no more of what was before
-    if not schedule.paused:
-        # What fell into the pause was not missed: nobody wanted it.
-        _move_to(schedule, max(context.at_ns, _last_slot_ns(schedule)))
+    set_paused(schedule, command.verb == Control.PAUSE, context)
     return changed(schedule)
+
+
+def set_paused(schedule: TaskSchedule, paused: bool, context: CommandContext) -> None:
+    """A pause cancels the retries, and the slots in it do not count as missed."""
+    schedule.paused, schedule.paused_with_app, schedule.retries_left = paused, False, 0
+    if not paused:
+        _move_to(schedule, max(context.at_ns, _last_slot_ns(schedule)))
 
 
 def fire(view: View, command: c.FireSchedule, context: CommandContext) -> Decision:
@@ -80,16 +94,20 @@ def fire(view: View, command: c.FireSchedule, context: CommandContext) -> Decisi
     schedule = _due(view, command.name, command.row_revision, command.slot_ns)
     if isinstance(schedule, Refused):
         return schedule
+    app = find_app(view, schedule.domain, schedule.app) if schedule.app else None
+    if app is not None and (app.removing or app.current_release != command.app_release):
+        why = f"schedule {schedule.name}: the task is not that of its app's current release"
+        return Refused(Reason.RESOURCE_CONFLICT, why)
     _move_to(schedule, command.slot_ns)
     guids = step_guids(schedule, slot_guid(schedule.name, command.slot_ns))
-    why = taken(view, guids.values(), context)
+    why = (schedule.app and command.app_problem) or taken(view, guids.values(), context)
     if view.cluster_format() >= FORMAT_4:
         schedule.last_slot_blocked = bool(why)
     if why:
         note_skip(schedule, command.slot_ns, why)
         schedule.skipped += 1
         return changed(schedule)
-    tasks = tasks_of_slot(view, schedule, guids, command.slot_ns, context)
+    tasks = tasks_of_slot(view, schedule, guids, command.slot_ns, context, of_app=command.app_task)
     schedule.last_task_guid = [*guids.values()][-1]
     if knows_health(view):
         schedule.last_task_guids[:] = guids.values()
@@ -170,13 +188,6 @@ def _is_same(view: View, command: c.DesireSchedule) -> bool:
         view.schedule_definition(name) == command.definition
         and view.schedule_task_definition(name) == command.task_definition
     )
-
-
-def _stored(
-    verb: Change.Verb.ValueType, schedule: TaskSchedule, command: c.DesireSchedule
-) -> Changed:
-    change = RowChange(verb, schedule, command.definition, task_definition=command.task_definition)
-    return Changed((change,))
 
 
 def _unexpected(row: TaskSchedule | None, name: str, expected: int) -> Refused | None:

@@ -42,12 +42,15 @@ def tasks_of_slot(
     slot_ns: int,
     context: CommandContext,
     made: Collection[str] | None = None,
+    of_app: c.DesireTask | None = None,
 ) -> Iterator[RowChange]:
     """One task, or one for each step; `guids` by step. Of those that are not in `made` there are
     tasks already: the others wait for these."""
-    stored = view.schedule_task_definition(schedule.name) or b""
+    single, stored = schedule.task, view.schedule_task_definition(schedule.name) or b""
+    if schedule.app and of_app is not None:
+        single, stored = of_app.task, of_app.definition
     definitions = c.EncodedSteps.FromString(stored).definitions if schedule.steps else [stored]
-    for step, encoded in zip(schedule.steps or [schedule.task], definitions, strict=True):
+    for step, encoded in zip(schedule.steps or [single], definitions, strict=True):
         guid = guids[step.task_guid]
         if made is not None and guid not in made:
             continue

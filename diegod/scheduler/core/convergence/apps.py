@@ -1,6 +1,6 @@
-"""Convergence for an app: removes it when it expires, and cancels a build whose client is gone."""
+"""Convergence for an app: removes it when it expires, and ends the deployment of a lost client."""
 
-from diegod.internal.v1.command_pb2 import ExpireApp, ExpireAppLock
+from diegod.internal.v1.command_pb2 import ExpireApp, ExpireAppLock, SettleRelease
 from diegod.models.cluster.outages import deadline
 from diegod.models.lifecycle.apps import (
     LOCK_TTL_S,
@@ -8,6 +8,7 @@ from diegod.models.lifecycle.apps import (
     is_release_command_running,
     unreleased_until,
 )
+from diegod.models.lifecycle.releases import ReleaseState, release_result
 from diegod.models.timestamps import seconds
 from diegod.scheduler.core.convergence.repairs import RepairPlanner
 from diegod.scheduler.core.snapshot import Key
@@ -25,6 +26,12 @@ def repair_app(planner: RepairPlanner, key: Key) -> None:
     elif reason := _removal_reason(planner, key, app):
         remove = ExpireApp(domain=app.domain, name=app.name, row_revision=revision)
         planner.decide(key, remove, reason)
+    elif app.HasField("rollout"):
+        result = release_result(app.rollout, planner.snapshot.desired.get)
+        if result.state is not ReleaseState.ROLLING:
+            settle = SettleRelease(domain=app.domain, name=app.name, row_revision=revision)
+            why = f"the client of release {app.pending_release} of app {app.name} was lost"
+            planner.decide(key, settle, why)
 
 
 def _is_deploying(planner: RepairPlanner, key: Key, app: App) -> bool:

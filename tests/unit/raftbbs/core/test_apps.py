@@ -166,8 +166,9 @@ def test_the_brain_cancels_the_build_of_a_lost_client(shop):
     assert shop.send("renew_app_lock").reason == COLLISION
 
 
-@pytest.mark.parametrize("kind", ["expire_app", "expire_app_lock"])
+@pytest.mark.parametrize("kind", ["expire_app", "expire_app_lock", "settle_release"])
 def test_the_brain_is_fenced(shop, kind):
+    shop.add_release()
     revision = shop.done("update_app", expires_in_ms=1).revision
     shop.board.later(1)
     assert shop.send(kind, BRAIN, row_revision=revision).reason == COLLISION
@@ -189,7 +190,7 @@ def test_an_app_expires_only_after_its_deployment(shop):
 
 
 def test_an_expiry_can_be_cleared(shop):
-    shop.add_release()
+    shop.done("finish_release", number=shop.add_release())
     shop.done("update_app", expires_in_ms=1000)
     assert shop.done("update_app", staging_cell_id="c1").app.HasField("expires_at")
     revision = shop.done("update_app", expires_in_ms=0).revision
@@ -236,7 +237,7 @@ def test_removal_takes_steps_and_spares_other_apps(shop):
 
     state = shop.board.state()
     assert shop.app is None
-    assert [each.app for each in state.scan(Release)] == ["shop2"]
+    assert [(each.app, each.number) for each in state.scan(Release)] == [("shop2", 0), ("shop2", 1)]
     assert not any(state.task(f"t{number}") for number in range(300))
     assert all(state.desired_lrp(guid) and not state.task(guid).failed for guid in others)
 

@@ -207,3 +207,41 @@ async def test_long_lists_have_pages(teams):
     names = sorted(each.name for each in await apps(teams).list())
     assert names == sorted(["web", *(each.name for each in locks)])
     assert len(await apps(teams).list(domain="d1")) == 30
+
+
+TICK = {"name": "tick", "cron": "@hourly", "command": "report"}
+WEB = [{"type": "web", "command": "serve"}]
+
+
+async def release(teams, caller=SHOP, *, replace_settings=True, **config):
+    async with locked(teams, caller) as lock:
+        added = await lock.add_release(a_release(**config), replace_settings=replace_settings)
+        await lock.finish_release(added.number)
+    return added.config
+
+
+async def test_a_release_of_an_earlier_client_retains_the_settings(teams):
+    first = await release(
+        teams,
+        processes=[{"type": "web", "stop_timeout_ms": 5000}],
+        volumes=[{"volume": "data", "path": "/data"}],
+        route_options=[{"allow_from": ["192.0.2.1"]}],
+        schedules=[TICK],
+    )
+    assert await release(teams, replace_settings=False, processes=[{"type": "web"}]) == first
+    assert len((await apps(teams).get("web", domain="shop")).schedules) == 1
+
+
+@pytest.mark.parametrize(
+    ("scheduler", "pusher", "restriction"),
+    [(ADMIN, ADMIN, ""), (SHOP, ADMIN, "shop"), (ADMIN, SHOP, "shop")],
+)
+async def test_a_scheduled_task_has_the_current_release_and_its_authors_restriction(
+    teams, scheduler, pusher, restriction
+):
+    await release(teams, scheduler, processes=WEB, schedules=[TICK])
+    await release(teams, pusher, processes=WEB, schedules=[TICK], environment_variables={"A": "2"})
+    reply = await teams.call(SHOP, "TaskScheduleService/Dispatch", name="web-tick", request_id="r")
+    task = (await teams.call(SHOP, "TaskService/Get", task_guid=reply.task.task_guid)).task
+    assert (task.app, task.needs.restricted_domain) == ("web", restriction)
+    assert task.definition.environment_variables == {"A": "2"}
