@@ -122,9 +122,12 @@ class Deployments:
         env: Mapping[str, str] | None = None,
         secrets: Mapping[str, str] | None = None,
         routes: Sequence[str] = (),
+        volumes: Mapping[str, str] | None = None,
         instances: int | None = None,
         memory: int | str | None = None,
         expires: Duration | None = None,
+        unset: Sequence[str] = (),
+        allow_5xx: bool = False,
         configure: Callable[[AppConfig], None] | None = None,
     ) -> DeployedApp:
         """Build and deploy an app, as `diegod push` does. Omitted settings stay as they are."""
@@ -134,6 +137,8 @@ class Deployments:
         for variable, source in (secrets or {}).items():
             secret, _, key = source.partition("/")
             config.secrets.add(name=secret, key=key, environment_variable=variable)
+        for path, volume in (volumes or {}).items():
+            config.volumes.add(volume=volume, path=path)
         for route in routes:
             config.routes.http.append(route_syntax.route(route))
         convert_to_ascii(config.routes)
@@ -149,7 +154,9 @@ class Deployments:
                 names = ", ".join(each.name for each in (target, *others))
                 why = f"the manifest has several applications. Specify one as `name`: {names}"
                 raise DeployError(Reason.INVALID_REQUEST, why)
-            options = PushOptions(flags=config, expires_in_ms=expires_in_ms)
+            options = PushOptions(
+                flags=config, unset=unset, expires_in_ms=expires_in_ms, allow_5xx=allow_5xx
+            )
             return await push_app(caller, caller.connected, target, options)
 
     async def rollback(self, app: str, *, to: int | None = None) -> DeployedApp:

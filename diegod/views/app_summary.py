@@ -45,7 +45,11 @@ class AppSummary:
             return f"{app.lock.purpose or 'deployment'} in progress, by {app.lock.by}"
         if app.pending_release:
             return f"the deployment of release {app.pending_release} was interrupted"
-        if self.processes and all(lrp.stopped for lrp in self.processes.values()):
+        if (
+            app.current_release
+            and self.processes
+            and all(lrp.stopped for lrp in self.processes.values())
+        ):
             return "stopped"
         if app.last_release > app.current_release:
             return f"release {app.last_release} failed"

@@ -90,11 +90,29 @@ def schedule_view(now: float) -> RecordView[TaskSchedule]:
     )
 
 
+def app_schedule_view(now: float) -> RecordView[TaskSchedule]:
+    return RecordView(
+        columns=[
+            Column("SCHEDULE", lambda s: s.app_schedule.name),
+            Column("WHEN", when_text),
+            Column("NEXT RUN", lambda s: "paused" if s.paused else _next(s, now)),
+            Column("COMMAND", lambda s: s.app_schedule.command),
+            Column("LAST TASK", lambda s: s.last_task_guid),
+            Column("OUTCOME", lambda s: outcome_now(s, now)),
+            Column("NOTE", lambda s: s.last_failure or s.last_skip_reason, wide=True),
+        ],
+        name=lambda s: s.name,
+        form=json_form,
+        nothing="the app has no schedules",
+    )
+
+
 def schedule_fields(schedule: TaskSchedule) -> Iterator[tuple[str, str]]:
     """Name and value; what is not known is empty."""
     definition = schedule.definition
     yield "schedule", schedule.name
     yield "domain", schedule.domain
+    yield "app", schedule.app
     yield "when", when_text(schedule)
     yield "state", _state(schedule)
     yield "overlap", _overlap(schedule)

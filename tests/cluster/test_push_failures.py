@@ -153,11 +153,20 @@ def test_a_cell_that_is_killed(app, step):
     assert STILL_SERVING in output
 
 
-def test_a_first_push_that_crashes_leaves_no_lrp(other):
-    other.write("Procfile", "web: echo missing setting $((6 * 7)); exit 1")
-    assert_failed(other.push(), 1, "other/0 | missing setting 42", "did not start")
-    assert other.lrps() == {}
-    assert_failed(other.run("app", "env", "other", "A=1"), 4, "no push of other has succeeded")
+def test_a_failed_first_push_retains_its_flags_its_logs_and_its_image(other):
+    other.set_version("one", before="exit 3")
+    assert_failed(other.push("-e", "GREETING=!", "-e", "CRASH=1"), 1, "build failed")
+    other.set_version("one")
+    other.write("Procfile", 'web: [ "$CRASH" ] && echo missing setting $((6 * 7)) || ./serve')
+    assert_failed(other.push("-m", "48"), 1, "other/0 | missing setting 42", "app run other")
+    until("no instance is left", lambda: not other.records("lrp", "ps", "other"), WAIT_S)
+    assert "missing setting 42" in other.run("app", "logs", "other").succeeded().out
+    assert other.run("app", "run", "other", "--", "echo $(cat built)$GREETING").out == "one!\n"
+
+    other.run("app", "env", "other", "--unset", "CRASH").succeeded()
+    assert other.response() == "one!"
+    assert other.lrps()["other"]["needs"]["resources"]["memory_mb"] == 48
+    assert other.release_states() == ["FAILED", "CURRENT"]
 
 
 def test_two_pushes_run_one_after_the_other(other):
@@ -173,12 +182,87 @@ def test_two_pushes_run_one_after_the_other(other):
     assert other.response() == "two!"
 
 
-def test_the_next_command_completes_the_rollout_of_a_killed_client(other):
+def test_the_cluster_completes_the_rollout_of_a_killed_client(other):
+    other.write("Procfile", "web: ./serve\nworker: sleep 1000")
     other.push().succeeded()
     other.set_version("two")
-    other.write("serve", f"#!/bin/sh\nsleep 5; {SERVE}")
-    with other.pushing():
-        until("the rollout", lambda: other.lrps()["other"]["version"] == 2, WAIT_S)
+    other.write("Procfile", "web: sleep 5; ./serve")
+    with other.pushing() as push:
+        push.await_output("other is updating")
+    until("it is recorded", lambda: other.release_states() == ["SUPERSEDED", "CURRENT"], WAIT_S)
+    assert (other.response(), set(other.lrps())) == ("two", {"other"})
+    other.run("app", "rollback", "other").succeeded()
+    assert other.response() == "one"
+
+
+def test_the_next_command_awaits_the_rollout_of_a_killed_client(other):
+    other.push().succeeded()
+    other.set_version("two")
+    other.write("serve", f'#!/bin/sh\n[ "$GREETING" ] || sleep 30; {SERVE}')
+    with other.pushing() as push:
+        push.await_output("other is updating")
     assert "Resuming release 2" in other.run("app", "env", "other", "GREETING=!").succeeded().err
     assert other.response() == "two!"
     assert other.release_states() == ["SUPERSEDED", "SUPERSEDED", "CURRENT"]
+
+
+@pytest.mark.parametrize("is_settled", [True, False])
+def test_a_rollback_after_a_killed_client_goes_back_exactly_one_release(other, is_settled):
+    other.write("Procfile", "web: ./serve\nworker: sleep 1000")
+    other.push("-e", "GREETING=1").succeeded()
+    other.run("app", "env", "other", "GREETING=2").succeeded()
+    crashing, slow = "web: ./serve\nworker: sleep 3; exit 1", "web: sleep 999\nworker: sleep 999"
+    other.write("Procfile", crashing if is_settled else slow)
+    with other.pushing("-e", "GREETING=3") as push:
+        push.await_output("other-worker is updating")
+    states = ["SUPERSEDED", "CURRENT", "FAILED"]
+    if is_settled:
+        until("it is undone", lambda: other.release_states() == states, WAIT_S)
+    assert "release 3 was undone" in other.run("app", "rollback", "other").succeeded().err
+    assert (other.response(), other.release_states()) == ("one2", states)
+    assert other.run("exec", "other-worker", "--", "sh", "-c", "echo $GREETING").out == "2\n"
+    assert {each["version"] for each in other.lrps().values()} == {4}
+    other.run("app", "rollback", "other").succeeded()
+    assert other.response() == "one1"
+
+
+#: Like Django, it rejects an unknown host name, and its start page only redirects.
+SITE = """#!/bin/sh
+if [ "$HTTP_HOST" != other.shop.localhost ]; then status=400
+elif [ "$REDIRECT" ] && [ -z "$QUERY_STRING" ]; then status='302 Found\\r\\nLocation: /?login'
+elif [ -e /tmp/up ] && [ ! -e /flags/down ]; then status=200
+else status=502; echo no database $((6 * 7)) >&2; fi
+printf "HTTP/1.0 $status\\r\\n\\r\\n$GREETING"
+"""
+
+
+def write_site(app, *, timeout_s):
+    (app.directory / "cgi-bin").mkdir()
+    app.write("cgi-bin/index.cgi", SITE).chmod(0o755)
+    app.write("serve", "#!/bin/sh\n(sleep ${BOOT_S:-0}; touch /tmp/up) & exec httpd -f -p $PORT")
+    app.write("manifest.yml", f"applications: [{{name: other, timeout: {timeout_s}}}]")
+
+
+def test_a_release_gets_no_requests_while_it_responds_with_5xx(other):
+    write_site(other, timeout_s=12)
+    other.push("-e", "GREETING=1").succeeded()
+    with other.under_requests() as responses:
+        other.run("app", "env", "other", "GREETING=2", "BOOT_S=5").succeeded()
+        broken = other.run("app", "env", "other", "GREETING=3", "BOOT_S=999")
+    assert_failed(broken, 1, "502", "| no database 42", "--check-path", "--allow-5xx")
+    assert set(responses) == {"1", "2"}
+
+    allowed = other.run("app", "env", "other", "BOOT_S=999", "--allow-5xx", "-o", "json")
+    assert allowed.succeeded().record["http_status"] == 502
+    assert f"{allowed.record['urls'][0]} responds with 502" in allowed.err
+    assert "any status" in other.run("app", "env", "other", "BOOT_S=0").succeeded().err
+    assert "responds with 502" in other.run("app", "rollback", "other").succeeded().err
+
+
+def test_the_page_behind_a_redirect_must_work_but_not_for_a_restart(other):
+    write_site(other, timeout_s=8)
+    other.push("-e", "REDIRECT=1", "-v", "flags:/flags").succeeded()
+    assert_failed(other.run("app", "env", "other", "BOOT_S=999"), 1, "502", "/?login")
+    other.run("app", "env", "other", "GREETING=2").succeeded()
+    other.run("app", "run", "other", "--", "touch /flags/down").succeeded()
+    assert "responds with 502 at /?login" in other.run("app", "restart", "other").succeeded().err

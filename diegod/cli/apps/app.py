@@ -2,7 +2,19 @@
 
 # The order is that of the help.
 # isort: off
-from diegod.cli.apps import ls, show, logs, releases, rollback, scale, env, run, control, rm
+from diegod.cli.apps import (
+    ls,
+    show,
+    logs,
+    releases,
+    rollback,
+    scale,
+    env,
+    run,
+    schedule,
+    control,
+    rm,
+)
 from diegod.cli.apps.group import app
 
 __all__ = [
@@ -16,5 +28,6 @@ __all__ = [
     "rollback",
     "run",
     "scale",
+    "schedule",
     "show",
 ]

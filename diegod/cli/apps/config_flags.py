@@ -6,6 +6,7 @@ from typing import Annotated, ClassVar
 import typer
 
 from diegod.cli.definition.flags import EnvironmentFlags, environment, memory_of
+from diegod.cli.definition.mount_flags import parse_mount
 from diegod.cli.definition.secret_flags import secret_reference
 from diegod.cli.terminal.durations import duration_ms
 from diegod.cli.terminal.errors import USAGE, CliError
@@ -34,6 +35,14 @@ UnsetOption = Annotated[
 ]
 SkipReleaseOption = Annotated[
     bool, typer.Option("--no-release-command", help="Do not run the Procfile's release command.")
+]
+Allow5xxOption = Annotated[
+    bool,
+    typer.Option(
+        "--allow-5xx",
+        help="Deploy even if the new release responds with a server error, such as a maintenance "
+        "page.",
+    ),
 ]
 
 
@@ -174,7 +183,25 @@ class BuildFlags:
 class ConfigFlags:
     variables: EnvironmentFlags
     secret: SecretOption = None
-    unset: UnsetOption = None
+    volume: Annotated[
+        list[str] | None,
+        typer.Option(
+            "-v",
+            "--volume",
+            metavar="VOLUME:/PATH[:ro]",
+            help="Mount a volume in all processes and commands of the app (repeatable). It is "
+            "created if it does not exist.",
+        ),
+    ] = None
+    unset: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--unset",
+            metavar="ENV|PATH",
+            help="Remove a variable, a secret or the mount of a volume (repeatable). The value web "
+            "allows a Procfile to remove the web process.",
+        ),
+    ] = None
     web: WebFlags
     build: BuildFlags
 
@@ -185,6 +212,12 @@ class ConfigFlags:
             environment_variables=environment(given, files, session.environ, session.say),
             secrets=[secret_reference(each) for each in self.secret or ()],
         )
+        for text in self.volume or ():
+            config.volumes.append(mount := parse_mount(text))
+            if not mount.volume:
+                raise CliError(
+                    f'-v: "{text}" does not name a volume, as uploads:/app/media does', USAGE
+                )
         self.web.apply(config)
         self.build.apply(config.build, session)
         return config

@@ -7,7 +7,12 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.apps.config_flags import SecretOption, SkipReleaseOption, UnsetOption
+from diegod.cli.apps.config_flags import (
+    Allow5xxOption,
+    SecretOption,
+    SkipReleaseOption,
+    UnsetOption,
+)
 from diegod.cli.apps.group import app
 from diegod.cli.apps.result import print_result
 from diegod.cli.definition.flags import environment
@@ -19,7 +24,7 @@ from diegod.cli.terminal.signals import cancelled_by_sigterm
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.changes import change_variables
 from diegod.deploy.apps.naming import app_name
-from diegod.deploy.lookup.apps import find_app
+from diegod.deploy.lookup.apps import find_app, usable_release
 from diegod.models.validation.field_rules import shortened
 from diegod.v1.app_pb2 import AppConfig, BuildConfig
 from diegod.views.tables import Column, RecordView
@@ -63,6 +68,7 @@ async def env(
     secret: SecretOption = None,
     unset: UnsetOption = None,
     no_release_command: SkipReleaseOption = False,
+    allow_5xx: Allow5xxOption = False,
 ) -> None:
     """List or change an app's environment variables.
 
@@ -96,11 +102,12 @@ async def env(
                     given,
                     unset or (),
                     with_release_command=not no_release_command,
+                    allow_5xx=allow_5xx,
                 )
             if result is not None:
                 print_result(session, result)
             return
-        config = (await find_app(client, name)).current_release.config
+        config = usable_release(await find_app(client, name)).config
     print_rows(session, _VIEW, [*_variables(config, "app"), *_variables(config.build, "build")])
 
 

@@ -68,8 +68,12 @@ async def logs(
     async with session.client() as client:
         found = await find_app(client, app_name(name))
         lrps = [find_process(found, process)] if process else list(found.lrps)
+        # The last instance of a failed release may have been stopped before its first line.
+        depth = 3 if found.app.last_release > found.app.current_release else 1
         current, previous = (
-            ([], []) if build or release else await logged_instances(client, lrps, process_type)
+            ([], [])
+            if build or release
+            else await logged_instances(client, lrps, process_type, depth=depth)
         )
         labels = [f"{process_type(lrp)}/{max(lrp.instances - 1, 0)}" for lrp in lrps]
         widths = map(len, [*labels, *(label for label, _ in previous)])

@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.apps.config_flags import ConfigFlags, SkipReleaseOption
+from diegod.cli.apps.config_flags import Allow5xxOption, ConfigFlags, SkipReleaseOption
 from diegod.cli.apps.manifest_flags import ManifestFlags
 from diegod.cli.apps.result import print_plan, print_result
 from diegod.cli.terminal.asking import is_agreed
@@ -22,7 +22,7 @@ from diegod.models.hints.units import number_for
 app = single()
 
 
-@verb(app, "push", finds_names=True, common="--name -d -e --secret --route -n -m --dry-run")
+@verb(app, "push", finds_names=True, common="--name -d -e --secret -v --route -n -m --dry-run")
 async def push(
     session: Session,
     directory: Annotated[
@@ -54,6 +54,7 @@ async def push(
         ),
     ] = False,
     no_release_command: SkipReleaseOption = False,
+    allow_5xx: Allow5xxOption = False,
     manifest_flags: ManifestFlags,
     expires: Annotated[
         str,
@@ -72,8 +73,7 @@ async def push(
     the previous release continues to serve.
 
     Python, Node.js, Go, Java, Ruby, PHP, Rust, static sites and Dockerfiles are detected. Later
-    pushes retain the builder, variables, secrets, sizes, routes and build settings of a successful
-    push.
+    pushes retain the builder, variables, secrets, volumes, sizes, routes and build settings.
 
     Examples:
         # Deploy the current directory
@@ -98,11 +98,14 @@ async def push(
         expires_in_ms=_expiry_ms(expires, name),
         no_cache=no_cache,
         with_release_command=not no_release_command,
+        allow_5xx=allow_5xx,
         confirm=partial(is_agreed, yes=False) if sys.stdin.isatty() else None,
     )
     targets = push_targets(session, directory or Path(), name, manifest_flags.options())
     if len(targets) > 1 and config_flags.web.route:
         raise CliError("--route applies to one application. Select it with --name", USAGE)
+    if len(targets) > 1 and config_flags.volume:
+        raise CliError("-v applies to one application. Select it with --name", USAGE)
     if dry_run:
         for target in targets:
             print_plan(session, plan_push(target, options.flags, options.unset))

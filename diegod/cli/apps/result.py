@@ -21,6 +21,7 @@ def print_result(session: Session, app: "DeployedApp") -> None:
         "image": app.image,
         "urls": app.urls,
         "expires_at": app.expires_at,
+        "http_status": app.http_status,
     }
     if session.output is Output.JSON:
         print_json(form)

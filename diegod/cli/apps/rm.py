@@ -34,7 +34,7 @@ async def rm(
     ] = False,
     detach: DetachStopOption = False,
 ) -> int:
-    """Remove an app with its releases, processes and tasks.
+    """Remove an app with its releases, processes and schedules.
 
     Volumes and secrets are not removed. Asks for confirmation on a terminal.
 

@@ -31,7 +31,8 @@ async def rollback(
     """Restore an earlier release, without a build.
 
     Its image, variables and process types are rolled out as a new release. The release command
-    does not run, and migrations are not undone. The numbers of instances do not change.
+    does not run, and migrations are not undone. The numbers of instances, the volumes, the
+    schedules and the options of routes do not change.
 
     Examples:
         # Undo the last push or change of variables

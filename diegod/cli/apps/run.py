@@ -1,15 +1,14 @@
 """`diegod app run`: runs a one-off command with an app's image and configuration."""
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated
 
 import typer
 
-from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.apps.group import AppArgument, CommandAfterDashes, app
 from diegod.cli.container_access.exec_flags import ExecFlags
 from diegod.cli.definition.flags import memory_of
 from diegod.cli.task.submit import desired
-from diegod.cli.terminal.help import Command
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.tty_flags import InteractiveOption, NoTtyOption, TtyOption, wants_terminal
 from diegod.cli.terminal.verbs import verb
@@ -19,26 +18,13 @@ from diegod.deploy.checks.definitions import admitted
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.v1.definition_pb2 import TaskDefinition
 
-if TYPE_CHECKING:
-    pass
-
 _CAUSE = "diegod app run"
-_NO_COMMAND = "specify the command after --, as in: diegod app run [APP] -- python manage.py shell"
 
 
-class _Run(Command):
-    """Splits the command line at the first `--`, because the name before it is optional."""
-
-    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        at = args.index("--") if "--" in args else len(args)
-        own, command = args[:at], args[at + 1 :]
-        if not (command or ctx.resilient_parsing or {*own} & {*ctx.help_option_names}):
-            ctx.fail(_NO_COMMAND)
-        rest = super().parse_args(ctx, own)
-        if ctx.params.get("command") and not ctx.resilient_parsing:
-            ctx.fail(_NO_COMMAND)
-        ctx.params["command"] = command
-        return rest
+class _Run(CommandAfterDashes):
+    misplaced = (
+        "specify the command after --, as in: diegod app run [APP] -- python manage.py shell"
+    )
 
 
 @dataclass(frozen=True)

@@ -16,6 +16,7 @@ from diegod.v1.app_pb2 import AppConfig, GetAppReply
 from diegod.v1.record_pb2 import DesiredLrp, Task
 from diegod.views import records
 from diegod.views.app_summary import AppSummary
+from diegod.views.schedules import app_schedule_view
 from diegod.views.tables import Column, RecordView
 
 
@@ -43,6 +44,7 @@ async def show(session: Session, name: AppArgument = "") -> None:
             "release": json_form(found.current_release) if summary.release else None,
             "instances": [json_form(each) for each in instances],
             "tasks": [json_form(each) for each in found.tasks],
+            "schedules": [json_form(each) for each in found.schedules],
         }
         (print_json if session.output is Output.JSON else print_yaml)(form)
     else:
@@ -50,6 +52,9 @@ async def show(session: Session, name: AppArgument = "") -> None:
         if lrps := list(summary.processes.values()):
             print()
             print_rows(session, _process_view(found.current_release.config), lrps)
+        if found.schedules:
+            print()
+            print_rows(session, app_schedule_view(summary.now), found.schedules)
         if instances:
             print()
             print_rows(session, records.instance_view(summary.now), instances)
@@ -69,6 +74,8 @@ def _fields(summary: AppSummary, found: GetAppReply) -> Iterator[tuple[str, str]
     yield "release command", config.release_command
     yield "variables", " ".join(sorted(config.environment_variables))
     yield "secrets", " ".join(each.environment_variable or each.path for each in config.secrets)
+    volumes = (use.volume for lrp in summary.processes.values() for use in lrp.needs.volumes)
+    yield "volumes", " ".join(dict.fromkeys(volumes))
     yield "expires", summary.expiry
     for task in found.tasks:
         if task.state in (Task.PENDING, Task.RUNNING):

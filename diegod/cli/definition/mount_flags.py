@@ -87,7 +87,7 @@ class MountFlags:
             if before := stored.get(clean_path(each.path)):
                 each.mode, each.owner = before.mode, before.owner
         put_by_key(definition.volume_mounted_files, files, lambda each: clean_path(each.path))
-        mounts = [*map(_tmpfs, self.tmpfs or ()), *map(_mount, self.mount or ())]
+        mounts = [*map(_tmpfs, self.tmpfs or ()), *map(parse_mount, self.mount or ())]
         put_by_key(definition.volume_mounts, mounts, lambda each: clean_path(each.path))
 
 
@@ -141,7 +141,7 @@ def _tmpfs(text: str) -> VolumeMount:
     return made
 
 
-def _mount(text: str) -> VolumeMount:
+def parse_mount(text: str) -> VolumeMount:
     given = _read(text)
     kind = given.get("type", "volume")
     if kind not in _KEYS:

@@ -24,6 +24,7 @@ from diegod.specs.apps.config import (
     retain_instances,
     unset_variables,
 )
+from diegod.specs.apps.retained import retain_settings
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp
@@ -33,17 +34,28 @@ if TYPE_CHECKING:
 
 
 async def roll_back(caller: Caller, client: "Client", name: str, number: int | None) -> DeployedApp:
-    """Deploy an earlier release again. The default is the one that served last."""
-    async with locked_app(caller, client, name, "app rollback") as locked:
+    """Deploy an earlier release again. The default is the one that served last.
+
+    The release of a lost client counts as the newest one, because its user has not seen it fail.
+    """
+    async with locked_app(caller, client, name, "app rollback", undo=True) as locked:
         current = locked.require_release()
+        if locked.undone_release and number is None:
+            locked.step(
+                f"Returning to release {current.number}. To go back further, run this again"
+            )
+            await wait_for_lrps(locked, list((await locked.lrps()).values()))
+            return await finish_deployment(locked)
         target = _target(locked, await client.apps.releases(name, domain=locked.domain), number)
         release = copy_of(target, f"rollback to {target.number}")
         release.rollback_of = target.number
         retain_instances(release.config, current.config)
+        retain_settings(release.config, current.config)
         locked.step(f"Restoring release {target.number} ({target.description})")
         if changed := changed_variables(current.config, release.config):
             locked.detail(f"This also changes {', '.join(changed)}")
-        await Deployment(locked, release, current.config).deploy(with_release_command=False)
+        deployment = Deployment(locked, release, current.config)
+        await deployment.deploy(with_release_command=False, allow_5xx=True)
         return await finish_deployment(locked)
 
 
@@ -55,10 +67,12 @@ async def change_variables(
     unset: Sequence[str],
     *,
     with_release_command: bool,
+    allow_5xx: bool = False,
 ) -> DeployedApp | None:
     """Deploy a release with these variables and secrets. Return None if nothing changes."""
     async with locked_app(caller, client, name, "app env") as locked:
-        current = locked.require_release()
+        draft = None if locked.current else locked.lock.draft_release
+        current = draft if draft and draft.image else locked.require_release()
         release = copy_of(current, "")
         for note in unset_variables(release.config, unset):
             caller.note(f"note: {note}")
@@ -67,8 +81,8 @@ async def change_variables(
             caller.note(f"{locked.name}: no change")
             return None
         release.description = f"env {shortened(', '.join(changed))}"
-        deployment = Deployment(locked, release, current.config)
-        await deployment.deploy(with_release_command=with_release_command)
+        deployment = Deployment(locked, release, locked.config)
+        await deployment.deploy(with_release_command=with_release_command, allow_5xx=allow_5xx)
         return await finish_deployment(locked)
 
 

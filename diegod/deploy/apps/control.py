@@ -5,7 +5,8 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.locking import locked_app
-from diegod.deploy.apps.rollout import wait_for_lrps
+from diegod.deploy.apps.result import report_start_page
+from diegod.deploy.apps.rollout import control_lrp, wait_for_lrps
 from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app, find_process, processes
@@ -24,8 +25,10 @@ async def restart_app(caller: Caller, client: "Client", name: str, process: str 
     async with locked_app(caller, client, name, "app restart") as app:
         if lrps := [lrp for lrp in await _selected(app, process) if not lrp.stopped]:
             app.step(f"Restarting release {app.require_release().number} of {name}")
-            restarted = [await _control(app, lrp, ControlLrpRequest.RESTART) for lrp in lrps]
-            return await wait_for_lrps(app, restarted)
+            restarted = [await control_lrp(app, lrp, ControlLrpRequest.RESTART) for lrp in lrps]
+            await wait_for_lrps(app, restarted)
+            await report_start_page(app, restarted[0])
+            return
     why = f"{process or name} is stopped. To start it: {app.command('start')}"
     raise DeployError(Reason.RESOURCE_CONFLICT, why)
 
@@ -35,7 +38,7 @@ async def stop_app(caller: Caller, client: "Client", name: str, process: str = "
     async with locked_app(caller, client, name, "app stop", serves=False) as app:
         lrps = await _selected(app, process)
         app.step(f"Stopping {name}")
-        stopped = [await _control(app, lrp, ControlLrpRequest.STOP) for lrp in lrps]
+        stopped = [await control_lrp(app, lrp, ControlLrpRequest.STOP) for lrp in lrps]
         await asyncio.gather(*(wait_until_gone(caller, client, x, removed=False) for x in stopped))
         app.detail(f"To start it again: {app.command('start')}")
 
@@ -49,24 +52,16 @@ async def start_app(caller: Caller, client: "Client", name: str, process: str = 
         changed_at = max((seconds(x.since) for x in secrets if x.name in names), default=0.0)
         started = []
         for lrp in lrps:
-            row = await _control(app, lrp, ControlLrpRequest.START)
+            row = await control_lrp(app, lrp, ControlLrpRequest.START)
             # An LRP retains the values that its secrets had at its last rollout.
             if lrp.stopped and changed_at > seconds(lrp.rollout.began_at):
-                row = await _control(app, lrp, ControlLrpRequest.RESTART)
+                row = await control_lrp(app, lrp, ControlLrpRequest.RESTART)
             started.append(row)
         await wait_for_lrps(app, started)
+        await report_start_page(app, next(iter(started), None))
 
 
 async def _selected(app: LockedApp, process: str) -> list[DesiredLrp]:
     app.require_release()
     found = await find_app(app.client, app.name)
     return [find_process(found, process)] if process else list(processes(found.lrps).values())
-
-
-async def _control(
-    app: LockedApp, lrp: DesiredLrp, verb: "ControlLrpRequest.Verb.ValueType"
-) -> DesiredLrp:
-    await app.client.lrps.control(
-        lrp.process_guid, verb, cause=app.cause, app_lock_token=app.lock.token
-    )
-    return (await app.client.lrps.get(lrp.process_guid)).desired_lrp

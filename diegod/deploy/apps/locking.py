@@ -5,12 +5,13 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager, nullcontext
 from typing import TYPE_CHECKING
 
+from diegod.deploy.apps.abandoned import settle_abandoned
 from diegod.deploy.apps.locked_app import LockedApp
-from diegod.deploy.apps.releasing import settle_abandoned
 from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app
 from diegod.deploy.lookup.workloads import caller_domain
+from diegod.models.definitions.field_formats import APP_SETTINGS
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 
@@ -27,10 +28,12 @@ async def locked_app(
     *,
     create: bool = False,
     serves: bool = True,
+    undo: bool = False,
 ) -> AsyncIterator[LockedApp]:
     """Wait for the lock, and hold it. `purpose` is the command, such as "push".
 
-    `serves`: the current release continues to serve if the command fails.
+    `serves`: the current release continues to serve if the command fails. `undo`: the rollout of a
+    lost client is undone, instead of awaited.
     """
     if not create:
         await find_app(client, name)  # for the hints of its error
@@ -52,8 +55,9 @@ async def locked_app(
     async with locked as lock:
         client = caller.patient(client)
         app = LockedApp(caller, client, lock, cause, lock.current_release, bool(holders))
+        app.has_settings = (await client.bbs_status()).cluster_format >= APP_SETTINGS.cluster_format
         with _serving_release_reported(app) if serves else nullcontext():
-            await settle_abandoned(app)
+            await settle_abandoned(app, undo=undo)
             yield app
 
 
@@ -65,7 +69,10 @@ def _serving_release_reported(app: LockedApp) -> Iterator[None]:
         app.caller.note(f"interrupted. {_serving(app)}")
         raise
     except DeployError as error:
-        if error.reason == Reason.INVALID_REQUEST or not (app.current or app.is_changing):
+        has_failed_release = app.has_settings and app.lock.app.lock.release
+        if error.reason == Reason.INVALID_REQUEST or not (
+            app.current or app.is_changing or has_failed_release
+        ):
             raise
         message = f"{error.message.removesuffix('.')}. {_serving(app)}"
         raise DeployError(error.reason, message, error.details) from error
@@ -74,6 +81,11 @@ def _serving_release_reported(app: LockedApp) -> Iterator[None]:
 def _serving(app: LockedApp) -> str:
     if app.is_changing:
         return f"The rollout is incomplete. Check it with: {app.command('show')}"
+    if app.current is None and app.has_settings and app.lock.app.lock.release:
+        return (
+            "Nothing was deployed. The next push reuses the flags of this one. To inspect the "
+            f"image: {app.command('run')} -- sh"
+        )
     if app.current is None:
         return "Nothing was deployed"
     return f"Release {app.current.number} of {app.name} continues to serve"

@@ -3,7 +3,7 @@
 from typing import TYPE_CHECKING
 
 from diegod.deploy.errors import DeployError
-from diegod.deploy.lookup.apps import find_app, find_process, processes
+from diegod.deploy.lookup.apps import find_app, find_process, processes, usable_release
 from diegod.models.errors import Reason
 from diegod.specs.apps.definitions import one_off_task
 from diegod.v1.definition_pb2 import TaskDefinition
@@ -15,10 +15,10 @@ if TYPE_CHECKING:
 
 async def app_task(client: "Client", name: str, command: list[str], process: str) -> TaskDefinition:
     found = await find_app(client, name)
-    if not found.app.current_release:
+    if not (release := usable_release(found)).image:
         raise DeployError(
             Reason.RESOURCE_CONFLICT,
-            f"app {name} has no successful release yet. Run diegod push first",
+            f"app {name} has no image yet. Run diegod push first",
         )
     lrps = processes(found.lrps)
     if not process:
@@ -28,4 +28,4 @@ async def app_task(client: "Client", name: str, command: list[str], process: str
         reply = await client.lrps.get(find_process(found, process).process_guid)
         like = reply.desired_lrp.definition
     guid = f"{name}-run-{RandomIds().new_id()[:8]}"
-    return one_off_task(found.current_release, command, guid=guid, like=like)
+    return one_off_task(release, command, guid=guid, like=like)

@@ -33,7 +33,9 @@ async def check_definitions(
 ) -> None:
     """Raise DeployError. `present`: the app's LRPs, by name."""
     problems = [f"{name_of(d)}: {each}" for d in definitions for each in admission.problems(d)]
-    problems += await _missing_secrets(app, definitions[0].secrets)
+    passwords = {each.basic_auth_secret for each in definitions[0].routes.http} - {""}
+    secrets = [*definitions[0].secrets, *(SecretReference(name=name) for name in sorted(passwords))]
+    problems += await _missing_secrets(app, secrets)
     if problems:
         raise DeployError(Reason.INVALID_REQUEST, "nothing was deployed", problems)
     if any(_adds_names(each, present.get(name_of(each))) for each in definitions):

@@ -8,6 +8,7 @@ from diegod.deploy.waiting.result import WaitResult
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.network.workload_names import name_of
+from diegod.models.timestamps import seconds
 from diegod.models.validation.field_rules import shortened
 from diegod.v1.record_pb2 import ActualLrp, Change, Rollout
 
@@ -20,6 +21,15 @@ class ReleaseProgress(RolloutProgress):
 
     started: dict[str, ActualLrp] = field(default_factory=dict)  # of this version, by guid
     crashed_indexes: set[int] = field(default_factory=set)
+    #: If set, the first instance that exceeds it fails the rollout. A second attempt would double
+    #: the outage of an app whose old instance stops first.
+    start_timeout_s: float = 0.0
+    timed_out: ActualLrp | None = None
+    #: If set, an old instance that needs this long to stop counts as killed.
+    stop_timeout_s: float = 0.0
+    killed: list[ActualLrp] = field(default_factory=list)
+    _claimed_at: dict[str, float] = field(default_factory=dict)  # by guid, on the cluster's clock
+    _stopping_at: dict[str, float] = field(default_factory=dict)
 
     def observe(self, change: Change, now: float) -> list[str]:
         lines = super().observe(change, now)
@@ -29,7 +39,23 @@ class ReleaseProgress(RolloutProgress):
                 self.started[row.instance_guid] = row
             if row.crash_count:
                 self.crashed_indexes.add(row.index)
+            self._observe_start(row)
+        elif self.stop_timeout_s and row.stopping:
+            since = self._stopping_at.setdefault(
+                row.instance_guid, seconds(change.at) or seconds(self.desired.rollout.began_at)
+            )
+            if change.verb == Change.REMOVED and seconds(change.at) - since >= self.stop_timeout_s:
+                self.killed.append(row)
         return lines
+
+    def _observe_start(self, row: ActualLrp) -> None:
+        at = seconds(row.since)
+        if row.state == ActualLrp.CLAIMED:
+            self._claimed_at.setdefault(row.instance_guid, at)
+        elif 0 < self.start_timeout_s <= at - self._claimed_at.pop(
+            row.instance_guid, at
+        ) and has_crashed(row):
+            self.timed_out = row
 
     def verdict(self, now: float) -> WaitResult | None:
         name, rollout = name_of(self.desired), self.desired.rollout
@@ -38,6 +64,8 @@ class ReleaseProgress(RolloutProgress):
         if self._is_rolled_back():  # a progress line has the complete reason
             why = shortened(self._reason(), _REASON_CHARS_MAX)
             return WaitResult(Reason.FAILED, f"{name} did not start: {why}")
+        if self.timed_out is not None:
+            return WaitResult(Reason.FAILED, self._crash_line(self.timed_out))
         if rollout.state == Rollout.PAUSED and rollout.reason:
             return WaitResult(Reason.FAILED, f"{name} did not start: {self._reason()}")
         if rollout.state == Rollout.CANARIES and self.desired.version == self.version:

@@ -16,11 +16,12 @@ from diegod.deploy.apps.source_identity import other_project, source_ids
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError
+from diegod.deploy.lookup.apps import usable_release
 from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.models.definitions.image_reference import from_flag
 from diegod.models.errors import Reason
-from diegod.specs.apps.config import commands_of
-from diegod.specs.apps.procfile import RELEASE
+from diegod.specs.apps.config import commands_of, process_of
+from diegod.specs.apps.procfile import RELEASE, WEB
 from diegod.v1.app_pb2 import AppConfig, Release
 
 #: Takes the place of the image while the rest of the release is checked.
@@ -34,6 +35,7 @@ class PushOptions:
     expires_in_ms: int | None = None  # None: unchanged. 0: never
     no_cache: bool = False
     with_release_command: bool = True
+    allow_5xx: bool = False
     #: Asks whether to replace the app of another project. None: only warn.
     confirm: Callable[[str], bool] | None = None
 
@@ -41,20 +43,23 @@ class PushOptions:
 async def push_app(
     caller: Caller, client: Client, target: PushTarget, options: PushOptions
 ) -> DeployedApp:
-    async def prepare(current: Release | None) -> PreparedPush:
-        return await asyncio.to_thread(prepare_push, target, current, options.flags, options.unset)
+    async def prepare(base: Release | None) -> PreparedPush:
+        is_variable = base is not None and WEB in base.config.environment_variables
+        unset = [each for each in options.unset if each != WEB or is_variable]
+        return await asyncio.to_thread(prepare_push, target, base, options.flags, unset)
 
     # The directory is read before the lock, so that a directory without an app creates none.
     found = await or_none(client.apps.get(target.name, domain=caller_domain(client)))
-    current = found.current_release if found and found.app.current_release else None
+    current = usable_release(found) if found and usable_release(found).app else None
     prepared = await prepare(current)
     await check_cells_run_images(client)
     ids = await asyncio.to_thread(source_ids, prepared.source.directory) if prepared.source else []
     if current is not None and ids and not target.is_named:
         _check_same_project(caller, current, ids, options)
     async with locked_app(caller, client, target.name, "push", create=True) as app:
-        if app.has_waited or app.current != current:
-            prepared = await prepare(app.current)
+        if (base := app.current or app.lock.draft_release) != current or app.has_waited:
+            prepared = await prepare(base)
+        _check_web_remains(app, prepared.config, options)
         if app.current is None:  # a preview expires even if its push fails
             await _set_expiry(app, options)
         _describe(app, target, prepared)
@@ -63,6 +68,18 @@ async def push_app(
         if prepared.source is not None:
             await wait_for_second_copy(app, app.require_release().image)
         return await finish_deployment(app)
+
+
+def _check_web_remains(app: LockedApp, config: AppConfig, options: PushOptions) -> None:
+    """A Procfile replaces the detected commands, so adding a worker can drop `web` by accident."""
+    web = process_of(app.config, WEB)
+    if web is not None and process_of(config, WEB) is None and WEB not in options.unset:
+        raise DeployError(
+            Reason.INVALID_REQUEST,
+            "nothing was deployed, because this push would remove the web process. To retain it, "
+            f"add the line `web: {web.command or 'COMMAND'}` to the Procfile. To remove it, push "
+            "with --unset web",
+        )
 
 
 def _check_same_project(
@@ -98,13 +115,17 @@ async def _build_and_deploy(
     )
     deployment = Deployment(app, release, app.config, options.flags)
     await deployment.check()
+    if app.current is None and app.has_settings:  # the next push reuses it if the build fails
+        await app.lock.update(draft_config=prepared.config)
     if prepared.source is None:
         release.image = await app.client.images.resolve(from_flag(target.image), domain=app.domain)
     else:
         release.image = await build_app(
             app, prepared.source, prepared.plan, prepared.config, no_cache=options.no_cache
         )
-    await deployment.deploy(with_release_command=options.with_release_command)
+    await deployment.deploy(
+        with_release_command=options.with_release_command, allow_5xx=options.allow_5xx
+    )
 
 
 async def _set_expiry(app: LockedApp, options: PushOptions) -> None:
@@ -120,5 +141,7 @@ def _describe(app: LockedApp, target: PushTarget, prepared: PreparedPush) -> Non
         origin = " (detected)" if name in detected and command.endswith(detected[name]) else ""
         if origin or name != RELEASE:
             app.detail(f"{name}{origin}: {command or 'the command of the image'}")
+    for each in prepared.config.schedules:
+        app.detail(f"schedule {each.name} ({each.cron}): {each.command}")
     for note in prepared.notes:
         app.detail(f"note: {note}")

@@ -8,17 +8,23 @@ from dataclasses import dataclass, field
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.preflight import check_definitions
 from diegod.deploy.apps.rollout import roll_out
+from diegod.deploy.apps.sampling import sample_app
 from diegod.deploy.apps.tasks import failure_text, new_task_guid, run_task
 from diegod.deploy.apps.urls import app_ingress
+from diegod.deploy.apps.volumes import check_volumes, create_volumes
 from diegod.deploy.errors import DeployError, as_deploy_error
 from diegod.models.errors import DomainError, Reason
+from diegod.models.network.workload_names import name_of
 from diegod.models.validation.release_rules import config_problems
+from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.definitions import has_own_image, lrp_definitions, release_task, runs_release
+from diegod.specs.apps.process_checks import has_default_checks, start_page_request
+from diegod.specs.apps.retained import has_app_settings
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp
 
-_REASON_CHARS_MAX = 250
+REASON_CHARS_MAX = 250
 
 
 @dataclass
@@ -37,19 +43,40 @@ class Deployment:
         """Return the definitions, or raise DeployError if the cluster would reject them."""
         if problems := [str(each) for each in config_problems("config", self.release.config)]:
             raise DeployError(Reason.INVALID_REQUEST, "nothing was deployed", problems)
+        if has_app_settings(self.release.config):
+            self.app.require_settings()
         present = await self.app.lrps()
         definitions = await self._definitions(present)
         await check_definitions(self.app, definitions, present)
+        await check_volumes(self.app, definitions, present)
         return definitions
 
-    async def deploy(self, *, with_release_command: bool) -> None:
+    async def deploy(self, *, with_release_command: bool, allow_5xx: bool = False) -> None:
         """Add the release and make it the current one. Raises DeployError."""
-        definitions = await self.check()
-        self.release = await self.app.lock.add_release(self.release)
+        definitions, present = await self.check(), await self.app.lrps()
+        await create_volumes(self.app, self.release.config, definitions, present)
+        if not self.app.has_settings:
+            self.release.config.ClearField("manifest")  # the BBS would not redact its variables
+        elif not allow_5xx and self.app.current is not None:
+            await self._require_working_page(definitions[0], present.get(self.app.name))
+        self.release = await self.app.lock.add_release(self.release, replace_settings=True)
         async with self.recorded():
             if with_release_command:
                 await _run_release_command(self.app, self.release, definitions[0])
             await self.roll_out()
+
+    async def _require_working_page(self, new: LrpDefinition, web: DesiredLrp | None) -> None:
+        """The sample precedes the release command, whose migration can break the old release."""
+        request = start_page_request(new) if name_of(new) == self.app.name else None
+        if web is None or request is None or not has_default_checks(new):
+            return
+        sample = await sample_app(self.app.client, web)
+        if sample is not None and sample.works:
+            request.path = sample.redirect_path or request.path
+            self.release.rollout_check.CopyFrom(request)
+        elif web.instances and not web.stopped:
+            result = f"responds with {sample.status}" if sample else "does not respond"
+            self.app.detail(f"note: the current release {result}, so any status is accepted")
 
     async def roll_out(self) -> None:
         app, release = self.app, self.release
@@ -58,7 +85,8 @@ class Deployment:
             images = app.client.images
             self._exposed_ports = await images.exposed_ports(release.image, domain=app.domain)
         present = await app.lrps()  # they can change during the release command
-        await roll_out(app, await self._definitions(present), present)
+        definitions = await self._definitions(present)
+        await roll_out(app, definitions, present, must_work=release.HasField("rollout_check"))
 
     @asynccontextmanager
     async def recorded(self) -> AsyncIterator[None]:
@@ -76,24 +104,39 @@ class Deployment:
         self.app.current, self.app.is_changing = self.release, False
 
     async def _record_failure(self, reason: str) -> None:
-        """If the release stays pending, the next deployment settles it."""
+        """If the release stays pending, the cluster or the next deployment finishes it."""
         with suppress(DomainError):
-            if self.app.is_changing and await _is_running(self.app, self.release):
+            if self.app.is_changing and await is_running(self.app, self.release):
                 return
-            reason = reason[:_REASON_CHARS_MAX]
+            reason = reason[:REASON_CHARS_MAX]
             await self.app.lock.finish_release(self.release.number, failure_reason=reason)
 
     async def _definitions(self, present: Mapping[str, DesiredLrp]) -> list[LrpDefinition]:
         """The definition of `web` comes first."""
-        by_type = lrp_definitions(
-            self.release,
-            present=present,
-            previous=self.previous,
-            exposed_ports=self._exposed_ports,
-            ingress=await app_ingress(self.app.client, self.app.name, self.app.domain),
-            flags=self.flags,
-        )
+        previous = self.previous
+        if previous is None and present:
+            previous = await self._failed_attempts()
+        try:
+            by_type = lrp_definitions(
+                self.release,
+                present=present,
+                previous=previous,
+                exposed_ports=self._exposed_ports,
+                ingress=await app_ingress(self.app.client, self.app.name, self.app.domain),
+                flags=self.flags,
+            )
+        except AppConfigError as error:
+            raise DeployError(Reason.INVALID_REQUEST, f"nothing was deployed: {error}") from None
         return list(by_type.values())
+
+    async def _failed_attempts(self) -> AppConfig:
+        """Return the routes and volumes that failed first pushes may have left on the LRPs."""
+        left = AppConfig()
+        for each in await self.app.client.apps.releases(self.app.name, domain=self.app.domain):
+            if each.state == Release.FAILED:
+                left.MergeFrom(AppConfig(routes=each.config.routes, volumes=each.config.volumes))
+                left.no_route |= each.config.no_route and not self.release.config.no_route
+        return left
 
 
 def copy_of(release: Release, description: str) -> Release:
@@ -109,30 +152,7 @@ def copy_of(release: Release, description: str) -> Release:
     )
 
 
-async def settle_abandoned(app: LockedApp) -> None:
-    """Finish the rollout of a client that was lost, or else return to the current release.
-
-    The brain continues a rollout without the client, so that release may have served for days.
-    """
-    abandoned, current = app.lock.abandoned_release, app.current
-    if abandoned is None:
-        return
-    reason = "its client was lost before the rollout"
-    if await _is_running(app, abandoned):
-        app.step(f"Resuming release {abandoned.number}, whose client was lost")
-        try:
-            await Deployment(app, abandoned, app.config).roll_out()
-            app.current, reason = abandoned, ""
-        except DeployError as error:
-            app.detail(reason := error.message[:_REASON_CHARS_MAX])
-            with suppress(DeployError):  # the command's own release may repair the app
-                if current is not None:
-                    await Deployment(app, current, abandoned.config).roll_out()
-    await app.lock.finish_release(abandoned.number, failure_reason=reason)
-    app.is_changing = False
-
-
-async def _is_running(app: LockedApp, release: Release) -> bool:
+async def is_running(app: LockedApp, release: Release) -> bool:
     return any(runs_release(each.definition, release) for each in (await app.lrps()).values())
 
 

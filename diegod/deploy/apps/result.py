@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.rollout import store_lrp
+from diegod.deploy.apps.sampling import sample_app
 from diegod.deploy.apps.urls import (
     certificates_of,
     expects_certificate,
@@ -15,8 +16,9 @@ from diegod.deploy.apps.urls import (
     instance_urls,
     route_urls,
 )
+from diegod.models.lifecycle.apps import lrp_name
 from diegod.models.network.exposure import has_automatic_hostname
-from diegod.specs.apps.definitions import lrp_name
+from diegod.models.network.workload_names import name_of
 from diegod.specs.apps.procfile import WEB
 from diegod.specs.apps.web_routes import redirect_to_https
 from diegod.specs.json_form import json_form
@@ -36,6 +38,7 @@ class DeployedApp:
     image: str
     urls: Sequence[str]
     expires_at: str | None  # RFC 3339
+    http_status: int | None = None  # of the start page. None: there was no HTTP response
 
     @property
     def url(self) -> str:
@@ -52,7 +55,22 @@ async def finish_deployment(app: LockedApp) -> DeployedApp:
     if expires_at:
         at = app.lock.app.expires_at.ToDatetime()
         app.detail(f"The app is removed automatically on {at:%Y-%m-%d at %H:%M} UTC")
-    return DeployedApp(app.name, app.domain, release.number, release.image, urls, expires_at)
+    status = await report_start_page(app, web, *urls[:1])
+    return DeployedApp(
+        app.name, app.domain, release.number, release.image, urls, expires_at, status
+    )
+
+
+async def report_start_page(app: LockedApp, lrp: DesiredLrp | None, url: str = "") -> int | None:
+    """Warn if `lrp` is the web process and responds with a server error. Return the status."""
+    sample = await sample_app(app.client, lrp) if lrp and name_of(lrp) == app.name else None
+    if sample is not None and not sample.works:
+        page = sample.redirect_path and f" at {sample.redirect_path}"
+        app.caller.warn(
+            f"warning: {url or app.name} responds with {sample.status}{page}. See: "
+            f"{app.command('logs')}. If the app is only slow to start, push with --check-path /"
+        )
+    return sample.status if sample else None
 
 
 async def _urls(app: LockedApp, web: DesiredLrp) -> list[str]:

@@ -8,13 +8,14 @@ from copy import deepcopy
 from diegod.deploy.apps.crash_logs import crash_excerpt
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.progress import ReleaseProgress
+from diegod.deploy.apps.sampling import sample_app
 from diegod.deploy.checks.route_warnings import warn_about_routes
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import WorkloadReady
 from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.lrps import follow_rollout
 from diegod.deploy.waiting.pulls import pulls_reported
-from diegod.models.errors import DomainError
+from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.field_rules import shortened
@@ -25,12 +26,28 @@ from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 _LOG_LINES = 300
 _EXCEPTION_CHARS_MAX = 200
 _LOG_TIMEOUT_S = 10.0
+_SAMPLE_PAUSES_S = (0.0, 1.0, 3.0)
+_MUST_WORK_HINT = (
+    "The start page of the previous release works, so a new instance must also respond below 500. "
+    "To check another page, push with --check-path. For a maintenance page, use --allow-5xx"
+)
 
 
 async def roll_out(
-    app: LockedApp, definitions: Sequence[LrpDefinition], before: Mapping[str, DesiredLrp]
+    app: LockedApp,
+    definitions: Sequence[LrpDefinition],
+    before: Mapping[str, DesiredLrp],
+    *,
+    must_work: bool,
 ) -> None:
-    """`before`: the app's LRPs by name. Those without a definition are removed at the end."""
+    """`before`: the app's LRPs by name. Those without a definition are removed at the end.
+
+    `must_work`: the start page must respond below 500.
+    """
+    if app.current is None and app.lock.draft_release and app.lock.draft_release.image:
+        for lrp in (each for each in before.values() if each.stopped):  # of a failed first push
+            await _remove(app, lrp)
+        before = {name: lrp for name, lrp in before.items() if not lrp.stopped}
     app.is_changing = True
     attempted: list[str] = []
     try:
@@ -38,8 +55,10 @@ async def roll_out(
         for each in definitions:
             attempted.append(name_of(each))
             stored.append(await store_lrp(app, each))
-            await warn_about_routes(app.caller, app.client, before.get(name_of(each)), stored[-1])
-        await wait_for_lrps(app, stored)
+            await warn_about_routes(app.caller, app.client, None, stored[-1])
+        await wait_for_lrps(app, stored, before=before, must_work=must_work)
+        if must_work:
+            await _check_start_page(app, stored[0])
     except (DomainError, asyncio.CancelledError):
         await _restore(app, attempted, before)
         raise
@@ -55,10 +74,30 @@ async def store_lrp(app: LockedApp, definition: LrpDefinition) -> DesiredLrp:
     return reply.desired_lrp
 
 
-async def wait_for_lrps(app: LockedApp, lrps: Sequence[DesiredLrp]) -> None:
+async def control_lrp(
+    app: LockedApp, lrp: DesiredLrp, verb: "ControlLrpRequest.Verb.ValueType"
+) -> DesiredLrp:
+    await app.client.lrps.control(
+        lrp.process_guid, verb, cause=app.cause, app_lock_token=app.lock.token
+    )
+    return (await app.client.lrps.get(lrp.process_guid)).desired_lrp
+
+
+async def wait_for_lrps(
+    app: LockedApp,
+    lrps: Sequence[DesiredLrp],
+    *,
+    before: Mapping[str, DesiredLrp] | None = None,
+    must_work: bool = False,
+) -> None:
     """Raise DeployError as soon as one of them fails."""
     async with pulls_reported(app.caller, app.client, [each.definition.rootfs for each in lrps]):
-        waits = [asyncio.create_task(_wait(app, each)) for each in lrps]
+        waits = [
+            asyncio.create_task(
+                _wait(app, each, (before or {}).get(name_of(each), each), must_work)
+            )
+            for each in lrps
+        ]
         try:
             await asyncio.gather(*waits)
         finally:
@@ -67,9 +106,24 @@ async def wait_for_lrps(app: LockedApp, lrps: Sequence[DesiredLrp]) -> None:
             await asyncio.gather(*waits, return_exceptions=True)
 
 
-async def _wait(app: LockedApp, lrp: DesiredLrp) -> None:
+async def _check_start_page(app: LockedApp, web: DesiredLrp) -> None:
+    """The cells check only one page, and follow no redirect."""
+    for pause_s in _SAMPLE_PAUSES_S:
+        await asyncio.sleep(pause_s)
+        if (sample := await sample_app(app.client, web)) is None or sample.works:
+            return
+        instance, status = sample.instance, sample.status
+    _, log = await _crash_log(app, [instance])
+    raise DeployError(Reason.FAILED, f"{app.name} responds with {status}. {_MUST_WORK_HINT}", log)
+
+
+async def _wait(app: LockedApp, lrp: DesiredLrp, old: DesiredLrp, must_work: bool) -> None:
     now = app.caller.clock.monotonic()
     progress = ReleaseProgress(lrp, now, awaited_revision=lrp.waiting.definition_revision)
+    if must_work and name_of(lrp) == app.name:
+        progress.start_timeout_s = lrp.definition.start_timeout_ms / 1000
+    if not old.ports:  # with a port, the stop signal follows a wait of unknown length
+        progress.stop_timeout_s = old.definition.stop_timeout_ms / 1000
     try:
         result = await follow_rollout(app.caller, app.client, progress)
     except DeployError as error:
@@ -78,7 +132,15 @@ async def _wait(app: LockedApp, lrp: DesiredLrp) -> None:
         # The last lines of output are often those of the server's shutdown.
         summary = error.message.partition("; last output")[0]
         message = f"{summary}. Its log has: {cause}" if cause else error.message
+        if progress.timed_out is not None:
+            message = f"{message.removesuffix('.')}. {_MUST_WORK_HINT}"
         raise DeployError(error.reason, message, log) from None
+    for row in progress.killed:
+        app.caller.warn(
+            f"warning: the old {instance_ref(row)} was killed, because it did not exit within "
+            f"{progress.stop_timeout_s:g} s. To let it finish its job, raise `stop-timeout` of "
+            "this process type in manifest.yml"
+        )
     hint = f". To start it: {app.command('start')}" if progress.desired.stopped else ""
     app.caller.report(WorkloadReady(f"{one_line(result.message)}{hint}", name_of(lrp)))
 
@@ -103,6 +165,8 @@ async def _restore(app: LockedApp, names: Sequence[str], before: Mapping[str, De
         for name, lrp in (await app.lrps()).items():
             if name in names and name in before:
                 restored.append(await _restore_lrp(app, lrp, before[name]))
+            elif name in names and app.current is None and app.has_settings:
+                await control_lrp(app, lrp, ControlLrpRequest.STOP)  # its logs remain available
             elif name in names:
                 await _remove(app, lrp)
         await wait_for_lrps(app, restored)

@@ -9,7 +9,7 @@ from diegod.models.errors import Reason
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.network.workload_names import name_of
 from diegod.specs.apps.procfile import WEB
-from diegod.v1.app_pb2 import GetAppReply
+from diegod.v1.app_pb2 import GetAppReply, Release
 from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:
@@ -33,8 +33,13 @@ async def find_app(client: "Client", name: str) -> GetAppReply:
     )
 
 
+def usable_release(found: GetAppReply) -> Release:
+    """Return the current release, or else the last attempt of a first push. It can be empty."""
+    return found.current_release if found.app.current_release else found.draft_release
+
+
 def process_type(lrp: DesiredLrp) -> str:
-    """The inverse of `specs.apps.definitions.lrp_name`."""
+    """The inverse of `models.lifecycle.apps.lrp_name`."""
     name = name_of(lrp)
     return WEB if name == lrp.app else name.removeprefix(f"{lrp.app}-")
 

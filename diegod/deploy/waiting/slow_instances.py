@@ -81,7 +81,8 @@ class SlowInstances:
 
     def _activity(self, row: ActualLrp, after: str) -> str:
         if row.stopping:
-            why = ": it finishes its requests first" if row.may_finish_requests else ""
+            has_requests = row.may_finish_requests and row.net_info.ports
+            why = ": it finishes its requests first" if has_requests else ""
             return f"still stopping {after}{why}"
         if not self._is_new(row):
             return ""

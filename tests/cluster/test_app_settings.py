@@ -1,0 +1,122 @@
+"""An app retains its volumes, protection and schedules through pushes and rollbacks."""
+
+import pytest
+
+from tests.cluster.pushed_app import WAIT_S, PushedApp, push_cluster
+from tests.cluster.waiting import until
+
+pytestmark = [pytest.mark.long, pytest.mark.root, pytest.mark.timeout(400)]
+
+DENIED = "status 403"
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with push_cluster(tmp_path_factory.mktemp("push")) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def app(cluster, tmp_path):
+    app = PushedApp(cluster, tmp_path / "site")
+    yield app
+    app.remove()
+    until("no LRP is left", lambda: not app.records("lrp", "ls"), WAIT_S)
+
+
+def read(app, lrp, path):
+    return app.run("exec", lrp, "--", "cat", path).succeeded().out.split()
+
+
+@pytest.mark.ci
+def test_an_app_with_a_volume_a_worker_and_a_schedule(app):
+    app.write("Procfile", "web: ./serve\nworker: sleep 1000\nrelease: cat built >>/data/migrations")
+    app.push("-v", "uploads:/data", "-e", "GREETING=!").succeeded()
+    command = "echo $(cat built)$GREETING >/data/tick"
+    app.run("app", "schedule", "site", "tick", "--cron", "* * * * *", "--", command).succeeded()
+    app.set_version("two")
+    app.push("-e", "GREETING=?").succeeded()
+    assert read(app, "site", "/data/migrations") == ["one", "two"]
+    assert read(app, "site-worker", "/data/migrations") == ["one", "two"]
+
+    def last_tick():
+        return app.run("app", "run", "site", "--rm", "--", "sleep 1; cat /data/tick").out.strip()
+
+    until("the schedule runs the new release", lambda: last_tick() == "two?", WAIT_S)
+    app.run("app", "rollback", "site").succeeded()
+    app.run("task", "dispatch", "site-tick", "--wait").succeeded()
+    assert last_tick() == "one!"
+
+    for verb, is_paused in (("stop", True), ("start", False)):
+        app.run("app", verb, "site").succeeded()
+        assert [each["paused"] for each in app.records("app", "schedule", "site")] == [is_paused]
+    app.remove()
+    assert app.records("task", "schedule", "ls") == []
+
+
+def test_web_is_removed_only_on_request_and_returns_with_its_settings(app):
+    app.push().succeeded()
+    app.run("volume", "create", "files", "--size", "1g").succeeded()
+    app.run("lrp", "update", "site", "-v", "files:/data").succeeded()
+    app.run("exec", "site", "--", "sh", "-c", "echo saved >/data/file").succeeded()
+    app.run("route", "set", app.host, "--allow-from", "192.0.2.0/24").succeeded()
+    app.write("Procfile", "worker: sleep 1000")
+    stopped = app.push()
+    assert (stopped.status, set(app.lrps())) == (2, {"site"})
+    assert "web: ./serve" in stopped.err
+
+    app.push("--unset", "web").succeeded()
+    assert set(app.lrps()) == {"site-worker"}
+    app.run("app", "env", "site", "A=1").succeeded()
+    app.run("app", "rollback", "site", "--to", "1").succeeded()
+    assert (app.response(), read(app, "site", "/data/file")) == (DENIED, ["saved"])
+
+
+def test_protection_follows_a_change_of_the_route_and_its_rollback(app):
+    app.push("--route", "old.example.com").succeeded()
+    app.run("route", "set", "old.example.com", "--allow-from", "192.0.2.0/24").succeeded()
+    until("it is protected", lambda: app.response() == DENIED, WAIT_S)
+    with app.under_requests() as responses:
+        assert "warning" not in app.push("--route", "new.example.com").succeeded().err
+        until("the new route", lambda: app.cluster.request("new.example.com") == DENIED, WAIT_S)
+        app.run("app", "rollback", "site").succeeded()
+        until("the old route", lambda: app.cluster.request("old.example.com") == DENIED, WAIT_S)
+    assert set(responses) == {DENIED}
+
+
+def test_a_volume_survives_a_rollback_and_is_not_shared_by_accident(app):
+    app.push().succeeded()
+    app.push("-v", "media:/data").succeeded()
+    app.run("app", "rollback", "site").succeeded()
+    assert [each["volume"] for each in app.lrps()["site"]["needs"]["volumes"]] == ["media"]
+    second = app.push("--name", "blog", "-v", "media:/data")
+    assert (second.status, "blog-media" in second.err) == (4, True)
+    app.push("--unset", "/data").succeeded()
+    assert app.lrps()["site"]["needs"]["volumes"] == []
+
+
+def test_a_worker_stops_first_and_its_kill_is_reported(app):
+    job = "trap 'sleep $JOB_S; exit' TERM; sleep 1000 & wait"
+    app.write("work", f"#!/bin/sh\n{job}").chmod(0o755)
+    app.write("Procfile", "worker: ./work")
+    settings = "{type: worker, stop-timeout: 5, update-order: stop-first}"
+    app.write("manifest.yml", f"applications: [{{name: site, processes: [{settings}]}}]")
+    app.push("-e", "JOB_S=60").succeeded()
+    assert app.lrps()["site-worker"]["update"]["order"] == "STOP_FIRST"
+    assert "worker/0 was killed" in app.run("app", "env", "site", "JOB_S=0").succeeded().err
+    assert "killed" not in app.run("app", "env", "site", "A=1").succeeded().err
+
+
+@pytest.mark.parametrize(
+    ("arguments", "status", "text"),
+    [
+        (("site", "job", "--cron", "61 * * * *", "--", "true"), 2, "cron"),
+        (("site", "job", "--cron", "0", "3", "*", "--", "true"), 2, "in quotes"),
+        (("site", "job", "--cron", "@daily", "--tz", "Mars", "--", "true"), 2, "time_zone"),
+        (("site", "job", "--", "true"), 2, "--cron"),
+        (("site", "job", "--rm"), 3, "not found"),
+    ],
+)
+def test_an_invalid_schedule_is_rejected(cluster, arguments, status, text):
+    done = cluster.operator.run("app", "schedule", *arguments)
+    assert (done.status, text in done.err) == (status, True), done.shown
