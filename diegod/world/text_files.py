@@ -97,3 +97,11 @@ def plain_text(content: bytes) -> str:
 
 def _breaks(text: str) -> int:
     return text.replace("\r\n", "\n").replace("\r", "\n").count("\n")
+
+
+def optional_text(path: Path, bytes_max: int) -> str | None:
+    """Return None unless the path is a readable text file within the limit."""
+    try:
+        return read_text(path, bytes_max) if path.is_file() else None
+    except (TextError, OSError):
+        return None

@@ -6,7 +6,7 @@ from enum import Enum, auto
 from pathlib import Path
 
 from diegod.models import limits
-from diegod.world.text_files import TextError, read_text
+from diegod.world.text_files import optional_text
 
 _VERSION_CONTROL = frozenset({".git", ".hg", ".svn", ".jj", "_darcs"})
 _CLUTTER = frozenset({"__pycache__", ".DS_Store", ".mypy_cache", ".pytest_cache", ".ruff_cache"})
@@ -44,6 +44,14 @@ def can_be_included(name: str) -> bool:
     return name.lower() != ".env" and name not in _VERSION_CONTROL
 
 
+def is_symfony_defaults(path: Path) -> bool:
+    """Symfony apps commit these files, and store local values and secrets in .env.local."""
+    if path.name not in (".env", ".env.prod"):
+        return False
+    composer = optional_text(path.with_name("composer.json"), limits.IGNORE_FILE_BYTES_MAX)
+    return '"symfony/framework-bundle"' in (composer or "")
+
+
 def _is_virtualenv(path: str) -> bool:
     return any(os.path.exists(os.path.join(path, each)) for each in ("pyvenv.cfg", "conda-meta"))
 
@@ -57,8 +65,5 @@ def _has_local_variables(name: str, path: str) -> bool:
 
 
 def _is_public(path: Path) -> bool:
-    try:
-        text = read_text(path, limits.IGNORE_FILE_BYTES_MAX) if path.is_file() else "?"
-    except (TextError, OSError):
-        return False
-    return all(_PUBLIC_LINE.fullmatch(line) for line in text.split("\n"))
+    text = optional_text(path, limits.IGNORE_FILE_BYTES_MAX)
+    return text is not None and all(_PUBLIC_LINE.fullmatch(line) for line in text.split("\n"))

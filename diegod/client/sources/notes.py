@@ -26,6 +26,12 @@ class Topic(Enum):
         "Uploaded as a symbolic link without its target, which is outside the directory: {}."
     )
     SPECIAL_FILE = "Not uploaded, because it is a socket, pipe or device: {}."
+    SYMFONY_DEFAULTS = "Uploaded, because git tracks it and Symfony reads its defaults from it: {}."
+    LFS_POINTER = (
+        "These files are Git LFS pointers without their content: {}. "
+        "Run: git lfs install && git lfs pull"
+    )
+    EMPTY_SUBMODULE = "These submodules are empty: {}. Run: git submodule update --init --recursive"
 
 
 class Notes:
@@ -37,7 +43,7 @@ class Notes:
 
     def sentences(self) -> list[str]:
         return [
-            each.value.format(_listed(self._paths[each])) for each in Topic if self._paths[each]
+            each.value.format(list_paths(self._paths[each])) for each in Topic if self._paths[each]
         ]
 
 
@@ -46,7 +52,7 @@ def printable(path: str) -> str:
     return path if path.isprintable() else repr(path.encode("utf-8", "surrogateescape"))[1:]
 
 
-def _listed(paths: list[str]) -> str:
+def list_paths(paths: list[str]) -> str:
     shown = sorted(paths, key=lambda path: path.rstrip("/").count("/"))[:_PATHS_SHOWN]
     more = f" and {len(paths) - len(shown):,} more" if len(paths) > len(shown) else ""
     return ", ".join(map(printable, shown)) + more

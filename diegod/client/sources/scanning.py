@@ -13,7 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from diegod.client.file_layers import LayerEntry
-from diegod.client.sources import size_report
+from diegod.client.sources import checkout, size_report
 from diegod.client.sources.git_rules import portable_name
 from diegod.client.sources.ignore_files import CFIGNORE, DOCKERIGNORE
 from diegod.client.sources.notes import Notes, Topic, printable
@@ -53,6 +53,9 @@ class _Scan:
     def __init__(self, top: Path, dockerfile: str) -> None:
         self._top = top
         self._notes = Notes()
+        self._checkout_problems = Notes()
+        self._submodules = checkout.declared_submodules(top)
+        self._omitted: list[str] = []
         self._selection = SourceSelection(top, dockerfile, self._notes)
         has_dockerignore = dockerfile and os.path.exists(top / DOCKERIGNORE)
         self._ignore_file = DOCKERIGNORE if has_dockerignore else CFIGNORE
@@ -71,7 +74,8 @@ class _Scan:
                 raise self._unreadable(local_path, error) from None
             if len(self._entries) > limits.SOURCE_FILES_MAX + 1:
                 raise self._too_large(size_report.too_many_files(self._entries))
-        tree = SourceTree(self._top, self._entries, self._notes.sentences())
+        notes, problems = self._notes.sentences(), self._checkout_problems.sentences()
+        tree = SourceTree(self._top, self._entries, notes, problems, self._omitted)
         if tree.size > limits.SOURCE_MIB_MAX << 20:
             raise self._too_large(size_report.too_many_bytes(self._entries))
         return tree
@@ -98,10 +102,12 @@ class _Scan:
         is_directory = stat.S_ISDIR(found.st_mode) and not is_link
         scope = self._selection.select(outer, path, local_path, is_directory)
         if scope is None:
+            self._omitted.append(path)
             return []
         if is_directory:
             if not scope.is_excluded:
                 self._add_directory(path)
+                self._check_submodule(path, local_path, outer)
             elif not os.access(local_path, os.R_OK | os.X_OK):  # such as a database's files
                 return []
             git = scope.git and scope.git.enter(posixpath.basename(path), Path(local_path))
@@ -117,6 +123,12 @@ class _Scan:
         self._entries.append(entry)
         return []
 
+    def _check_submodule(self, path: str, local_path: str, outer: IgnoreScope) -> None:
+        mode = outer.git.tracked_mode(posixpath.basename(path)) if outer.git else 0
+        is_submodule = mode == checkout.SUBMODULE_MODE or path in self._submodules
+        if is_submodule and checkout.is_empty_checkout(local_path):
+            self._checkout_problems.add(Topic.EMPTY_SUBMODULE, path)
+
     def _file_entry(
         self, path: str, local_path: str, found: os.stat_result, outer: IgnoreScope
     ) -> LayerEntry:
@@ -124,8 +136,11 @@ class _Scan:
         is_executable = bool(found.st_mode & stat.S_IXUSR)
         with open(local_path, "rb", buffering=0) as file:
             is_inspected = is_executable or not _HAS_MODES or path.endswith(".sh")
-            start = file.read(_START_BYTES) if is_inspected else b""
-        is_script = start.startswith((b"#!/", b"#! /"))
+            may_be_pointer = found.st_size in checkout.LFS_POINTER_SIZES
+            start = file.read(_START_BYTES) if is_inspected or may_be_pointer else b""
+        if checkout.is_lfs_pointer(start):
+            self._checkout_problems.add(Topic.LFS_POINTER, path)
+        is_script = is_inspected and start.startswith((b"#!/", b"#! /"))
         if not _HAS_MODES:
             tracked = outer.git.tracked_mode(posixpath.basename(path)) if outer.git else 0
             if stat.S_ISLNK(tracked) and _LINK_TARGET.fullmatch(start):

@@ -19,7 +19,12 @@ from diegod.client.sources.ignore_files import (
     read_docker_rules,
     read_ignore_file,
 )
-from diegod.client.sources.local_files import LocalKind, can_be_included, local_kind
+from diegod.client.sources.local_files import (
+    LocalKind,
+    can_be_included,
+    is_symfony_defaults,
+    local_kind,
+)
 from diegod.client.sources.notes import Notes, Topic
 from diegod.client.sources.patterns import PatternList
 
@@ -101,6 +106,11 @@ class SourceSelection:
             and any(name in c.glob.split("/") for c in self._copied.patterns)
         )
         if is_named and can_be_included(name):
+            return False
+        is_tracked = scope.git is not None and scope.git.tracked_mode(name)
+        is_ignored = any(rules.ignores for rules in scope.top_level)
+        if is_tracked and not is_ignored and is_symfony_defaults(Path(local_path)):
+            self._notes.add(Topic.SYMFONY_DEFAULTS, path)
             return False
         if kind in _TOPICS:
             self._notes.add(_TOPICS[kind], path, is_directory)

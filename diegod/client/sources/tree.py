@@ -7,7 +7,7 @@ import zlib
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 
 from diegod.client.file_layers import LayerEntry, PackingError
 from diegod.contracts.builder import BuildError
@@ -26,6 +26,8 @@ class SourceTree:
     directory: Path
     entries: Sequence[LayerEntry]  # each directory precedes its contents
     notes: Sequence[str] = ()  # sentences for the user about what is not uploaded
+    checkout_problems: Sequence[str] = ()  # sentences about files that git has not downloaded
+    omitted: Sequence[str] = ()  # paths that are not uploaded, without the contents of directories
 
     @property
     def size(self) -> int:
@@ -35,6 +37,11 @@ class SourceTree:
     def paths(self) -> Collection[str]:
         """Return the paths of all files, and of the symbolic links to uploaded files."""
         return self._paths
+
+    def may_contain(self, path: str) -> bool:
+        """Whether a file or directory is uploaded, or its path passes through a symbolic link."""
+        parents = (self._by_name.get(str(each)) for each in PurePosixPath(path).parents)
+        return not path or path in self._by_name or any(e and stat.S_ISLNK(e.mode) for e in parents)
 
     def read_text(self, path: str) -> str | None:
         """Return the text of an uploaded file, or None. Raises BuildError."""
