@@ -3,8 +3,10 @@
 The build engine validates the file, so this module accepts any text.
 """
 
+import json
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 
 _DIRECTIVE = re.compile(r"\s*#\s*(\w+)\s*=\s*(\S+)\s*")
@@ -26,6 +28,25 @@ class Instruction:
     flags: tuple[str, ...]  # such as --from=build
     words: tuple[str, ...]
 
+    @property
+    def arguments(self) -> tuple[str, ...]:
+        """The items of the JSON form, or else the words."""
+        with suppress(ValueError, RecursionError):
+            if isinstance(items := json.loads(" ".join(self.words)), list):
+                return tuple(map(str, items))
+        return self.words
+
+    @property
+    def context_sources(self) -> tuple[str, ...]:
+        """The sources of a COPY or ADD that does not read another stage or image."""
+        has_origin = any(flag.startswith("--from") for flag in self.flags)
+        return self.arguments[:-1] if self.keyword in ("COPY", "ADD") and not has_origin else ()
+
+    @property
+    def heredoc_delimiters(self) -> list[str]:
+        words = self.words if self.keyword in _WITH_HEREDOCS else ()
+        return [found[2] for found in map(_HEREDOC.fullmatch, words) if found]
+
 
 def parse_instructions(text: str) -> Iterator[Instruction]:
     physical = text.split("\n")
@@ -36,10 +57,10 @@ def parse_instructions(text: str) -> Iterator[Instruction]:
             continue
         keyword = words.pop(0).upper()
         flags = next((n for n, word in enumerate(words) if not word.startswith("--")), len(words))
-        yield Instruction(number, keyword, tuple(words[:flags]), tuple(words[flags:]))
-        if keyword in _WITH_HEREDOCS:
-            for heredoc in filter(None, map(_HEREDOC.fullmatch, words)):
-                _skip_through(heredoc[2], lines)
+        instruction = Instruction(number, keyword, tuple(words[:flags]), tuple(words[flags:]))
+        yield instruction
+        for delimiter in instruction.heredoc_delimiters:
+            _skip_through(delimiter, lines)
 
 
 def expand(word: str, variables: Mapping[str, str]) -> str:

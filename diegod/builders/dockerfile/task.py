@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping
 
 from diegod.builders.dockerfile.secret_ids import secrets_by_id
-from diegod.builders.dockerfile.used_images import ImageUse
+from diegod.builders.dockerfile.stages import ImageUse
 from diegod.builders.shell_scripts import read_script
 from diegod.builders.staging import build_task
 from diegod.models.definitions.image_reference import full_name, without_digest

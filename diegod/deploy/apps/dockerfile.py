@@ -7,8 +7,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from diegod.builders.base_images import configured_images
+from diegod.builders.dockerfile.stages import ImageUse
 from diegod.builders.dockerfile.task import buildah_rootfs, buildah_task
-from diegod.builders.dockerfile.used_images import ImageUse, used_images
+from diegod.builders.dockerfile.used_images import used_images
 from diegod.client.file_layers import PackingError
 from diegod.client.sources import SourceTree
 from diegod.contracts.builder import BuildError
@@ -16,7 +17,7 @@ from diegod.deploy.apps.local_build import build_archive, import_built_image, lo
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.grants import settings_of
 from diegod.deploy.errors import DeployError
-from diegod.deploy.images.builders import find_builder
+from diegod.deploy.images.builder_choice import find_builder
 from diegod.models.definitions import features
 from diegod.models.errors import DomainError, Reason
 from diegod.models.settings.grants import BUILDER
@@ -97,7 +98,8 @@ async def build_on_client(
         cells = [status.cell for status in await client.cells.list()]
     suggested = next((cell.cell_id for cell in cells if not _obstacle(cell)), "CELL")
     mark = f"have an admin run: {set_command(GRANTS, domain, [suggested], [BUILDER])}"
-    builder = find_builder()
+    with _source_errors():
+        builder = await find_builder(_read(source, dockerfile), caller.warn)
     if builder is None:
         raise DeployError(
             Reason.FAILED,
@@ -105,7 +107,6 @@ async def build_on_client(
             f"neither buildah nor docker is in PATH. Install one of them, or {mark}",
         )
     with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch, _source_errors():
-        _read(source, dockerfile)
         archive = await build_archive(
             caller,
             builder,

@@ -3,7 +3,6 @@
 import json
 import os
 import platform
-import shutil
 import tempfile
 import tomllib
 from collections import Counter
@@ -14,11 +13,13 @@ from pathlib import Path
 from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError
 from diegod.deploy.images.build_process import run_builder
+from diegod.deploy.images.builder_choice import BUILDAH, DOCKER, find_builder, runtime_options
+from diegod.models import limits
 from diegod.models.errors import Reason
 from diegod.v1.record_pb2 import Cell
 from diegod.world.programs import run_program
+from diegod.world.text_files import optional_text
 
-_BUILDAH, _DOCKER = "buildah", "docker"
 _REGISTRIES = Path("containers/registries.conf")
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
@@ -31,13 +32,13 @@ class BuiltImage:
     digest: str  # the same build has the same one
 
     def save_command(self, archive: Path) -> list[str]:
-        if _name_of(self.builder) == _DOCKER:
+        if _name_of(self.builder) == DOCKER:
             return [self.builder, "save", "--output", str(archive), self.digest]
         return [self.builder, "push", "--quiet", self.digest, f"docker-archive:{archive}"]
 
     def volumes(self) -> list[str]:
         """Return the paths that the image declares with `VOLUME`."""
-        is_docker = _name_of(self.builder) == _DOCKER
+        is_docker = _name_of(self.builder) == DOCKER
         words = ["image", "inspect"] if is_docker else ["inspect", "--type", "image"]
         ended = run_program([self.builder, *words, self.digest], 120.0)
         try:
@@ -60,11 +61,6 @@ class BuildExtras:
 
 
 _NO_EXTRAS = BuildExtras()
-
-
-def find_builder() -> str | None:
-    """Return the path of buildah, or else that of docker."""
-    return shutil.which(_BUILDAH) or shutil.which(_DOCKER)
 
 
 def _name_of(builder: str) -> str:
@@ -90,12 +86,14 @@ async def build_image(
     extras: BuildExtras = _NO_EXTRAS,
 ) -> BuiltImage:
     """`context` may be a URL. `arguments`: NAME=VALUE."""
-    builder = find_builder()
+    file = Path(dockerfile or Path(context, "Dockerfile"))
+    text = extras.inline_dockerfile or optional_text(file, limits.SOURCE_TEXT_MIB_MAX << 20)
+    builder = await find_builder(text or "", caller.warn)
     if builder is None:
         raise DeployError(
             Reason.FAILED,
-            f"building an image requires {_BUILDAH} or {_DOCKER}, and neither is in PATH. On "
-            f"Debian: apt-get install {_BUILDAH}",
+            f"building an image requires {BUILDAH} or {DOCKER}, and neither is in PATH. On "
+            f"Debian: apt-get install {BUILDAH}",
         )
     with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch:
         id_file = Path(scratch) / "id"
@@ -120,8 +118,9 @@ def build_command(
     options = [word for each in arguments for word in ("--build-arg", each)]
     options += ["--file", str(dockerfile)] if dockerfile else []
     options += ["--target", target] if target else []
-    if _name_of(builder) == _BUILDAH:  # OCI's own format has no place for a HEALTHCHECK
+    if _name_of(builder) == BUILDAH:  # OCI's own format has no place for a HEALTHCHECK
         options += ["--format", "docker", "--layers", *_docker_hub_options(id_file.parent)]
+        options += runtime_options()
     options += _extra_options(extras, id_file.parent, _name_of(builder))
     return [builder, "build", "--iidfile", str(id_file), *options, str(context)]
 
@@ -151,7 +150,7 @@ def _extra_options(extras: BuildExtras, scratch: Path, builder: str) -> Iterator
     """Writes the files that the options name. Only its owner can read `scratch`."""
     yield from (f"--{name}={value}" for name, value in extras.flags)
     if extras.pulls:
-        yield "--pull-always" if builder == _BUILDAH else "--pull"
+        yield "--pull-always" if builder == BUILDAH else "--pull"
     if extras.inline_dockerfile:
         (scratch / "Dockerfile").write_text(extras.inline_dockerfile, encoding="utf-8")
         yield f"--file={scratch / 'Dockerfile'}"
