@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
-from diegod.contracts.builder import BuildError, Source
+from diegod.contracts.builder import APP_DIRECTORY, BuildError, Source
 
 _PROCFILE = "Procfile"
 
@@ -20,6 +20,9 @@ class AppSource:
     commands: Mapping[str, str] = field(default_factory=dict)  # by process type
     variables: Mapping[str, str] = field(default_factory=dict)  # a secret has the value ""
     buildpacks: Sequence[str] = ()  # the languages of the manifest's buildpacks
+    name: str = "APP"
+    directory: str = APP_DIRECTORY  # where the source is in the image
+    volume_paths: Sequence[str] = ()  # where the app's volumes are mounted
     #: The files, and the tools of version managers, that a builder has asked for.
     consulted: set[str] = field(default_factory=set, init=False)
 

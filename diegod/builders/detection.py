@@ -149,9 +149,11 @@ def _check_no_server(source: AppSource) -> None:
     if not sign and "web" in procfile_commands(source):
         sign = _describe_process(source, "web")
     if sign:
+        script = 'a "start" script, ' if "package.json" in source.paths() else ""
         raise BuildError(
             f"the directory has a static site, but also a server ({in_one_line(sign, 100)}), which "
-            "would not run, and whose source could be published. To run it, push its directory or "
-            "add a Dockerfile. To publish only the site, list the server in .cfignore. To publish "
-            "the files anyway, specify --builder static"
+            "would not run, and whose source could be published. To run it, push its directory, or "
+            f"add {script}a Procfile with `web: COMMAND` or a Dockerfile. To publish only the "
+            "site, list the server in .cfignore. To publish the files anyway, specify "
+            "--builder static"
         )

@@ -24,7 +24,12 @@ _HIDDEN_FILES = re.compile(r"location +~\*? +\"?(?:\(\^\|/\)|/)\\\.[^{}]{0,80}\{
 _TEMPLATE = re.compile(r"\{\{ ?port|<%= ?ENV")
 _HANDLER = re.compile(r"\b(proxy_pass|content_by_lua)")
 _DEPENDENCIES = re.compile(r"(.*/)?(node_modules|vendor)/.*")
+_COMMENT = re.compile(r"(?m)^[ \t]*#.*")
 _NOTES_MAX = 5
+
+
+def has_access_rule(text: str) -> bool:
+    return _ACCESS_RULE.search(_COMMENT.sub("", text)) is not None
 
 
 def foreign_config_notes(source: Source, pattern: str, advice: str) -> Iterator[str]:
@@ -32,7 +37,7 @@ def foreign_config_notes(source: Source, pattern: str, advice: str) -> Iterator[
     matching = filter(re.compile(pattern).fullmatch, source.paths())
     paths = sorted(path for path in matching if not _DEPENDENCIES.fullmatch(path))
     for path in paths:
-        text = re.sub(r"(?m)^[ \t]*#.*", "", readable_text(source, path))
+        text = _COMMENT.sub("", readable_text(source, path))
         text = _HIDDEN_FILES.sub(lambda block: "\n" * block[0].count("\n"), text)
         if rule := _ACCESS_RULE.search(text):
             line = text.count("\n", 0, rule.start(1)) + 1

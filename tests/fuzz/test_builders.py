@@ -7,16 +7,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from diegod.builders.app_json import cron_advice
 from diegod.builders.app_source import AppSource
 from diegod.builders.aptfile import parse_aptfile
 from diegod.builders.builtin import diegod_builders
 from diegod.builders.detection import weigh_evidence
+from diegod.builders.dockerfile.advice import dockerfile_advice
 from diegod.builders.plan_rules import plan_problems
 from diegod.builders.platform_files import unapplied_settings
 from diegod.contracts.builder import BuildError
 from diegod.testing.memory_source import MemorySource
 from tests.fuzz.damage import damaged
 from tests.unit.builders.plans import Files, package_json
+from tests.unit.deploy.test_push_notes import LARAVEL, RAILS, RAILS_DOCKERFILE, SYMFONY
 
 SAMPLES = {
     "Aptfile": b"# tools\njq libpq5=15.1-1 curl:amd64/stable\n",
@@ -79,3 +82,15 @@ def test_version_ranges(text: str) -> None:
     project = f'project.requires-python = "{text}"'
     check({**package_json(engines={"node": text, "npm": text}), "pyproject.toml": project})
     check({"composer.json": json.dumps({"require": {"php": text}}), "Gemfile": f'ruby "{text}"'})
+
+
+@pytest.mark.parametrize("framework", [RAILS, LARAVEL, SYMFONY])
+@given(data=st.data())
+def test_advice_accepts_damaged_files(framework: dict[str, str], data: st.DataObject) -> None:
+    cron = '{"cron": [{"command": "a/b.sh -c", "schedule": "0 1 * * *"}]}'
+    files = {**framework, **RAILS_DOCKERFILE, "app.json": cron}
+    name = data.draw(st.sampled_from([name for name in files if files[name]]))
+    content = data.draw(damaged([files[name].encode()]))
+    app = AppSource(MemorySource({**files, name: content}), commands={"web": "a"})
+    list(dockerfile_advice(app, {}, app.paths().__contains__))
+    assert all(map(str.isprintable, cron_advice(app, content.decode(errors="replace"), {})))

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.push.cluster import PushCluster
-from tests.push.packages import add_npm_project
+from tests.push.packages import add_npm, add_npm_project
 
 _DJANGO_SETTINGS = """
 import dj_database_url
@@ -77,6 +77,13 @@ def generate_vite(cluster: PushCluster) -> GeneratedApp:
     directory = _generate_with_npx(cluster, "vite", generator)
     replace_text(directory / "index.html", "<title>", "<title>version-1 ")
     return GeneratedApp("vite", directory / "index.html")
+
+
+def generate_next(cluster: PushCluster) -> None:
+    """The default template downloads fonts during the build, so this uses the empty one."""
+    add_npm("create-next-app@15")
+    options = "--yes --ts --app --empty --no-eslint --no-tailwind --skip-install --disable-git"
+    _generate_with_npx(cluster, "next-app", f"create-next-app@15 . {options}")
 
 
 def _generate_with_npx(cluster: PushCluster, app: str, generator: str) -> Path:

@@ -1,4 +1,4 @@
-"""Django, Express and Vite apps are changed, pushed and rolled back without a failed request."""
+"""Generated apps are changed, pushed and rolled back without a failed request."""
 
 import re
 
@@ -61,3 +61,14 @@ def test_vite(cluster: PushCluster) -> None:
     assert b"version-1" in cluster.request("vite", "/a/client/route").body
     assert cluster.request("vite", "/src/App.jsx").status == 404
     assert cluster.request("vite", "/assets/missing.js").status == 404
+
+
+def test_next_starts_without_installing_typescript(cluster: PushCluster) -> None:
+    generated_apps.generate_next(cluster)
+    # The index lacks the compilers for other platforms, which Next.js would request at each start.
+    flags = ("-e", "NEXT_IGNORE_INCORRECT_LOCKFILE=1", "-e", "NEXT_TELEMETRY_DISABLED=1")
+    cluster.push("next-app", *flags)
+    before = cluster.count_index_requests()
+    cluster.run("app", "restart", "next-app")
+    cluster.await_text("next-app", "Hello world")
+    assert cluster.count_index_requests() == before

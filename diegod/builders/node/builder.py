@@ -4,11 +4,12 @@ from collections.abc import Mapping
 from typing import ClassVar
 
 from diegod.builders import priorities
-from diegod.builders.app_source import has_processes
+from diegod.builders.app_source import app_source, has_processes
 from diegod.builders.commands import command_languages
 from diegod.builders.node.frameworks import needed_adapter
 from diegod.builders.node.package_json import Package, read_package
 from diegod.builders.node.project import TOOLS, read_project
+from diegod.builders.node.sqlite import sqlite_advice
 from diegod.builders.node.start_command import (
     detect_start,
     dev_tool_at_run_time,
@@ -16,6 +17,7 @@ from diegod.builders.node.start_command import (
     has_server,
     is_static_site,
     start_problem,
+    starts_development_server,
 )
 from diegod.contracts.builder import APP_DIRECTORY, BuildError, BuildPlan, Detection, Source
 
@@ -41,9 +43,16 @@ class NodeBuilder:
             raise BuildError("package.json is missing. Create it with `npm init`.")
         project = read_project(source)
         start = detect_start(source, project.package, project.manager.name)
-        notes = list(project.notes)
+        notes = [*project.notes, *sqlite_advice(app_source(source))]
         if not has_processes(source) and (problem := start_problem(source, project.package)):
             raise BuildError(problem)
+        if starts_development_server(source, project.package):
+            notes.append(
+                "The web process runs a development server, which compiles at each start and may "
+                'not listen on $PORT. Build the app in the "build" script, and start its output in '
+                "a Procfile, as in `web: node dist/apps/NAME/main.js`. For a static site, add a "
+                "Staticfile with `root: DIRECTORY`."
+            )
         if dev_tool := dev_tool_at_run_time(source, project.package):
             notes.append(
                 f"Dev dependencies remain in the image, because a process runs {dev_tool}. "

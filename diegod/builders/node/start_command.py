@@ -5,6 +5,7 @@ import re
 import shlex
 
 from diegod.builders.app_source import first_path, procfile_commands
+from diegod.builders.commands import expanded_commands
 from diegod.builders.node.frameworks import (
     SITE_GENERATORS,
     framework_server,
@@ -22,6 +23,8 @@ _DEVELOPMENT_SERVER = re.compile(
     r"|webpack-dev-server|gatsby develop|(?:astro|vitepress|rsbuild|nuxt|nuxi|next) dev"
     r"|parcel(?: |$)|expo start|(?:@11ty/)?eleventy --serve)"
 )
+#: The output directory of an Nx project is unknown, so this server cannot be replaced.
+_NX_SERVER = re.compile(r"\bnx (?:[^&;|]{0,200}[ :=])?(?:serve|dev)(?![\w-])")
 _SERVER_PACKAGES = ("express", "fastify", "koa", "hono", "elysia", "@hapi/hapi", "@nestjs/core")
 _SERVER_FILES = ("server.js", "server.mjs", "server.cjs")
 _BUN_FILES = ("index.ts", "server.ts", "src/index.ts")
@@ -87,6 +90,12 @@ def start_problem(source: Source, package: Package) -> str:
     )
 
 
+def starts_development_server(source: Source, package: Package) -> bool:
+    web = procfile_commands(source).get("web") or detect_start(source, package, "npm")
+    commands = map(" ".join, expanded_commands(source, web))
+    return any(_NX_SERVER.search(each) or _DEVELOPMENT_SERVER.search(each) for each in commands)
+
+
 def _entry_file(source: Source, package: Package) -> str:
     main = posixpath.normpath(package.main) if package.main.isprintable() else "."
     is_built = bool(package.build_script) and main.startswith(("dist/", "build/", "lib/", "out/"))
@@ -111,6 +120,8 @@ def dev_tool_at_run_time(source: Source, package: Package) -> str:
     for _ in range(3):  # Scripts can run other scripts.
         names = [name for word in words for name in (word, f"pre{word}")]
         words |= _words(" ".join(package.scripts.get(name, "") for name in names))
+    if package.depends_on("next") and first_path(source, "next.config.ts", "next.config.mts"):
+        words.add("typescript")  # otherwise, Next.js installs it at each start
     needed = words & (package.dev_dependencies.keys() - package.dependencies.keys())
     return min((name for name in needed if name.isprintable()), default="")
 

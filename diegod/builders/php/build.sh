@@ -40,7 +40,7 @@ install_packages() {
     export COMPOSER_ALLOW_SUPERUSER=1 COMPOSER_CACHE_DIR="$DIEGOD_CACHE/composer" COMPOSER_HOME=/tmp/composer
     if [ -n "$app_env" ]; then
         export APP_ENV="${APP_ENV:-$app_env}"
-        # Symfony requires the file, which is never uploaded.
+        # Symfony requires the file, which is uploaded only if git tracks it.
         [ -e .env ] || : >.env
     fi
     # Empty directories are not in git.
@@ -52,6 +52,10 @@ install_packages() {
     # Heroku runs this script too.
     if php -r 'exit(isset(json_decode(file_get_contents("composer.json"))->scripts->compile) ? 0 : 1);'; then
         composer run-script --no-dev --no-interaction compile || fail $? "the script compile failed"
+    elif [ -n "$maps_assets" ] && [ ! -f "$public/assets/manifest.json" ]; then
+        step "Compiling the assets"
+        php bin/console asset-map:compile ||
+            fail $? "asset-map:compile failed. To replace this step, add a script named compile to composer.json"
     fi
     [ ! -f artisan ] || [ -e public/storage ] || ln -sfn ../storage/app/public public/storage
 }

@@ -14,10 +14,10 @@ from diegod.builders.app_source import (
     procfile_commands,
     read_json,
     text_at,
-    value_at,
 )
 from diegod.builders.commands import program_name, simple_commands
 from diegod.builders.node.assets import with_assets
+from diegod.builders.php.laravel import LARAVEL, laravel_advice
 from diegod.builders.php.project import (
     OPTIONS,
     PhpProject,
@@ -25,6 +25,7 @@ from diegod.builders.php.project import (
     php_version,
     read_php_project,
 )
+from diegod.builders.php.symfony import SYMFONY, committed_defaults, symfony_advice
 from diegod.builders.server_configs import OTHER_SERVERS, foreign_config_notes
 from diegod.builders.shell_scripts import plan_script, read_script
 from diegod.contracts.builder import (
@@ -43,6 +44,10 @@ _HEROKU_COMMANDS = ("heroku-php-apache2", "heroku-php-nginx")
 _APPLIED_OPTIONS = {"WEBDIR", "WEB_SERVER", "APP_START_CMD", "PHP_VERSION"}
 _APPLIED_OPTIONS |= {"PHP_EXTENSIONS", "ZEND_EXTENSIONS"}
 _COMPOSER = ToolImage(name="composer", version="2", paths=["usr/bin/composer"])
+_MIGRATION_COMMANDS = {
+    LARAVEL: "php artisan migrate --force",
+    "doctrine/doctrine-migrations-bundle": "php bin/console doctrine:migrations:migrate -n",
+}
 _OWN_FILE = re.compile(r"(?!(.*/)?(vendor|node_modules|\.[^/]+)/).*\.php")
 
 
@@ -70,14 +75,16 @@ class PhpBuilder:
         version, extensions = php_version(source, project, notes), php_extensions(project, notes)
         advice = "Apache serves the app: put its rules into .htaccess"
         notes += foreign_config_notes(source, OTHER_SERVERS, advice)
-        notes += _advice(source, project)
+        notes += (*_advice(source, project), *_framework_advice(source, project))
         uses_composer = "composer.json" in source.paths()
-        is_laravel = project.requires("laravel/framework")
+        is_laravel = project.requires(LARAVEL)
         environment = {"PATH": f"{_SERVER}/bin:${{PATH}}"}
         if is_laravel:
             environment |= {"APP_ENV": "production", "LOG_CHANNEL": "stderr"}
-        elif project.requires("symfony/framework-bundle"):
+        elif project.requires(SYMFONY):
             environment["APP_ENV"] = "prod"
+            if "APP_DEBUG" in committed_defaults(source):  # error pages would show secrets
+                environment["APP_DEBUG"] = "0"
         plan = BuildPlan(
             summary=f"PHP {version} with " + ("Laravel" if is_laravel else "Apache"),
             build_image=BaseImage("php", f"{version}-apache"),
@@ -87,6 +94,7 @@ class PhpBuilder:
                 bundled=" ".join(extensions.bundled),
                 pecl=" ".join(extensions.pecl),
                 app_env=environment.get("APP_ENV", ""),
+                maps_assets="yes" if project.requires("symfony/asset-mapper") else "",
                 public=_public_directory(source) or ".",
                 apache_conf=read_script("php/apache.conf"),
                 start_sh=read_script("php/start.sh"),
@@ -150,21 +158,21 @@ def _advice(source: Source, project: PhpProject) -> Iterator[str]:
     has_packages = any("/" in name for name, _ in project.requirements())
     if has_packages and not project.lock:
         yield "There is no composer.lock, so versions can differ. Run `composer update`."
-    if project.requires("symfony/asset-mapper") and not value_at(
-        project.composer, "scripts.compile"
-    ):
-        yield (
-            "The assets are not compiled. Add this to the scripts in composer.json: "
-            '"compile": "php bin/console asset-map:compile"'
-        )
-    if project.requires("laravel/framework"):
-        if "APP_KEY" not in app_source(source).variables:
-            yield (
-                "Laravel needs APP_KEY. Store the output of `php artisan key:generate --show` with "
-                "`diegod secret set`, and pass it with --secret NAME/KEY=APP_KEY."
-            )
-        if "release" not in commands and any("/migrations/" in each for each in source.paths()):
+
+
+def _framework_advice(source: Source, project: PhpProject) -> Iterator[str]:
+    yield from laravel_advice(app_source(source))
+    yield from symfony_advice(app_source(source))
+    commands, files = procfile_commands(source), list(_php_files(source))
+    if "release" not in commands and any("migrations/" in path for path in files):
+        for package in filter(project.requires, _MIGRATION_COMMANDS):
             yield (
                 "Migrations do not run automatically. To run them before each rollout, add this "
-                "line to Procfile: release: php artisan migrate --force"
+                f"line to Procfile: release: {_MIGRATION_COMMANDS[package]}"
             )
+    has_other_index = any(path.endswith("/index.php") for path in files)
+    if has_other_index and "web" not in commands and _public_directory(source) == ".":
+        yield (
+            "The top directory is served. If only one directory is public, add this line to "
+            "Procfile: web: serve-php DIRECTORY"
+        )

@@ -76,6 +76,14 @@ def read_php_project(source: Source) -> PhpProject:
     return PhpProject(composer, read_json(source, "composer.lock"), options)
 
 
+def requires_package(source: Source, package: str) -> bool:
+    """An invalid composer.json requires nothing. The build reports it."""
+    try:
+        return package in table_at(read_json(source, "composer.json"), "require")
+    except BuildError:
+        return False
+
+
 def php_version(source: Source, project: PhpProject, notes: list[str]) -> str:
     """Composer enforces its requirements, so they take precedence."""
     required = sorted({text for name, text in project.requirements() if name == "php"})

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import ClassVar
 
 from diegod.builders import priorities
-from diegod.builders.app_source import read_toml, readable_text, table_at
+from diegod.builders.app_source import app_source, read_toml, readable_text, table_at
 from diegod.builders.commands import process_languages
 from diegod.builders.node.assets import with_assets
 from diegod.builders.python import django_settings
@@ -68,6 +68,7 @@ class PythonBuilder:
         if manage:
             has_release = _has_release_command(source, procfile)
             notes += django_settings.django_advice(settings, manage, has_release)
+            notes += django_settings.django_storage_advice(app_source(source))
         for hook in _HOOKS:
             source.read_text(hook)  # the script runs it
         script = read_script("python/install.sh")

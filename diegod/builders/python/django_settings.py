@@ -1,12 +1,18 @@
 """Reads a Django project's settings as text, to advise on what a deployment needs."""
 
+import posixpath
 import re
 from collections.abc import Iterator
 
-from diegod.builders.app_source import readable_text
+from diegod.builders.app_source import AppSource, readable_text
+from diegod.builders.python.start_command import manage_file
+from diegod.builders.storage_advice import directory_advice, storage_note
 from diegod.contracts.builder import Source
 
 _SETTINGS_FILE = re.compile(r"([\w-]+/){0,3}(\w*settings\w*|settings/\w+)\.py")
+_IN_PROJECT = r"(?:os\.path\.join\(|str\()?BASE_DIR *[/,] *"
+_GENERATED_DATABASE = re.compile(rf"""NAME["']: *{_IN_PROJECT}["'][\w-]+\.\w+["']""")
+_MEDIA_ROOT = re.compile(rf"""(?m)^MEDIA_ROOT *= *(?:{_IN_PROJECT})?["']([\w/-]+)["']\)?$""")
 
 
 def settings_text(source: Source) -> str:
@@ -31,15 +37,21 @@ def django_advice(settings: str, manage: str, has_release_command: bool) -> Iter
             "Migrations do not run automatically. To run them before each rollout, add this line "
             f"to Procfile: release: python {manage} migrate"
         )
-    if "backends.sqlite3" in settings and not re.search(
-        "postgres|mysql|DATABASE_URL|database_url", settings
-    ):
-        yield (
-            "The database is SQLite. Each instance has its own copy, and loses its changes when "
-            "it is replaced. Use a database server such as PostgreSQL."
-        )
     if "staticfiles" in settings and not re.search("(?i)whitenoise|storages", settings):
         yield (
             "gunicorn does not serve static files, such as the admin's styles. "
             "Set STATIC_ROOT and add WhiteNoise."
         )
+
+
+def django_storage_advice(app: AppSource) -> Iterator[str]:
+    manage = manage_file(app)
+    settings = settings_text(app) if manage else ""
+    has_server = re.search("postgres|mysql|DATABASE_URL|database_url", settings)
+    may_use_volume = app.volume_paths and not _GENERATED_DATABASE.search(settings)
+    if "backends.sqlite3" in settings and not has_server and not may_use_volume:
+        note = storage_note(app, "Django stores its SQLite database", "/data")
+        yield f"{note} (and set NAME in DATABASES to /data/db.sqlite3)"
+    if (media := _MEDIA_ROOT.search(settings)) and "storages.backends" not in settings:
+        directory = posixpath.join(posixpath.dirname(manage), media[1])
+        yield from directory_advice(app, "Django stores uploads", directory)

@@ -1,13 +1,14 @@
 """Detects Ruby apps and plans their builds. `build.sh` does the work."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import ClassVar
 
 from diegod.builders import priorities
-from diegod.builders.app_source import app_source, first_path, has_processes, procfile_commands
+from diegod.builders.app_source import app_source, first_path, has_processes
 from diegod.builders.node.assets import with_assets
 from diegod.builders.ruby.gemfile import Gemfile, read_gemfile, ruby_version
+from diegod.builders.ruby.rails import is_rails_app, migration_task, rails_advice, server_scheme
 from diegod.builders.server_signs import is_server_code
 from diegod.builders.shell_scripts import plan_script
 from diegod.contracts.builder import (
@@ -22,8 +23,6 @@ from diegod.contracts.builder import (
 _BUNDLE = "/opt/bundle"
 _SCRIPTS = ("app.rb", "server.rb", "main.rb")
 _SERVERS = ("puma", "thin", "unicorn", "falcon", "webrick")
-#: The scheme of DATABASE_URL for each driver of a database server.
-_DATABASES = {"pg": "postgres", "mysql2": "mysql2", "trilogy": "trilogy"}
 _ASSET_GEMS = ("sprockets-rails", "propshaft", "webpacker", "shakapacker", "vite_rails")
 _ASSET_SOURCE = re.compile(r"app/(assets|javascript|frontend)/.*")
 _COMPILED_ASSETS = re.compile(r"public/assets/\.?(sprockets-)?manifest.*\.json")
@@ -63,12 +62,10 @@ class RubyBuilder:
     def plan(self, source: Source) -> BuildPlan:
         gemfile, notes = read_gemfile(source), list[str]()
         version = ruby_version(source, gemfile, notes)
-        is_rails = gemfile.has("rails", "railties") and "config/application.rb" in source.paths()
-        database = next((scheme for gem, scheme in _DATABASES.items() if gemfile.has(gem)), "")
+        is_rails, database = is_rails_app(source, gemfile), server_scheme(gemfile)
         if gemfile.path and not gemfile.lock:
             notes.append("There is no lock file, so versions can differ. Run `bundle lock`.")
-        if is_rails:
-            notes += _rails_advice(source, gemfile, database)
+        notes += rails_advice(app_source(source))
         has_assets = is_rails and _has_assets(source, gemfile)
         plan = BuildPlan(
             summary=f"Ruby {version}" + (" with Rails" if is_rails else ""),
@@ -106,11 +103,11 @@ def _processes(
         )
     if is_rails:
         server = "bundle exec rails server -b 0.0.0.0 -p $PORT"
-        if not _has_migrations(source):
+        if not (task := migration_task(source)):
             return {"web": server}
         if database:
-            return {"web": server, "release": "bundle exec rails db:migrate"}
-        return {"web": f"bundle exec rails db:prepare && {server}"}  # each instance has its own
+            return {"web": server, "release": f"bundle exec rails {task}"}
+        return {"web": f"bundle exec rails db:prepare && {server}"}  # it may have no volume
     if gemfile.has("puma"):
         return {"web": "bundle exec puma -b tcp://0.0.0.0:$PORT"}
     if gemfile.has("unicorn"):
@@ -124,36 +121,9 @@ def _processes(
     return {"web": "bundle exec rackup -o 0.0.0.0 -p $PORT"}
 
 
-def _has_migrations(source: Source) -> bool:
-    return any(path.startswith("db/migrate/") for path in source.paths())
-
-
 def _has_assets(source: Source, gemfile: Gemfile) -> bool:
     """Without a lock file, the gems that Rails depends on are unknown."""
     paths = source.paths()
     has_pipeline = gemfile.has(*_ASSET_GEMS) or "app/assets/config/manifest.js" in paths
     is_compiled = any(map(_COMPILED_ASSETS.fullmatch, paths))
     return has_pipeline and not is_compiled and any(map(_ASSET_SOURCE.fullmatch, paths))
-
-
-def _rails_advice(source: Source, gemfile: Gemfile, database: str) -> Iterator[str]:
-    has_key = first_path(source, "config/master.key", "config/credentials/production.key")
-    if not has_key and not {"SECRET_KEY_BASE", "RAILS_MASTER_KEY"} & {
-        *app_source(source).variables
-    }:
-        yield (
-            "Rails needs SECRET_KEY_BASE or RAILS_MASTER_KEY. Store it with `diegod secret set`, "
-            "and pass it with --secret NAME/KEY=SECRET_KEY_BASE."
-        )
-    if gemfile.has("sqlite3") and not database:
-        yield (
-            "The database is SQLite. Each instance has its own copy, and loses its changes when "
-            "it is replaced. Use a database server such as PostgreSQL."
-        )
-    commands = procfile_commands(source)
-    has_migration = "release" in commands or any("db:" in each for each in commands.values())
-    if has_processes(source) and _has_migrations(source) and not has_migration:
-        yield (
-            "Migrations do not run automatically. To run them before each rollout, add this line "
-            "to Procfile: release: bundle exec rails db:migrate"
-        )

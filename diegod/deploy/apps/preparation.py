@@ -7,15 +7,18 @@ from pathlib import Path
 
 from diegod.builders.app_source import AppSource
 from diegod.builders.detection import FIRST_BUILDERS
+from diegod.builders.dockerfile.advice import dockerfile_advice
 from diegod.builders.selection import choose_builder
 from diegod.client.sources import SourceError, SourceTree, scan_source
 from diegod.client.sources.scanning import DOCKERFILE
 from diegod.contracts.builder import BuildError, BuildPlan
 from diegod.deploy.apps.manifest_file import read_app_file
 from diegod.deploy.apps.source_identity import git_output
+from diegod.deploy.apps.source_notes import checkout_notes, omitted_access_rules, schedule_notes
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.errors import DeployError
 from diegod.models.errors import Reason
+from diegod.models.hints.invisible_characters import in_one_line
 from diegod.specs.apps.config import (
     AUTO,
     IMAGE_COMMAND,
@@ -27,7 +30,9 @@ from diegod.specs.apps.config import (
 from diegod.specs.apps.definitions import DOCKERFILE_BUILDER
 from diegod.specs.apps.procfile import PROCFILE, Procfile, ProcfileError, parse_procfile
 from diegod.specs.apps.profile_scripts import add_profile_scripts
-from diegod.v1.app_pb2 import AppConfig, Release
+from diegod.v1.app_pb2 import AppConfig, AppProcess, Release
+
+_NOTE_CHARACTERS_MAX = 1000
 
 
 @dataclass(frozen=True)
@@ -73,6 +78,7 @@ def _from_source(
     if builder == DOCKERFILE_BUILDER and not has_dockerfile:
         raise BuildError(f"{directory / DOCKERFILE} does not exist. Add it, or use --builder auto")
     source = scan_source(directory, for_dockerfile=builder == DOCKERFILE_BUILDER)
+    notes = checkout_notes(source, is_new_app=current is None or current.state != Release.CURRENT)
     procfile = _procfile(directory)
     merge = partial(
         merge_config,
@@ -82,9 +88,13 @@ def _from_source(
         flags=flags,
         unset=unset,
     )
-    notes = [*source.notes, *_misnamed_procfiles(directory)]
-    if builder != DOCKERFILE_BUILDER:
-        app = _app_source(source, merge(detected=IMAGE_COMMAND).config, target)
+    notes += (*source.notes, *omitted_access_rules(source), *_misnamed_procfiles(directory))
+    specified = merge(detected=IMAGE_COMMAND).config
+    app = _app_source(source, specified, target)
+    if builder == DOCKERFILE_BUILDER:
+        advice = dockerfile_advice(app, specified.build.environment_variables, source.may_contain)
+        notes += (in_one_line(note, _NOTE_CHARACTERS_MAX) for note in advice)
+    else:
         kept = current.builder if current and flags.build.builder != AUTO else ""
         choice = choose_builder(app, builder, previous=kept)
         builder, reason, plan = choice.name, choice.reason, choice.plan
@@ -96,7 +106,7 @@ def _from_source(
     merged = merge(detected=plan.processes if plan else IMAGE_COMMAND)
     if plan is not None and plan.output_directory == ".":
         add_profile_scripts(merged.config, source.paths())
-    notes += (*procfile.notes, *merged.notes)
+    notes += (*procfile.notes, *merged.notes, *schedule_notes(app, directory, merged.config))
     description = f"push {git_output(source.directory, 'rev-parse', '--short', 'HEAD')}".rstrip()
     return PreparedPush(merged.config, notes, description, builder, source, plan, reason)
 
@@ -104,11 +114,14 @@ def _from_source(
 def _app_source(source: SourceTree, config: AppConfig, target: PushTarget) -> AppSource:
     """`config` has only what the user has specified."""
     secrets = dict.fromkeys((each.environment_variable for each in config.secrets), "")
+    owners: list[AppConfig | AppProcess] = [config, *config.processes]
     return AppSource(
         source,
         commands={name: command for name, command in commands_of(config).items() if command},
         variables={**secrets, **config.environment_variables, **config.build.environment_variables},
         buildpacks=target.buildpacks,
+        name=target.name,
+        volume_paths=[each.path for owner in owners for each in owner.volumes],
     )
 
 

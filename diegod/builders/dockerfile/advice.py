@@ -1,0 +1,118 @@
+"""Reports what would break or lose data in an app with a Dockerfile. Pure."""
+
+import posixpath
+import re
+import shlex
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from diegod.builders.app_source import AppSource, readable_text
+from diegod.builders.dockerfile.instructions import Instruction, expand
+from diegod.builders.dockerfile.stages import Stage, image_stages, needed_stages, parse_stages
+from diegod.builders.node.sqlite import sqlite_advice
+from diegod.builders.php.laravel import laravel_advice
+from diegod.builders.php.symfony import symfony_advice
+from diegod.builders.python.django_settings import django_storage_advice
+from diegod.builders.ruby.rails import rails_advice
+from diegod.builders.storage_advice import UNKNOWN_DIRECTORY, container_path, directory_advice
+from diegod.contracts.builder import BuildError
+
+_FRAMEWORKS = (rails_advice, laravel_advice, symfony_advice, django_storage_advice)
+#: A source with a wildcard, a variable, a URL or a here-document does not match.
+_LITERAL_PATH = re.compile(r"[\w./@+ -]+")
+_TEMPORARY = re.compile(r"/(tmp|run|cache|logs?|node_modules|vendor|var/?$)(/|$)")
+_PLACEHOLDER = re.compile(r"/(\.[^/]+|README[^/]*|index\.html)$")
+
+
+@dataclass
+class _Image:
+    """What the Dockerfile sets. The settings of the base image are unknown."""
+
+    working_directory: str = ""
+    source_directory: str = ""  # the destination of `COPY .`
+    variables: dict[str, str] = field(default_factory=dict)
+    volumes: list[str] = field(default_factory=list)
+    entrypoint: Instruction | None = None
+
+
+def dockerfile_advice(
+    app: AppSource, arguments: Mapping[str, str], is_uploaded: Callable[[str], bool]
+) -> Iterator[str]:
+    try:
+        stages = parse_stages("Dockerfile", readable_text(app, "Dockerfile"), arguments, "amd64")
+    except BuildError:  # the build reports it
+        return
+    image = _final_image(stages)
+    app = replace(
+        app,
+        directory=image.source_directory or image.working_directory or UNKNOWN_DIRECTORY,
+        variables={**image.variables, **app.variables},
+    )
+    yield from _missing_sources(stages, is_uploaded)
+    if image.entrypoint:
+        yield from _entrypoint_advice(app, image.entrypoint)
+    for advise in _FRAMEWORKS:
+        yield from advise(app)
+    for path in dict.fromkeys(image.volumes):
+        if _is_data_directory(app, path):
+            yield from directory_advice(app, f"The Dockerfile's VOLUME {path} is", path)
+    if not image.volumes:
+        yield from sqlite_advice(app)
+
+
+def _is_data_directory(app: AppSource, path: str) -> bool:
+    """A volume over source files would hide the changes of later pushes."""
+    if not path.startswith("/") or _TEMPORARY.search(path):
+        return False
+    files = (each for each in app.paths() if not _PLACEHOLDER.search(each))
+    return not any(container_path(app, each).startswith(f"{path.rstrip('/')}/") for each in files)
+
+
+def _final_image(stages: Sequence[Stage]) -> _Image:
+    image = _Image()
+    for stage in image_stages(stages):
+        for each in stage.instructions:
+            variables = stage.variables | image.variables
+            if each.keyword == "ENTRYPOINT":
+                image.entrypoint = each
+            elif words := [expand(word, variables) for word in each.arguments]:
+                _apply(image, each, words)
+    return image
+
+
+def _apply(image: _Image, instruction: Instruction, words: list[str]) -> None:
+    destination = posixpath.join(image.working_directory, words[-1])
+    if instruction.keyword == "WORKDIR":
+        image.working_directory = posixpath.join("/", destination)
+    elif instruction.keyword == "VOLUME":
+        image.volumes += words
+    elif instruction.keyword == "ENV" and "=" not in words[0]:
+        image.variables[words[0]] = " ".join(words[1:])
+    elif instruction.keyword == "ENV":
+        image.variables.update(word.partition("=")[::2] for word in words)
+    elif {".", "./"} & {*instruction.context_sources} and destination.startswith("/"):
+        image.source_directory = destination
+
+
+def _missing_sources(stages: Sequence[Stage], is_uploaded: Callable[[str], bool]) -> Iterator[str]:
+    for each in (each for stage in needed_stages(stages) for each in stage.instructions):
+        for path in filter(_LITERAL_PATH.fullmatch, each.context_sources):
+            if not is_uploaded(posixpath.normpath(f"/{path}").lstrip("/")):
+                yield (
+                    f"Dockerfile:{each.line}: {each.keyword} will fail, because {path} is missing "
+                    "or not uploaded. Create it before the push, check the ignore files, or "
+                    "specify --builder NAME to build without the Dockerfile."
+                )
+
+
+def _entrypoint_advice(app: AppSource, entrypoint: Instruction) -> Iterator[str]:
+    if not (words := entrypoint.arguments):
+        return
+    program = re.compile(rf"(?<![\w.-]){re.escape(posixpath.basename(words[0]))}(?![\w.-])")
+    if names := [name for name, command in app.commands.items() if not program.search(command)]:
+        prefix = shlex.join(words) if entrypoint.words[0].startswith("[") else " ".join(words)
+        yield (
+            f"Dockerfile:{entrypoint.line}: ENTRYPOINT does not run for {', '.join(names)}, "
+            "because a command in the Procfile or the manifest replaces it. To run it, put it "
+            f"before the command: `{names[0]}: {prefix} {app.commands[names[0]]}`"
+        )

@@ -1,0 +1,41 @@
+"""Reports data that an app would store outside its volumes, with the flag that adds one. Pure."""
+
+import posixpath
+import re
+import shlex
+from collections.abc import Iterator
+from pathlib import PurePosixPath
+
+from diegod.builders.app_source import AppSource
+
+#: Notes show this if a Dockerfile does not specify where the app is.
+UNKNOWN_DIRECTORY = "/PATH/TO/APP"
+
+
+def container_path(app: AppSource, path: str) -> str:
+    """`path` is absolute, or relative to the app's directory."""
+    return posixpath.normpath(posixpath.join(app.directory, path))
+
+
+def is_in_volume(app: AppSource, path: str) -> bool:
+    absolute = PurePosixPath(container_path(app, path))
+    if absolute.is_relative_to(UNKNOWN_DIRECTORY):
+        return bool(app.volume_paths)
+    return any(map(absolute.is_relative_to, app.volume_paths))
+
+
+def storage_note(app: AppSource, what: str, directory: str, *variables: str) -> str:
+    """`directory` must contain no code. `variables`, as NAME=VALUE, move the data into it."""
+    flags = [word for each in variables for word in ("-e", each)]
+    if not (variables and is_in_volume(app, directory)):
+        suffix = "-".join(re.findall("[a-z0-9]+", directory.lower())[-2:]) or "data"
+        flags[:0] = ("-v", f"{app.name}-{suffix}:{container_path(app, directory)}")
+    return (
+        f"{what} in the container, so the data is lost when an instance is replaced. "
+        f"To store it in a volume, push with: {shlex.join(flags)}"
+    )
+
+
+def directory_advice(app: AppSource, what: str, directory: str) -> Iterator[str]:
+    if directory.isprintable() and not is_in_volume(app, directory):
+        yield storage_note(app, what, directory)
