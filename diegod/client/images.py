@@ -74,19 +74,24 @@ class ClusterImages:
         """
         return list((await self._pull_on_one_cell(image, domain)).exposed_ports)
 
-    async def volumes(self, image: str, *, domain: str = "") -> Sequence[str]:
+    async def volumes(self, image: str, *, domain: str = "", cell_id: str = "") -> Sequence[str]:
         """Return the paths that an image declares with `VOLUME`. One cell pulls the image.
 
-        Raise DomainError with IMAGE_NOT_AVAILABLE if that cell cannot pull it or report them.
+        `cell_id` selects that cell. Raise DomainError with IMAGE_NOT_AVAILABLE if it cannot pull
+        the image or report the paths.
         """
-        reply = await self._pull_on_one_cell(image, domain)
+        reply = await self._pull_on_one_cell(image, domain, cell_id)
         if not reply.HasField("volumes"):
             why = f"cell {reply.cell_id} runs an earlier release, which does not report volumes"
             raise DomainError(Reason.IMAGE_NOT_AVAILABLE, why)
         return list(reply.volumes.paths)
 
-    async def _pull_on_one_cell(self, image: str, domain: str) -> image_pb2.PullImageReply:
-        request = image_pb2.PullImageRequest(image=image, one_cell=True, domain=domain)
+    async def _pull_on_one_cell(
+        self, image: str, domain: str, cell_id: str = ""
+    ) -> image_pb2.PullImageReply:
+        request = image_pb2.PullImageRequest(
+            image=image, cell_id=cell_id, one_cell=True, domain=domain
+        )
         replies = self._cluster.stream(f"{_SERVICE}/Pull", request)
         last = image_pb2.PullImageReply()
         async for reply in begun_within(replies, time_to_desire(self._timeout_s, [image])):

@@ -142,6 +142,9 @@ class Mount:
     #: If the directory is empty after any copy and belongs to root, give it to the container's user
     #: and group. `diegod.rootfs.volume_owner` implements this.
     chown_if_empty: bool = False
+    #: Directories in this mount, by relative path, that the image declares with `VOLUME`. Create
+    #: each, and fill it from the image if it is empty, with `diegod.rootfs.image_volumes`.
+    image_volumes: Sequence[str] = ()
 
 
 @dataclass(frozen=True)
@@ -319,7 +322,7 @@ class Capabilities:
     trial: Sequence[str] = ("true",)
     #: The supported features of `Mount`: "subpath", "no_copy", "descriptor", and "tmpfs_access"
     #: (`uid`, `gid` and `read_only` of a tmpfs). The cell never sends an unsupported one.
-    #: A backend without "chown_if_empty" ignores that field.
+    #: A backend without "chown_if_empty" or "image_volumes" ignores that field.
     mounts: frozenset[str] = frozenset()
     #: The capabilities that a container may have without a grant, or ALL. If it is empty, the
     #: cluster places workloads without checking their capabilities.

@@ -4,8 +4,10 @@ import re
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
+from diegod.deploy.checks.unsaved_data import earlier_cells
 from diegod.deploy.compose.image_volumes import slow_read_reported
 from diegod.models.definitions.image_reference import is_image, without_digest
+from diegod.models.definitions.image_volumes import enclosing_volume, normal_path
 from diegod.models.validation.admission import Work
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.compose.memory import FALLBACK_LIMIT_MB, RESERVED_MB
@@ -54,8 +56,10 @@ async def warn_of_unsaved_data(caller: Caller, client: "Client", lrp: LrpDefinit
         return
     with slow_read_reported(caller, lrp.process_guid):
         declared = await caller.patient(client).images.volumes(lrp.rootfs, domain=lrp.domain)
-    mounted = tuple(f"{each.path.rstrip('/')}/" for each in lrp.volume_mounts)
-    for path in (each for each in declared if not f"{each}/".startswith(mounted)):
+    mounted = {normal_path(each.path) for each in lrp.volume_mounts}
+    for path in (each for each in map(normal_path, declared) if each not in mounted):
+        if enclosing_volume(lrp.volume_mounts, path) and not await earlier_cells(client):
+            continue
         caller.warn(
             f"warning: the image stores data in {path}, which is deleted whenever the container is "
             f"replaced. To keep it, add -v {lrp.process_guid}-data:{path}"

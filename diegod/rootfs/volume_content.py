@@ -37,7 +37,8 @@ def _fill(root: Path, mount: Mount, finish: FinishCopy) -> None:
         return
     if not mount.is_new or mount.source.exists():
         if mount.fill_if_empty:
-            _fill_empty(root, mount.path, mount.source, finish)
+            copy = mount.source.with_name(f"{mount.source.name}.fill")
+            fill_empty(root, mount.path, mount.source, copy, finish)
     elif _stays_empty(mount):
         mount.source.mkdir(parents=True)
         mount.source.chmod(_DIRECTORY_MODE)
@@ -66,12 +67,12 @@ def copy_directory(
     aside.rename(to)
 
 
-def _fill_empty(root: Path, path: str, volume: Path, finish: FinishCopy) -> None:
+def fill_empty(root: Path, path: str, volume: Path, copy: Path, finish: FinishCopy) -> None:
     """Another container may have the volume mounted, so the directory itself must stay.
 
-    The copy is made next to it, where no container can redirect a write with a symbolic link.
+    The files are first copied to `copy`. It must be on the same file system but outside of the
+    volume, where no container can redirect a write with a symbolic link.
     """
-    copy = volume.with_name(f"{volume.name}.fill")
     if not copy.exists():  # otherwise an agent crashed while it moved the entries
         if not is_empty(volume) or not stat.S_ISDIR(within.mode(root, path) or 0):
             return

@@ -20,11 +20,11 @@ def chown_empty_mounts(root: Path, mounts: Sequence[Mount], user: str) -> None:
         if mount.source is None or not mount.chown_if_empty:
             continue
         try:
-            _chown_if_empty(mount.source, root, user)
+            chown_if_empty(mount.source, root, user)
             if mount.subpath:
                 opened = open_beneath(mount.source, mount.subpath, create=mount.create_subpath)
                 try:
-                    _chown_if_empty(Path(f"/proc/self/fd/{opened}"), root, user)
+                    chown_if_empty(Path(f"/proc/self/fd/{opened}"), root, user)
                 finally:
                     os.close(opened)
         except OSError as error:
@@ -42,7 +42,7 @@ def resolve_user(root: Path, user: str) -> ProcessUser:
     return identify(user, passwd, group)
 
 
-def _chown_if_empty(directory: Path, root: Path, user: str) -> None:
+def chown_if_empty(directory: Path, root: Path, user: str) -> None:
     with suppress(PermissionError):  # a file server can deny this, but allow the user's writes
         if directory.is_dir() and directory.stat().st_uid == 0 and is_empty(directory):
             owner = resolve_user(root, user)

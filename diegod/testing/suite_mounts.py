@@ -148,6 +148,17 @@ class MountsSuite(SuiteFixtures):
         await bench.run(backend, spec)
         assert output(spec).split() == [*[b"101:102"] * 3, b"0:0", b"0:0", b"7:7"]
 
+    async def test_a_volume_of_the_image_is_created_in_a_volume_with_other_data(
+        self, bench: Bench, backend: ContainerBackend, tmp_path: Path
+    ) -> None:
+        self._needs_mounts(backend, "image_volumes")
+        volume = _volume(tmp_path)
+        mount = Mount("/srv", volume, image_volumes=["db/data", "public"], chown_if_empty=True)
+        options = ContainerOptions(mounts=[mount])
+        await bench.run(backend, bench.spec("touch", "/srv/db/data/a", user="7", options=options))
+        assert (volume / "db/data/a").exists()
+        assert (volume / "public").stat().st_uid == 0
+
     async def test_a_tmpfs_has_an_owner_or_is_read_only(
         self, bench: Bench, backend: ContainerBackend
     ) -> None:

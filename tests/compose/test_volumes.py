@@ -10,6 +10,7 @@ import pytest
 from tests.cluster import ready_program
 from tests.cluster.dev import Dev, dev_cluster
 from tests.cluster.terminal import Done, Terminal
+from tests.cluster.waiting import until
 from tests.images.packing import pack, run
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
@@ -27,11 +28,12 @@ def root_file_system(root: Path) -> Path:
 
 @pytest.fixture(scope="module")
 def dev(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Dev]:
-    """Two cells. The image `db:1` has `VOLUME /db`, and `plain:1` has no volume."""
+    """Two cells. The image `db:1` has `VOLUME /db`, `nested:1` has `/srv/db`, `plain:1` none."""
     home = tmp_path_factory.mktemp("volumes")
     root = root_file_system(home / "root")
     with dev_cluster(Terminal(home), "runc", "--cells", "2") as cluster:
-        for name, config in (("db", ["--config.volume=/db"]), ("plain", [])):
+        for name, path in (("db", "/db"), ("nested", "/srv/db"), ("plain", "")):
+            config = [f"--config.volume={path}"] if path else []
             pack(home / name, "1", root, "--config.cmd=sh", *config)
             archive = str(home / f"{name}.tar")
             run("tar", "--create", "--file", archive, "--directory", str(home / name), ".")
@@ -168,3 +170,41 @@ def test_a_granted_device_and_a_sysctl_reach_the_container(dev: Dev, tmp_path: P
     dev.run(*grant).succeeded()
     project.deploy(text, "--strict").succeeded()
     assert project.sh("web/0", "test -c /dev/mine && cat /proc/sys/net/core/somaxconn") == "1234\n"
+
+
+def nested_service(mounts: str) -> str:
+    service = f"{{image: 'nested:1', volumes: [{mounts}], {SLEEP}}}"
+    return f"services: {{db: {service}}}\nvolumes: {{data: }}"
+
+
+def test_an_image_volume_below_a_named_volume_is_stored_in_it(dev: Dev, tmp_path: Path) -> None:
+    project, text = Project(dev, tmp_path, "below"), nested_service("'data:/srv'")
+    assert "is stored in volume below_data" in project.deploy(text).succeeded().err
+    project.sh("db/0", "echo 42 >/srv/db/table")
+    assert "db: no change" in project.deploy(text).succeeded().err
+    assert [each["name"] for each in project.volumes()] == ["below_data"]
+    assert project.run("task", "run", "-v", "below_data:/v", "cat", "/v/db/table").out == "42\n"
+
+
+def test_an_existing_anonymous_volume_stays_mounted_below_a_named_one(dev, tmp_path) -> None:
+    project, text = Project(dev, tmp_path, "existing"), nested_service("'data:/srv'")
+    project.deploy(nested_service("")).succeeded()
+    project.sh("db/0", "echo 42 >/srv/db/table")
+    for _ in range(2):
+        assert "not stored in volume existing_data" in project.deploy(text).succeeded().err
+        assert project.sh("db/0", "cat /srv/db/table") == "42\n"
+        dev.run("compose", "-f", str(project.file), "-p", project.name, "down").succeeded()
+
+
+@pytest.mark.parametrize("is_volume", [True, False])
+def test_run_stores_a_nested_image_volume_or_warns(dev: Dev, tmp_path: Path, is_volume) -> None:
+    project, name = Project(dev, tmp_path, "default"), "saved" if is_volume else "unsaved"
+    mount = "outer:/srv" if is_volume else "type=bind,source=shared,target=/srv"
+    started = dev.run("run", "-d", "--name", name, "-v", mount, "nested:1", "sleep", "1000")
+    assert ("/srv/db" in started.succeeded().err) != is_volume
+    project.sh(name, "echo 42 >/srv/db/table")
+    if not is_volume:
+        until("the warning", lambda: "LRP unsaved stores" in dev.run("status").out, 30)
+        assert "LRP saved" not in dev.run("status", "--check").succeeded().out
+    assert ("deletes that data" in project.run("lrp", "restart", name).err) != is_volume
+    assert project.sh(name, "ls /srv/db") == ("table\n" if is_volume else "")

@@ -12,7 +12,8 @@ from tests.repo import tree
 
 FORMAT_3_COMMIT = "350641a"
 FORMAT_4_COMMIT = "77aff79"
-PREVIOUS_RELEASE = "920c60d"
+FORMAT_5_COMMIT = "920c60d"
+PREVIOUS_RELEASE = FORMAT_5_COMMIT
 
 
 def package_of(commit: str, directory: Path) -> Path:

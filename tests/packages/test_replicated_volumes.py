@@ -1,12 +1,17 @@
 """Replicated volumes during an upgrade, and after the loss of one of two machines."""
 
+import os
 import shutil
 
 import pytest
 
+from tests.cluster.waiting import until
+from tests.compose.test_volumes import nested_service, root_file_system
+from tests.images.packing import pack, run
+from tests.packages.installed import layers_with
 from tests.packages.members import wait_for_output, wait_until_healthy
 from tests.packages.pages import follow
-from tests.packages.releases import with_version
+from tests.packages.releases import FORMAT_5_COMMIT, package_of, with_version
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 WRITER = "echo start >>/d/log; trap 'echo stop >>/d/log; exit' TERM; while :; do sleep 0.1; done"
@@ -44,6 +49,45 @@ def test_an_upgrade_moves_the_primary_before_a_slow_restart(site, package, tmp_p
     shutil.copy(with_version(package, "99.0.1", tmp_path), m1.path("/root"))
     forced = f"diegod upgrade run diegod_*.deb --stable-s 5 --ignore volume_primary {skipped}"
     assert "db/0 stopped unexpectedly" in m1.run(forced, timeout_s=600).stderr
+
+
+def test_an_upgrade_warns_about_data_in_an_image_volume_below_a_volume(
+    site, package, tmp_path, tmp_path_factory
+):
+    previous = package_of(FORMAT_5_COMMIT, tmp_path_factory.mktemp("source"))
+    site.layers = layers_with(previous, tmp_path_factory.mktemp("previous"))
+    hosts = m1, _, _ = site.cluster(3, data_mb=4000)
+    site.allow_ssh(*hosts)
+    root = root_file_system(tmp_path / "root")
+    (root / "srv/db").mkdir(parents=True)
+    os.chown(root / "srv/db", 7, 7)
+    pack(tmp_path / "image", "1", root, "--config.volume=/srv/db", "--config.user=7")
+    run("tar", "-cf", str(m1.path("/root/image.tar")), "-C", str(tmp_path / "image"), ".")
+    m1.run("diegod image import image.tar --name nested:1 --wait")
+    for name, replicas in (("plain", 1), ("moved", 2)):
+        m1.run(f"diegod volume create {name} --replicas {replicas} --size 20")
+        mount = f"source={name},target=/srv,nocopy"  # its mount point for /srv/db belongs to root
+        m1.run(f"diegod lrp run {name} --image nested:1 -v {mount} -- sleep 9999")
+    wait_for_output(m1, "diegod volume show moved", ": current")
+    wait_until_healthy(m1)
+    shutil.copy(package, m1.path("/root"))
+    m1.run("dpkg-deb -x diegod_*.deb new; cat >compose.yaml", input=nested_service("'data:/srv'"))
+    assert "earlier release" in m1.run("new/opt/diegod/bin/python3 -m diegod compose up -d").stderr
+
+    upgrade = "diegod upgrade run diegod_*.deb --stable-for 3s"
+    stopped = m1.run(upgrade, check=False)
+    assert stopped.returncode == 1
+    assert "LRP plain stores /srv/db" in stopped.stderr
+    assert stopped.stderr.count("[unsaved_data]") == 1
+    m1.run(f"{upgrade} --ignore unsaved_data", timeout_s=900)
+
+    wait_for_output(m1, "diegod status", "LRP plain stores /srv/db")
+    assert "deletes that data" in m1.run("diegod lrp restart plain").stderr
+    for name in ("moved", "plain"):
+        m1.run(f"diegod exec {name} -- sh -c 'echo 42 >/srv/db/table'; diegod lrp restart {name}")
+        assert m1.run(f"diegod exec {name} -- cat /srv/db/table").stdout == "42\n"
+    until("no warning", lambda: "/srv/db" not in m1.run("diegod status").stdout, 30)
+    assert "db: no change" in m1.run("diegod compose up -d").stderr
 
 
 def test_a_primary_resumes_after_the_loss_of_the_other_machine(site):

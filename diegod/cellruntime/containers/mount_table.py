@@ -19,9 +19,10 @@ class MountTableEntry(NamedTuple):
     file_system: str
 
 
-def read() -> list[MountTableEntry]:
+def read(pid: int | str = "self") -> list[MountTableEntry]:
+    """Return the mounts that a process sees."""
     mounts = []
-    for line in Path("/proc/self/mountinfo").read_bytes().split(b"\n")[:-1]:
+    for line in Path(f"/proc/{pid}/mountinfo").read_bytes().split(b"\n")[:-1]:
         words = line.split(b" ")
         file_system = words[words.index(b"-", 6) + 1].decode(errors="replace")
         mounts.append(

@@ -4,6 +4,7 @@ Options that the definition does not set have the defaults of the backend contra
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from diegod.cellruntime.containers.egress import reachable
@@ -12,6 +13,7 @@ from diegod.cellruntime.volumes.folders import VolumeDirectory
 from diegod.contracts.backend import BackendError, ContainerOptions, Device, Mount
 from diegod.models.definitions import host_folders
 from diegod.models.definitions.built_images import builds_image
+from diegod.models.definitions.image_volumes import enclosing_volume, normal_path
 from diegod.models.definitions.resource_limits import may_exceed_reservation, oom_score_adj
 from diegod.models.settings.grants import BUILDER, BUILDER_CAPABILITY, PRIVILEGED, Grant, GrantKind
 from diegod.models.validation.container_rules import ALL
@@ -45,6 +47,8 @@ def container_options(
         return default
     tmpfs_mb = memory_limit_mb if may_exceed_reservation(definition) else definition.memory_mb
     mounts = tuple(_mounts(definition, offered, given or {}, tmpfs_mb, host_paths or {}))
+    temporary, nested = _split_image_volumes(definition, volumes, given or {})
+    mounts = tuple(replace(each, image_volumes=nested.get(each.path, ())) for each in mounts)
     ephemeral = [mount.path for mount in definition.volume_mounts if mount.ephemeral]
     taken = {clean_path(mount.path) for mount in definition.volume_mounts}
     if builds_image(definition) and given:
@@ -77,9 +81,25 @@ def container_options(
         standard_input=said.keep_stdin_open
         or (isinstance(definition, TaskDefinition) and definition.standard_input),
         terminal=said.tty or (isinstance(definition, TaskDefinition) and definition.terminal),
-        volumes=(*(volume for volume in volumes if clean_path(volume) not in taken), *ephemeral),
+        volumes=(*(each for each in temporary if normal_path(each) not in taken), *ephemeral),
         mounts=mounts,
     )
+
+
+def _split_image_volumes(
+    definition: Definition, paths: Sequence[str], given: Mapping[str, VolumeDirectory]
+) -> tuple[list[str], dict[str, tuple[str, ...]]]:
+    """Return the paths that are below no volume, and `Mount.image_volumes` by mount path."""
+    others: list[str] = []
+    nested: dict[str, tuple[str, ...]] = {}
+    for path in paths:
+        outer = enclosing_volume(definition.volume_mounts, path)
+        if outer is None:
+            others.append(path)
+        elif given[outer.path].is_new or not given[outer.path].is_shared:  # see `_of_volume`
+            inner = normal_path(path).removeprefix(f"{clean_path(outer.path)}/")
+            nested[outer.path] = (*nested.get(outer.path, ()), inner)
+    return others, nested
 
 
 def _granted_capabilities(grants: Sequence[Grant], *, user_namespace: bool) -> tuple[str, ...]:

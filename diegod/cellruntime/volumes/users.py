@@ -10,6 +10,7 @@ from diegod.cellruntime.core.container import Container
 from diegod.cellruntime.core.keys import InstanceKey, TaskKey
 from diegod.cellruntime.core.lifecycle import MAY_RUN
 from diegod.cellruntime.core.machine import CellMachine
+from diegod.cellruntime.core.work import Definition
 from diegod.cellruntime.volumes.offsite.freezer import PauseError, control_file, frozen
 from diegod.contracts.backend import BackendError, ContainerBackend
 
@@ -63,6 +64,22 @@ class DirectoryUsers:
         users = (each for each in self._running() if key in _directories(each, False))
         return sorted({c.definition.rootfs for c in users if c.definition and not c.is_task})
 
+    def instances_with_mounts(self) -> dict[str, tuple[str, Definition]]:
+        """Return the LRP's guid and the definition of each such running instance, by its handle."""
+        return {
+            each.handle: (each.key.process_guid, each.definition)
+            for each in self._running()
+            if isinstance(each.key, InstanceKey)
+            if each.definition and each.definition.volume_mounts
+        }
+
+    async def pid_of(self, handle: str) -> int:
+        """Raises BackendError if the container has no process."""
+        status = await self._backend_of(handle).inspect(handle)
+        if status is None or not status.pid:
+            raise BackendError("it was starting or exiting")
+        return status.pid
+
     def may_exist(self, handle: str) -> bool:
         return not self._machine.state.is_listed or handle in self._machine.containers
 
@@ -89,12 +106,10 @@ class DirectoryUsers:
 
     async def _control_file(self, handle: str) -> Path:
         try:
-            status = await self._backend_of(handle).inspect(handle)
+            pid = await self.pid_of(handle)
         except BackendError as error:
             raise PauseError(f"container {handle} cannot be paused: {error}") from None
-        if status is None or not status.pid:
-            raise PauseError(f"container {handle} was starting or exiting")
-        return control_file(handle, status.pid)
+        return control_file(handle, pid)
 
     def _writers(self, keys: Collection[DirectoryKey]) -> set[str]:
         mounts = self.mounts(written=True)

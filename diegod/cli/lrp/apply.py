@@ -7,6 +7,7 @@ import typer
 from diegod.cli.definition.files import SpecFilesArgument
 from diegod.cli.definition.flags import DEFAULT_ROOTFS
 from diegod.cli.definition.plans import WOULD_CHANGE, ExitCodeOption, print_plans
+from diegod.cli.lrp.data_loss import confirm_data_loss
 from diegod.cli.lrp.group import DetachOption, NameArgument, app, wait_and_print
 from diegod.cli.lrp.lrp_flags import LrpFlags
 from diegod.cli.lrp.removal_flags import RemovalFlags
@@ -26,6 +27,7 @@ from diegod.deploy.documents.lrp_plans import lrp_plan_of
 from diegod.deploy.documents.lrps import store, store_each
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import find_lrp, stored_lrp
+from diegod.models.definitions.in_place import changed_in_place
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.network.routes import route_name
@@ -208,6 +210,8 @@ async def update(
         if flags.update_policy.canary_percent and (why := no_stable_instance(new)):
             raise CliError(f"--canary-percent: {why}", USAGE)
         await require_grants(client, [new])
+        if changed_in_place(before.definition, new) is None:
+            await confirm_data_loss(session, client, before)
         revision = before.provenance.revision
         stored = await store(
             session, client, new, at=revision, cause="diegod lrp update", removes_routes=True

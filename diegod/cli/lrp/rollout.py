@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from diegod.cli.lrp.data_loss import confirm_data_loss
 from diegod.cli.lrp.group import (
     DetachOption,
     DetachStopOption,
@@ -53,6 +54,12 @@ async def _roll(
     print_changed(session, [desired])
 
 
+async def _confirm(session: Session, name: str, command: str) -> None:
+    async with session.client() as client:
+        found = await find_lrp(client, name, command)
+        await confirm_data_loss(session, client, found.desired_lrp)
+
+
 @verb(app, "restart", finds_names=True)
 async def restart(
     session: Session,
@@ -70,6 +77,7 @@ async def restart(
         # Restart with the newest image of the same tag
         diegod lrp restart web --pull
     """
+    await _confirm(session, name, "diegod lrp restart")
     if pull and await _run_newer_image(session, name, detach=detach):
         return
     await _roll(session, name, ControlLrpRequest.RESTART, detach=detach)
@@ -146,6 +154,7 @@ async def rollback(
         diegod lrp history web
         diegod lrp rollback web --to 3
     """
+    await _confirm(session, name, "diegod lrp rollback")
     await _roll(session, name, ControlLrpRequest.ROLLBACK, detach=detach, to_version=to)
 
 
@@ -169,6 +178,7 @@ async def stop(session: Session, name: NameArgument, detach: DetachStopOption = 
 
     Use `lrp start` to run it again. Files that its containers wrote outside of volumes are deleted.
     """
+    await _confirm(session, name, "diegod lrp stop")
     async with session.client() as client:
         desired = await stop_lrp(session, client, name, detach=detach)
     print_changed(session, [desired])
@@ -189,6 +199,7 @@ async def retire(
         raise CliError(f"specify an instance, such as: diegod lrp retire {name}/0", USAGE)
     async with session.client() as client:
         desired = (await find_lrp(client, name, "diegod lrp retire")).desired_lrp
+        await confirm_data_loss(session, client, desired)
         row = await client.lrps.retire(desired.process_guid, index, "diegod lrp retire")
         what = (
             "is being replaced" if was_running(row) else "was not running, and is being restarted"

@@ -23,7 +23,9 @@ from diegod.cli.upgrade.packages import run_unpacked
 from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.errors import ConfigError
 from diegod.config.load import load_settings
+from diegod.deploy.checks.unsaved_data import find_unsaved_data
 from diegod.models.errors import DomainError, Problem
+from diegod.v1.record_pb2 import DesiredLrp
 from diegod.views.tables import Column, RecordView
 
 if TYPE_CHECKING:
@@ -116,10 +118,12 @@ async def cluster_findings(client: "Client") -> list[UpgradeFinding]:
         Known(member, await _version_of(client, member.address)) for member in status.members
     ]
     cells = [each.cell.cell_id for each in await client.cells.list()]
+    lrps = [(await client.lrps.get(e.process_guid)).desired_lrp for e in await client.lrps.list()]
     return [
         *findings.of_members(members, own),
         *findings.of_cluster(status, own),
-        *findings.of_definitions(await _wrong(client)),
+        *findings.of_definitions(await _wrong(client, lrps)),
+        *findings.of_unsaved_data(await find_unsaved_data(client, lrps)),
         *findings.order(members, status.leader_id, cells, own),
     ]
 
@@ -135,14 +139,15 @@ async def _version_of(client: "Client", address: str) -> Any:
         return None
 
 
-async def _wrong(client: "Client") -> list[tuple[str, Sequence[Problem]]]:
+async def _wrong(
+    client: "Client", lrps: Sequence[DesiredLrp]
+) -> list[tuple[str, Sequence[Problem]]]:
     """Definitions in the cluster that this version would not take again."""
     from diegod.models.validation.admission import problems
 
     found: list[tuple[str, Sequence[Problem]]] = []
-    for lrp in await client.lrps.list():
-        desired = (await client.lrps.get(lrp.process_guid)).desired_lrp
-        found.append((f"lrp {lrp.process_guid}", problems(desired.definition)))
+    for lrp in lrps:
+        found.append((f"lrp {lrp.process_guid}", problems(lrp.definition)))
     for schedule in await client.schedules.list():
         whole = await client.schedules.get(schedule.name)
         found.append((f"schedule {schedule.name}", problems(whole.definition)))

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from diegod.models.errors import Problem
 from diegod.plugins.registry import PluginEntry, PluginState
-from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusReply, GetVersionReply
+from diegod.v1.cluster_pb2 import Alarm, BbsMember, GetBbsStatusReply, GetVersionReply
 
 _REDUNDANT = 3  # so many voters go on without one
 REFUSES, NOTE, OK, NEXT = "REFUSES", "note", "ok", "next"
@@ -127,6 +127,13 @@ def of_definitions(wrong: Iterable[tuple[str, Sequence[Problem]]]) -> Iterator[U
         told = "; ".join(str(problem) for problem in problems)
         cure = "fix the definition before you apply it again"
         yield UpgradeFinding(what, NOTE, f"this version would reject it: {told}", cure)
+
+
+def of_unsaved_data(alarms: Iterable[Alarm]) -> Iterator[UpgradeFinding]:
+    """`of_cluster` lists those that a cell has reported itself."""
+    for each in alarms:
+        if not each.node_id:
+            yield UpgradeFinding(f"lrp {each.process_guid}", NOTE, each.what, each.fix)
 
 
 def order(

@@ -11,9 +11,14 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.session import Session
+from diegod.cli.upgrade.rules import UpgradeObstacle
+from diegod.deploy.checks.unsaved_data import find_unsaved_data
 from diegod.deploy.lookup.replica_cells import cells_for_copies
+from diegod.models.definitions.image_volumes import UNSAVED_DATA
 from diegod.models.definitions.volume_locations import VolumeNeed, directory_of, volume_needs
 from diegod.models.errors import DomainError
+from diegod.models.hints.printable import one_line
+from diegod.models.replication.directories import is_replicated
 from diegod.specs.volume_backups import name_of
 from diegod.status.replicas import complete_replicas
 from diegod.status.volume_alarms import ready_replicas
@@ -27,6 +32,19 @@ if TYPE_CHECKING:
 PRIMARY_KIND = "volume_primary"
 _CAUSE = "diegod upgrade run"
 _POLL_S = 0.2
+
+
+async def unsaved_data_obstacles(
+    client: "Client", ignored: Collection[str]
+) -> list[UpgradeObstacle]:
+    """Describe the data that the moves would delete, because they restart instances."""
+    if UNSAVED_DATA in ignored:
+        return []
+    replicated = (each for each in await client.volumes.list() if is_replicated(each.volume))
+    guids = sorted({guid for each in replicated for guid in each.lrps})
+    lrps = [(await client.lrps.get(guid)).desired_lrp for guid in guids]
+    found = await find_unsaved_data(client, lrps)
+    return [UpgradeObstacle(UNSAVED_DATA, one_line(each.what)) for each in found]
 
 
 @dataclass(frozen=True)

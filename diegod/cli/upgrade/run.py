@@ -20,6 +20,7 @@ from diegod.cli.upgrade.check import cluster_findings
 from diegod.cli.upgrade.findings import NOTE, REFUSES
 from diegod.cli.upgrade.group import app
 from diegod.cli.upgrade.packages import replacement_of_this_program, run_unpacked
+from diegod.cli.upgrade.primaries import unsaved_data_obstacles
 from diegod.cli.upgrade.rolling import RollingUpgrade
 from diegod.cli.upgrade.rules import obstacles
 from diegod.models.hints.printable import one_line
@@ -125,6 +126,9 @@ async def _check_cluster(upgrade: RollingUpgrade) -> ClusterHealth:
         flags = " ".join(dict.fromkeys(f"--ignore {each.kind}" for each in found))
         message = f"the cluster is not healthy. Fix the problems above, or add: {flags}"
         raise CliError(message, FAILED, [*map(str, found)])
+    if found := await unsaved_data_obstacles(upgrade.client, upgrade.ignored):
+        message = "the upgrade restarts these LRPs. Save their data, and then add: --ignore"
+        raise CliError(f"{message} {found[0].kind}", FAILED, [*map(str, found)])
     return health
 
 

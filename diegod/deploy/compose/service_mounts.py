@@ -5,14 +5,17 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from diegod.deploy.checks.unsaved_data import earlier_cells
 from diegod.deploy.compose.image_volumes import ImageVolumeReader, ImageVolumes
 from diegod.deploy.lookup.workloads import stored_lrp
+from diegod.models.definitions.image_volumes import enclosing_volume
 from diegod.models.validation.mount_rules import clean_path
 from diegod.specs.compose.anonymous_volumes import (
     anonymous_name,
     anonymous_paths,
     attach_volumes,
     keeps_anonymous_volumes,
+    named_volume_above,
 )
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.named_volumes import volume_mount
@@ -56,7 +59,7 @@ class _Completion:
         images = await asyncio.gather(*map(self._read, services.values()))
         waiting = dict(zip(services, images, strict=True))
         while waiting:
-            self._complete(next(iter(waiting)), services, waiting)
+            await self._complete(next(iter(waiting)), services, waiting)
         if self._unread:
             self.reader.caller.note(
                 "a dry run pulls no images, so the plan omits the volumes for each VOLUME in the "
@@ -68,14 +71,14 @@ class _Completion:
             return ImageVolumes()
         return await self.reader.read(service, self._stored.get(service.name))
 
-    def _complete(
+    async def _complete(
         self, name: str, services: Mapping[str, ComposeService], waiting: dict[str, ImageVolumes]
     ) -> None:
         """A service that `volumes_from` names is completed first."""
         service, image = services[name], waiting.pop(name)
         for entry in reversed(service.mounts.volumes_from):  # the last entry for a path wins
             if entry.service in waiting:
-                self._complete(entry.service, services, waiting)
+                await self._complete(entry.service, services, waiting)
             other = services.get(entry.service)
             source = other.definition if other else self._stored.get(entry.service)
             if source is None:
@@ -86,10 +89,39 @@ class _Completion:
                 copy_mounts(service, entry, source.volume_mounts)
         stored = self._stored.get(name)
         before = anonymous_paths(stored, service.definition, self.prefix) if stored else []
-        attach_volumes(service, image.paths if image.is_known else before, self.prefix)
+        paths = before
+        if image.is_known:
+            paths = [each for each in image.paths if await self._needs_own_volume(service, each)]
+        attach_volumes(service, paths, self.prefix)
         if not image.is_known:
             self._report_unknown(service, image)
         self._report_detached(service, before)
+
+    async def _needs_own_volume(self, service: ComposeService, path: str) -> bool:
+        """A `VOLUME` below a named volume needs none, unless that would hide or lose data."""
+        outer = named_volume_above(service, path)
+        if not outer:
+            return True
+        own = anonymous_name(service.definition, path, self.prefix)
+        stored = self._stored.get(service.name)
+        volumes = {each.volume.name: each.volume for each in await self.client.volumes.list()}
+        cells = await earlier_cells(self.client)
+        homes = {each.cell_id for each in volumes[outer].folders} if outer in volumes else set()
+        if own in volumes and not volumes[own].removing:
+            cause = "that volume already exists"
+        elif stored and not stored.resolve_to_self:
+            return True  # the data is in a container of release 0.2: see `running_data`
+        elif stored and enclosing_volume(stored.volume_mounts, path) and homes - cells - {""}:
+            return False  # a new volume would hide the data that is in the outer one
+        elif cells:
+            cause = f"cell {min(cells)} runs an earlier release"
+        else:
+            why = f"the image's VOLUME {path} is stored in volume {outer}, not in an anonymous one"
+            service.changed(service.fields, "volumes", why)
+            return False
+        why = f"{path} is not stored in volume {outer} but in {own}, because {cause}"
+        service.changed(service.fields, "volumes", why)
+        return True
 
     def _report_unknown(self, service: ComposeService, image: ImageVolumes) -> None:
         stored = self._stored.get(service.name)

@@ -78,6 +78,8 @@ HTTP_CHECK_OPTIONS = "http-check-options"
 PORT_FILTER = "port-filter"
 #: The cell connects containers to the networks of other domains.
 SHARED_NETWORKS = "shared-networks"
+#: The cell stores a `VOLUME` of the image in the volume that is mounted above it.
+NESTED_IMAGE_VOLUMES = "nested-image-volumes"
 #: The brain stops the instances of a plain volume for a move.
 VOLUME_MOVES = "volume-moves"
 
@@ -207,7 +209,7 @@ CELL_FEATURES = frozenset(
         VOLUME_REFILLS,
         *_PREDICATE_BY_FEATURE,
         *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS, PORT_FILTER),
-        *(DETACHED_EXEC, FILE_CONTENT),
+        *(DETACHED_EXEC, FILE_CONTENT, NESTED_IMAGE_VOLUMES),
     }
 )
 ROUTER_FEATURES = frozenset({*_FEATURE_BY_ROUTE_FIELD.values(), CANARY_SHARE})

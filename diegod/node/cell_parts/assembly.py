@@ -32,6 +32,7 @@ from diegod.cellruntime.records.store import FileRecords
 from diegod.cellruntime.volumes.copies import VolumeCopies
 from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.cellruntime.volumes.replication.service import VolumeReplicaService
+from diegod.cellruntime.volumes.unsaved_data import UnsavedData
 from diegod.config.schema import Settings
 from diegod.contracts.backend import BackendError, ContainerBackend
 from diegod.node.cell_parts.actions import make_actions, make_uploads
@@ -207,7 +208,8 @@ class AssembledCell:
         if sys.platform == "linux" and os.geteuid() == 0:  # others cannot configure the network
             alarms.add_source(self.services.alarms)
         alarms.add_source(_program_watch(self.settings).alarms)
-        for source in (self._replication, self._volumes, self._image_copies):
+        self._unsaved = UnsavedData(self.agent.directory_users, self._images.held_by)
+        for source in (self._replication, self._volumes, self._image_copies, self._unsaved):
             alarms.add_source(source.alarms)
 
     def figures(self) -> CellFigures:
@@ -227,7 +229,7 @@ class AssembledCell:
         return [
             *(self._image_copies.keep, self._volume_copies.keep, uploads.keep),
             *(self._cleaner.keep_watching, self._traffic.keep, self._builds.keep_cleaning),
-            *(self._backups.keep, self._refills.keep),
+            *(self._backups.keep, self._refills.keep, self._unsaved.keep_checking),
         ]
 
     async def close(self) -> None:

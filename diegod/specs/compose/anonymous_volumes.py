@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from pathlib import PurePosixPath
 
 from diegod.models import limits
+from diegod.models.definitions.image_volumes import enclosing_volume
 from diegod.models.network.workload_names import guid_of
 from diegod.models.validation.admission import Work
 from diegod.models.validation.mount_rules import can_mount_at, clean_path
@@ -57,6 +58,15 @@ def attach_volumes(service: ComposeService, image_paths: Iterable[str], prefix: 
             _attach(service, entry, prefix)
 
 
+def named_volume_above(service: ComposeService, path: str) -> str:
+    """Return the name of the volume that can store the image's `VOLUME` at `path`, or ""."""
+    mount = enclosing_volume(service.definition.volume_mounts, path)
+    if mount is None or _is_build_output(service, path):
+        return ""
+    volume = service.volumes.get(mount.volume)
+    return mount.volume if volume is None or volume.origin == Volume.NAMED else ""
+
+
 def anonymous_name(definition: Work, path: str, prefix: str = "") -> str:
     """The digest keeps paths apart that differ only in characters that a name cannot have."""
     parts = (definition.domain, prefix + guid_of(definition), clean_path(path))
@@ -81,10 +91,15 @@ def make_ephemeral(definition: Work) -> None:
             mount.CopyFrom(VolumeMount(path=mount.path, ephemeral=True))
 
 
+def _is_build_output(service: ComposeService, path: str) -> bool:
+    return service.build is not None and PurePosixPath(path).name in _BUILD_OUTPUTS
+
+
 def _stays_ephemeral(service: ComposeService, entry: MountEntry) -> bool:
     definition, target = service.definition, clean_path(entry.target)
-    is_build_output = service.build is not None and PurePosixPath(target).name in _BUILD_OUTPUTS
-    if is_build_output and not service.mounts.is_shared:
+    if _is_build_output(service, target) and not service.mounts.is_shared:
+        if enclosing_volume(definition.volume_mounts, target):
+            definition.volume_mounts.add(path=target, ephemeral=True)
         why = f"each container gets {target} from the image, so that a new build takes effect"
         service.changed(entry.part, entry.path, why)
         return True

@@ -33,6 +33,7 @@ from diegod.contracts.exec import ExecOverrides, FileAccess, StandardStreams, Us
 from diegod.contracts.network import BridgeNetwork, ClusterNetwork
 from diegod.rootfs.busybox import build_busybox
 from diegod.rootfs.devices import device_nodes
+from diegod.rootfs.image_volumes import fill_image_volumes
 from diegod.rootfs.volume_content import fill_mounts
 from diegod.rootfs.volume_owner import chown_empty_mounts
 
@@ -79,7 +80,9 @@ CAPABILITIES = Capabilities(
     options=frozenset(each.name for each in fields(ContainerOptions))
     - {"user_namespace", "egress"},
     secrets=frozenset({"secret_variables", "secret_files"}),
-    mounts=frozenset({"subpath", "no_copy", "tmpfs_access", "descriptor", "chown_if_empty"}),
+    mounts=frozenset(
+        {"subpath", "no_copy", "tmpfs_access", "descriptor", "chown_if_empty", "image_volumes"}
+    ),
 )
 
 
@@ -247,6 +250,7 @@ class DockerBackend:
             root = self._images.resolve_rootfs(spec.rootfs)
             await asyncio.to_thread(fill_mounts, root, spec.options.mounts)
             await asyncio.to_thread(chown_empty_mounts, root, spec.options.mounts, spec.user)
+            await asyncio.to_thread(fill_image_volumes, root, spec.options.mounts, spec.user)
         if (mode := spec.options.network_mode) is not NetworkMode.BRIDGE:
             address = "127.0.0.1" if mode is NetworkMode.HOST else ""
             record = DockerRecord(spec.handle, str(spec.directory), address, image)

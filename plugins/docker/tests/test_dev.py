@@ -88,6 +88,17 @@ def test_image_entrypoint_and_command_are_used(
     assert (done.returncode, done.stdout) == (0, "said\n"), done.stderr
 
 
+def test_a_volume_of_the_image_does_not_hide_the_volume_above_it(
+    diegod: Diegod, busybox: Path, tmp_path: Path
+) -> None:
+    pack(tmp_path / "layout", "db", busybox, "--config.volume=/srv/db")
+    assert diegod("volume", "create", "outer").returncode == 0
+    task = ("task", "run", "-v", "outer:/srv", "--rootfs", f"oci:{tmp_path}/layout:db", "--")
+    for command in ("touch", "cat"):
+        done = diegod(*task, command, "/srv/db/table")
+        assert done.returncode == 0, done.stderr
+
+
 def test_instance_serves_on_its_host_port_and_supports_exec(
     diegod: Diegod, dockerd: Dockerd
 ) -> None:

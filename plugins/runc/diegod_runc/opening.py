@@ -25,7 +25,9 @@ CAPABILITIES = Capabilities(
     limits=True,
     options=frozenset(each.name for each in fields(ContainerOptions)),
     secrets=frozenset({"secret_variables", "secret_files"}),
-    mounts=frozenset({"subpath", "no_copy", "tmpfs_access", "descriptor", "chown_if_empty"}),
+    mounts=frozenset(
+        {"subpath", "no_copy", "tmpfs_access", "descriptor", "chown_if_empty", "image_volumes"}
+    ),
 )
 WITHOUT_INIT = replace(CAPABILITIES, options=CAPABILITIES.options - {"init"})
 

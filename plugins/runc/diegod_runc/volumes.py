@@ -17,6 +17,7 @@ from pathlib import Path, PurePosixPath
 from diegod.contracts.backend import BackendError, Mount
 from diegod.rootfs import within
 from diegod.rootfs.identity import ProcessUser
+from diegod.rootfs.image_volumes import fill_image_volumes
 from diegod.rootfs.inner_mounts import attach_inner
 from diegod.rootfs.subpaths import open_beneath
 from diegod.rootfs.volume_content import copy_directory, fill_mounts
@@ -55,6 +56,7 @@ def attach(
             steps[destination] = partial(_attach_source, mount, mount.source, rootfs, ids)
     fill_mounts(rootfs, mounts, ids.chown_for_bind)  # before an outer mount hides the image's files
     chown_empty_mounts(rootfs, mounts, user)  # volumes store the container's IDs, not mapped ones
+    fill_image_volumes(rootfs, mounts, user, ids.chown_for_bind)
     for destination in _in_order(steps):
         with _mount_errors(destination):
             steps[destination]()

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from diegod.contracts.backend import Mount
+from diegod.rootfs.image_volumes import fill_image_volumes
 from diegod.rootfs.volume_content import fill_mounts
 from diegod.rootfs.volume_owner import chown_empty_mounts
 
@@ -61,3 +62,18 @@ def test_the_owner_of_an_empty_volume_is_looked_up_in_the_image(root, tmp_path, 
     chown_empty_mounts(root, mounts, user)
     assert (own.stat().st_uid, own.stat().st_gid) == owner
     assert other.stat().st_uid == 0
+
+
+@pytest.mark.parametrize("subpath", ["", "part"])
+def test_a_nested_image_volume_is_filled_only_if_it_is_missing_or_empty(root, tmp_path, subpath):
+    inner, mounted = ["missing", "empty", "used", "link", "file"], tmp_path / "volume" / subpath
+    for name in inner:
+        (root / "data" / name / "image").mkdir(parents=True)
+    for directory in (mounted / "empty", mounted / "used/own", tmp_path / "outside"):
+        directory.mkdir(parents=True)
+    (mounted / "link").symlink_to(tmp_path / "outside")
+    (mounted / "file").touch()
+    mount = Mount("/data", tmp_path / "volume", subpath=subpath, image_volumes=inner)
+    fill_image_volumes(root, [mount], "")
+    assert [names(mounted / name) for name in inner[:4]] == [["image"], ["image"], ["own"], []]
+    assert names(tmp_path) == ["outside", "root", "volume"]

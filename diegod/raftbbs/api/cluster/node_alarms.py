@@ -67,6 +67,7 @@ def _bounded(caller: Principal, alarm: Alarm) -> Alarm:
         fix=_printable(alarm.fix),
         command=alarm.command if alarm.command == _printable(alarm.command) else "",
         peer=alarm.peer[:NAME_BYTES_MAX],
+        process_guid=alarm.process_guid[:TEXT_CHARACTERS_MAX],
         is_summary=alarm.is_summary,
         is_warning=alarm.is_warning,
         is_host_fault=True,

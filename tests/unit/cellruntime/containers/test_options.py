@@ -75,3 +75,19 @@ def test_only_the_writable_volumes_of_an_app_get_its_user_as_owner(app, expected
     given = {each.path: VolumeDirectory(Path("/source"), False, "") for each in mounts}
     options = container_options(a_task(app=app, volume_mounts=mounts), given=given)
     assert [each.path for each in options.mounts if each.chown_if_empty] == expected
+
+
+def test_a_volume_of_the_image_is_stored_in_the_closest_writable_volume() -> None:
+    mounts = [
+        VolumeMount(path="/a/", volume="outer"),
+        VolumeMount(path="/a/own", volume="inner"),
+        VolumeMount(path="/a/read", volume="read", read_only=True),
+        VolumeMount(path="/a/scratch", ephemeral=True),
+        VolumeMount(path="/source", volume="seeded", seed_layer="sha256:0"),
+    ]
+    given = {each.path: VolumeDirectory(Path("/volume"), False, "") for each in mounts}
+    temporary = ["/ab", "/a/../b", "/a/read/x", "/source/node_modules"]
+    declared = ["/a/x/y/", "a/z", "/a/own", "/a/own/x", "/a/scratch", *temporary]
+    options = container_options(a_task(volume_mounts=mounts), declared, given=given)
+    assert options.volumes == (*temporary, "/a/scratch")
+    assert [each.image_volumes for each in options.mounts] == [("x/y", "z"), ("x",), (), ()]

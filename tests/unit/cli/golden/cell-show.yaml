@@ -58,6 +58,7 @@ cell:
   - image-mounts
   - mount-options
   - mounts
+  - nested-image-volumes
   - network-modes
   - new-privileges
   - output-images

@@ -161,3 +161,7 @@ last_retry: 1
 next_retry_at: "2026-11-22T12:01:30Z"
 last_retried_at:
 last_slot_blocked: false
+app: ""
+app_schedule:
+app_schedule_by: ""
+paused_with_app: false

@@ -13,6 +13,7 @@ from diegod.cli.task.app import app as task_app
 from diegod.cli.terminal.groups import command_of
 from diegod.models.network.route_option_text import OPTION_NAMES
 from diegod.models.validation.admission import fill_defaults, lrp_row
+from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply
 from tests.unit.cli.conftest import Result, Run
@@ -75,6 +76,7 @@ def update(cluster: FakeCluster, run: Run) -> Update:
     """Runs `lrp update web` with these flags, against STORED with these changes."""
     Path("a.conf").write_text("new")
     answer_grant_check(cluster)
+    cluster.calls["ClusterService/GetStatus"] = GetStatusReply()
 
     def command(flags: str, **stored: Any) -> Result:
         row = lrp_row(definition(**stored))
@@ -256,3 +258,17 @@ def test_lrp_update_has_every_flag_of_lrp_run_but_the_domain() -> None:
     run, update = declarations(lrp_app, "run"), declarations(lrp_app, "update")
     assert differences(run, update) - {"name"} == {"-d", "-y"}
     assert {name for name in update.keys() - run if not name.endswith("-rm")} == {"--annotation"}
+
+
+@pytest.mark.parametrize(
+    ("flags", "affected", "status"), [("-e X=1", "web", 1), ("-e X=1", "db", 0), ("-n 5", "web", 0)]
+)
+def test_a_user_can_decline_an_update_that_deletes_unsaved_data(
+    update, cluster, monkeypatch, flags, affected, status
+) -> None:
+    reply = cluster.calls["ClusterService/GetStatus"]
+    reply.bbs.known_alarms.add(kind="unsaved_data", process_guid=affected)
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True, raising=False)
+    monkeypatch.setattr("typer.confirm", lambda *_, **__: False)
+    assert update(flags).status == status
+    assert len(cluster.asked("LrpService/Desire")) == 1 - status

@@ -152,3 +152,8 @@ def test_an_earlier_release_made_the_definition_without_the_new_options(tmp_path
     new = lrp(project(tmp_path, web(fields)))
     remove_ignored_options(new)
     assert new == lrp(project(tmp_path, web("tmpfs: /run, volumes: ['data:/a']")))
+
+
+def test_a_build_output_below_a_volume_still_comes_from_each_new_image(tmp_path: Path) -> None:
+    service = attached(tmp_path, web("build: ., volumes: ['data:/app']"), "/app/node_modules")
+    assert kinds(service) == {"/app": "volume", "/app/node_modules": "ephemeral"}
