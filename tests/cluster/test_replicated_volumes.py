@@ -220,3 +220,15 @@ def test_a_primary_that_was_rolled_back_does_not_overwrite_its_replica(terminal,
         checked = dev.run("status", "--check")
         assert (checked.status, "was rolled back" in checked.out) == (1, True)
         wait_for_replica(dev)
+
+
+def test_an_app_owns_its_empty_plain_and_replicated_volumes(terminal):
+    with dev_cluster(terminal, "runc") as dev:
+        for name, replicas in (("plain", "1"), ("replicated", "2")):
+            dev.run("volume", "create", name, "--size", "16", "--replicas", replicas).succeeded()
+            (terminal.home / "task.yaml").write_text(
+                f"kind: task\ntask_guid: {name}\napp: shop\nrootfs: preloaded:busybox\n"
+                f"volume_mounts: [{{path: /app/media, volume: {name}}}]\n"
+                "action: {run: {path: touch, args: [/app/media/a], user: nobody}}\n"
+            )
+            dev.run("task", "submit", "task.yaml", "--wait").succeeded()
