@@ -14,6 +14,7 @@ from . import (
     commands,
     lifecycle,
     limits,
+    manifest_schema,
     metrics,
     programs,
     settings,
@@ -57,6 +58,8 @@ def outdated() -> dict[Path, str]:
     """Each page that is not what it would be if it were made now, with what it would be."""
     pages = {path: path.read_text(encoding="utf-8") for path in sorted(ROOT.glob("docs/**/*.md"))}
     made = {path: made_anew(text) for path, text in pages.items()}
+    schema = ROOT / "docs/reference/manifest.schema.json"
+    pages[schema], made[schema] = schema.read_text(encoding="utf-8"), manifest_schema.text()
     return {path: text for path, text in made.items() if text != pages[path]}
 
 

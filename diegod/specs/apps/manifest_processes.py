@@ -22,7 +22,7 @@ from diegod.specs.compose.parts import ComposeError, ComposePart, listed, mappin
 from diegod.v1.app_pb2 import AppConfig, AppProcess
 from diegod.v1.definition_pb2 import AutoscalePolicy, LrpDefinition, PortMapping, UpdatePolicy
 
-_CHECKS = {
+CHECKS = {
     "port": AppProcess.PORT,
     "http": AppProcess.HTTP,
     "process": AppProcess.PROCESS,
@@ -170,7 +170,7 @@ def _seconds_as_ms(part: ComposePart) -> int:
 
 
 def _check_type(part: ComposePart) -> AppProcess.HealthCheck.ValueType:
-    if (kind := _CHECKS.get(values.text(part).lower())) is None:
+    if (kind := CHECKS.get(values.text(part).lower())) is None:
         raise ComposeError(f"{shown(part)} is not port, http or process", part.place)
     return kind
 
