@@ -12,6 +12,7 @@ from diegod.cli.apps import (
     env,
     run,
     schedule,
+    manifest,
     control,
     rm,
 )
@@ -23,6 +24,7 @@ __all__ = [
     "env",
     "logs",
     "ls",
+    "manifest",
     "releases",
     "rm",
     "rollback",

@@ -12,7 +12,8 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError
 from diegod.models.errors import Reason
 from diegod.specs.apps.config import AppConfigError
-from diegod.specs.apps.manifest_preview import adapt_to_preview, mounts_of
+from diegod.specs.apps.declared_settings import all_mounts
+from diegod.specs.apps.manifest_preview import adapt_to_preview
 from diegod.v1.app_pb2 import AppConfig
 
 if TYPE_CHECKING:
@@ -72,7 +73,7 @@ def _entries(caller: Caller, path: Path, flags: ManifestOptions) -> list["Manife
 def _target(caller: Caller, entry: "ManifestApp", name: str, directory: Path) -> PushTarget:
     config = deepcopy(entry.config)
     chosen = valid_app_name(name or entry.name or directory_app_name(directory))
-    if name and not entry.name and mounts_of(config):
+    if name and not entry.name and all_mounts(config):
         raise DeployError(
             Reason.INVALID_REQUEST,
             "the manifest does not specify which app owns its volumes. To use --name, add `name`",

@@ -6,12 +6,9 @@ from ipaddress import ip_network
 
 from diegod.models.network.route_options import is_protected
 from diegod.specs.apps.config import AppConfigError
+from diegod.specs.apps.declared_settings import all_mounts
 from diegod.v1.app_pb2 import AppConfig
-from diegod.v1.definition_pb2 import HttpRoute, VolumeMount
-
-
-def mounts_of(config: AppConfig) -> list[VolumeMount]:
-    return [*config.volumes, *(mount for each in config.processes for mount in each.volumes)]
+from diegod.v1.definition_pb2 import HttpRoute
 
 
 def adapt_to_preview(config: AppConfig, original: str, name: str) -> list[str]:
@@ -27,7 +24,7 @@ def adapt_to_preview(config: AppConfig, original: str, name: str) -> list[str]:
     del config.route_options[:]
     if shared.ByteSize():
         config.route_options.append(shared)
-    for mount in mounts_of(config):
+    for mount in all_mounts(config):
         own = f"{name}-{mount.volume}"
         notes.append(f"volume {mount.volume} is for {original}, so {name} mounts {own}")
         mount.volume = own

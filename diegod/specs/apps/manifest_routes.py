@@ -110,6 +110,8 @@ def _entry(keys: ManifestKeys, shared: HttpRoute) -> Routes:
         keys.note("protocol", Conversion.REFUSED, "must be http1, http2 or tcp")
     elif protocol == "tcp" and one.http:
         keys.note("protocol", Conversion.REFUSED, "a TCP route needs a port: write HOST:PORT")
+    elif protocol == "http1" and shared.protocol:
+        keys.reject("protocol", "cannot disable that of route-options: set it on each other route")
     elif protocol == "http2" and one.http:
         one.http[0].protocol = HttpRoute.HTTP2
     if one.tcp:

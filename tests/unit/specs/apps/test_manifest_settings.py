@@ -115,6 +115,7 @@ routes: [{route: a.example, options: {redirect-from: a.example}}]
 routes: [{route: 'a.example:99', options: {allow-from: 10.0.0.1}}]
 routes: [a.example, {route: a.example, options: {basic-auth: a}}]
 <<: {route-options: {sticky: true}, routes: [{route: a.example, options: {sticky: false}}]}
+<<: {route-options: {protocol: http2}, routes: [{route: a.example, protocol: http1}]}
 stop-timeout: 2h
 update-order: first
 autoscale: {max-instances: 2}
