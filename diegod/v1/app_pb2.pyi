@@ -183,6 +183,7 @@ class AppConfig(_message.Message):
     SCHEDULES_FIELD_NUMBER: _builtins.int
     REMOVED_PROCESSES_FIELD_NUMBER: _builtins.int
     MANIFEST_FIELD_NUMBER: _builtins.int
+    REMOVED_ROUTES_FIELD_NUMBER: _builtins.int
     release_command: _builtins.str
     """A shell command that runs once before the rollout. Empty: none"""
     no_route: _builtins.bool
@@ -229,6 +230,10 @@ class AppConfig(_message.Message):
     def manifest(self) -> Global___AppConfig:
         """The other settings of manifest.yml at the last push. The next push applies only what has changed since"""
 
+    @_builtins.property
+    def removed_routes(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.HttpRoute]:
+        """Set by the cluster: the protection that a removed route regains when it returns"""
+
     def __init__(
         self,
         *,
@@ -246,10 +251,11 @@ class AppConfig(_message.Message):
         schedules: _abc.Iterable[_record_pb2.AppSchedule] | None = ...,
         removed_processes: _abc.Iterable[Global___RemovedProcess] | None = ...,
         manifest: Global___AppConfig | None = ...,
+        removed_routes: _abc.Iterable[_definition_pb2.HttpRoute] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "manifest", b"manifest", "routes", b"routes"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "environment_variables", b"environment_variables", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "processes", b"processes", "release_command", b"release_command", "removed_processes", b"removed_processes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "environment_variables", b"environment_variables", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "processes", b"processes", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -263,21 +269,33 @@ class RemovedProcess(_message.Message):
 
     PROCESS_FIELD_NUMBER: _builtins.int
     DEFINITION_FIELD_NUMBER: _builtins.int
+    VOLUMES_FIELD_NUMBER: _builtins.int
+    ROUTE_OPTIONS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def process(self) -> Global___AppProcess: ...
     @_builtins.property
     def definition(self) -> _definition_pb2.LrpDefinition:
         """Its last definition, without the image, the variables and the secrets"""
 
+    @_builtins.property
+    def volumes(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.VolumeMount]:
+        """The app's volumes at that time"""
+
+    @_builtins.property
+    def route_options(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.HttpRoute]:
+        """The app's route options at that time"""
+
     def __init__(
         self,
         *,
         process: Global___AppProcess | None = ...,
         definition: _definition_pb2.LrpDefinition | None = ...,
+        volumes: _abc.Iterable[_definition_pb2.VolumeMount] | None = ...,
+        route_options: _abc.Iterable[_definition_pb2.HttpRoute] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "process", b"process"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "process", b"process"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "process", b"process", "route_options", b"route_options", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

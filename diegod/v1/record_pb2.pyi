@@ -3628,6 +3628,8 @@ class ProcessRollout(_message.Message):
     VERSION_FIELD_NUMBER: _builtins.int
     PREVIOUS_VERSION_FIELD_NUMBER: _builtins.int
     PREVIOUS_INSTANCES_FIELD_NUMBER: _builtins.int
+    PREVIOUS_AUTOSCALE_FIELD_NUMBER: _builtins.int
+    DEFINITION_REVISION_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     version: _builtins.int
     """The version of the LRP that runs the release"""
@@ -3635,6 +3637,12 @@ class ProcessRollout(_message.Message):
     """0: the release created the LRP"""
     previous_instances: _builtins.int
     """Set if the release changed their number"""
+    definition_revision: _builtins.int
+    """Of `version`"""
+    @_builtins.property
+    def previous_autoscale(self) -> _definition_pb2.AutoscalePolicy:
+        """Set if the release changed the policy. Empty: there was none"""
+
     def __init__(
         self,
         *,
@@ -3642,10 +3650,12 @@ class ProcessRollout(_message.Message):
         version: _builtins.int = ...,
         previous_version: _builtins.int = ...,
         previous_instances: _builtins.int | None = ...,
+        previous_autoscale: _definition_pb2.AutoscalePolicy | None = ...,
+        definition_revision: _builtins.int = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_previous_instances", b"_previous_instances", "previous_instances", b"previous_instances"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_previous_instances", b"_previous_instances", "previous_autoscale", b"previous_autoscale", "previous_instances", b"previous_instances"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_previous_instances", b"_previous_instances", "previous_instances", b"previous_instances", "previous_version", b"previous_version", "process_guid", b"process_guid", "version", b"version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_previous_instances", b"_previous_instances", "definition_revision", b"definition_revision", "previous_autoscale", b"previous_autoscale", "previous_instances", b"previous_instances", "previous_version", b"previous_version", "process_guid", b"process_guid", "version", b"version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__previous_instances: _TypeAlias = _typing.Literal["previous_instances"]  # noqa: Y015
     _WhichOneofArgType__previous_instances: _TypeAlias = _typing.Literal["_previous_instances", b"_previous_instances"]  # noqa: Y015

@@ -40,13 +40,15 @@ async def roll_back(caller: Caller, client: "Client", name: str, number: int | N
     """
     async with locked_app(caller, client, name, "app rollback", undo=True) as locked:
         current = locked.require_release()
-        if locked.undone_release and number is None:
+        releases = await client.apps.releases(name, domain=locked.domain)
+        undone = next((each for each in releases if each.number == locked.undone_release), None)
+        if undone is not None and not undone.rollback_of and number is None:
             locked.step(
                 f"Returning to release {current.number}. To go back further, run this again"
             )
             await wait_for_lrps(locked, list((await locked.lrps()).values()))
             return await finish_deployment(locked)
-        target = _target(locked, await client.apps.releases(name, domain=locked.domain), number)
+        target = _target(locked, releases, number)
         release = copy_of(target, f"rollback to {target.number}")
         release.rollback_of = target.number
         retain_instances(release.config, current.config)

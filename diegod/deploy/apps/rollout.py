@@ -12,6 +12,7 @@ from diegod.deploy.apps.sampling import sample_app
 from diegod.deploy.checks.route_warnings import warn_about_routes
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import WorkloadReady
+from diegod.deploy.lookup.apps import process_type
 from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.lrps import follow_rollout
 from diegod.deploy.waiting.pulls import pulls_reported
@@ -19,6 +20,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.field_rules import shortened
+from diegod.specs.apps.config import process_of
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
@@ -64,7 +66,11 @@ async def roll_out(
         raise
     for name in sorted(before.keys() - attempted):
         app.detail(f"removing {name}, which is not in this release")
-        await _remove(app, before[name])
+        # The BBS removes a process type when it records the release, so that both happen or none.
+        if not (
+            app.lock.app.HasField("rollout") and process_of(app.config, process_type(before[name]))
+        ):
+            await _remove(app, before[name])
 
 
 async def store_lrp(app: LockedApp, definition: LrpDefinition) -> DesiredLrp:

@@ -8,6 +8,7 @@ from diegod.deploy.documents.volume_placement import place_volumes_together
 from diegod.deploy.documents.volumes import store_volume, stored_volumes
 from diegod.deploy.errors import DeployError
 from diegod.models.errors import Reason
+from diegod.models.network.workload_names import name_of
 from diegod.specs.volume_groups import split_groups
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import LrpDefinition, VolumeDefinition, VolumeMount
@@ -22,8 +23,13 @@ async def check_volumes(
         return
     volumes = await stored_volumes(app.client)
     lrps = await app.client.lrps.list(domain=app.domain)
-    others = (each for each in lrps if each.app not in ("", app.name) and not each.removing)
-    writers = {use.volume: each.app for each in others for use in each.needs.volumes if use.written}
+    others = (each for each in lrps if each.app != app.name and not each.removing)
+    writers = {
+        use.volume: name_of(each) for each in others for use in each.needs.volumes if use.written
+    }
+    for removed in (app.config or AppConfig()).removed_processes:
+        for mount in removed.definition.volume_mounts:
+            writers.pop(mount.volume, None)  # the app has shared it before
     for mount in mounts:
         name = mount.volume
         fix = f"Choose another name, such as {app.name}-{name}"
@@ -32,10 +38,10 @@ async def check_volumes(
         elif name in volumes and volumes[name].removing:
             why = f"the volume {name} is being removed. Push again when it is gone"
         elif name in writers and not mount.read_only:
-            share = f"diegod lrp update {app.name} -v {name}:{mount.path}"
-            why = (
-                f"the app {writers[name]} writes to the volume {name}. {fix}. To share it: {share}"
+            fix += (
+                f". To share it, mount it with: diegod lrp update {app.name} -v {name}:{mount.path}"
             )
+            why = f"{writers[name]} writes to the volume {name}. {fix}"
         else:
             continue
         raise DeployError(Reason.RESOURCE_CONFLICT, why)

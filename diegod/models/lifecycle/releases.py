@@ -43,7 +43,8 @@ def _process_result(process: ProcessRollout, lrp: DesiredLrp | None) -> ReleaseR
         return ReleaseResult(
             ReleaseState.ROLLING if lrp.HasField("waiting") else ReleaseState.FAILED
         )
-    if lrp.version > process.version:
+    # One later version is a restart or an update of this one. Two could hide a rollback.
+    if lrp.definition_revision < process.definition_revision or lrp.version > process.version + 1:
         return ReleaseResult(ReleaseState.FAILED, rollout.reason)
     if lrp.stopped or rollout.state in (Rollout.DONE, Rollout.CANARIES):
         return ReleaseResult(ReleaseState.SUCCEEDED)

@@ -56,6 +56,6 @@ def retained_volume_notes(config: AppConfig, previous: AppConfig) -> Iterator[st
     for mount in all_mounts(previous.manifest):
         if mount_path(mount) not in listed and mount in all_mounts(config):
             yield (
-                f"the volume {mount.volume} is not in the manifest, but stays mounted. To unmount "
-                f"it, push with --unset {mount.path}"
+                f"{mount.volume}:{mount.path} is not in the manifest, but stays mounted. To "
+                f"unmount it, push with --unset {mount.path}"
             )

@@ -75,24 +75,21 @@ def lrp_definitions(
         flags or AppConfig(),
         ingress or AppIngress(),
     )
-    removed = {each.process.type: each.definition for each in previous.removed_processes}
+    removed = {each.process.type: each for each in previous.removed_processes}
     definitions = {}
     for process in release.config.processes:
-        lrp = (present or {}).get(lrp_name(release.app, process.type)) or DesiredLrp()
-        is_running = lrp.HasField("definition") and process_of(previous, process.type) is not None
+        name, volumes = lrp_name(release.app, process.type), previous.volumes
+        lrp = (present or {}).get(name) or DesiredLrp()
         if not lrp.HasField("definition") and (last := removed.get(process.type)):
-            lrp = DesiredLrp(definition=last, instances=last.instances)
-            lrp.definition.process_guid, lrp.definition.name = (
-                lrp_name(release.app, process.type),
-                "",
-            )
+            lrp = DesiredLrp(definition=last.definition, instances=last.definition.instances)
+            lrp.definition.process_guid, lrp.definition.name, volumes = name, "", last.volumes
         before = known_process(previous, process.type) if lrp.HasField("definition") else None
         definition = _base(release, process, lrp)
         _set_sizes(definition, process, before)
         if given := process_of(flags, process.type):
             _set_sizes(definition, given, None)
-        now, old = _mounts(release.config, process), _mounts(previous, before)
-        _set_mounts(definition, now, old, is_running=is_running)
+        now, old = _mounts(release.config.volumes, process), _mounts(volumes, before)
+        _set_mounts(definition, now, old, is_new=before is None)
         put_by_key(definition.volume_mounts, flags.volumes, mount_path)
         if process.type == WEB:
             routes = web_routes(release.config, previous, lrp, ingress)
@@ -211,20 +208,17 @@ def _set_sizes(definition: LrpDefinition, process: AppProcess, before: AppProces
         definition.update.ClearField("max_unavailable")  # its default depends on the order
 
 
-def _mounts(config: AppConfig, process: AppProcess | None) -> list[VolumeMount]:
-    mounts = [*config.volumes]
+def _mounts(of_app: Sequence[VolumeMount], process: AppProcess | None) -> list[VolumeMount]:
+    mounts = [*of_app]
     put_by_key(mounts, process.volumes if process else (), mount_path)
     return mounts
 
 
 def _set_mounts(
-    definition: LrpDefinition, now: list[VolumeMount], old: list[VolumeMount], *, is_running: bool
+    definition: LrpDefinition, now: list[VolumeMount], old: list[VolumeMount], *, is_new: bool
 ) -> None:
-    """Apply the differences. A process type that starts also gets the mounts that it lacks."""
-    mounts = definition.volume_mounts
-    remove_where(mounts, lambda each: each in old and each not in now)
-    lacking = set() if is_running else {*map(mount_path, now)} - {*map(mount_path, mounts)}
-    put_by_key(mounts, [x for x in now if x not in old or mount_path(x) in lacking], mount_path)
+    remove_where(definition.volume_mounts, lambda each: each in old and each not in now)
+    put_by_key(definition.volume_mounts, [x for x in now if is_new or x not in old], mount_path)
 
 
 def _port(release: Release, exposed: Sequence[int]) -> int:
@@ -313,5 +307,5 @@ def _task(
     elif release.config.processes:  # a first push can fail before it has an LRP
         first = release.config.processes[0]
         task.memory_mb = first.memory_mb or APP_MEMORY_MB
-        task.volume_mounts.extend(_mounts(release.config, first))
+        task.volume_mounts.extend(_mounts(release.config.volumes, first))
     return task

@@ -4,10 +4,13 @@ from collections.abc import Mapping
 
 from diegod.models import limits
 from diegod.models.lifecycle.apps import WEB, lrp_name
+from diegod.models.network.route_options import is_protected, same_route
+from diegod.models.network.routes import claims
 from diegod.specs.apps.config import known_process, process_of
 from diegod.specs.apps.declared_settings import KEYS
+from diegod.specs.apps.route_protection import common_protection
 from diegod.v1.app_pb2 import AppConfig, AppProcess, RemovedProcess
-from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.definition_pb2 import LrpDefinition, Routes
 
 _OF_PROCESS = ("stop_timeout_ms", "update_order", "volumes", "autoscale")
 
@@ -32,18 +35,53 @@ def retain_settings(config: AppConfig, current: AppConfig) -> None:
             process.MergeFrom(AppProcess(**values))
 
 
-def removed_processes(
+def needs_app_settings(config: AppConfig, current: AppConfig) -> bool:
+    """Whether a client that ignores the app's settings would omit a volume or a protection."""
+    added = {x.type for x in config.processes} - {x.type for x in current.processes}
+    returning = [x.definition for x in current.removed_processes if x.process.type in added]
+    if any(x.volume_mounts or any(map(is_protected, x.routes.http)) for x in returning):
+        return True
+    if added and current.volumes:
+        return True
+    adds_route = {*claims(config.routes)} - {*claims(current.routes)}
+    is_declared = any(map(is_protected, current.route_options))
+    is_known = any(same_route(each, config.routes) for each in current.removed_routes)
+    return bool(adds_route and (is_declared or is_known))
+
+
+def record_removals(
+    app: str, config: AppConfig, current: AppConfig, lrps: Mapping[str, LrpDefinition]
+) -> None:
+    """Set `removed_processes` and `removed_routes`. `lrps`: the app's definitions, by name."""
+    del config.removed_processes[:], config.removed_routes[:]
+    config.removed_processes.extend(_removed_processes(app, config, current, lrps))
+    served = lrps.get(app, LrpDefinition()).routes
+    for route in filter(is_protected, served.http):
+        if same_route(route, current.routes) and not same_route(route, config.routes):
+            entry = config.removed_routes.add(hostname=route.hostname, path=route.path)
+            entry.MergeFrom(common_protection(Routes(http=[route])))
+    config.removed_routes.extend(x for x in current.removed_routes if not same_route(x, served))
+    del config.removed_routes[limits.ROUTES_MAX :]
+
+
+def _removed_processes(
     app: str, config: AppConfig, current: AppConfig, lrps: Mapping[str, LrpDefinition]
 ) -> list[RemovedProcess]:
-    """Return the value of `config.removed_processes`. `lrps`: the app's definitions, by name."""
     earlier = {each.process.type: each for each in current.removed_processes}
     entries = {}
     for process in current.processes:
         if (lrp := lrps.get(lrp_name(app, process.type))) is not None:
-            entry = entries[process.type] = RemovedProcess(process=process, definition=lrp)
+            entry = entries[process.type] = RemovedProcess(
+                process=process,
+                definition=lrp,
+                volumes=current.volumes,
+                route_options=current.route_options,
+            )
             for name in ("rootfs", "environment_variables", "secrets", "sidecars"):
                 entry.definition.ClearField(name)
-            if not lrp.routes.http and process.type in earlier:
+            if current.no_route and not lrp.routes.http and process.type in earlier:
+                del entry.route_options[:]
+                entry.route_options.extend(earlier[process.type].route_options)
                 entry.definition.routes.http.extend(earlier[process.type].definition.routes.http)
     entries |= {name: entry for name, entry in earlier.items() if name not in entries}
     return [

@@ -1,5 +1,8 @@
 """Ensures that new routes of an app do not bypass the protection of its earlier routes. Pure."""
 
+from copy import deepcopy
+from itertools import product
+
 from diegod.models.network.route_option_text import OPTION_NAMES
 from diegod.models.network.route_options import PROTECTION, is_protected, same_route
 from diegod.models.network.routes import route_name
@@ -16,36 +19,47 @@ def common_protection(routes: Routes) -> HttpRoute:
 
 def check_protection(before: Routes, after: Routes) -> None:
     """Raise AppConfigError if `after` serves without protection what `before` protects."""
+    for name in PROTECTION:
+        old, new, option = _only(name, before), _only(name, after), OPTION_NAMES[name]
+        for route in filter(is_protected, _forwarding(old)):
+            if _is_bypassed(route, old, new):
+                raise AppConfigError(
+                    f"{route_name(route)} is protected by {option}, but the new routes would serve "
+                    "it without that. Give them `options` in manifest.yml, or first remove the "
+                    f"protection: diegod route set {route_name(route)} --unset {option}"
+                )
+
+
+def _only(name: str, routes: Routes) -> Routes:
+    """Return a copy with one kind of protection: an allow-list does not replace a password."""
+    copy = deepcopy(routes)
+    for route, other in product(copy.http, {*PROTECTION} - {name}):
+        route.ClearField(other)  # type: ignore[arg-type]
+    return copy
+
+
+def _is_bypassed(old: HttpRoute, before: Routes, after: Routes) -> bool:
+    if _is_open(after, old.path) and not _is_open(before, old.path):
+        return True
     added = [each for each in _forwarding(after) if same_route(each, before) is None]
-    for old in filter(is_protected, _forwarding(before)):
-        was_open = _open_hosts(before, old.path)
-        is_open = _open_hosts(after, old.path)
-        successors = [each for each in added if _covers(each, old.path)]
-        is_replaced = (
-            same_route(old, after) is None and successors and not any(map(is_protected, successors))
-        )
-        opens_below = any(
-            not is_protected(each) and _serving(before, each.hostname, each.path) == old
-            for each in added
-        )
-        if (is_open and not was_open) or old.hostname in is_open or is_replaced or opens_below:
-            options = [OPTION_NAMES[name] for name in PROTECTION if getattr(old, name)]
-            unset = " ".join(f"--unset {each}" for each in options)
-            raise AppConfigError(
-                f"{route_name(old)} is protected by {' and '.join(options)}, but the new routes "
-                "would serve it without protection. Give them `options` in manifest.yml, or first "
-                f"remove the protection: diegod route set {route_name(old)} {unset}"
-            )
+    if any(not is_protected(x) and _serving(before, x.hostname, x.path) == old for x in added):
+        return True
+    if same_route(old, after) is not None:
+        return False
+    if (shorter := _serving(after, old.hostname, old.path)) and not shorter.redirect_to:
+        return any(getattr(shorter, name) != getattr(old, name) for name in PROTECTION)
+    successors = [each for each in added if _covers(each, old.path)]
+    return bool(successors) and not any(map(is_protected, successors))
 
 
-def _open_hosts(routes: Routes, path: str) -> set[str]:
-    """Return the host names at which any client reaches `path`. "" is any other way to it."""
+def _is_open(routes: Routes, path: str) -> bool:
+    """Whether any client reaches `path` in some way."""
     forwarding = _forwarding(routes)
     serving = filter(None, (_serving(routes, each.hostname, path) for each in forwarding))
-    hosts = {each.hostname for each in serving if not (is_protected(each) or each.redirect_to)}
+    if routes.tcp or not all(is_protected(each) or each.redirect_to for each in serving):
+        return True
     # An automatic host name has the protection of all routes for a path.
-    is_closed = any(is_protected(x) and (x.strip_prefix or _covers(x, path)) for x in forwarding)
-    return hosts if is_closed and not routes.tcp else hosts | {""}
+    return not any(is_protected(x) and (x.strip_prefix or _covers(x, path)) for x in forwarding)
 
 
 def _serving(routes: Routes, hostname: str, path: str) -> HttpRoute | None:

@@ -1,12 +1,13 @@
 """Combines the routes of a release with those that its `web` LRP already has. Pure."""
 
 from collections.abc import Callable
+from copy import deepcopy
 from dataclasses import dataclass
 from typing import Any
 
 from diegod.models.network.route_options import PROTECTION, is_protected, same_route
 from diegod.models.network.routes import claims, http_claim
-from diegod.specs.apps.config import AppConfigError, process_of
+from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.procfile import WEB
 from diegod.specs.apps.route_protection import check_protection, common_protection
 from diegod.v1.app_pb2 import AppConfig
@@ -42,18 +43,24 @@ def web_routes(
     routes = {_claim(each): each for each in _each(stored) if _claim(each) not in removed}
     for route in _each(config.routes):
         routes.setdefault(_claim(route), route)
+    default = HttpRoute(hostname=ingress.default_hostname)
+    is_spare = config.routes.http and not same_route(default, config.routes)
+    if (
+        is_spare
+        and _protected_routes(config)
+        and not is_protected(same_route(default, stored) or default)
+    ):
+        routes.pop(_claim(default), None)  # as an automatic host name, it has their protection
     if not routes and not config.no_route and ingress.default_hostname:
-        default = HttpRoute(hostname=ingress.default_hostname)
         routes[_claim(default)] = default
     for claim in set(present.routes_moved_out) - set(claims(stored)):
         routes.pop(claim, None)
     # The release's own routes come first, so that the first URL is not the default one.
     own = set(claims(config.routes))
     ordered = sorted(routes.values(), key=lambda each: _claim(each) not in own)
-    before = stored
-    if previous.no_route and not stored.http:
-        last = (x.definition.routes for x in previous.removed_processes if x.process.type == WEB)
-        before = next(last, stored)
+    before, previous = _last_applied(stored, previous)
+    if not before.http:  # flags can replace the manifest's routes at the first push
+        before = Routes(http=[x for x in _protected_routes(config) if _claim(x) not in routes])
     replaced = [each for each in before.http if _claim(each) not in routes]
     http = (each for each in ordered if isinstance(each, HttpRoute))
     merged = Routes(
@@ -117,19 +124,31 @@ def _with_options(
 
     A release never removes protection: only `route set --unset` does.
     """
-    now = _declared(route, config)
+    now, before = _declared(route, config), _declared(route, previous)
     if (old := same_route(route, stored)) is None:
-        inherited = {} if "redirect_to" in now else _inherited(route, stored, replaced)
-        return HttpRoute(**inherited | _values(route) | now)
-    values, before = _values(old), _declared(route, previous)
-    for name in before.keys() - now.keys() - {*PROTECTION}:
-        values.pop(name, None)
-    # Options can be declared while the app has no route, or no web process.
-    was_applied = process_of(previous, WEB) is not None and not previous.no_route
-    return HttpRoute(
-        **values
-        | {k: v for k, v in now.items() if before.get(k) != v or not (was_applied or k in values)}
-    )
+        if "redirect_to" in now:
+            return HttpRoute(**_values(route) | now)
+        known = same_route(route, Routes(http=previous.removed_routes)) or HttpRoute()
+        values = now | _values(known) | _inherited(route, stored, replaced) | _values(route)
+    else:
+        dropped = before.keys() - now.keys() - {*PROTECTION}
+        values = {name: value for name, value in _values(old).items() if name not in dropped}
+    return HttpRoute(**values | {k: v for k, v in now.items() if before.get(k) != v})
+
+
+def _last_applied(stored: Routes, previous: AppConfig) -> tuple[Routes, AppConfig]:
+    """Return the routes that `web` had last, and the configuration with their declared options."""
+    last = next((each for each in previous.removed_processes if each.process.type == WEB), None)
+    if last is None:
+        return stored, previous
+    applied = deepcopy(previous)
+    del applied.route_options[:]
+    applied.route_options.extend(last.route_options)
+    return (stored if stored.http else last.definition.routes), applied
+
+
+def _protected_routes(config: AppConfig) -> list[HttpRoute]:
+    return [each for each in config.route_options if each.hostname and is_protected(each)]
 
 
 def _declared(route: HttpRoute, config: AppConfig) -> dict[str, Any]:

@@ -38,7 +38,12 @@ from diegod.raftbbs.core.tasks.rows import shortened
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
-from diegod.specs.apps.retained import has_app_settings, removed_processes, retain_settings
+from diegod.specs.apps.retained import (
+    has_app_settings,
+    needs_app_settings,
+    record_removals,
+    retain_settings,
+)
 from diegod.v1 import app_pb2 as api
 from diegod.v1.record_pb2 import App
 
@@ -235,12 +240,16 @@ def _inherit(state: StateView, app: App, config: api.AppConfig, *, replace: bool
     if (current := records.release_of(state, app, app.current_release)) is None:
         return
     if not replace:
+        if needs_app_settings(config, current.config):
+            raise DomainError(
+                Reason.RESOURCE_CONFLICT,
+                f"this client would deploy a process type or a route of {app.name} without its "
+                "volumes or its protection. Upgrade the client to diegod 0.5 or newer",
+            )
         retain_settings(config, current.config)
     lrps = (each for each in records.lrps_of(state, app) if not each.removing)
     definitions = {name_of(each): latest_definition(state, each) for each in lrps}
-    config.removed_processes.extend(
-        removed_processes(app.name, config, current.config, definitions)
-    )
+    record_removals(app.name, config, current.config, definitions)
 
 
 def _reject(problems: Iterable[Problem]) -> None:

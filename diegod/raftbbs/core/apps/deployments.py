@@ -120,21 +120,20 @@ def settle(view: View, command: c.SettleRelease, context: CommandContext) -> Dec
 def _finished(
     view: View, app: App, release: Release, failure_reason: str, context: CommandContext
 ) -> Changed:
-    """A client completes or undoes its own rollout. These rules do that for a lost client."""
+    """A client undoes its own failed rollout. These rules do that for a lost client."""
     release.state = Release.FAILED if failure_reason else Release.CURRENT
     release.failure_reason = failure_reason
     rows: list[RowChange] = []
-    if app.HasField("rollout") and app.lock.release != release.number:
-        rows += (rollouts.undo if failure_reason else rollouts.completion)(
-            view, app, release, context
-        )
-        app.undone_release = release.number if failure_reason else 0
+    if failure_reason and app.HasField("rollout") and app.lock.release != release.number:
+        rows += rollouts.undo(view, app, release, context)
+        app.undone_release = release.number
     records, draft = [release], None
     if not failure_reason:
         if previous := release_of(view, app, app.current_release):
             previous.state = Release.SUPERSEDED
             records.insert(0, previous)
         if app.HasField("rollout"):
+            rows += rollouts.completion(view, app, previous or Release(), release, context)
             rows += schedules.release_changes(view, app, previous or Release(), release, context)
         app.current_release, app.undone_release, draft = release.number, 0, draft_of(view, app)
     app.pending_release = 0

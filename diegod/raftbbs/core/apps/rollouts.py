@@ -5,7 +5,6 @@ of the user who stored that version.
 """
 
 from collections.abc import Iterator
-from itertools import islice
 from typing import Any
 
 from diegod.internal.v1 import command_pb2 as c
@@ -18,10 +17,7 @@ from diegod.raftbbs.core.lrps import desired, routes, versions
 from diegod.raftbbs.core.lrps.rollouts import roll_back_automatically
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.app_pb2 import Release
-from diegod.v1.record_pb2 import App, DesiredLrp, ProcessRollout
-
-#: One command changes at most 256 rows, and a release can also change many schedules.
-_REMOVALS_MAX = 100
+from diegod.v1.record_pb2 import App, DesiredLrp, LrpVersion, ProcessRollout
 
 
 def with_write_recorded(view: View, app: App, command: Any, decision: Decision) -> Decision:
@@ -56,22 +52,27 @@ def with_write_recorded(view: View, app: App, command: Any, decision: Decision) 
 def _process_rollout(old: DesiredLrp | None, new: DesiredLrp) -> ProcessRollout:
     version = new.version + new.HasField("waiting")
     process = ProcessRollout(process_guid=new.process_guid, version=version)
+    process.definition_revision = new.waiting.definition_revision or new.definition_revision
     if old is not None and not old.removing:
         process.previous_version = old.version
         if old.instances != new.instances:
             process.previous_instances = old.instances
+        if old.autoscale != new.autoscale:
+            process.previous_autoscale.SetInParent()
+            process.previous_autoscale.MergeFrom(old.autoscale)
     return process
 
 
 def completion(
-    view: View, app: App, release: Release, context: CommandContext
+    view: View, app: App, previous: Release, release: Release, context: CommandContext
 ) -> Iterator[RowChange]:
-    """Remove the LRPs of the process types that the release lacks."""
-    names = {lrp_name(app.name, each.type) for each in release.config.processes}
-    guids = {each.process_guid for each in app.rollout.processes}
-    others = (x for x in lrps_of(view, app) if not (name_of(x) in names or x.process_guid in guids))
-    for lrp in islice(others, _REMOVALS_MAX if names else 0):
-        yield from _removal(view, lrp, context)
+    """Remove the LRPs of the process types that only the previous release has."""
+    old, new = (
+        {lrp_name(app.name, x.type) for x in each.config.processes} for each in (previous, release)
+    )
+    for lrp in lrps_of(view, app):
+        if name_of(lrp) in old - new:
+            yield from _removal(view, lrp, context)
 
 
 def undo(view: View, app: App, release: Release, context: CommandContext) -> Iterator[RowChange]:
@@ -98,14 +99,27 @@ def _restored(
     view: View, lrp: DesiredLrp, process: ProcessRollout, release: Release, context: CommandContext
 ) -> Changed:
     lrp.ClearField("waiting")
-    if process.HasField("previous_instances"):
-        count = process.previous_instances
-        lrp.instances = within_bounds(lrp.autoscale, count) if lrp.HasField("autoscale") else count
+    if process.previous_autoscale.max:
+        lrp.autoscale.CopyFrom(process.previous_autoscale)
+    elif process.HasField("previous_autoscale"):
+        lrp.ClearField("autoscale")
+    count = process.previous_instances if process.HasField("previous_instances") else lrp.instances
+    count = within_bounds(lrp.autoscale, count) if lrp.HasField("autoscale") else count
+    if count != lrp.instances:
+        lrp.instances = count
         lrp.scaled_revision = context.revision
     past = versions.history(view, lrp)
     target = next((each for each in past if each.version == process.previous_version), None)
     if target is not None and target.definition_revision != lrp.definition_revision:
+        stable = versions.stable_before(lrp)
         entries = roll_back_automatically(view, lrp, target, past, release.failure_reason, context)
+        if (
+            lrp.update.canaries
+            and target.outcome != LrpVersion.STABLE
+            and stable != target.definition_revision
+        ):
+            # The canaries of that version still await their promotion.
+            versions.begin_rollout(lrp, stable, context, lrp.rollout.abandoned_canary_revision)
         return changed(lrp, versions=entries)
     for old in release.changed_in_place:
         if old.process_guid == lrp.process_guid and target is not None:

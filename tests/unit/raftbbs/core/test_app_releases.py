@@ -82,7 +82,7 @@ def test_a_rollout_is_completed_when_its_lrps_are_done(shop):
 def test_a_failed_process_type_undoes_the_others(shop):
     shop.add("web", "worker", "clock")
     for guid in ("shop", "shop-worker", "shop-clock"):
-        shop.store(guid, "two", instances=3)
+        shop.store(guid, "two", instances=3, autoscale={"min": 3, "max": 9})
     shop.advance("finish_rollout")
     shop.advance("fail_rollout", "shop-worker", reason="crashed")
     shop.lose_client()
@@ -113,6 +113,31 @@ def test_canaries_are_not_promoted(shop):
     shop.advance("await_promotion")
     shop.lose_client()
     assert (shop.app.current_release, shop.row().rollout.state) == (2, Rollout.CANARIES)
+
+
+def test_an_undo_does_not_promote_the_canaries_of_the_current_release(shop):
+    shop.add("web")
+    shop.store("shop", "two", update={"canaries": 1})
+    shop.advance("await_promotion")
+    shop.done("finish_release", number=2)
+    stable = shop.row().rollout.stable_definition_revision
+    shop.add("web")
+    shop.store("shop", "three", update={"canaries": 1})
+    shop.advance("fail_rollout", reason="crashed")
+    shop.lose_client()
+    rollout = shop.row().rollout
+    assert (shop.label(), rollout.stable_definition_revision) == ("two", stable)
+    assert (rollout.rolled_back, rollout.promoted) == (False, False)
+
+
+@pytest.mark.parametrize(("verb", "current"), [("RESTART", 2), ("ROLLBACK", 1)])
+def test_a_user_changes_an_lrp_of_a_lost_client(shop, verb, current):
+    shop.add("web")
+    shop.store("shop", "two")
+    shop.board.say(ANN, control_lrp={"process_guid": "shop", "verb": verb})
+    shop.advance("finish_rollout")
+    shop.lose_client()
+    assert (shop.app.current_release, shop.app.pending_release) == (current, 0)
 
 
 def test_a_running_release_command_is_awaited(shop):

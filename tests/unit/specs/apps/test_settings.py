@@ -8,7 +8,7 @@ from diegod.models.validation import admission
 from diegod.specs.apps.config import AppConfigError, merge_config
 from diegod.specs.apps.definitions import lrp_definitions
 from diegod.specs.apps.process_checks import has_default_checks, start_page_request
-from diegod.specs.apps.retained import removed_processes, retain_settings
+from diegod.specs.apps.retained import needs_app_settings, record_removals, retain_settings
 from diegod.specs.apps.web_routes import AppIngress
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import UpdatePolicy
@@ -46,8 +46,7 @@ class Shop:
 
     def _deploy(self, config, flags):
         previous = self.configs[-1]
-        config.ClearField("removed_processes")
-        config.removed_processes.extend(removed_processes("shop", config, previous, self.lrps))
+        record_removals("shop", config, previous, self.lrps)
         present = {k: DesiredLrp(definition=v, instances=v.instances) for k, v in self.lrps.items()}
         release = Release(app="shop", domain="d", image="docker://a", config=config)
         new = lrp_definitions(
@@ -166,3 +165,57 @@ def test_the_start_page_is_that_of_the_first_route(shop):
     assert start_page_request(shop.lrps["shop-worker"]) is None
     shop.push(processes=[{"type": "web", "health_check": "PORT"}])
     assert not has_default_checks(shop.web)
+
+
+def test_a_removed_route_returns_with_its_protection(shop):
+    shop.push(routes=routes("a.test", "admin.test"))
+    shop.web.routes.http[1].allow_from.extend(OFFICE)
+    shop.push(routes=routes("a.test"))
+    shop.push()
+    assert needs_app_settings(shop.configs[1], shop.configs[-1])
+    shop.roll_back(1)
+    assert shop.allowed() == {"a.test": [], "admin.test": OFFICE}
+
+
+@pytest.mark.parametrize(
+    "stricter", [{"basic_auth_secret": "staff"}, {"allow_from": ["192.0.2.1"]}]
+)
+def test_the_protection_of_a_host_does_not_replace_that_of_a_path(shop, stricter):
+    options = [{"allow_from": OFFICE}, {"hostname": "a.test", "path": "/admin", **stricter}]
+    shop.push({"routes": routes("a.test")})
+    shop.push({"routes": routes("a.test", "a.test/admin"), "route_options": options})
+    with pytest.raises(AppConfigError, match="/admin is protected"):
+        shop.roll_back()
+
+
+def test_neither_the_default_route_nor_a_flag_bypasses_the_manifest(shop):
+    options = [{"hostname": "a.test", "allow_from": OFFICE}]
+    manifest = {"routes": routes("a.test"), "route_options": options}
+    shop.push()
+    shop.push(manifest)
+    assert shop.allowed() == {"a.test": OFFICE}
+    shop.roll_back()
+    assert shop.allowed() == {"shop.apps.test": OFFICE}
+    other = Shop()
+    other.push(manifest, routes=routes("b.test"))
+    assert other.allowed() == {"b.test": OFFICE}
+
+
+def test_the_allow_list_that_was_set_last_applies(shop):
+    shop.push({"route_options": [{"allow_from": ["10.0.0.0/8"]}]}, routes=routes("a.test"))
+    shop.web.routes.http[0].allow_from[:] = OFFICE
+    shop.push(routes=routes("b.test"))
+    assert shop.allowed() == {"b.test": OFFICE}
+    shop.push({"route_options": [{"allow_from": ["10.0.0.1"]}]}, no_route=True)
+    shop.push()
+    shop.push(routes=routes("b.test"))
+    assert shop.allowed() == {"b.test": ["10.0.0.1"]}
+
+
+def test_an_unmounted_volume_does_not_return_with_a_process_type(shop):
+    shop.push(volumes=[DATA])
+    shop.push(types=["web"])
+    assert needs_app_settings(shop.configs[1], shop.configs[-1])
+    shop.push(types=["web"], unset=["/data"])
+    shop.push()
+    assert shop.volumes() == [[], []]
