@@ -80,8 +80,8 @@ def merge_config(
     config = AppConfig(build=_merge_build(previous))
     merge_environment(config, previous)
     config.manifest_variables.update(previous.manifest_variables)
-    if previous.HasField("manifest"):
-        config.manifest.CopyFrom(previous.manifest)
+    config.manifest.CopyFrom(previous.manifest)
+    config.manifest.SetInParent()  # an empty one records that all commands are from the source
     notes = [] if manifest is None else _apply_manifest(config, manifest, flags)
     unmounted = mounted_paths(previous, unset)
     notes += unset_variables(config, [each for each in unset if each not in unmounted])
@@ -186,7 +186,6 @@ def _apply_manifest(config: AppConfig, manifest: AppConfig, flags: AppConfig) ->
     build.pop("builder", None)  # detection reads the buildpacks
     config.build.CopyFrom(_merge_build(config, AppConfig(build=BuildConfig(**build))))
     config.manifest.CopyFrom(manifest)
-    config.manifest.SetInParent()
     config.manifest.ClearField("environment_variables")
     config.manifest_variables.clear()
     config.manifest_variables.update(now)

@@ -38,7 +38,7 @@ PIECES = (
 
 
 def pushed(manifest=None, ingress=INGRESS):
-    config = merge_config(detected={"web": "./detected"}, manifest=manifest or AppConfig()).config
+    config = merge_config(detected={"web": "./detected"}, manifest=manifest).config
     add_profile_scripts(config, [".profile"])
     release = Release(app="shop", image="docker://a", builder="go", config=config)
     volumes = {
