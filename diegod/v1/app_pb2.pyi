@@ -503,6 +503,7 @@ class BuildConfig(_message.Message):
     SECRETS_FIELD_NUMBER: _builtins.int
     MEMORY_MB_FIELD_NUMBER: _builtins.int
     TIMEOUT_MS_FIELD_NUMBER: _builtins.int
+    BUILDPACKS_FIELD_NUMBER: _builtins.int
     builder: _builtins.str
     """Empty: detect it"""
     base_image: _builtins.str
@@ -517,6 +518,10 @@ class BuildConfig(_message.Message):
     def secrets(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.SecretReference]:
         """Secrets that only the build receives"""
 
+    @_builtins.property
+    def buildpacks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Only in `manifest`: the builders that its buildpacks correspond to"""
+
     def __init__(
         self,
         *,
@@ -526,10 +531,11 @@ class BuildConfig(_message.Message):
         secrets: _abc.Iterable[_definition_pb2.SecretReference] | None = ...,
         memory_mb: _builtins.int | None = ...,
         timeout_ms: _builtins.int | None = ...,
+        buildpacks: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb", "_timeout_ms", b"_timeout_ms", "memory_mb", b"memory_mb", "timeout_ms", b"timeout_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb", "_timeout_ms", b"_timeout_ms", "base_image", b"base_image", "builder", b"builder", "environment_variables", b"environment_variables", "memory_mb", b"memory_mb", "secrets", b"secrets", "timeout_ms", b"timeout_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb", "_timeout_ms", b"_timeout_ms", "base_image", b"base_image", "builder", b"builder", "buildpacks", b"buildpacks", "environment_variables", b"environment_variables", "memory_mb", b"memory_mb", "secrets", b"secrets", "timeout_ms", b"timeout_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__memory_mb: _TypeAlias = _typing.Literal["memory_mb"]  # noqa: Y015
     _WhichOneofArgType__memory_mb: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb"]  # noqa: Y015

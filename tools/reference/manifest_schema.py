@@ -114,7 +114,7 @@ SCHEMA: Schema = {
         "autoscale": _mapping(
             _AUTOSCALE | {"target-rps": _scalar("[0-9.]+", "number")}, "max-instances"
         ),
-        "build": _mapping(_BUILD | _ENVIRONMENT | {"builder": {"not": {}}}),
+        "build": _mapping(_BUILD | _ENVIRONMENT | {"builder": _ref("text")}),
         "options": _mapping(_OPTIONS),
         "route": _mapping(_ROUTE, "route", type=["object", "string"]),
         "schedule": _mapping(_SCHEDULE | {"time-zone": _ref("text")}, *_SCHEDULE),

@@ -25,7 +25,6 @@ from diegod.specs.apps.config import (
     AppConfigError,
     commands_of,
     merge_config,
-    selected_builder,
 )
 from diegod.specs.apps.definitions import DOCKERFILE_BUILDER
 from diegod.specs.apps.procfile import PROCFILE, Procfile, ProcfileError, parse_procfile
@@ -71,14 +70,6 @@ def _from_source(
     target: PushTarget, current: Release | None, flags: AppConfig, unset: Sequence[str]
 ) -> PreparedPush:
     directory, previous = target.directory, current.config if current else None
-    has_dockerfile = (directory / DOCKERFILE).is_file()
-    builder, reason, plan = selected_builder(previous, flags), "--builder", None
-    if not builder and has_dockerfile and "".join(target.buildpacks[-1:]) not in FIRST_BUILDERS:
-        builder, reason = DOCKERFILE_BUILDER, DOCKERFILE
-    if builder == DOCKERFILE_BUILDER and not has_dockerfile:
-        raise BuildError(f"{directory / DOCKERFILE} does not exist. Add it, or use --builder auto")
-    source = scan_source(directory, for_dockerfile=builder == DOCKERFILE_BUILDER)
-    notes = checkout_notes(source, is_new_app=current is None or current.state != Release.CURRENT)
     procfile = _procfile(directory)
     merge = partial(
         merge_config,
@@ -88,14 +79,29 @@ def _from_source(
         flags=flags,
         unset=unset,
     )
-    notes += (*source.notes, *omitted_access_rules(source), *_misnamed_procfiles(directory))
     specified = merge(detected=IMAGE_COMMAND).config
+    is_new_app = current is None or current.state != Release.CURRENT
+    has_dockerfile = (directory / DOCKERFILE).is_file()
+    builder, reason, plan = specified.build.builder, "--builder", None
+    if builder == specified.manifest.build.builder:
+        reason = "the manifest"
+    if not builder and has_dockerfile and "".join(target.buildpacks[-1:]) not in FIRST_BUILDERS:
+        builder, reason = DOCKERFILE_BUILDER, DOCKERFILE
+    if builder == DOCKERFILE_BUILDER and not has_dockerfile:
+        raise BuildError(f"{directory / DOCKERFILE} does not exist. Add it, or use --builder auto")
+    source = scan_source(directory, for_dockerfile=builder == DOCKERFILE_BUILDER)
+    notes = checkout_notes(source, is_new_app=is_new_app)
+    notes += (*source.notes, *omitted_access_rules(source), *_misnamed_procfiles(directory))
     app = _app_source(source, specified, target)
     if builder == DOCKERFILE_BUILDER:
         advice = dockerfile_advice(app, specified.build.environment_variables, source.may_contain)
         notes += (in_one_line(note, _NOTE_CHARACTERS_MAX) for note in advice)
+        if target.buildpacks and reason == DOCKERFILE:
+            notes.append(
+                "The Dockerfile replaces the manifest's buildpack, unless you set `build.builder`."
+            )
     else:
-        kept = current.builder if current and flags.build.builder != AUTO else ""
+        kept = current.builder if current and not is_new_app and flags.build.builder != AUTO else ""
         choice = choose_builder(app, builder, previous=kept)
         builder, reason, plan = choice.name, choice.reason, choice.plan
         notes += plan.notes

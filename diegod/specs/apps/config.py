@@ -45,11 +45,6 @@ class MergedConfig:
     notes: tuple[str, ...] = ()  # what the user may not expect, to show before the build
 
 
-def selected_builder(previous: AppConfig | None, flags: AppConfig) -> str:
-    """Return the builder of the last --builder. Empty: detect it."""
-    return _merge_build(previous, flags).builder
-
-
 def _merge_build(*layers: AppConfig | None) -> BuildConfig:
     build = BuildConfig()
     for layer in filter(None, layers):
@@ -173,18 +168,19 @@ def _target(secret: SecretReference) -> str:
 
 def _apply_manifest(config: AppConfig, manifest: AppConfig, flags: AppConfig) -> list[str]:
     """Apply what has changed in the manifest since the last push, and return notes."""
-    before, now = dict(config.manifest_variables), manifest.environment_variables
-    for name, value in before.items():
-        if name not in now and config.environment_variables.get(name) == value:
-            del config.environment_variables[name]
-    changed = {name: value for name, value in now.items() if before.get(name) != value}
-    dropped = [each for each in config.manifest.secrets if each not in manifest.secrets]
-    remove_where(config.secrets, dropped.__contains__)
-    secrets = [each for each in manifest.secrets if each not in config.manifest.secrets]
-    merge_environment(config, AppConfig(environment_variables=changed, secrets=secrets))
-    build = _changed_fields(manifest.build, config.manifest.build)
-    build.pop("builder", None)  # detection reads the buildpacks
-    config.build.CopyFrom(_merge_build(config, AppConfig(build=BuildConfig(**build))))
+    now, last = manifest.environment_variables, config.manifest
+    before = AppConfig(environment_variables=config.manifest_variables, secrets=last.secrets)
+    _apply_changes(config, before, manifest)
+    _apply_changes(config.build, last.build, manifest.build)
+    build = BuildConfig(**_changed_fields(manifest.build, last.build))
+    build.ClearField("environment_variables")
+    build.ClearField("secrets")
+    for choice in ("builder", "base_image"):
+        if not getattr(manifest.build, choice) and getattr(last.build, choice) == getattr(
+            config.build, choice
+        ):
+            setattr(build, choice, AUTO)
+    config.build.CopyFrom(_merge_build(config, AppConfig(build=build)))
     config.manifest.CopyFrom(manifest)
     config.manifest.ClearField("environment_variables")
     config.manifest_variables.clear()
@@ -196,6 +192,20 @@ def _apply_manifest(config: AppConfig, manifest: AppConfig, flags: AppConfig) ->
         if config.environment_variables.get(name) != now[name]
         and name not in flags.environment_variables
     ]
+
+
+def _apply_changes(
+    into: AppConfig | BuildConfig, before: AppConfig | BuildConfig, now: AppConfig | BuildConfig
+) -> None:
+    """Apply the differences between the variables and secrets of two manifests."""
+    old, new = before.environment_variables, now.environment_variables
+    for name, value in old.items():
+        if name not in new and into.environment_variables.get(name) == value:
+            del into.environment_variables[name]
+    remove_where(into.secrets, lambda each: each in before.secrets and each not in now.secrets)
+    changed = {name: value for name, value in new.items() if old.get(name) != value}
+    secrets = [each for each in now.secrets if each not in before.secrets]
+    merge_environment(into, AppConfig(environment_variables=changed, secrets=secrets))
 
 
 def _merge_routes(config: AppConfig, layer: AppConfig) -> None:
@@ -250,9 +260,12 @@ def _process(
 
 
 def _unused_settings(config: AppConfig, layers: tuple[AppConfig, ...]) -> Iterator[str]:
-    named = dict.fromkeys(each.type for layer in layers for each in layer.processes)
-    for name in named:
-        if process_of(config, name) is None:
+    named = {each.type: each for layer in layers for each in layer.processes}
+    for name, given in named.items():
+        if name == RELEASE and config.release_command:
+            if given != AppProcess(type=RELEASE, command=given.command):
+                yield "the settings for release are ignored, because it uses those of web"
+        elif process_of(config, name) is None:
             yield f"the settings for {name} are ignored, because that process type has no command"
     if process_of(config, WEB) is None and (config.routes.http or config.routes.tcp):
         yield "the routes are ignored, because the app has no web process"

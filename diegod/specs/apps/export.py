@@ -13,7 +13,6 @@ from diegod.specs.apps.config import commands_of, process_of
 from diegod.specs.apps.export_inputs import Placeholders, RunningApp, plain_form
 from diegod.specs.apps.export_omissions import omissions
 from diegod.specs.apps.export_routes import exported_routes
-from diegod.specs.apps.manifest import BUILDERS
 from diegod.specs.apps.manifest_processes import AUTOSCALE_KEYS
 from diegod.specs.apps.manifest_volumes import MOUNT_SWITCHES
 from diegod.specs.apps.process_checks import check_definition
@@ -36,11 +35,10 @@ class ExportedManifest:
 def export_manifest(app: RunningApp) -> ExportedManifest:
     release, config, placeholders = app.release, app.release.config, Placeholders()
     commands, environment, shared = _commands(app), _shared_environment(app), _shared_mounts(app)
-    builder = config.build.builder or config.manifest.build.builder
     entry = {
         "name": release.app,
         "docker": None if release.builder else {"image": release.image.removeprefix("docker://")},
-        "buildpacks": [builder] if builder in BUILDERS else None,
+        "buildpacks": [*config.manifest.build.buildpacks],
         **_environment(environment, placeholders, ""),
         "build": _build(config.build, placeholders),
         "release-command": commands.get(RELEASE),
@@ -60,8 +58,6 @@ def export_manifest(app: RunningApp) -> ExportedManifest:
     }
     document = plain_form({"applications": [entry]})
     notes = [*omissions(app, dump(document), placeholders.values)]
-    if builder and builder not in BUILDERS:
-        notes.append(f"the manifest cannot select the builder: push with --builder {builder}")
     if release.builder and not config.HasField("manifest") and any(commands.values()):
         notes.append(
             "the release does not record where its commands came from, so the manifest has all "
@@ -122,6 +118,7 @@ def _environment(
 
 def _build(build: BuildConfig, placeholders: Placeholders) -> dict[str, Any]:
     return {
+        "builder": build.builder or None,
         "base-image": build.base_image or None,
         **_environment(build, placeholders, "build."),
         "memory": f"{build.memory_mb}M" if build.memory_mb else None,

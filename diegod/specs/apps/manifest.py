@@ -172,7 +172,7 @@ def _application(keys: ManifestKeys) -> ManifestApp:
     keys.read("default-route", values.truth)
     buildpacks = _buildpacks(keys)
     if buildpacks and buildpacks[-1] in BUILDERS.values():
-        config.build.builder = buildpacks[-1]
+        config.build.buildpacks.extend(each for each in buildpacks if each in BUILDERS)
     app = ManifestApp(
         name,
         config,

@@ -10,7 +10,6 @@ from diegod.specs import secret_syntax
 from diegod.specs.apps.manifest_keys import ManifestKeys
 from diegod.specs.apps.manifest_values import at_most, duration_ms, memory_mb, parsed, require_valid
 from diegod.specs.compose import values
-from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.parts import ComposeError, ComposePart, ComposeText, mapping
 from diegod.v1.app_pb2 import AppConfig, BuildConfig
 from diegod.v1.definition_pb2 import LrpDefinition, SecretReference
@@ -37,7 +36,7 @@ def read_build(app: ManifestKeys, build: BuildConfig) -> None:
     timeout_ms = keys.read("timeout", duration_ms(0, limits.EXECUTION_TIMEOUT_MS_MAX))
     if timeout_ms is not None:
         build.timeout_ms = timeout_ms
-    keys.note("builder", Conversion.REFUSED, "select the builder with `buildpacks` or --builder")
+    build.builder = keys.read("builder", values.text) or ""
     keys.finish(is_strict=True)
 
 

@@ -108,10 +108,17 @@ def test_a_dockerfile_still_replaces_the_buildpack_of_a_newer_builder(buildpack,
     assert prepare_push(*targets(), None, AppConfig(), ()).builder == builder
 
 
+def test_the_builder_of_the_manifest_replaces_a_dockerfile():
+    Path("manifest.yml").write_text("applications: [{build: {builder: static}}]")
+    Path("Dockerfile").write_text("FROM scratch")
+    Path("index.html").touch()
+    assert prepare_push(*targets(), None, AppConfig(), ()).builder == "static"
+
+
 def test_auto_forgets_the_builder_of_the_current_release():
     Path("package.json").write_text('{"scripts": {"start": "node ."}}')
     Path("index.php").write_text("")
-    target, current = PushTarget("a", Path()), Release(builder="node")
+    target, current = PushTarget("a", Path()), Release(builder="node", state=Release.CURRENT)
     assert prepare_push(target, current, AppConfig(), ()).builder == "node"
     again = prepare_push(target, current, AppConfig(build={"builder": "auto"}), ())
     assert again.builder == "php"

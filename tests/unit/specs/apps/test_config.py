@@ -7,7 +7,6 @@ from diegod.specs.apps.config import (
     changed_variables,
     merge_config,
     retain_instances,
-    selected_builder,
 )
 from diegod.specs.apps.procfile import Procfile
 from diegod.v1.app_pb2 import AppConfig
@@ -71,11 +70,12 @@ def test_unset_removes_a_name_from_the_app_and_its_builds():
     assert result.notes == ("'TYPO' is not set",)
 
 
-def test_only_the_builder_of_a_flag_is_retained():
-    by_flag, by_manifest = merged(flags=builder("node")), merged(manifest=builder("python"))
-    assert selected_builder(by_flag, AppConfig()) == "node"
-    assert selected_builder(by_flag, builder("auto")) == ""
-    assert selected_builder(by_manifest, AppConfig()) == ""
+def test_build_settings_follow_the_manifest_and_those_of_flags_are_retained():
+    declared = AppConfig(build={"builder": "python", "environment_variables": {"A": "1"}})
+    by_flag, by_manifest = merged(flags=builder("node")), merged(manifest=declared)
+    assert by_manifest.build == declared.build
+    assert not merged(previous=by_manifest, manifest=AppConfig()).build.ListFields()
+    assert merged(previous=by_flag, manifest=AppConfig()).build.builder == "node"
     assert merged(previous=by_flag, flags=builder("auto")).build.builder == ""
 
 
@@ -83,3 +83,9 @@ def test_a_rollback_retains_the_numbers_of_instances():
     old = AppConfig(processes=[{"type": each, "instances": 2} for each in ("web", "a", "gone")])
     retain_instances(old, AppConfig(processes=[{"type": "web", "instances": 9}, {"type": "a"}]))
     assert [x.instances if x.HasField("instances") else None for x in old.processes] == [9, None, 2]
+
+
+def test_a_release_process_of_the_manifest_is_the_release_command():
+    manifest = AppConfig(processes=[{"type": "release", "command": "migrate"}])
+    result = merge_config(detected={"web": "serve"}, manifest=manifest)
+    assert (result.config.release_command, result.notes) == ("migrate", ())

@@ -19,7 +19,7 @@ def test_a_complete_manifest():
     manifest = read_manifest(text, variables={"count": "3"})
     assert manifest.errors == []
     shop, admin = manifest.applications
-    assert (shop.name, shop.path, shop.config.build.builder) == ("shop-api", "api", "python")
+    assert (shop.name, shop.path, *shop.config.build.buildpacks) == ("shop-api", "api", "python")
     variables = {"REGION": "eu", "VERSION": "1.10", "DEBUG": "False", "MODE": "0755"}
     assert shop.config.environment_variables == variables
     assert shop.config.routes == Routes(

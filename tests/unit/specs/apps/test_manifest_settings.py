@@ -127,7 +127,7 @@ schedules: [{name: a, cron: '@daily', command: a, timezone: UTC}]
 schedules: [&a {name: a, cron: '@daily', command: a}, *a]
 secrets: [PASSWORD=value]
 build: {env: {A: b}, secrets: [a/b=A]}
-build: {builder: go}
+build: {bilder: go}
 """.splitlines()
 
 
