@@ -1,5 +1,7 @@
 """An app retains its volumes, protection and schedules through pushes and rollbacks."""
 
+import json
+
 import pytest
 
 from tests.cluster.pushed_app import WAIT_S, PushedApp, push_cluster
@@ -31,11 +33,12 @@ def read(app, lrp, path):
 @pytest.mark.ci
 def test_an_app_with_a_volume_a_worker_and_a_schedule(app):
     app.write("Procfile", "web: ./serve\nworker: sleep 1000\nrelease: cat built >>/data/migrations")
-    app.push("-v", "uploads:/data", "-e", "GREETING=!").succeeded()
     command = "echo $(cat built)$GREETING >/data/tick"
+    app.write("app.json", json.dumps({"cron": [{"command": command, "schedule": "* * * * *"}]}))
+    assert "app schedule" in app.push("-v", "uploads:/data", "-e", "GREETING=!").succeeded().err
     app.run("app", "schedule", "site", "tick", "--cron", "* * * * *", "--", command).succeeded()
     app.set_version("two")
-    app.push("-e", "GREETING=?").succeeded()
+    assert "app schedule" not in app.push("-e", "GREETING=?").succeeded().err
     assert read(app, "site", "/data/migrations") == ["one", "two"]
     assert read(app, "site-worker", "/data/migrations") == ["one", "two"]
 

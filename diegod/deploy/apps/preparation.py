@@ -46,13 +46,20 @@ class PreparedPush:
 
 
 def prepare_push(
-    target: PushTarget, current: Release | None, flags: AppConfig, unset: Sequence[str]
+    target: PushTarget,
+    current: Release | None,
+    flags: AppConfig,
+    unset: Sequence[str],
+    present: AppConfig | None = None,
 ) -> PreparedPush:
-    """`current` is the app's release. Raises DeployError."""
+    """`current` is the app's release. Raises DeployError.
+
+    `present` has the app's volumes and schedules, so that no note suggests them again.
+    """
     previous = current.config if current else None
     try:
         if not target.image:
-            return _from_source(target, current, flags, unset)
+            return _from_source(target, current, flags, unset, present or AppConfig())
         merged = merge_config(
             previous=previous,
             detected=IMAGE_COMMAND,
@@ -67,7 +74,11 @@ def prepare_push(
 
 
 def _from_source(
-    target: PushTarget, current: Release | None, flags: AppConfig, unset: Sequence[str]
+    target: PushTarget,
+    current: Release | None,
+    flags: AppConfig,
+    unset: Sequence[str],
+    present: AppConfig,
 ) -> PreparedPush:
     directory, previous = target.directory, current.config if current else None
     procfile = _procfile(directory)
@@ -92,6 +103,7 @@ def _from_source(
     source = scan_source(directory, for_dockerfile=builder == DOCKERFILE_BUILDER)
     notes = checkout_notes(source, is_new_app=is_new_app)
     notes += (*source.notes, *omitted_access_rules(source), *_misnamed_procfiles(directory))
+    specified.MergeFrom(present)
     app = _app_source(source, specified, target)
     if builder == DOCKERFILE_BUILDER:
         advice = dockerfile_advice(app, specified.build.environment_variables, source.may_contain)
@@ -112,7 +124,7 @@ def _from_source(
     merged = merge(detected=plan.processes if plan else IMAGE_COMMAND)
     if plan is not None and plan.output_directory == ".":
         add_profile_scripts(merged.config, source.paths())
-    notes += (*procfile.notes, *merged.notes, *schedule_notes(app, directory, merged.config))
+    notes += (*procfile.notes, *merged.notes, *schedule_notes(app, directory, specified))
     description = f"push {git_output(source.directory, 'rev-parse', '--short', 'HEAD')}".rstrip()
     return PreparedPush(merged.config, notes, description, builder, source, plan, reason)
 

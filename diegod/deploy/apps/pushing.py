@@ -22,7 +22,7 @@ from diegod.models.definitions.image_reference import from_flag
 from diegod.models.errors import Reason
 from diegod.specs.apps.config import commands_of, process_of
 from diegod.specs.apps.procfile import RELEASE, WEB
-from diegod.v1.app_pb2 import AppConfig, Release
+from diegod.v1.app_pb2 import AppConfig, GetAppReply, Release
 
 #: Takes the place of the image while the rest of the release is checked.
 _UNBUILT = "docker://unbuilt"
@@ -46,11 +46,12 @@ async def push_app(
     async def prepare(base: Release | None) -> PreparedPush:
         is_variable = base is not None and WEB in base.config.environment_variables
         unset = [each for each in options.unset if each != WEB or is_variable]
-        return await asyncio.to_thread(prepare_push, target, base, options.flags, unset)
+        return await asyncio.to_thread(prepare_push, target, base, options.flags, unset, present)
 
     # The directory is read before the lock, so that a directory without an app creates none.
     found = await or_none(client.apps.get(target.name, domain=caller_domain(client)))
     current = usable_release(found) if found and usable_release(found).app else None
+    present = await _present_settings(client, found or GetAppReply())
     prepared = await prepare(current)
     await check_cells_run_images(client)
     ids = await asyncio.to_thread(source_ids, prepared.source.directory) if prepared.source else []
@@ -68,6 +69,17 @@ async def push_app(
         if prepared.source is not None:
             await wait_for_second_copy(app, app.require_release().image)
         return await finish_deployment(app)
+
+
+async def _present_settings(client: Client, found: GetAppReply) -> AppConfig:
+    """Return the schedules and volumes, which `app schedule` and `lrp update` can add."""
+    present = AppConfig(schedules=[each.app_schedule for each in found.schedules])
+    for lrp in found.lrps:
+        if lrp.needs.volumes and (reply := await or_none(client.lrps.get(lrp.process_guid))):
+            present.volumes.extend(
+                x for x in reply.desired_lrp.definition.volume_mounts if x.volume
+            )
+    return present
 
 
 def _check_web_remains(app: LockedApp, config: AppConfig, options: PushOptions) -> None:
