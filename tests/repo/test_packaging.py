@@ -33,6 +33,7 @@ SITES = re.compile(
     r"|docs\.(docker\.com|k3s\.io|dokploy\.com)|developer\.hashicorp\.com"
     r"|kamal-deploy\.org|uncloud\.run|coolify\.io"
     r"|index\.docker\.io"  # the key under which credential helpers store the login for Docker Hub
+    r"|json-schema\.org|git-lfs\.github\.com"  # they identify file formats, and are never requested
 )
 #: Put together here so that this file does not hold what it looks for.
 _PLACES = ("--index" + "-url", "--extra-index" + "-url", "file:" + "///")

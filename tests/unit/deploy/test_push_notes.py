@@ -222,7 +222,7 @@ def test_a_missing_source_of_copy_is_reported_with_its_line():
     dockerfile = (
         'FROM a AS unused\nCOPY gone /\nFROM a\nCOPY ["target/a.jar", "ignored", "/"]\n'
         "COPY . ./src/ /src/a link/a lock* $X /\nCOPY --from=b gone /\n"
-        "ADD https://example.test/a /\nCOPY <<END /a\nCOPY gone /\nEND"
+        "ADD https://example.com/a /\nCOPY <<END /a\nCOPY gone /\nEND"
     )
     Path("link").symlink_to("src")
     found = notes({"Dockerfile": dockerfile, "src/a": "", "ignored": "", ".dockerignore": "ign*"})
