@@ -87,7 +87,7 @@ def test_an_upgrade_warns_about_data_in_an_image_volume_below_a_volume(
         m1.run(f"diegod exec {name} -- sh -c 'echo 42 >/srv/db/table'; diegod lrp restart {name}")
         assert m1.run(f"diegod exec {name} -- cat /srv/db/table").stdout == "42\n"
     until("no warning", lambda: "/srv/db" not in m1.run("diegod status").stdout, 30)
-    assert "db: no change" in m1.run("diegod compose up -d").stderr
+    assert "db is up to date" in m1.run("diegod compose up -d").stderr
 
 
 def test_a_primary_resumes_after_the_loss_of_the_other_machine(site):
