@@ -226,11 +226,13 @@ def test_a_rollback_after_a_killed_client_goes_back_exactly_one_release(other, i
     assert other.response() == "one1"
 
 
-#: Like Django, it rejects an unknown host name, and its start page only redirects.
+#: Like Django, it rejects an unknown host name, and its start page only redirects. A browser gets
+#: its error page with status 200.
 SITE = """#!/bin/sh
 if [ "$HTTP_HOST" != other.shop.localhost ]; then status=400
 elif [ "$REDIRECT" ] && [ -z "$QUERY_STRING" ]; then status='302 Found\\r\\nLocation: /?login'
 elif [ -e /tmp/up ] && [ ! -e /flags/down ]; then status=200
+elif [ "$HTTP_ACCEPT" != '*/*' ]; then status=200
 else status=502; echo no database $((6 * 7)) >&2; fi
 printf "HTTP/1.0 $status\\r\\n\\r\\n$GREETING"
 """

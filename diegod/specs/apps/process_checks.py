@@ -69,7 +69,8 @@ def start_page_request(web: LrpDefinition) -> HttpCheck | None:
         port=port,
         path="/" if route.strip_prefix else route.path or "/",
         host=route.hostname.replace("*", "www"),
-        headers={"X-Forwarded-Proto": "https", "Accept": "text/html,*/*"},
+        # Some apps send a browser their error page with status 200.
+        headers={"X-Forwarded-Proto": "https", "Accept": "*/*"},
         statuses=["200-499"],
     )
 
