@@ -11,6 +11,7 @@ class Topic(Enum):
         "Not uploaded, because local variables can be secrets: {}. Set the app's variables with "
         "`diegod app env`."
     )
+    PRIVATE = "Not uploaded, because a manifest and its variables can contain passwords: {}."
     DEPENDENCIES = "Not uploaded, because the build installs the dependencies: {}."
     GIT_IGNORED = (
         "Not uploaded, because git ignores it: {}. To upload a path, add !PATH to .cfignore."

@@ -8,7 +8,7 @@ import os
 import posixpath
 import re
 import stat
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -31,11 +31,16 @@ _JUNCTION_TAG = 0xA0000003  # a Windows link to a directory
 
 
 def scan_source(
-    directory: Path, *, for_dockerfile: bool = False, dockerfile: str = DOCKERFILE
+    directory: Path,
+    *,
+    for_dockerfile: bool = False,
+    dockerfile: str = DOCKERFILE,
+    private: Collection[Path] = (),
 ) -> SourceTree:
     """List the files to upload. Raises SourceError.
 
     With `for_dockerfile`, they are the build context of `dockerfile`, which is a relative path.
+    The files in `private` are never uploaded.
     """
     top = Path(os.path.realpath(directory))
     if is_java_archive(top):
@@ -46,12 +51,13 @@ def scan_source(
     if not os.path.isdir(top):
         hint = ". Build it first" if top.suffix in (".jar", ".war") else ""
         raise SourceError(f"{directory} {'does not exist' if hint else 'is not a directory'}{hint}")
-    return _Scan(top, dockerfile if for_dockerfile else "").run()
+    return _Scan(top, dockerfile if for_dockerfile else "", private).run()
 
 
 class _Scan:
-    def __init__(self, top: Path, dockerfile: str) -> None:
+    def __init__(self, top: Path, dockerfile: str, private: Collection[Path]) -> None:
         self._top = top
+        self._private = {os.path.realpath(each) for each in private}
         self._notes = Notes()
         self._checkout_problems = Notes()
         self._submodules = checkout.declared_submodules(top)
@@ -103,6 +109,9 @@ class _Scan:
         scope = self._selection.select(outer, path, local_path, is_directory)
         if scope is None:
             self._omitted.append(path)
+            return []
+        if local_path in self._private:
+            self._notes.add(Topic.PRIVATE, path)
             return []
         if is_directory:
             if not scope.is_excluded:

@@ -100,7 +100,9 @@ def _from_source(
         builder, reason = DOCKERFILE_BUILDER, DOCKERFILE
     if builder == DOCKERFILE_BUILDER and not has_dockerfile:
         raise BuildError(f"{directory / DOCKERFILE} does not exist. Add it, or use --builder auto")
-    source = scan_source(directory, for_dockerfile=builder == DOCKERFILE_BUILDER)
+    source = scan_source(
+        directory, for_dockerfile=builder == DOCKERFILE_BUILDER, private=target.private_files
+    )
     notes = checkout_notes(source, is_new_app=is_new_app)
     notes += (*source.notes, *omitted_access_rules(source), *_misnamed_procfiles(directory))
     specified.MergeFrom(present)

@@ -1,7 +1,7 @@
 """Decides which apps a push deploys: the one in a directory, or those of a manifest."""
 
 from copy import deepcopy
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -28,6 +28,7 @@ class PushTarget:
     image: str = ""  # an image to run instead of a build
     buildpacks: tuple[str, ...] = ()
     is_named: bool = True  # False: the name is that of the directory
+    private_files: tuple[Path, ...] = ()  # those of --manifest and --vars-file
 
 
 def push_targets(
@@ -50,10 +51,12 @@ def push_targets(
                 Reason.INVALID_REQUEST,
                 f"--name must select one of the applications in {path}: {known}",
             )
-    return [
+    targets = (
         _target(caller, each, name, directory if each.path == "." else path.parent / each.path)
         for each in entries
-    ]
+    )
+    private = tuple(filter(None, (flags.manifest, *flags.vars_file)))
+    return [replace(each, private_files=private) for each in targets]
 
 
 def _entries(caller: Caller, path: Path, flags: ManifestOptions) -> list["ManifestApp"]:

@@ -41,3 +41,11 @@ def test_cells_that_run_no_images_are_reported_before_the_upload(run, cluster):
     assert result.status != 0
     assert "the backend of the cells (exec) runs no images" in result.err
     assert "Uploading" not in result.err
+
+
+def test_the_manifest_and_its_variables_are_not_uploaded(run):
+    Path("index.html").write_text("")
+    Path("shop.yml").write_text("applications: [{name: shop, env: {KEY: ((key))}}]")
+    Path("values.yml").write_text("key: secret")
+    result = run("push", "--dry-run", "-f", "shop.yml", "--vars-file", "values.yml", "-o", "json")
+    assert json.loads(result.text)["files"] == 1
