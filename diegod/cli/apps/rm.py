@@ -58,6 +58,8 @@ async def rm(
             fix = "Wait until that has finished, or add --force"
             raise CliError(f"{error.message}. {fix}", REFUSED) from None
         session.say(f"app {name} is removed")
+        if volumes := sorted({use.volume for lrp in found.lrps for use in lrp.needs.volumes}):
+            session.say(f"its volumes remain: {', '.join(volumes)}. See diegod volume rm")
         if not detach:
             waits = (wait_until_gone(session, client, lrp, removed=True) for lrp in found.lrps)
             await asyncio.gather(*waits)

@@ -8,12 +8,14 @@ from typing import TYPE_CHECKING
 from diegod.deploy.apps.abandoned import settle_abandoned
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.caller import Caller
+from diegod.deploy.checks.unsaved_data import report_unsaved_data
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.definitions.field_formats import APP_SETTINGS
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
+from diegod.specs.apps.definitions import has_own_image
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -58,6 +60,8 @@ async def locked_app(
         app.has_settings = (await client.bbs_status()).cluster_format >= APP_SETTINGS.cluster_format
         with _serving_release_reported(app) if serves else nullcontext():
             await settle_abandoned(app, undo=undo)
+            if app.current is not None and has_own_image(app.current):  # it can have a VOLUME
+                await report_unsaved_data(caller, client, (await app.lrps()).values())
             yield app
 
 

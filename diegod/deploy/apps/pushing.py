@@ -22,6 +22,7 @@ from diegod.models.definitions.image_reference import from_flag
 from diegod.models.errors import Reason
 from diegod.specs.apps.config import commands_of, process_of
 from diegod.specs.apps.procfile import RELEASE, WEB
+from diegod.specs.apps.profile_scripts import profile_prefix
 from diegod.v1.app_pb2 import AppConfig, GetAppReply, Release
 
 #: Takes the place of the image while the rest of the release is checked.
@@ -149,8 +150,9 @@ def _describe(app: LockedApp, target: PushTarget, prepared: PreparedPush) -> Non
     kind = prepared.plan.summary if prepared.plan else target.image or "Dockerfile"
     app.step(f"Pushing {app.name} to domain {app.domain}: {kind}")
     detected = prepared.plan.processes if prepared.plan else {}
+    prefix = profile_prefix(prepared.config)
     for name, command in commands_of(prepared.config).items():
-        origin = " (detected)" if name in detected and command.endswith(detected[name]) else ""
+        origin = " (detected)" if command.removeprefix(prefix) == detected.get(name) else ""
         if origin or name != RELEASE:
             app.detail(f"{name}{origin}: {command or 'the command of the image'}")
     for each in prepared.config.schedules:

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Sequence
 from copy import deepcopy
 from dataclasses import dataclass
+from http import HTTPStatus
 
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.rollout import store_lrp
@@ -70,6 +71,8 @@ async def report_start_page(app: LockedApp, lrp: DesiredLrp | None, url: str = "
             f"warning: {url or app.name} responds with {sample.status}{page}. See: "
             f"{app.command('logs')}. If the app is only slow to start, push with --check-path /"
         )
+    elif sample is not None and sample.status == HTTPStatus.BAD_REQUEST:
+        app.detail(f"note: {url or app.name} responds with 400. The app may reject its host name")
     return sample.status if sample else None
 
 

@@ -18,6 +18,7 @@ from diegod.deploy.waiting.lrps import follow_rollout
 from diegod.deploy.waiting.pulls import pulls_reported
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
+from diegod.models.lifecycle.retirement import writes_volume
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.field_rules import shortened
 from diegod.specs.apps.config import process_of
@@ -58,6 +59,10 @@ async def roll_out(
             attempted.append(name_of(each))
             stored.append(await store_lrp(app, each))
             await warn_about_routes(app.caller, app.client, None, stored[-1])
+        web, new = before.get(app.name), stored[0]
+        is_replaced = web and name_of(new) == app.name and new.version > web.version
+        if is_replaced and writes_volume(new) and new.instances == 1 and not new.stopped:
+            app.detail("note: because of its volume, the app is down until a new instance is ready")
         await wait_for_lrps(app, stored, before=before, must_work=must_work)
         if must_work:
             await _check_start_page(app, stored[0])

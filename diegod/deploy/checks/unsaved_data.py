@@ -6,6 +6,8 @@ A current cell reports it as an alarm. On an earlier cell, it follows from the i
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
+from diegod.deploy.caller import Caller
+from diegod.models.cluster.alarms import alarm_text
 from diegod.models.definitions.features import NESTED_IMAGE_VOLUMES
 from diegod.models.definitions.image_reference import is_image
 from diegod.models.definitions.image_volumes import (
@@ -15,6 +17,7 @@ from diegod.models.definitions.image_volumes import (
     is_persistent,
 )
 from diegod.models.errors import DomainError
+from diegod.models.hints.printable import one_line
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 
@@ -44,6 +47,16 @@ async def find_unsaved_data(client: "Client", lrps: Collection[DesiredLrp]) -> l
         for lrp in candidates.values():
             found += await _on_earlier_cells(client, lrp, cells)
     return found
+
+
+async def report_unsaved_data(
+    caller: Caller, client: "Client", lrps: Collection[DesiredLrp]
+) -> bool:
+    """Warn about each finding, and return whether there is one."""
+    found = await find_unsaved_data(client, lrps)
+    for each in found:
+        caller.warn(f"warning: {one_line(alarm_text(each))}")
+    return bool(found)
 
 
 async def _on_earlier_cells(client: "Client", lrp: DesiredLrp, cells: set[str]) -> list[Alarm]:

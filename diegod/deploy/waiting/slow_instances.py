@@ -14,7 +14,8 @@ START_TIMEOUT_HINT = (
 )
 _APP_HINT = (
     "  An instance that is not healthy within its start timeout (default: 60 s) is restarted. "
-    "A web process must listen on 0.0.0.0:$PORT. To allow more time, set `timeout` in manifest.yml"
+    "A web process must listen on 0.0.0.0:$PORT, and respond without a server error. To allow "
+    "more time, set `timeout` in manifest.yml"
 )
 
 
