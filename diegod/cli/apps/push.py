@@ -79,9 +79,6 @@ async def push(
         # Deploy the current directory
         diegod push
 
-        # Show the builder, versions and processes, without deploying
-        diegod push --dry-run
-
         # Deploy with a database, a host name and two instances
         diegod push -d shop --secret db/url=DATABASE_URL --route shop.example.com -n 2
 

@@ -41,6 +41,12 @@ CONSTANTS = {
 }
 
 CALLS: list[tuple[str, tuple[Any, ...], str]] = [
+    ("release_undone", ("",), "the deployment was interrupted"),
+    (
+        "release_undone",
+        ("web/0 crashed",),
+        "the deployment was interrupted, and then web/0 crashed",
+    ),
     ("cannot_isolate", ("it uses exec",), "cannot enforce domain isolation: it uses exec"),
     ("cannot_isolate", ("",), "cannot enforce domain isolation: it is not in the cluster network"),
     (
