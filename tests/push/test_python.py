@@ -122,22 +122,36 @@ def test_heroku_files_and_uv_run(cluster: PushCluster) -> None:
     assert cluster.run("app", "run", "hooks", "--", "printenv", "MODE").out == "production\n"
 
 
-def test_django_in_a_subdirectory_with_a_node_step(cluster: PushCluster) -> None:
+def test_django_in_a_subdirectory_with_built_and_compressed_assets(cluster: PushCluster) -> None:
+    add_pypi("django-compressor", "django==5.2.*")
     cluster.add_images("node:24-slim")
     script = "pip install django; mkdir src; django-admin startproject site1 src"
     settings = cluster.develop("nested", "python:3.13", script) / "src/site1/settings.py"
     append_text(
         settings,
         'STATIC_ROOT = BASE_DIR / "collected"\nSTATICFILES_DIRS = ["/app/built"]\nDEBUG = False\n'
-        'ALLOWED_HOSTS = ["*"]\nMIDDLEWARE += ["whitenoise.middleware.WhiteNoiseMiddleware"]\n',
+        'ALLOWED_HOSTS = ["*"]\nMIDDLEWARE += ["whitenoise.middleware.WhiteNoiseMiddleware"]\n'
+        'INSTALLED_APPS += ["compressor"]\nCOMPRESS_OFFLINE = True\n'
+        'TEMPLATES[0]["DIRS"] = ["/app/templates"]\n'
+        'STATICFILES_FINDERS = ["django.contrib.staticfiles.finders.FileSystemFinder",'
+        ' "compressor.finders.CompressorFinder"]\n',
     )
     package = (
         '{"scripts": {"build": "tsc --outDir built a.ts"}, "devDependencies": {"typescript": "5"}}'
     )
-    files = {"requirements.txt": "django\nwhitenoise", "package.json": package, "a.ts": "let a = 1"}
+    files = {
+        "requirements.txt": "django\nwhitenoise\ndjango-compressor",
+        "package.json": package,
+        "a.ts": "let a = 1",
+        "templates/404.html": "{% load compress %}{% compress js %}"
+        '<script src="/static/a.js"></script>{% endcompress %}',
+    }
     cluster.write("nested", files)
     cluster.push("nested")
     assert cluster.request("nested", "/static/a.js").body == b"var a = 1;\n"
+    page = cluster.request("nested", "/missing")
+    assert page.status == 404
+    assert b"var a=1;" in cluster.request("nested", page.body.decode().split('"')[1]).body
     assert cluster.run("app", "run", "nested", "--", "command -v node || ls").out.count("node") == 0
 
 

@@ -78,6 +78,7 @@ class PythonBuilder:
             "version_origin": version.origin,
             "server": server,
             "collects_static": manage if django_settings.collects_static_files(settings) else "",
+            "compresses": "yes" if django_settings.compresses_offline(settings) else "",
             "run_sh": _pipenv_scripts(source) + read_script("python/run.sh"),
         }
         tool = {"poetry": "Poetry", "pipenv": "Pipenv"}.get(dependencies.tool, dependencies.tool)

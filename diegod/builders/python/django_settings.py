@@ -24,6 +24,11 @@ def collects_static_files(settings: str) -> bool:
     return "STATIC_ROOT" in settings and "staticfiles" in settings
 
 
+def compresses_offline(settings: str) -> bool:
+    """In this mode, django-compressor fails each page until `manage.py compress` has run."""
+    return bool(set(re.findall(r"\bCOMPRESS_OFFLINE\s*=\s*(\S+)", settings)) - {"False"})
+
+
 def django_advice(settings: str, manage: str, has_release_command: bool) -> Iterator[str]:
     if re.findall(r"ALLOWED_HOSTS\s*\+?=\s*(\[\]|.)", settings) == ["[]"]:
         yield (
@@ -38,10 +43,8 @@ def django_advice(settings: str, manage: str, has_release_command: bool) -> Iter
             f"to Procfile: release: python {manage} migrate"
         )
     if "staticfiles" in settings and not re.search("(?i)whitenoise|storages", settings):
-        yield (
-            "gunicorn does not serve static files, such as the admin's styles. "
-            "Set STATIC_ROOT and add WhiteNoise."
-        )
+        fix = "Add" if collects_static_files(settings) else "Set STATIC_ROOT and add"
+        yield f"gunicorn does not serve static files, such as the admin's styles. {fix} WhiteNoise."
 
 
 def django_storage_advice(app: AppSource) -> Iterator[str]:

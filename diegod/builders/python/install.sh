@@ -179,6 +179,12 @@ if [ -n "$collects_static" ] && [ "${DISABLE_COLLECTSTATIC:-0}" = 0 ]; then
     # shellcheck disable=SC2016  # the inner shell expands it
     build_assets sh -c 'echo "-----> Running python $0 collectstatic"; python "$0" collectstatic --noinput' "$collects_static" ||
         fail $? "the assets cannot be built. If collectstatic failed, skip it with --build-env DISABLE_COLLECTSTATIC=1"
+    if [ -n "$compresses" ] && ! grep -qsw compress bin/post_compile; then
+        step "Running python $collects_static compress"
+        # The setting can be in a file that the app does not use, so the build continues.
+        python "$collects_static" compress --force ||
+            echo "warning: compress failed. With COMPRESS_OFFLINE, pages that have a compress tag fail too. To run it with other options, add it to bin/post_compile"
+    fi
 else
     build_assets
 fi
