@@ -3,6 +3,7 @@
 docs/reference/app-files.md states these rules for users.
 """
 
+import os
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -34,6 +35,8 @@ _BUILD_SETTINGS = frozenset(
     | {".tool-versions", "mise.toml", ".mise.toml", ".bun-version", ".go-version", ".ruby-version"}
     | {".java-version", ".sdkmanrc", "system.properties", ".php-version", "rust-toolchain.toml"}
 )
+#: With a committed vendor/, .dockerignore can list these. They select PHP's version and extensions.
+_COMPOSER_FILES = frozenset({"composer.json", "composer.lock"})
 #: They can contain passwords, and a static site would serve them. `cf push` omits them too.
 _MANIFESTS = frozenset({"manifest.yml", "manifest.yaml"})
 _TOPICS = {
@@ -61,6 +64,7 @@ class SourceSelection:
         #: Users of `cf push` and `docker build` may not expect .gitignore to apply.
         self._reports_git_ignored = bool(cf or dockerfile)
         self._required: Collection[str] = _BUILD_SETTINGS
+        self._needs_composer_files = not dockerfile and os.path.isdir(directory / "vendor/composer")
         self._copied = PatternList()
         if dockerfile:
             self._required = {dockerfile, "Procfile", *([docker.name] if docker else [])}
@@ -78,6 +82,8 @@ class SourceSelection:
     ) -> IgnoreScope | None:
         """Return None if neither the entry nor anything in it is uploaded."""
         top_level = [rules.at(path, is_directory) for rules in outer.top_level]
+        if self._needs_composer_files and path in _COMPOSER_FILES:
+            top_level = [rules for rules in top_level if rules.name != DOCKERIGNORE]
         scope = IgnoreScope(outer.git, top_level)
         if self._is_local(scope, path, local_path, is_directory):
             return None

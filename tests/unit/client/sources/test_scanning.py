@@ -51,6 +51,17 @@ def test_build_settings_are_uploaded_despite_dockerignore(tmp_path):
     assert uploaded(tmp_path, for_dockerfile=True, dockerfile="ci/Dockerfile") == {"ci/Dockerfile"}
 
 
+def test_composer_files_of_vendored_packages_are_uploaded_despite_dockerignore(tmp_path):
+    names = {"composer.json", "composer.lock"}
+    write_files(tmp_path, {".dockerignore": "composer.*", **dict.fromkeys(names, "")})
+    assert not names & uploaded(tmp_path)
+    write_files(tmp_path, {"vendor/composer/installed.json": "", "Dockerfile": ""})
+    assert names <= uploaded(tmp_path)
+    assert not names & uploaded(tmp_path, for_dockerfile=True)
+    write_files(tmp_path, {".cfignore": "composer.*"})
+    assert not names & uploaded(tmp_path)
+
+
 def test_an_invalid_docker_pattern_is_reported_with_its_line(tmp_path):
     write_files(tmp_path, {".dockerignore": "a\n[b"})
     with pytest.raises(SourceError, match=r"\.dockerignore:2: "):
