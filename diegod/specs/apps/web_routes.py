@@ -60,7 +60,7 @@ def web_routes(
     ordered = sorted(routes.values(), key=lambda each: _claim(each) not in own)
     before, previous = _last_applied(stored, previous)
     if not before.http:  # flags can replace the manifest's routes at the first push
-        before = Routes(http=[x for x in _protected_routes(config) if _claim(x) not in routes])
+        before = Routes(http=[x for x in _protected_routes(config) if _claim(x) not in own])
     replaced = [each for each in before.http if _claim(each) not in routes]
     http = (each for each in ordered if isinstance(each, HttpRoute))
     merged = Routes(

@@ -9,7 +9,7 @@ from diegod.specs.apps.config import AppConfigError, merge_config
 from diegod.specs.apps.definitions import lrp_definitions
 from diegod.specs.apps.process_checks import has_default_checks, start_page_request
 from diegod.specs.apps.retained import needs_app_settings, record_removals, retain_settings
-from diegod.specs.apps.web_routes import AppIngress
+from diegod.specs.apps.web_routes import AppIngress, web_routes
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import UpdatePolicy
 from diegod.v1.record_pb2 import DesiredLrp
@@ -219,3 +219,10 @@ def test_an_unmounted_volume_does_not_return_with_a_process_type(shop):
     shop.push(types=["web"], unset=["/data"])
     shop.push()
     assert shop.volumes() == [[], []]
+
+
+def test_a_protected_route_that_was_moved_away_does_not_stop_a_push(shop):
+    options = [{"hostname": "a.test", "allow_from": OFFICE}]
+    shop.push({"routes": routes("a.test"), "route_options": options})
+    config, moved = shop.configs[-1], DesiredLrp(routes_moved_out=["a.test/"])
+    assert not web_routes(config, config, moved, shop.ingress).http
