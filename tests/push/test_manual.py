@@ -65,7 +65,7 @@ def test_an_app_with_a_database_and_a_volume(cluster, request, tmp_path):
     assert cluster.request("shop.shop").body == b"info"
     run(shell_example("apps.md", "Variables"), DIEGOD_DOMAIN="shop")
     assert cluster.request("shop.shop").body == b"debug"
-    run(shell_example("apps.md", "Volumes and other LRP settings"), DIEGOD_DOMAIN="shop")
+    run(shell_example("apps.md", "Volumes"), DIEGOD_DOMAIN="shop")
     assert cluster.request("shop.shop", "/upload").body == b"1"
     cluster.write("shop", {"Procfile": "release: printf x >>media/file\n"})
     run("diegod push -d shop")
