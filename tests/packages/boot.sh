@@ -29,6 +29,7 @@ mount -t proc proc proc
 mount --bind proc/sys proc/sys
 mount --bind proc/sys/net proc/sys/net
 mount -o remount,bind,ro proc/sys
+[ ! -e "$disk/meminfo" ] || mount --bind "$disk/meminfo" proc/meminfo
 mount -t sysfs -o ro sysfs sys
 
 # The host's cgroup hierarchies, with this machine's cgroup as their root.

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import random
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -19,6 +20,22 @@ def create_cgroups(name: str) -> list[Path]:
                 (cgroup / file).write_text((cgroup.parent / file).read_text())
             (cgroup / "cgroup.clone_children").write_text("1")
     return cgroups
+
+
+def limit(cgroups: list[Path], memory_mb: int, cpus: int) -> None:
+    """0 is no limit. The CPUs are random, so that concurrent machines do not all share one."""
+    values = {}
+    if memory_mb:
+        names = ("memory.limit_in_bytes", "memory.memsw.limit_in_bytes", "memory.max")
+        values = dict.fromkeys(names, memory_mb << 20) | {"memory.swap.max": 0}
+    if cpus:
+        chosen = random.sample(sorted(os.sched_getaffinity(0)), cpus)
+        values["cpuset.cpus"] = ",".join(map(str, chosen))
+    files = [each / name for name in values for each in cgroups if (each / name).exists()]
+    missing = {name.split(".")[0] for name in values} - {each.name.split(".")[0] for each in files}
+    assert not missing, f"this host lacks the cgroup controllers {missing}"
+    for file in files:
+        file.write_text(str(values[file.name]))
 
 
 def thaw(cgroups: list[Path]) -> None:

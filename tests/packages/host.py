@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import signal
 import subprocess
 import uuid
@@ -9,7 +10,7 @@ from pathlib import Path
 
 from tests.cluster.waiting import until
 from tests.namespaces import Namespace
-from tests.packages.cgroups import create_cgroups, remove_cgroups, thaw
+from tests.packages.cgroups import create_cgroups, limit, remove_cgroups, thaw
 from tests.packages.disks import losing_unsynced_writes, releasing_loop_devices
 
 _ENVIRONMENT = (
@@ -52,6 +53,16 @@ class SystemdHost:
     @property
     def is_on(self) -> bool:
         return self._process.poll() is None
+
+    def limit(self, memory_mb: int, cpus: int) -> None:
+        """Limit all units and SSH sessions, but not `run`. Call it before `start_systemd`."""
+        limit(self._cgroups, memory_mb, cpus)
+        meminfo = self._console.with_name("meminfo")
+        meminfo.unlink(missing_ok=True)
+        if memory_mb:
+            text = Path("/proc/meminfo").read_text()
+            text = re.sub(r"(?m)^(Swap\w+: +)\d+", r"\g<1>0", text)
+            meminfo.write_text(re.sub(r"(?m)^(Mem\w+: +)\d+", rf"\g<1>{memory_mb << 10}", text))
 
     def start_systemd(self) -> None:
         """Return when systemd accepts commands. Enabled units may still be starting."""

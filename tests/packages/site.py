@@ -33,11 +33,20 @@ class SystemdSite:
         self._port_of: dict[str, str] = {}
 
     def boot(
-        self, name: str, number: int, *, ipv4: bool = True, ipv6: bool = True, data_mb: int = 0
+        self,
+        name: str,
+        number: int,
+        *,
+        ipv4: bool = True,
+        ipv6: bool = True,
+        data_mb: int = 0,
+        memory_mb: int = 0,
+        cpus: int = 0,
     ) -> SystemdHost:
         """Boot a new machine, or the disk of one that is off. Call it from the main thread.
 
         With `data_mb`, a new machine gets an ext4 file system of that size on /var/lib/diegod.
+        Cgroups enforce `memory_mb` and `cpus`, and /proc/meminfo shows that total.
         """
         assert name not in self.hosts or not self.hosts[name].is_on, f"{name} is on"
         disk = self._disks / name
@@ -56,6 +65,7 @@ class SystemdSite:
         if ipv6:
             host.network.run(f"ip address add {host.address6}/64 dev eth0 nodad")
             host.network.run(f"ip -6 route add default via {GATEWAY6}")
+        host.limit(memory_mb, cpus)
         host.start_systemd()
         return host
 
