@@ -10,7 +10,7 @@ import shutil
 import subprocess
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
@@ -31,13 +31,16 @@ _CACHE = tree.ROOT / ".cache/bare-machines"
 _PORT = 8000
 
 
-def boot_rented(site: SystemdSite, name: str, number: int, release: str) -> SystemdHost:
-    """Boot a new machine whose apt and pip use the mirror. Run `package_mirror` too."""
+def boot_rented(site: SystemdSite, name: str, number: int, release: str, **options) -> SystemdHost:
+    """Boot a new machine whose apt and pip use the mirror. Run `package_mirror` too.
+
+    The options are those of `site.boot`.
+    """
     run_tool("machines.sh", release)
     _fill_mirror(release)
     usual, site.layers = site.layers, [(_CACHE / release / "root").resolve()]
     try:
-        host = site.boot(name, number)
+        host = site.boot(name, number, **options)
     finally:
         site.layers = usual
     url = f"http://{GATEWAY}:{_PORT}/{release}/mirror"
@@ -46,6 +49,30 @@ def boot_rented(site: SystemdSite, name: str, number: int, release: str) -> Syst
     host.run("cat > /etc/pip.conf", input=pip)
     host.run("! command -v python3 && ! command -v runc && ! ls /var/lib/apt/lists/*Packages*")
     return host
+
+
+def install_packages(host: SystemdHost, release: str, *packages: str) -> None:
+    """Install Debian packages that the mirror lacks. apt's lists and sources do not change."""
+    directory = _repository_for(host, release, "install", *packages)
+    shutil.copytree(directory, host.path("/var/tmp/added"))
+    host.run("DEBIAN_FRONTEND=noninteractive dpkg -i /var/tmp/added/*.deb; rm -r /var/tmp/added")
+
+
+def use_rust_tools(host: SystemdHost) -> None:
+    """Replace sudo with sudo-rs, and coreutils with uutils, as Ubuntu 26.04 does. For Debian 13."""
+    install_packages(host, DEBIAN_13, "sudo-rs", "rust-coreutils")
+    host.run("ln -sf /usr/lib/cargo/bin/coreutils/* /usr/lib/cargo/bin/sudo /usr/bin")
+    assert "sudo-rs" in host.run("sudo --version 2>&1").stdout
+    assert "GNU" not in host.run("mv --version").stdout
+
+
+def _repository_for(host: SystemdHost, release: str, *command: str) -> Path:
+    """Return a directory with the packages that an apt command needs on this machine."""
+    recipe = _digest(command, host.run("dpkg-query --show '--showformat=${Package} '").stdout)
+    target = _CACHE / release / f"{command[-1]}-{recipe[:8]}"
+    status = host.path("/var/lib/dpkg/status")
+    _fill_once(target, recipe, partial(_download_debs, release, status, command, target))
+    return target
 
 
 class _Files(SimpleHTTPRequestHandler):
@@ -70,18 +97,31 @@ def _fill_mirror(release: str) -> None:
     listed = ", ".join(re.findall(r"^(?:Depends|Recommends): (.*)$", control, re.MULTILINE))
     packages = [each.split()[0] for each in listed.split(", ")]
     mirror = _CACHE / release / "mirror"
-    recipe = hashlib.sha256(f"{packages}{pins(BUILD | RUNTIME)}".encode()).hexdigest()
-    with Path(__file__).open() as lock:
+    status = _CACHE / release / "root/var/lib/dpkg/status"
+
+    def download() -> None:
+        _download_debs(release, status, ("install", *packages), mirror / "apt")
+        _download_wheels(_PYTHON[release], mirror / "pip")
+
+    _fill_once(mirror, _digest(packages, pins(BUILD | RUNTIME)), download)
+
+
+def _digest(*parts: object) -> str:
+    return hashlib.sha256("".join(map(str, parts)).encode()).hexdigest()
+
+
+def _fill_once(directory: Path, recipe: str, fill: Callable[[], None]) -> None:
+    directory.parent.mkdir(parents=True, exist_ok=True)
+    with directory.with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (mirror / recipe).exists():
-            shutil.rmtree(mirror, ignore_errors=True)
-            _download_debs(release, packages, mirror / "apt")
-            _download_wheels(_PYTHON[release], mirror / "pip")
-            (mirror / recipe).touch()
+        if not (directory / recipe).exists():
+            shutil.rmtree(directory, ignore_errors=True)
+            fill()
+            (directory / recipe).touch()
 
 
-def _download_debs(release: str, packages: list[str], target: Path) -> None:
-    """The host's apt downloads what the bare image lacks. The index has the original entries."""
+def _download_debs(release: str, status: Path, command: tuple[str, ...], target: Path) -> None:
+    """The host's apt downloads what dpkg's `status` lacks. The index has the original entries."""
     sources = _output("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian")
     source = sources.split()[0]
     (target / "partial").mkdir(parents=True)
@@ -89,7 +129,7 @@ def _download_debs(release: str, packages: list[str], target: Path) -> None:
         Path(scratch, "lists/partial").mkdir(parents=True)
         Path(scratch, "sources.list").write_text(f"deb {source} {release} main\n")
         options = {
-            "Dir::State::status": _CACHE / release / "root/var/lib/dpkg/status",
+            "Dir::State::status": shutil.copy(status, scratch),
             "Dir::State::lists": f"{scratch}/lists",
             "Dir::Etc::SourceList": f"{scratch}/sources.list",
             "Dir::Etc::SourceParts": "-",
@@ -100,7 +140,7 @@ def _download_debs(release: str, packages: list[str], target: Path) -> None:
         }
         apt = ["apt-get", "-qq", *(f"-o{name}={value}" for name, value in options.items())]
         _output(*apt, "update")
-        _output(*apt, "install", "--download-only", "--no-install-recommends", *packages)
+        _output(*apt, "--download-only", "--no-install-recommends", *command)
     entries = []
     for number, downloaded in enumerate(sorted(target.glob("*.deb"))):
         file = downloaded.rename(target / f"{number}.deb")  # names with an epoch have a "%"
