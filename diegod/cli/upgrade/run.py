@@ -10,6 +10,7 @@ from diegod import __version__
 from diegod.cli.remote.inventory import ClusterMachine, machines_of
 from diegod.cli.remote.package_files import require_package
 from diegod.cli.remote.ssh_flags import SshFlags
+from diegod.cli.rolling.options import STABLE_S, IgnoreOption, StableOption
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import DONE, FAILED, NOT_FOUND, CliError
@@ -20,9 +21,7 @@ from diegod.cli.upgrade.check import cluster_findings
 from diegod.cli.upgrade.findings import NOTE, REFUSES
 from diegod.cli.upgrade.group import app
 from diegod.cli.upgrade.packages import replacement_of_this_program, run_unpacked
-from diegod.cli.upgrade.primaries import unsaved_data_obstacles
 from diegod.cli.upgrade.rolling import RollingUpgrade
-from diegod.cli.upgrade.rules import obstacles
 from diegod.models.hints.printable import one_line
 from diegod.status.health import ClusterHealth
 from diegod.views.cluster_health import read_health
@@ -45,19 +44,8 @@ async def run(
         list[str] | None,
         typer.Option("--skip", metavar="MACHINE", help="Do not upgrade this machine (repeatable)."),
     ] = None,
-    ignore: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--ignore", metavar="KIND", help="Continue despite this kind of problem (repeatable)."
-        ),
-    ] = None,
-    stable_s: Annotated[
-        float,
-        duration_option(
-            "--stable-for",
-            "Time for which the cluster must stay healthy after each machine (default: 30s).",
-        ),
-    ] = 30,
+    ignore: IgnoreOption = None,
+    stable_s: StableOption = STABLE_S,
     wait_s: Annotated[
         float,
         duration_option(
@@ -122,13 +110,7 @@ async def _check_cluster(upgrade: RollingUpgrade) -> ClusterHealth:
             upgrade.session.say(f"note: {line}")
     if blocking:
         raise CliError(f"the cluster cannot be upgraded to {__version__}", FAILED, blocking)
-    if found := obstacles(health, health.status, upgrade.ignored):
-        flags = " ".join(dict.fromkeys(f"--ignore {each.kind}" for each in found))
-        message = f"the cluster is not healthy. Fix the problems above, or add: {flags}"
-        raise CliError(message, FAILED, [*map(str, found)])
-    if found := await unsaved_data_obstacles(upgrade.client, upgrade.ignored):
-        message = "the upgrade restarts these LRPs. Save their data, and then add: --ignore"
-        raise CliError(f"{message} {found[0].kind}", FAILED, [*map(str, found)])
+    await upgrade.require_health(health)
     return health
 
 

@@ -8,14 +8,14 @@ import pytest
 from diegod.cli.remote.inventory import ClusterMachine, machines_of
 from diegod.cli.remote.package_files import package_for
 from diegod.cli.remote.ssh_flags import SshFlags
-from diegod.cli.upgrade.rules import (
+from diegod.cli.rolling.rules import (
     UpgradeObstacle,
     in_order,
     needs_for_quorum,
     obstacles,
     unexpected_stops,
 )
-from diegod.cli.upgrade.waiting import wait_until_stable
+from diegod.cli.rolling.waiting import wait_until_stable
 from diegod.models.errors import DomainError, Reason
 from diegod.status.health import ClusterHealth
 from diegod.v1.cluster_pb2 import GetStatusReply

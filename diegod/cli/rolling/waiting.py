@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 
-from diegod.cli.upgrade.rules import UpgradeObstacle
+from diegod.cli.rolling.rules import UpgradeObstacle
 from diegod.models.errors import DomainError
 
 _POLL_S = 1.0

@@ -9,9 +9,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from diegod.cli.rolling.rules import UpgradeObstacle
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.session import Session
-from diegod.cli.upgrade.rules import UpgradeObstacle
 from diegod.deploy.checks.unsaved_data import find_unsaved_data
 from diegod.deploy.lookup.replica_cells import cells_for_copies
 from diegod.models.definitions.image_volumes import UNSAVED_DATA
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
 
 #: For --ignore.
 PRIMARY_KIND = "volume_primary"
-_CAUSE = "diegod upgrade run"
 _POLL_S = 0.2
 
 
@@ -52,9 +51,10 @@ class PrimaryMoves:
     session: Session
     client: "Client"
     wait_s: float
+    cause: str
 
     async def move_off(self, cell_id: str, preferred: Collection[str]) -> None:
-        """`preferred`: the cells that need no upgrade, so that a volume moves only once."""
+        """`preferred`: the cells that need no restart, so that a volume moves only once."""
         for status in await self.client.volumes.list():
             for folder in status.volume.folders:
                 if folder.cell_id == cell_id and complete_replicas(folder):
@@ -73,7 +73,7 @@ class PrimaryMoves:
         if target:
             self.session.say(f"{source}: moving {subject} to {target}")
             await self.client.volumes.move(
-                status.volume.name, target, index=folder.index, cause=_CAUSE
+                status.volume.name, target, index=folder.index, cause=self.cause
             )
             with suppress(TimeoutError):
                 async with asyncio.timeout(self.wait_s):
@@ -84,10 +84,10 @@ class PrimaryMoves:
                     return
             why = f"it did not run on {target} within {self.wait_s:g} s, so it returns to {source}"
             await self.client.volumes.move(
-                status.volume.name, source, index=folder.index, cause=_CAUSE
+                status.volume.name, source, index=folder.index, cause=self.cause
             )
         raise CliError(
-            f"{subject} cannot leave {source}: {why}. To upgrade anyway, which may restart its "
+            f"{subject} cannot leave {source}: {why}. To continue anyway, which may restart its "
             f"workloads, add: --ignore {PRIMARY_KIND}",
             FAILED,
         )

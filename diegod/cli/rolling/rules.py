@@ -1,4 +1,4 @@
-"""Decides which machine a rolling upgrade installs next, and whether it may continue. Pure."""
+"""Decides which machine a rolling operation restarts next, and whether it may continue. Pure."""
 
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
