@@ -98,18 +98,26 @@ class UserCredentials:
         await self._call("CreateCredential", request)
         return token
 
-    async def list(self, user: str = "") -> list[api.Credential]:
+    async def list(
+        self, user: str = "", *, with_certificates: bool = False
+    ) -> list[api.Credential]:
         """Return the records of one user's credentials, or of all that the caller may see."""
-        reply = await self._call("ListCredentials", api.ListCredentialsRequest(user=user))
+        request = api.ListCredentialsRequest(user=user, with_certificates=with_certificates)
+        reply = await self._call("ListCredentials", request)
         return list(reply.credentials)
 
     async def revoke(self, credential_id: str, cause: str = "") -> api.Credential:
-        """Revoke a credential permanently and return its record. Its streams close within 15 s."""
+        """Revoke a credential or certificate, and return its record. Streams close within 15 s."""
         request = api.RevokeCredentialRequest(
             request_id=self._ids.new_id(), credential_id=credential_id, cause=cause
         )
         reply: api.RevokeCredentialReply = await self._call("RevokeCredential", request)
         return reply.credential
+
+    async def revoke_all(self, user: str, cause: str = "") -> None:
+        """Revoke all certificates and credentials of a user, except this client's certificate."""
+        request = api.RevokeAllRequest(request_id=self._ids.new_id(), user=user, cause=cause)
+        await self._call("RevokeAll", request)
 
     async def _issue(
         self, request: api.CreateCredentialRequest, offline_ca: "Authority | None"

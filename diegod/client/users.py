@@ -27,12 +27,13 @@ class Users:
         *,
         emails: Sequence[str] = (),
         groups: Sequence[str] = (),
+        subjects: Sequence[str] = (),
     ) -> user_pb2.SetUserReply:
         """Add a user, or replace a user's role and domains. Return the result.
 
         `role` is "reader", "operator" or "admin". Without `domains`, the role applies to all
-        domains. `emails` and `groups` can sign in as the user with OpenID Connect, and replace the
-        previous ones.
+        domains. `emails`, `groups` and `subjects` can sign in as the user with OpenID Connect, and
+        replace the previous ones.
         """
         request = user_pb2.SetUserRequest(
             request_id=self._ids.new_id(),
@@ -42,6 +43,7 @@ class Users:
             cause=cause,
             emails=emails,
             groups=groups,
+            subjects=subjects,
         )
         reply: user_pb2.SetUserReply = await self._call("Set", request)
         return reply

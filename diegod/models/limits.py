@@ -159,9 +159,9 @@ LATE_MS_MAX = 7 * DAY_MS  # `late_ms` of a schedule
 #: `ttl_s` of a domain: ten years. Use 0 for no expiry.
 DOMAIN_TTL_S_MAX = 10 * 366 * DAY_MS // 1000
 USER_DOMAINS_MAX = 100  # `domains` of a user
-USER_CREDENTIALS_MAX = 1000  # unexpired credentials of a user, including revoked ones
-USER_IDENTITIES_MAX = 100  # `--email` and `--group` of a user, together
-USER_IDENTITY_BYTES_MAX = 256  # one e-mail address or group of a user
+USER_CREDENTIALS_MAX = 1000  # unexpired credentials, or certificates, of a user (revoked ones too)
+USER_IDENTITIES_MAX = 100  # `--email`, `--group` and `--subject` of a user, together
+USER_IDENTITY_BYTES_MAX = 256  # one e-mail address, group or subject of a user
 SIGN_IN_S = 12 * 3600  # the lifetime of a sign-in to the dashboard, or of `diegod login`
 SIGN_IN_LINK_S = 15 * 60  # the time in which a link of `diegod user link` must be used
 SIGN_IN_REQUESTS_PER_MINUTE_MAX = 30  # sign-in requests of one client address, at each router

@@ -243,7 +243,7 @@ def assemble(
                 ingress.get,
             ),
             **dashboard.handlers(),
-            **MachineService(MemberHandle(member), clock.wall, links.up).handlers(),
+            **MachineService(MemberHandle(member), clock.wall, links.up, dialer).handlers(),
             **NetworkNodeService(MemberHandle(member), container_ranges).handlers(),
             **NodeAlarmService(MemberHandle(member), clock.monotonic).handlers(),
             **SettingsRollout(MemberHandle(member), clock.monotonic).handlers(),

@@ -15,7 +15,7 @@ import grpc
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc import peer_trust
 from diegod.rpc.errors import error_of
-from diegod.rpc.headers import CALLER, FOLLOWS_LEADER
+from diegod.rpc.headers import CALLER, CALLER_CERTIFICATE, FOLLOWS_LEADER
 from diegod.rpc.methods import BULK_BYTES_MAX, Method
 
 #: A stream to a frozen peer breaks after the sum of these two at most.
@@ -277,8 +277,10 @@ class _Requests:
             self._reader.cancel()
 
 
-def _headers(caller: str) -> tuple[tuple[str, str]]:
-    return ((CALLER, caller) if caller else (FOLLOWS_LEADER, "1"),)
+def _headers(caller: str) -> tuple[tuple[str, str], ...]:
+    """`caller` is empty, or a result of `revocation.forwarded_caller`."""
+    uri, _, certificate = caller.partition(" ")
+    return ((CALLER, uri), (CALLER_CERTIFICATE, certificate)) if uri else ((FOLLOWS_LEADER, "1"),)
 
 
 async def _replies(call: Any, address: str) -> AsyncIterator[Any]:

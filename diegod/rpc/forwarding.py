@@ -13,6 +13,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.rpc.channel import GrpcDialer
 from diegod.rpc.headers import CALLER, FOLLOWS_LEADER
 from diegod.rpc.methods import CLIENTS, Method
+from diegod.rpc.revocation import forwarded_caller, with_forwarded_certificate
 from diegod.security.errors import SecurityError
 from diegod.security.identity import Principal, Role, parse_uri
 
@@ -38,7 +39,9 @@ class LeaderForwarding:
     ) -> Any:
         seconds = timeout_s or method.deadline_s or 10.0
         try:
-            return await self.dialer.call(address, method, request, seconds, caller.uri)
+            return await self.dialer.call(
+                address, method, request, seconds, forwarded_caller(caller)
+            )
         except DomainError as error:
             raise _as_told(error, address) from None
 
@@ -48,7 +51,7 @@ class LeaderForwarding:
         """`requests` is a single request if the method streams only its replies."""
         send = self.dialer.duplex if method.request_stream else self.dialer.stream
         try:
-            async for reply in send(address, method, requests, None, caller.uri):
+            async for reply in send(address, method, requests, None, forwarded_caller(caller)):
                 yield reply
         except DomainError as error:
             raise _as_told(error, address) from None
@@ -80,4 +83,4 @@ def spoken_for(speaker: Principal, headers: Headers) -> Principal:
         raise DomainError(
             Reason.PERMISSION_DENIED, f"{speaker} is not allowed to act on behalf of {caller.uri}"
         )
-    return caller
+    return with_forwarded_certificate(caller, headers)

@@ -2,5 +2,7 @@
 
 #: By a member: the URI of the user whose call it passes on.
 CALLER = "diegod-caller"
+#: Sent with CALLER: the ID, issue time and expiry time of that user's certificate.
+CALLER_CERTIFICATE = "diegod-caller-certificate"
 #: By our own clients: they go to the leader themselves.
 FOLLOWS_LEADER = "diegod-follows-leader"

@@ -664,6 +664,10 @@ _ROWS: Iterable[Method] = (
         f"{_USERS}/RevokeCredential", user_pb2.RevokeCredentialRequest,
         user_pb2.RevokeCredentialReply, UserAccess.ANY_USER,
     ),
+    _write(
+        f"{_USERS}/RevokeAll", user_pb2.RevokeAllRequest, user_pb2.RevokeAllReply,
+        UserAccess.ANY_USER,
+    ),
     Method(
         "diegod.v1.BrainService/Explain", brain_pb2.ExplainRequest, brain_pb2.ExplainReply,
         CLIENTS | MEMBERS, 10.0, permission=UserAccess.DOMAIN_READER, repeatable=True,
@@ -828,6 +832,7 @@ DENIED_TO_CREDENTIALS = frozenset(
         f"{_USERS}/Set",
         f"{_USERS}/Remove",
         f"{_USERS}/CreateCredential",
+        f"{_USERS}/RevokeAll",
         f"{_MACHINE}/IssueCertificate",
         f"{_MACHINE}/CreateToken",
         f"{_MACHINE}/KeepAuthority",

@@ -1,15 +1,17 @@
 """Rejects callers from removed machines, even though their certificates are still valid.
 
 BBS members read the list of removed machines from the state. Brains and cells poll them for it.
+A forwarded call names the user's certificate, so that the leader can check its revocation.
 """
 
 import asyncio
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from diegod.models.errors import DomainError, Reason
+from diegod.rpc.headers import CALLER_CERTIFICATE
 from diegod.security.identity import Principal, Role
 from diegod.v1.machine_pb2 import RemovedMachine
 
@@ -29,6 +31,26 @@ def refuse_removed(caller: Principal, removed: RemovedMachine | None) -> None:
 
 def since_s(removed: RemovedMachine) -> float:
     return removed.since.ToNanoseconds() / 1e9
+
+
+def forwarded_caller(caller: Principal) -> str:
+    """Return the `caller` argument with which a dialer forwards this user's call."""
+    if not caller.certificate_id:
+        return caller.uri
+    return f"{caller.uri} {caller.certificate_id} {caller.issued_s:.0f} {caller.expires_s:.0f}"
+
+
+def with_forwarded_certificate(
+    caller: Principal, headers: Iterable[tuple[str, str | bytes]]
+) -> Principal:
+    """Members before format 6 omit the header, but their clusters cannot revoke certificates."""
+    if not (value := dict(headers).get(CALLER_CERTIFICATE)):
+        return caller
+    try:
+        id_, issued_s, expires_s = str(value).split()
+        return replace(caller, certificate_id=id_, issued_s=int(issued_s), expires_s=int(expires_s))
+    except ValueError:
+        raise DomainError(Reason.UNAUTHENTICATED, f"{CALLER_CERTIFICATE} is malformed") from None
 
 
 @dataclass(frozen=True)

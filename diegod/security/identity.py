@@ -13,6 +13,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import lru_cache
+from hashlib import sha256
 from math import inf
 
 from cryptography import x509
@@ -54,6 +55,9 @@ _CACHE_SIZE = 4096
 _URI = re.compile(r"spiffe://([^/]+)/([^/]+)/([^/]+)(?:/credential/([^/]+))?")
 CREDENTIAL_ID_DIGITS = 16
 CREDENTIAL_ID = re.compile(rf"[0-9a-f]{{{CREDENTIAL_ID_DIGITS}}}")
+#: The length differs, because a client chooses its credential's ID, and both share one table.
+CERTIFICATE_ID_DIGITS = 20
+CERTIFICATE_ID = re.compile(rf"[0-9a-f]{{{CERTIFICATE_ID_DIGITS}}}")
 
 
 @dataclass(frozen=True)
@@ -67,6 +71,9 @@ class Principal:
     issued_s: float = field(default=inf, compare=False, repr=False)
     #: Set if a user authenticates with a revocable credential.
     credential_id: str = ""
+    #: The ID and the expiry of a user's certificate, unless it is a credential.
+    certificate_id: str = field(default="", compare=False, repr=False)
+    expires_s: float = field(default=inf, compare=False, repr=False)
 
     def __post_init__(self) -> None:
         check_cluster(self.cluster)
@@ -155,8 +162,20 @@ def _principal_among(names: tuple[bytes, ...], pems: tuple[bytes, ...]) -> Princ
     # A non-ASCII byte becomes a character that no valid name contains.
     texts = [name.decode("ascii", errors="replace") for name in names]
     principal = _parse_single_uri(text for text in texts if not is_host(text))
-    begins_s = min((not_before_s(parse_certificate(pem)) for pem in pems), default=inf)
-    return replace(principal, issued_s=begins_s + CLOCK_SKEW_S)
+    return with_certificate(principal, pems[0]) if pems else principal
+
+
+def with_certificate(principal: Principal, pem: bytes) -> Principal:
+    """Add the facts that revocation depends on.
+
+    The ID omits the signature, because anyone can derive a second valid ECDSA signature.
+    """
+    certificate = parse_certificate(pem)
+    principal = replace(principal, issued_s=not_before_s(certificate) + CLOCK_SKEW_S)
+    if principal.role is not Role.USER or principal.credential_id:
+        return principal
+    digest = sha256(certificate.tbs_certificate_bytes).hexdigest()[:CERTIFICATE_ID_DIGITS]
+    return replace(principal, certificate_id=digest, expires_s=not_after_s(certificate))
 
 
 def require_unexpired(auth_context: Mapping[str, Iterable[bytes]], now: float) -> float:

@@ -464,7 +464,7 @@ class ListEndpointsReply(_message.Message):
     REMOVED_MACHINES_FIELD_NUMBER: _builtins.int
     HAS_USERS_FIELD_NUMBER: _builtins.int
     has_users: _builtins.bool
-    """Access control is enabled: users are registered, and the members know that"""
+    """Users must call a member, because the cluster has users or revoked certificates"""
     @_builtins.property
     def endpoints(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property

@@ -52,6 +52,7 @@ class User(_message.Message):
     BY_FIELD_NUMBER: _builtins.int
     EMAILS_FIELD_NUMBER: _builtins.int
     GROUPS_FIELD_NUMBER: _builtins.int
+    SUBJECTS_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     """As in spiffe://CLUSTER/user/NAME"""
     role: Global___User.Role.ValueType
@@ -73,6 +74,10 @@ class User(_message.Message):
     def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Values of the claim `groups`"""
 
+    @_builtins.property
+    def subjects(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Values of the claim `sub`"""
+
     def __init__(
         self,
         *,
@@ -83,10 +88,11 @@ class User(_message.Message):
         by: _builtins.str = ...,
         emails: _abc.Iterable[_builtins.str] | None = ...,
         groups: _abc.Iterable[_builtins.str] | None = ...,
+        subjects: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "domains", b"domains", "emails", b"emails", "groups", b"groups", "name", b"name", "role", b"role", "since", b"since"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "domains", b"domains", "emails", b"emails", "groups", b"groups", "name", b"name", "role", b"role", "since", b"since", "subjects", b"subjects"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -103,6 +109,7 @@ class SetUserRequest(_message.Message):
     CAUSE_FIELD_NUMBER: _builtins.int
     EMAILS_FIELD_NUMBER: _builtins.int
     GROUPS_FIELD_NUMBER: _builtins.int
+    SUBJECTS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     role: Global___User.Role.ValueType
@@ -113,6 +120,8 @@ class SetUserRequest(_message.Message):
     def emails(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
     def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def subjects(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     def __init__(
         self,
         *,
@@ -123,10 +132,11 @@ class SetUserRequest(_message.Message):
         cause: _builtins.str = ...,
         emails: _abc.Iterable[_builtins.str] | None = ...,
         groups: _abc.Iterable[_builtins.str] | None = ...,
+        subjects: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "domains", b"domains", "emails", b"emails", "groups", b"groups", "name", b"name", "request_id", b"request_id", "role", b"role"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "domains", b"domains", "emails", b"emails", "groups", b"groups", "name", b"name", "request_id", b"request_id", "role", b"role", "subjects", b"subjects"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -145,7 +155,7 @@ class SetUserReply(_message.Message):
     def user(self) -> Global___User: ...
     @_builtins.property
     def unmapped(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The e-mail addresses and groups that the user had, and the request omits"""
+        """The e-mail addresses, groups and subjects that the user had, and the request omits"""
 
     def __init__(
         self,
@@ -251,10 +261,29 @@ Global___RemoveUserReply: _TypeAlias = RemoveUserReply  # noqa: Y015
 @_typing.final
 class Credential(_message.Message):
     """The record of a certificate for spiffe://CLUSTER/user/USER/credential/CREDENTIAL_ID. Members accept that
-    certificate only while its record is valid. The cluster never has its key.
+    certificate only while its record is valid. The cluster never has its key. Other kinds describe user certificates.
     """
 
     DESCRIPTOR: _descriptor.Descriptor
+
+    class _Kind:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _KindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[Credential._Kind.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        CREDENTIAL: Credential._Kind.ValueType  # 0
+        CERTIFICATE: Credential._Kind.ValueType  # 1
+        """A user certificate that the cluster has issued, or that the leader has seen"""
+        UNLISTED_CERTIFICATES: Credential._Kind.ValueType  # 2
+        """Revokes the user's certificates that have no record and were issued until `revoked_at`"""
+
+    class Kind(_Kind, metaclass=_KindEnumTypeWrapper): ...
+    CREDENTIAL: Credential.Kind.ValueType  # 0
+    CERTIFICATE: Credential.Kind.ValueType  # 1
+    """A user certificate that the cluster has issued, or that the leader has seen"""
+    UNLISTED_CERTIFICATES: Credential.Kind.ValueType  # 2
+    """Revokes the user's certificates that have no record and were issued until `revoked_at`"""
 
     class _State:
         ValueType = _typing.NewType("ValueType", _builtins.int)
@@ -290,8 +319,11 @@ class Credential(_message.Message):
     PERSON_FIELD_NUMBER: _builtins.int
     GROUP_FIELD_NUMBER: _builtins.int
     LINK_SHA256_FIELD_NUMBER: _builtins.int
+    KIND_FIELD_NUMBER: _builtins.int
+    SUBJECT_FIELD_NUMBER: _builtins.int
+    IS_CURRENT_FIELD_NUMBER: _builtins.int
     credential_id: _builtins.str
-    """16 hexadecimal digits"""
+    """16 hexadecimal digits, or 20 for certificates"""
     user: _builtins.str
     description: _builtins.str
     by: _builtins.str
@@ -305,9 +337,14 @@ class Credential(_message.Message):
     person: _builtins.str
     """After OpenID Connect: the verified e-mail address, or else the token's subject"""
     group: _builtins.str
-    """The group that admitted the person. Empty: the e-mail address did"""
+    """The group that admitted the person. Empty: the subject or the e-mail address did"""
     link_sha256: _builtins.bytes
     """The digest of a sign-in link that has not been used"""
+    kind: Global___Credential.Kind.ValueType
+    subject: _builtins.str
+    """The subject that admitted the person, if any"""
+    is_current: _builtins.bool
+    """Computed for each list: the caller has authenticated with this certificate"""
     @_builtins.property
     def since(self) -> _timestamp_pb2.Timestamp: ...
     @_builtins.property
@@ -330,10 +367,13 @@ class Credential(_message.Message):
         person: _builtins.str = ...,
         group: _builtins.str = ...,
         link_sha256: _builtins.bytes = ...,
+        kind: Global___Credential.Kind.ValueType = ...,
+        subject: _builtins.str = ...,
+        is_current: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["expires_at", b"expires_at", "revoked_at", b"revoked_at", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "credential_id", b"credential_id", "description", b"description", "epoch", b"epoch", "expires_at", b"expires_at", "group", b"group", "link_sha256", b"link_sha256", "person", b"person", "revoked_at", b"revoked_at", "revoked_by", b"revoked_by", "since", b"since", "state", b"state", "user", b"user"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "credential_id", b"credential_id", "description", b"description", "epoch", b"epoch", "expires_at", b"expires_at", "group", b"group", "is_current", b"is_current", "kind", b"kind", "link_sha256", b"link_sha256", "person", b"person", "revoked_at", b"revoked_at", "revoked_by", b"revoked_by", "since", b"since", "state", b"state", "subject", b"subject", "user", b"user"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -415,16 +455,20 @@ class ListCredentialsRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     USER_FIELD_NUMBER: _builtins.int
+    WITH_CERTIFICATES_FIELD_NUMBER: _builtins.int
     user: _builtins.str
     """Empty: all users whose credentials the caller may see"""
+    with_certificates: _builtins.bool
+    """Also list the records of user certificates"""
     def __init__(
         self,
         *,
         user: _builtins.str = ...,
+        with_certificates: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["user", b"user"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["user", b"user", "with_certificates", b"with_certificates"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -497,3 +541,47 @@ class RevokeCredentialReply(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___RevokeCredentialReply: _TypeAlias = RevokeCredentialReply  # noqa: Y015
+
+@_typing.final
+class RevokeAllRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    USER_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    user: _builtins.str
+    cause: _builtins.str
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        user: _builtins.str = ...,
+        cause: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "request_id", b"request_id", "user", b"user"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RevokeAllRequest: _TypeAlias = RevokeAllRequest  # noqa: Y015
+
+@_typing.final
+class RevokeAllReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REVISION_FIELD_NUMBER: _builtins.int
+    revision: _builtins.int
+    def __init__(
+        self,
+        *,
+        revision: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["revision", b"revision"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RevokeAllReply: _TypeAlias = RevokeAllReply  # noqa: Y015

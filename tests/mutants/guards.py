@@ -366,6 +366,11 @@ _BLIND_OF_WHOLE_LIVES: dict[str, tuple[tuple[str, ...], Any, str]] = {
         _without_credentials,
         "a revoked credential becomes valid again",
     ),
+    "valid_caller": (
+        ("revoke_all", "record_certificate"),
+        _without_credentials,
+        "a certificate that was just revoked gets a successor, or revokes its replacement",
+    ),
     "new_token": (("sign_in",), _without_credentials, "a replayed ID token is accepted"),
     "unused_link": (
         ("sign_in",),

@@ -1,7 +1,8 @@
 """Credentials are created and revoked while members fail and lag.
 
 The invariants: no member rejects a credential after its creation was acknowledged, and none accepts
-it after its revocation was acknowledged, even for a stale read.
+it after its revocation was acknowledged, even for a stale read. A certificate without a record
+cannot write, or get a valid record, after the revocation of its user's certificates.
 """
 
 import asyncio
@@ -50,17 +51,24 @@ async def _check_one(bbs: "Bbs", admin: ClusterClient, id_: str, removes_user: b
     if None in await _call_each_member(bbs, pipeline):
         bbs.complain(f"a member accepted the revoked credential {id_}")
     bbs.counts["credentials revoked"] += 1
+    laptop = Principal(CLUSTER, Role.USER, user, 0, certificate_id=f"{id_}0000", expires_s=2**32)
+    await _call_each_member(bbs, laptop)  # its recording races with the revocation
+    await call("RevokeAll", api.RevokeAllRequest(user=user))
+    if None in await _call_each_member(bbs, laptop, "RevokeAll", user=user):
+        bbs.complain(f"a member accepted a write of the revoked certificate of {user}")
 
 
-async def _call_each_member(bbs: "Bbs", caller: Principal) -> list[Reason | None]:
+async def _call_each_member(
+    bbs: "Bbs", caller: Principal, verb: str = "List", **fields: str
+) -> list[Reason | None]:
     """Return the reason of each member's rejection, or None where the call succeeded."""
     dialer = bbs.dialer(bbs.clients["admin"], caller)
+    called = method(f"{_SERVICE}/{verb}")
+    request = called.request(**(fields or {"stale": True}))
 
     async def call(address: str) -> Reason | None:
         try:
-            await dialer.call(
-                address, method(f"{_SERVICE}/List"), api.ListUsersRequest(stale=True), 1
-            )
+            await dialer.call(address, called, request, 1)
         except DomainError as error:
             return error.reason
         return None

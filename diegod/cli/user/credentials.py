@@ -73,7 +73,7 @@ async def credentials(
         ),
     ] = None,
     list_them: Annotated[
-        bool, typer.Option("--list", help="List credentials instead of creating one.")
+        bool, typer.Option("--list", help="List credentials and user certificates instead.")
     ] = False,
 ) -> None:
     """Create or list credentials for CI pipelines.
@@ -91,7 +91,8 @@ async def credentials(
         if ttl or description or domain or addresses or ca_dir:
             raise CliError("--list cannot be combined with the options of a new credential", USAGE)
         async with session.client() as client:
-            print_rows(session, _view(session), await client.credentials.list(name))
+            records = await client.credentials.list(name, with_certificates=True)
+        print_rows(session, _view(session), records)
         return
     if not name:
         raise CliError("specify a user name to create a credential, or use --list", USAGE)
@@ -141,28 +142,57 @@ async def revoke(
     session: Session,
     credential_id: Annotated[
         str,
-        typer.Argument(
-            metavar="ID", help="Credential ID, as shown by diegod user credentials --list."
+        typer.Argument(metavar="[ID]", help="ID, as shown by diegod user credentials --list."),
+    ] = "",
+    user: Annotated[
+        str,
+        typer.Option(
+            "--user",
+            metavar="NAME",
+            help="Revoke all certificates and credentials of this user, including unlisted "
+            "certificates. Only the certificate that you are using remains valid.",
         ),
-    ],
+    ] = "",
 ) -> None:
-    """Revoke a credential permanently.
+    """Revoke a credential or certificate permanently.
 
-    The user's certificates and other credentials remain valid.
+    After a computer was lost, use --user, because its certificate can have requested others.
+
+    Examples:
+        diegod user revoke 5d41402abc4b2a76
+        diegod user revoke --user alice
     """
-    from diegod.security.identity import CREDENTIAL_ID
+    from diegod.security.identity import CERTIFICATE_ID, CREDENTIAL_ID
 
-    if not CREDENTIAL_ID.fullmatch(credential_id):  # it may be the secret: do not print or send it
+    if bool(credential_id) == bool(user):
+        raise CliError("specify either an ID or --user NAME", USAGE)
+    if user:
+        await _revoke_all(session, user)
+        return
+    # The argument may be the secret value, so it is not printed or sent.
+    if not (CREDENTIAL_ID.fullmatch(credential_id) or CERTIFICATE_ID.fullmatch(credential_id)):
         message = "this is not a credential ID. List the IDs with: diegod user credentials --list"
         raise CliError(message, USAGE)
     async with session.client() as client:
         record = await client.credentials.revoke(credential_id, "diegod user revoke")
+    noun = "credential" if record.kind == Credential.CREDENTIAL else "certificate"
     session.say(
-        f"credential {credential_id} of user {record.user} revoked. Its open streams will be "
+        f"{noun} {credential_id} of user {record.user} revoked. Its open streams will be "
         "closed within 15 seconds"
     )
     if session.output not in (Output.TABLE, Output.WIDE):
         print_row(session, _view(session), record)
+
+
+async def _revoke_all(session: Session, user: str) -> None:
+    async with session.client() as client:
+        await client.credentials.revoke_all(user, "diegod user revoke")
+        records = await client.credentials.list(user, with_certificates=True)
+    exception = ", except yours" if any(each.is_current for each in records) else ""
+    session.say(f"revoked all certificates and credentials of {user}{exception}")
+    if all(each.kind == Credential.UNLISTED_CERTIFICATES for each in records):
+        session.say(f"warning: the cluster has not seen a certificate of {user}. Check the name")
+    print_rows(session, _view(session), records)
 
 
 def _parse_ttl(text: str) -> int:
@@ -207,7 +237,16 @@ def _print_notes(session: Session, created: "NewCredential") -> None:
 
 
 def _expiry(credential: Credential) -> str:
-    return credential.expires_at.ToJsonString()[:16] + "Z"
+    return credential.expires_at.ToJsonString()[:16] + "Z" if credential.expires_at.seconds else ""
+
+
+def _description(record: Credential) -> str:
+    issued = record.since.ToJsonString()[:16] + "Z"
+    if record.kind == Credential.CERTIFICATE:
+        return f"certificate, issued {issued}{' (current)' if record.is_current else ''}"
+    if record.kind == Credential.UNLISTED_CERTIFICATES:
+        return f"unlisted certificates, issued until {issued}"
+    return record.description
 
 
 def _view(session: Session) -> RecordView[Credential]:
@@ -218,7 +257,7 @@ def _view(session: Session) -> RecordView[Credential]:
             Column("USER", lambda row: row.user),
             Column("STATE", lambda row: Credential.State.Name(row.state).lower()),
             Column("EXPIRES", _expiry),
-            Column("DESCRIPTION", lambda row: row.description),
+            Column("DESCRIPTION", _description),
             Column("SINCE", lambda row: since(row.since, now), wide=True),
             Column("BY", lambda row: row.by, wide=True),
             Column("REVOKED BY", lambda row: row.revoked_by, wide=True),

@@ -27,7 +27,8 @@ class RoleName(StrEnum):
 
 
 def _sign_ins(user: User) -> str:
-    return ", ".join([*user.emails, *(f"group {each}" for each in user.groups)])
+    groups = (f"group {each}" for each in user.groups)
+    return ", ".join([*user.emails, *groups, *(f"subject {each}" for each in user.subjects)])
 
 
 def _view(now: float) -> RecordView[User]:
@@ -80,6 +81,15 @@ async def add(
             help="Let all members of this group of the provider sign in as the user (repeatable).",
         ),
     ] = None,
+    subjects: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--subject",
+            metavar="ID",
+            help="Let the provider's account with this ID (the claim sub) sign in as the user "
+            "(repeatable). A rejected sign-in shows the ID.",
+        ),
+    ] = None,
 ) -> None:
     """Add a user, or replace a user's role, domains and sign-ins.
 
@@ -100,7 +110,13 @@ async def add(
     """
     async with session.client() as client:
         reply = await client.users.set(
-            name, role, domains or [], "diegod user add", emails=emails or (), groups=groups or ()
+            name,
+            role,
+            domains or [],
+            "diegod user add",
+            emails=emails or (),
+            groups=groups or (),
+            subjects=subjects or (),
         )
     where = f" in {', '.join(reply.user.domains)}" if reply.user.domains else ""
     session.say(f"{name} now has the role {User.Role.Name(reply.user.role).lower()}{where}")
@@ -108,6 +124,8 @@ async def add(
         session.say(f"{sign_ins} can sign in as {name}")
     elif emails or groups:
         raise CliError("--email and --group were ignored: upgrade every BBS member first", FAILED)
+    if subjects and not reply.user.subjects:
+        raise CliError("--subject was ignored: upgrade every BBS member first", FAILED)
     if reply.unmapped:
         session.say(f"removed and signed out: {', '.join(reply.unmapped)}")
     if reply.caller_became_admin:

@@ -2151,6 +2151,7 @@ class SaveUser(_message.Message):
     DOMAINS_FIELD_NUMBER: _builtins.int
     EMAILS_FIELD_NUMBER: _builtins.int
     GROUPS_FIELD_NUMBER: _builtins.int
+    SUBJECTS_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     role: _user_pb2.User.Role.ValueType
     @_builtins.property
@@ -2159,6 +2160,8 @@ class SaveUser(_message.Message):
     def emails(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
     def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def subjects(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     def __init__(
         self,
         *,
@@ -2167,10 +2170,11 @@ class SaveUser(_message.Message):
         domains: _abc.Iterable[_builtins.str] | None = ...,
         emails: _abc.Iterable[_builtins.str] | None = ...,
         groups: _abc.Iterable[_builtins.str] | None = ...,
+        subjects: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["domains", b"domains", "emails", b"emails", "groups", b"groups", "name", b"name", "role", b"role"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domains", b"domains", "emails", b"emails", "groups", b"groups", "name", b"name", "role", b"role", "subjects", b"subjects"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -2236,10 +2240,12 @@ class SignIn(_message.Message):
     LINK_SHA256_FIELD_NUMBER: _builtins.int
     PERSON_FIELD_NUMBER: _builtins.int
     GROUP_FIELD_NUMBER: _builtins.int
+    SUBJECT_FIELD_NUMBER: _builtins.int
     credential_id: _builtins.str
     link_sha256: _builtins.bytes
     person: _builtins.str
     group: _builtins.str
+    subject: _builtins.str
     def __init__(
         self,
         *,
@@ -2247,10 +2253,11 @@ class SignIn(_message.Message):
         link_sha256: _builtins.bytes = ...,
         person: _builtins.str = ...,
         group: _builtins.str = ...,
+        subject: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["credential_id", b"credential_id", "group", b"group", "link_sha256", b"link_sha256", "person", b"person"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["credential_id", b"credential_id", "group", b"group", "link_sha256", b"link_sha256", "person", b"person", "subject", b"subject"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -2274,6 +2281,85 @@ class RevokeCredential(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___RevokeCredential: _TypeAlias = RevokeCredential  # noqa: Y015
+
+@_typing.final
+class UserCertificate(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CERTIFICATE_ID_FIELD_NUMBER: _builtins.int
+    USER_FIELD_NUMBER: _builtins.int
+    ISSUED_AT_S_FIELD_NUMBER: _builtins.int
+    EXPIRES_AT_S_FIELD_NUMBER: _builtins.int
+    certificate_id: _builtins.str
+    user: _builtins.str
+    issued_at_s: _builtins.int
+    expires_at_s: _builtins.int
+    def __init__(
+        self,
+        *,
+        certificate_id: _builtins.str = ...,
+        user: _builtins.str = ...,
+        issued_at_s: _builtins.int = ...,
+        expires_at_s: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificate_id", b"certificate_id", "expires_at_s", b"expires_at_s", "issued_at_s", b"issued_at_s", "user", b"user"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___UserCertificate: _TypeAlias = UserCertificate  # noqa: Y015
+
+@_typing.final
+class RecordCertificate(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CERTIFICATE_FIELD_NUMBER: _builtins.int
+    CALLER_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def certificate(self) -> Global___UserCertificate: ...
+    @_builtins.property
+    def caller(self) -> Global___UserCertificate:
+        """The certificate with which a user requests a new one. It equals `certificate` at the first use of an existing
+        one, and is unset if a member requests a new one.
+        """
+
+    def __init__(
+        self,
+        *,
+        certificate: Global___UserCertificate | None = ...,
+        caller: Global___UserCertificate | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["caller", b"caller", "certificate", b"certificate"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["caller", b"caller", "certificate", b"certificate"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RecordCertificate: _TypeAlias = RecordCertificate  # noqa: Y015
+
+@_typing.final
+class RevokeAll(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    USER_FIELD_NUMBER: _builtins.int
+    CALLER_FIELD_NUMBER: _builtins.int
+    user: _builtins.str
+    @_builtins.property
+    def caller(self) -> Global___UserCertificate: ...
+    def __init__(
+        self,
+        *,
+        user: _builtins.str = ...,
+        caller: Global___UserCertificate | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["caller", b"caller"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["caller", b"caller", "user", b"user"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RevokeAll: _TypeAlias = RevokeAll  # noqa: Y015
 
 @_typing.final
 class StoredSecret(_message.Message):
@@ -2697,7 +2783,9 @@ class SaveAuthority(_message.Message):
 
     AUTHORITY_FIELD_NUMBER: _builtins.int
     REVOKE_PREVIOUS_FIELD_NUMBER: _builtins.int
+    CALLER_CERTIFICATE_ID_FIELD_NUMBER: _builtins.int
     revoke_previous: _builtins.bool
+    caller_certificate_id: _builtins.str
     @_builtins.property
     def authority(self) -> Global___StoredAuthority: ...
     def __init__(
@@ -2705,10 +2793,11 @@ class SaveAuthority(_message.Message):
         *,
         authority: Global___StoredAuthority | None = ...,
         revoke_previous: _builtins.bool = ...,
+        caller_certificate_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["authority", b"authority"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["authority", b"authority", "revoke_previous", b"revoke_previous"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["authority", b"authority", "caller_certificate_id", b"caller_certificate_id", "revoke_previous", b"revoke_previous"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -4025,6 +4114,8 @@ class Command(_message.Message):
     REMOVE_USER_FIELD_NUMBER: _builtins.int
     CREATE_CREDENTIAL_FIELD_NUMBER: _builtins.int
     REVOKE_CREDENTIAL_FIELD_NUMBER: _builtins.int
+    RECORD_CERTIFICATE_FIELD_NUMBER: _builtins.int
+    REVOKE_ALL_FIELD_NUMBER: _builtins.int
     SIGN_IN_FIELD_NUMBER: _builtins.int
     TELL_ALERTS_FIELD_NUMBER: _builtins.int
     REGISTER_ROUTER_FIELD_NUMBER: _builtins.int
@@ -4286,6 +4377,10 @@ class Command(_message.Message):
     @_builtins.property
     def revoke_credential(self) -> Global___RevokeCredential: ...
     @_builtins.property
+    def record_certificate(self) -> Global___RecordCertificate: ...
+    @_builtins.property
+    def revoke_all(self) -> Global___RevokeAll: ...
+    @_builtins.property
     def sign_in(self) -> Global___SignIn: ...
     @_builtins.property
     def tell_alerts(self) -> Global___TellAlerts: ...
@@ -4439,6 +4534,8 @@ class Command(_message.Message):
         remove_user: Global___RemoveUser | None = ...,
         create_credential: Global___CreateCredential | None = ...,
         revoke_credential: Global___RevokeCredential | None = ...,
+        record_certificate: Global___RecordCertificate | None = ...,
+        revoke_all: Global___RevokeAll | None = ...,
         sign_in: Global___SignIn | None = ...,
         tell_alerts: Global___TellAlerts | None = ...,
         register_router: Global___RegisterRouter | None = ...,
@@ -4453,11 +4550,11 @@ class Command(_message.Message):
         offer_promotion: Global___OfferPromotion | None = ...,
         report_set_aside: Global___ReportSetAside | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["accept_volume_loss", b"accept_volume_loss", "acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "discard_set_aside", b"discard_set_aside", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "extend_array", b"extend_array", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "move_routes", b"move_routes", "move_volume", b"move_volume", "offer_promotion", b"offer_promotion", "place_instance", b"place_instance", "place_task", b"place_task", "plan_replication", b"plan_replication", "port_forward", b"port_forward", "raise_format", b"raise_format", "reconcile_array", b"reconcile_array", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_primary", b"report_primary", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_repository", b"report_repository", "report_set_aside", b"report_set_aside", "report_volume_backup", b"report_volume_backup", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_credential", b"revoke_credential", "run_backup", b"run_backup", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "settle_release", b"settle_release", "sign_in", b"sign_in", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "update_volume", b"update_volume", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["accept_volume_loss", b"accept_volume_loss", "acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "discard_set_aside", b"discard_set_aside", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "extend_array", b"extend_array", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "move_routes", b"move_routes", "move_volume", b"move_volume", "offer_promotion", b"offer_promotion", "place_instance", b"place_instance", "place_task", b"place_task", "plan_replication", b"plan_replication", "port_forward", b"port_forward", "raise_format", b"raise_format", "reconcile_array", b"reconcile_array", "record_certificate", b"record_certificate", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_primary", b"report_primary", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_repository", b"report_repository", "report_set_aside", b"report_set_aside", "report_volume_backup", b"report_volume_backup", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_all", b"revoke_all", "revoke_credential", b"revoke_credential", "run_backup", b"run_backup", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "settle_release", b"settle_release", "sign_in", b"sign_in", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "update_volume", b"update_volume", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["accept_volume_loss", b"accept_volume_loss", "acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "app_lock_token", b"app_lock_token", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "credential_id", b"credential_id", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "discard_set_aside", b"discard_set_aside", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "extend_array", b"extend_array", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_routes", b"move_routes", "move_volume", b"move_volume", "offer_promotion", b"offer_promotion", "place_instance", b"place_instance", "place_task", b"place_task", "plan_replication", b"plan_replication", "port_forward", b"port_forward", "raise_format", b"raise_format", "reconcile_array", b"reconcile_array", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_primary", b"report_primary", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_repository", b"report_repository", "report_set_aside", b"report_set_aside", "report_volume_backup", b"report_volume_backup", "request_digest", b"request_digest", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_credential", b"revoke_credential", "run_backup", b"run_backup", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "settle_release", b"settle_release", "sign_in", b"sign_in", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "update_volume", b"update_volume", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accept_volume_loss", b"accept_volume_loss", "acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "app_lock_token", b"app_lock_token", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "credential_id", b"credential_id", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "discard_set_aside", b"discard_set_aside", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "extend_array", b"extend_array", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_routes", b"move_routes", "move_volume", b"move_volume", "offer_promotion", b"offer_promotion", "place_instance", b"place_instance", "place_task", b"place_task", "plan_replication", b"plan_replication", "port_forward", b"port_forward", "raise_format", b"raise_format", "reconcile_array", b"reconcile_array", "record_certificate", b"record_certificate", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_primary", b"report_primary", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_repository", b"report_repository", "report_set_aside", b"report_set_aside", "report_volume_backup", b"report_volume_backup", "request_digest", b"request_digest", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_all", b"revoke_all", "revoke_credential", b"revoke_credential", "run_backup", b"run_backup", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "settle_release", b"settle_release", "sign_in", b"sign_in", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "update_volume", b"update_volume", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "extend_array", "reconcile_array", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_maintenance", "set_isolation_default", "review_cell_isolation", "port_forward", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "move_routes", "autoscale_lrp", "lock_app", "renew_app_lock", "unlock_app", "update_app", "add_release", "finish_release", "remove_app", "continue_app_removal", "expire_app_lock", "expire_app", "settle_release", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "recover_volume", "assign_refill", "report_refill", "report_volume_backup", "report_repository", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "set_setting", "unset_setting", "set_up_backups", "turn_off_backups", "export_recovery_file", "confirm_recovery_file", "report_backup", "remove_backups", "run_backup", "save_user", "remove_user", "create_credential", "revoke_credential", "sign_in", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder", "update_volume", "accept_volume_loss", "discard_set_aside", "plan_replication", "report_primary", "offer_promotion", "report_set_aside"]  # noqa: Y015
+    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "extend_array", "reconcile_array", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_maintenance", "set_isolation_default", "review_cell_isolation", "port_forward", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "move_routes", "autoscale_lrp", "lock_app", "renew_app_lock", "unlock_app", "update_app", "add_release", "finish_release", "remove_app", "continue_app_removal", "expire_app_lock", "expire_app", "settle_release", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "recover_volume", "assign_refill", "report_refill", "report_volume_backup", "report_repository", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "set_setting", "unset_setting", "set_up_backups", "turn_off_backups", "export_recovery_file", "confirm_recovery_file", "report_backup", "remove_backups", "run_backup", "save_user", "remove_user", "create_credential", "revoke_credential", "record_certificate", "revoke_all", "sign_in", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder", "update_volume", "accept_volume_loss", "discard_set_aside", "plan_replication", "report_primary", "offer_promotion", "report_set_aside"]  # noqa: Y015
     _WhichOneofArgType_command: _TypeAlias = _typing.Literal["command", b"command"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_command) -> _WhichOneofReturnType_command | None: ...
 

@@ -850,7 +850,7 @@ class RenewReply(_message.Message):
     secrets_revision: _builtins.int
     """For a cell: when a secret was last set; 0: never"""
     has_users: _builtins.bool
-    """For a cell: access control is enabled, and the members know that"""
+    """Users must call a member, because the cluster has users or revoked certificates"""
     is_private_by_default: _builtins.bool
     """For a cell: the cluster has format 5, and `publish-all` is not true"""
     watch_address: _builtins.str

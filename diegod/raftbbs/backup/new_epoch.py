@@ -109,7 +109,8 @@ def begin_epoch(
 
 def _count_valid_credentials(state: StateView, now_ns: int) -> int:
     revision = state.counters().revision
-    states = (state_of(each, revision, now_ns) for each in state.scan(Credential))
+    credentials = (each for each in state.scan(Credential) if each.kind == Credential.CREDENTIAL)
+    states = (state_of(each, revision, now_ns) for each in credentials)
     return sum(each == Credential.VALID for each in states)
 
 

@@ -38,7 +38,8 @@ class AuditTrail:
             self._entries.append(last)
         last.revision = revision
         last.count += 1
-        name = command.port_forward.container or command.remove_user.name or _name(decision)
+        user = command.remove_user.name or command.revoke_all.user
+        name = command.port_forward.container or user or _name(decision)
         if name and len(last.names) < _NAMES_MAX:
             last.names.append(name)
 

@@ -56,7 +56,7 @@ from diegod.v1.record_pb2 import (
     Transition,
     Volume,
 )
-from diegod.v1.user_pb2 import User
+from diegod.v1.user_pb2 import Credential, User
 
 _COUNTERS_KEY = b"counters"
 _INCARNATION_KEY = b"incarnation"
@@ -263,6 +263,10 @@ class StateView:
 
     def has_users(self) -> bool:
         return next(iter(self.scan(User)), None) is not None
+
+    def restricts_users(self) -> bool:
+        """Return whether some user certificates lack full access, which only members can check."""
+        return self.has_users() or any(each.revoked_by for each in self.scan(Credential))
 
     def removed_machine(self, node_id: str) -> RemovedMachine | None:
         return self.get(RemovedMachine, node_id)

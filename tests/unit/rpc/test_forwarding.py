@@ -47,6 +47,7 @@ class Member:
     address: str = ""
     leader: str = ""
     callers: list[str] = field(default_factory=list)
+    certificates: set[tuple[str, float, float]] = field(default_factory=set)
 
     async def cancel(self, request: CancelTaskRequest, caller: Principal) -> CancelTaskReply:
         self.take(caller)
@@ -65,6 +66,7 @@ class Member:
 
     def take(self, caller: Principal) -> None:
         self.callers.append(str(caller))
+        self.certificates.add((caller.certificate_id, caller.issued_s, caller.expires_s))
         if self.leader:
             raise DomainError(Reason.NOT_LEADER, "another leads", leader_address=self.leader)
 
@@ -165,3 +167,11 @@ async def test_a_member_speaks_for_users_of_its_cluster_alone(cluster: Cluster, 
         await dialer.call(cluster.members[0].address, CANCEL, CancelTaskRequest(), 10.0, uri)
     assert error.value.reason in (Reason.PERMISSION_DENIED, Reason.UNAUTHENTICATED)
     await dialer.close()
+
+
+async def test_a_forwarded_call_names_the_certificate_of_its_caller(cluster: Cluster) -> None:
+    for member in cluster.members:
+        await cluster.plainly(member, CANCEL, CancelTaskRequest())
+        await cluster.plainly(member, RUN_BACKUP, RunBackupRequest())
+    [(certificate_id, issued_s, _)] = cluster.members[0].certificates
+    assert (len(certificate_id), issued_s) == (20, int(NOW))

@@ -1,4 +1,4 @@
-"""The methods of UserService that create, list and revoke credentials."""
+"""The methods of UserService that create credentials, and list and revoke them and certificates."""
 
 from collections.abc import Callable, Iterator
 
@@ -9,14 +9,21 @@ from diegod.models.settings.keys import DASHBOARD_HOST, NO_DASHBOARD
 from diegod.models.timestamps import NS_PER_S
 from diegod.raftbbs.api.auth.issuer import load_issuer
 from diegod.raftbbs.api.auth.permissions import require_admin
+from diegod.raftbbs.api.auth.user_certificates import certificate_of
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
-from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.resources.credentials import state_of
 from diegod.raftbbs.core.resources.settings import setting_value
 from diegod.rpc.handlers import Handlers
 from diegod.security.certificate import not_after_s
 from diegod.security.errors import SecurityError
-from diegod.security.identity import CREDENTIAL_ID, CREDENTIAL_ID_DIGITS, Principal, Role
+from diegod.security.identity import (
+    CERTIFICATE_ID,
+    CREDENTIAL_ID,
+    CREDENTIAL_ID_DIGITS,
+    Principal,
+    Role,
+)
 from diegod.v1 import user_pb2 as api
 
 _SERVICE = "diegod.v1.UserService"
@@ -36,6 +43,7 @@ class CredentialService:
             f"{_SERVICE}/CreateCredential": self.create,
             f"{_SERVICE}/ListCredentials": self.list,
             f"{_SERVICE}/RevokeCredential": self.revoke,
+            f"{_SERVICE}/RevokeAll": self.revoke_all,
         }
 
     async def create(
@@ -61,8 +69,13 @@ class CredentialService:
         self._require_owner(caller, request.user or caller.id, "list")
         with self._handle.state() as state:
             own, revision = state.user(caller.id), state.counters().revision
-            user = request.user if own and own.role == api.User.ADMIN else caller.id
+            is_admin = own.role == api.User.ADMIN if own else not state.has_users()
+            user = request.user if is_admin else caller.id
             found = [each for each in state.scan(api.Credential) if user in ("", each.user)]
+        if not request.with_certificates:
+            found = [each for each in found if each.kind == api.Credential.CREDENTIAL]
+        for each in found:
+            each.is_current = each.credential_id == caller.certificate_id
         found.sort(key=lambda each: (each.user, each.since.ToNanoseconds()))
         credentials = [self._with_state(each, revision) for each in found]
         return api.ListCredentialsReply(credentials=credentials, revision=revision)
@@ -70,8 +83,12 @@ class CredentialService:
     async def revoke(
         self, request: api.RevokeCredentialRequest, caller: Principal
     ) -> api.RevokeCredentialReply:
-        if problems := [*_id_problems(request.credential_id)]:
+        is_certificate = CERTIFICATE_ID.fullmatch(request.credential_id)
+        if not is_certificate and (problems := [*_id_problems(request.credential_id)]):
             raise invalid(problems)
+        if request.credential_id == caller.certificate_id:
+            message = "you are using this certificate. Replace it first: diegod context renew"
+            raise DomainError(Reason.RESOURCE_CONFLICT, message)
         if caller.credential_id not in ("", request.credential_id):
             message = "a credential can revoke only itself. Use a context with a user certificate"
             raise DomainError(Reason.PERMISSION_DENIED, message)
@@ -80,6 +97,19 @@ class CredentialService:
         revoke = c.RevokeCredential(credential_id=request.credential_id)
         await self._handle.write(caller, request, c.Command(revoke_credential=revoke))
         return api.RevokeCredentialReply(credential=self._get(request.credential_id))
+
+    async def revoke_all(
+        self, request: api.RevokeAllRequest, caller: Principal
+    ) -> api.RevokeAllReply:
+        if problems := [*_user_problems(request.user, caller)]:
+            raise invalid(problems)
+        self._require_owner(caller, request.user, "revoke")
+        if not self._handle.has_format(FORMAT_6):
+            message = "revoking certificates needs cluster format 6: upgrade every BBS member first"
+            raise DomainError(Reason.INVALID_STATE_TRANSITION, message)
+        revoke = c.RevokeAll(user=request.user, caller=certificate_of(caller))
+        outcome = await self._handle.write(caller, request, c.Command(revoke_all=revoke))
+        return api.RevokeAllReply(revision=outcome.revision)
 
     async def _create_signed(
         self, request: api.CreateCredentialRequest, caller: Principal
@@ -144,11 +174,15 @@ def _id_problems(credential_id: str) -> Iterator[Problem]:
         yield Problem("credential_id", f"must be {CREDENTIAL_ID_DIGITS} hexadecimal digits")
 
 
-def _problems(request: api.CreateCredentialRequest, caller: Principal) -> Iterator[Problem]:
+def _user_problems(user: str, caller: Principal) -> Iterator[Problem]:
     try:
-        Principal(caller.cluster, Role.USER, request.user)
+        Principal(caller.cluster, Role.USER, user)
     except SecurityError as error:
         yield Problem("user", error.message)
+
+
+def _problems(request: api.CreateCredentialRequest, caller: Principal) -> Iterator[Problem]:
+    yield from _user_problems(request.user, caller)
     if not limits.CREDENTIAL_TTL_S_MIN <= request.ttl_s <= limits.CREDENTIAL_TTL_S_MAX:
         days = limits.CREDENTIAL_TTL_S_MAX // 86_400
         yield Problem("ttl_s", f"must be between 1 minute and {days} days")

@@ -19,6 +19,7 @@ from diegod.raftbbs.api.auth import other_domains
 from diegod.raftbbs.api.auth.credential_check import check_credential
 from diegod.raftbbs.api.auth.redaction import without_secrets
 from diegod.raftbbs.api.auth.request_domains import domains_of, goes_on, subject_of
+from diegod.raftbbs.api.auth.user_certificates import CertificateCheck
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handler, Handlers
@@ -42,6 +43,7 @@ class _OpenCall:
 class Permissions:
     def __init__(self, handle: MemberHandle) -> None:
         self._handle = handle
+        self._certificates = CertificateCheck(handle)
         self._open: dict[int, _OpenCall] = {}
         self._ended: dict[int, DomainError] = {}
 
@@ -163,6 +165,8 @@ class Permissions:
         with self._handle.state() as state:
             if caller.credential_id:
                 check_credential(state, caller, called)
+            elif caller.certificate_id:
+                self._certificates.require_valid(state, caller)
             user = state.user(caller.id)
             if user is None:
                 if state.has_users():

@@ -5,6 +5,7 @@ The dashboard only relays these requests. It never has the provider's client sec
 
 import asyncio
 import re
+import shlex
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
@@ -28,7 +29,7 @@ from diegod.security.identity import CREDENTIAL_ID_DIGITS, Principal, Role
 from diegod.v1.user_pb2 import Credential
 
 if TYPE_CHECKING:
-    from diegod.security.oidc import OidcProvider
+    from diegod.security.oidc import OidcIdentity, OidcProvider
 
 _SERVICE = "diegod.internal.v1.DashboardService"
 _VERIFIER = re.compile(r"[0-9a-f]{64}")
@@ -123,15 +124,12 @@ class SignInService:
             request.code,
         )
         with self._handle.state() as state:
-            name, group = mapped_user(state.users(), found.email, found.groups)
-        if not name:
-            raise DomainError(
-                Reason.PERMISSION_DENIED, _stranger(found.person, found.unverified_email)
-            )
+            mapped = mapped_user(state.users(), found.subject, found.email, found.groups)
+        if mapped is None:
+            raise DomainError(Reason.PERMISSION_DENIED, _stranger(found))
+        name, proof = mapped
         digest = sha256(f"credential {request.verifier}".encode()).hexdigest()
-        proof = c.SignIn(
-            credential_id=digest[:CREDENTIAL_ID_DIGITS], person=found.person, group=group
-        )
+        proof.credential_id, proof.person = digest[:CREDENTIAL_ID_DIGITS], found.person
         return name, proof
 
     async def _provider(self, verifier: str) -> "OidcProvider":
@@ -149,13 +147,11 @@ class SignInService:
         return OidcProvider(issuer, client_id, secret)
 
 
-def _stranger(person: str, unverified_email: str) -> str:
-    if unverified_email:
+def _stranger(found: "OidcIdentity") -> str:
+    fix = f"An admin can grant it with diegod user add, and --subject {shlex.quote(found.subject)}"
+    if found.unverified_email:
         return (
-            f"the provider has not verified the address {unverified_email}, and none of your "
-            "groups has access to this cluster"
+            f"the provider has not verified the address {found.unverified_email}, and none of your "
+            f"groups has access to this cluster. {fix}"
         )
-    return (
-        f"{person} has no access to this cluster. An admin can grant it with diegod user add, and "
-        "--email or --group"
-    )
+    return f"{found.person} has no access to this cluster. {fix}, --email or --group"

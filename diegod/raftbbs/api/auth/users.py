@@ -8,7 +8,7 @@ from diegod.models import limits
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.validation import field_rules as rules
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
-from diegod.raftbbs.core.formats import FORMAT_5
+from diegod.raftbbs.core.formats import FORMAT_5, FORMAT_6
 from diegod.rpc.handlers import Handlers
 from diegod.security.errors import SecurityError
 from diegod.security.identity import Principal, Role
@@ -35,17 +35,22 @@ class UserService:
         if (request.emails or request.groups) and not self._handle.has_format(FORMAT_5):
             message = "signing in needs cluster format 5: upgrade every BBS member first"
             raise DomainError(Reason.INVALID_STATE_TRANSITION, message)
+        if request.subjects and not self._handle.has_format(FORMAT_6):
+            message = "subjects need cluster format 6: upgrade every BBS member first"
+            raise DomainError(Reason.INVALID_STATE_TRANSITION, message)
         with self._handle.state() as state:
             was_known = state.user(caller.id) is not None
             before = state.user(request.name) or api.User()
         save = c.SaveUser(name=request.name, role=request.role, domains=request.domains)
         save.emails.extend(each.lower() for each in request.emails)
         save.groups.extend(request.groups)
+        save.subjects.extend(request.subjects)
         await self._handle.write(caller, request, c.Command(save_user=save))
         with self._handle.state() as state:
             user, own = state.user(request.name), state.user(caller.id)
         became = not was_known and own is not None and request.name != caller.id
-        unmapped = sorted({*before.emails, *before.groups} - {*save.emails, *save.groups})
+        mapped = {*save.emails, *save.groups, *save.subjects}
+        unmapped = sorted({*before.emails, *before.groups, *before.subjects} - mapped)
         return api.SetUserReply(user=user, caller_became_admin=became, unmapped=unmapped)
 
     async def list(self, request: api.ListUsersRequest, caller: Principal) -> api.ListUsersReply:
@@ -54,7 +59,7 @@ class UserService:
             reply = api.ListUsersReply(users=state.users(), revision=state.counters().revision)
         if not any(each.name == caller.id and each.role == api.User.ADMIN for each in reply.users):
             for other in (each for each in reply.users if each.name != caller.id):
-                del other.emails[:], other.groups[:]
+                del other.emails[:], other.groups[:], other.subjects[:]
         return reply
 
     async def remove(
@@ -84,10 +89,13 @@ def _problems(request: api.SetUserRequest, cluster: str) -> Iterator[Problem]:
 
 
 def _identity_problems(request: api.SetUserRequest) -> Iterator[Problem]:
-    if len(request.emails) + len(request.groups) > limits.USER_IDENTITIES_MAX:
-        yield Problem("emails", f"and groups have more than {limits.USER_IDENTITIES_MAX} entries")
+    lists = {"emails": request.emails, "groups": request.groups, "subjects": request.subjects}
+    if sum(map(len, lists.values())) > limits.USER_IDENTITIES_MAX:
+        yield Problem(
+            "emails", f"with groups and subjects exceed {limits.USER_IDENTITIES_MAX} entries"
+        )
         return
-    for path, values in (("emails", request.emails), ("groups", request.groups)):
+    for path, values in lists.items():
         for value in values:
             yield from rules.at_most_bytes(path, value, limits.USER_IDENTITY_BYTES_MAX)
             shown = ascii(rules.shortened(value))

@@ -11,19 +11,22 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.raftbbs.api.auth.issuer import Issuer, load_issuer
 from diegod.raftbbs.api.auth.permissions import require_admin
+from diegod.raftbbs.api.auth.user_certificates import record_certificate
 from diegod.raftbbs.api.cluster.settings_rollout import mesh_of_cells, stored_values
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
 from diegod.raftbbs.core.cluster import membership
 from diegod.raftbbs.core.cluster.machines import LIFE_OF_PEOPLE_S, is_forgotten
-from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_6
 from diegod.raftbbs.store.state import StateView
+from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
-from diegod.rpc.revocation import refuse_removed
+from diegod.rpc.methods import method
+from diegod.rpc.revocation import forwarded_caller, refuse_removed
 from diegod.security.authority import parse_authority
 from diegod.security.certificate import hosts_of
 from diegod.security.errors import SecurityError
 from diegod.security.hosts import is_loopback, split_address
-from diegod.security.identity import SERVER_ROLES, Principal, Role
+from diegod.security.identity import SERVER_ROLES, Principal, Role, with_certificate
 from diegod.security.request import Request
 from diegod.security.tokens import key_sha256
 from diegod.v1 import machine_pb2 as api
@@ -35,6 +38,7 @@ _LIFE_S_MIN = 20
 _LIFE_S_MAX = 3650 * 86_400
 TTL_S_MAX = 30 * 86_400
 USES_MAX = 1000
+_FORWARD_S = 10.0
 _NO_AUTHORITY = (
     "the cluster does not store its CA key. Import it with diegod ca import --dir CA. To leave the "
     "key outside the cluster, issue certificates by hand: run diegod ca csr on each machine, then "
@@ -48,11 +52,13 @@ class MachineService:
         handle: MemberHandle,
         wall: Callable[[], float],
         connected: Callable[[str], bool] = lambda member_id: False,
+        dialer: Dialer | None = None,
     ) -> None:
         """`connected`: whether another member is there, as this one sees it."""
         self._handle = handle
         self._wall = wall
         self._connected = connected
+        self._dialer = dialer
 
     def handlers(self) -> Handlers:
         return {
@@ -140,6 +146,7 @@ class MachineService:
         if request.revoke_previous and not self._handle.has_format(FORMAT_4):
             raise _refusal("revoking a CA needs cluster format 4: upgrade every BBS member first")
         save = c.SaveAuthority(authority=stored, revoke_previous=request.revoke_previous)
+        save.caller_certificate_id = caller.certificate_id
         command = c.Command(save_authority=save)
         outcome = await self._handle.write(caller, request, command)
         return api.KeepAuthorityReply(revision=outcome.revision)
@@ -221,10 +228,27 @@ class MachineService:
         if caller.role is Role.USER and asked.principal.id != caller.id:
             with self._handle.state() as state:
                 require_admin(state, caller, "request a certificate for another user")
-        return api.IssueCertificateReply(
-            certificate=issuer.sign(asked, LIFE_OF_PEOPLE_S),
-            authority=issuer.trusted,
+        is_recorded = self._handle.has_format(FORMAT_6)
+        if is_recorded and not self._handle.member.leadership.leads:
+            return await self._issue_at_leader(request, caller)
+        certificate = issuer.sign(asked, LIFE_OF_PEOPLE_S)
+        if is_recorded:
+            owner = with_certificate(asked.principal, certificate)
+            await record_certificate(self._handle, owner, caller, str(caller))
+        return api.IssueCertificateReply(certificate=certificate, authority=issuer.trusted)
+
+    async def _issue_at_leader(
+        self, request: api.IssueCertificateRequest, caller: Principal
+    ) -> api.IssueCertificateReply:
+        """Released clients send this request to any member, and follow no redirect for it."""
+        address = self._handle.member.not_leader().leader_address
+        if not address or self._dialer is None:
+            raise self._handle.member.no_leader()
+        user = forwarded_caller(caller) if caller.role is Role.USER else ""
+        reply: api.IssueCertificateReply = await self._dialer.call(
+            address, method(f"{_SERVICE}/IssueCertificate"), request, _FORWARD_S, user
         )
+        return reply
 
     async def remove(
         self, request: api.RemoveMachineRequest, caller: Principal
@@ -244,7 +268,7 @@ class MachineService:
             return api.ListEndpointsReply(
                 endpoints=self._endpoints(),
                 removed_machines=state.removed_machines(),
-                has_users=state.has_users(),
+                has_users=state.restricts_users(),
             )
 
     def _is_there(self, member_id: str) -> bool:

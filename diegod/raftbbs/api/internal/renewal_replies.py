@@ -77,7 +77,7 @@ def _facts(state: StateView) -> RenewReply:
     ips = (ip for router in state.routers() for ip in (router.ip, *router.addresses))
     return RenewReply(
         secrets_revision=state.secrets_revision(),
-        has_users=state.has_users(),
+        has_users=state.restricts_users(),
         router_ips=dict.fromkeys(filter(None, ips)),
         is_private_by_default=is_private_by_default(state),
         host_port_clients=clients.values if clients else (),

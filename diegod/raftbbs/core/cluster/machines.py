@@ -103,7 +103,8 @@ def save_authority(view: View, command: c.SaveAuthority, context: CommandContext
         return RecordsKept((stored,), context.revision)
     is_only_ca = known.certificate == stored.certificate and not known.former_certificate
     if command.revoke_previous and view.cluster_format() >= FORMAT_4 and not is_only_ca:
-        revoked = revoke_all(view, None, context)
+        own_id = command.caller_certificate_id  # the new CA has issued it
+        revoked = [e for e in revoke_all(view, None, context) if e.credential_id != own_id]
         return RecordsKept((stored, *revoked), context.revision, forgotten=tuple(view.tokens()))
     if known.certificate == stored.certificate:
         stored.former_certificate, stored.former_key = known.former_certificate, known.former_key

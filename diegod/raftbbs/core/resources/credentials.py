@@ -10,9 +10,10 @@ from diegod.models.cluster.epochs import epoch_of
 from diegod.models.errors import Reason
 from diegod.models.timestamps import NS_PER_S, nanoseconds, stamp
 from diegod.raftbbs.core.decision import Decision, RecordsKept, Refused
-from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_5
+from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_5, FORMAT_6
 from diegod.raftbbs.core.guards import not_found
-from diegod.raftbbs.core.record_kind import USER, CommandRule, RecordKind
+from diegod.raftbbs.core.record_kind import BBS, USER, CommandRule, RecordKind
+from diegod.raftbbs.core.resources import user_certificates
 from diegod.raftbbs.core.resources.sign_in import BAD_LINK, is_mapped, is_unused_link
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.user_pb2 import Credential, User
@@ -25,6 +26,8 @@ def state_of(credential: Credential, revision: int, now_ns: int) -> Credential.S
         return Credential.REVOKED
     if now_ns >= nanoseconds(credential.expires_at):
         return Credential.EXPIRED
+    if credential.kind == Credential.CERTIFICATE:
+        return Credential.VALID
     return Credential.VALID if credential.epoch == epoch_of(revision) else Credential.INVALIDATED
 
 
@@ -48,7 +51,7 @@ def sign_in(view: View, command: c.SignIn, context: CommandContext) -> Decision:
     if known is not None:
         return Refused(Reason.UNAUTHENTICATED, "this ID token was already used. Sign in again")
     user = view.get(User, context.caller_id)
-    if user is None or not is_mapped(user, command.person, command.group):
+    if user is None or not is_mapped(user, command):
         return Refused(Reason.PERMISSION_DENIED, f"the access of {command.person} was just removed")
     new = c.CreateCredential(
         credential_id=command.credential_id,
@@ -56,7 +59,7 @@ def sign_in(view: View, command: c.SignIn, context: CommandContext) -> Decision:
         description=f"sign-in of {command.person}",
         expires_at_ns=context.at_ns + limits.SIGN_IN_S * NS_PER_S,
     )
-    return _added(view, new, context, command.person, command.group)
+    return _added(view, new, context, command.person, command.group, command.subject)
 
 
 def _added(
@@ -65,8 +68,9 @@ def _added(
     context: CommandContext,
     person: str = "",
     group: str = "",
+    subject: str = "",
 ) -> Decision:
-    others = list(view.scan(Credential))
+    others = [each for each in view.scan(Credential) if each.kind == Credential.CREDENTIAL]
     deleted = _expired_before(others, context.at_ns - _RETAINED_AFTER_EXPIRY_NS)
     own = [each for each in others if each.user == command.user]
     if len(own) >= limits.USER_CREDENTIALS_MAX:
@@ -87,6 +91,7 @@ def _added(
         epoch=epoch_of(context.revision),
         person=person,
         group=group,
+        subject=subject,
         link_sha256=command.link_sha256,
     )
     return RecordsKept((credential,), context.revision, forgotten=deleted)
@@ -100,8 +105,25 @@ def revoke(view: View, command: c.RevokeCredential, context: CommandContext) -> 
     return RecordsKept((_mark_revoked(credential, context),), context.revision, is_repeat=is_repeat)
 
 
+def revoke_others(view: View, command: c.RevokeAll, context: CommandContext) -> Decision:
+    """The caller's certificate remains valid, so it gets a record if it has none."""
+    own_id = command.caller.certificate_id
+    if user_certificates.revocation_of(view, command.caller):
+        return user_certificates.REVOKED
+    records = [e for e in revoke_all(view, command.user, context) if e.credential_id != own_id]
+    if own_id and view.get(Credential, own_id) is None:
+        records.append(user_certificates.new_record(command.caller))
+    unlisted = Credential(
+        kind=Credential.UNLISTED_CERTIFICATES,
+        credential_id=user_certificates.unlisted_id(command.user),
+        user=command.user,
+        since=stamp(context.at_ns),
+    )
+    return RecordsKept((*records, _mark_revoked(unlisted, context)), context.revision)
+
+
 def revoke_all(view: View, user: str | None, context: CommandContext) -> tuple[Credential, ...]:
-    """Return the records to store when a user is removed. None: the credentials of all users."""
+    """Return the user's credentials and certificates, marked as revoked. None means all users."""
     active = [
         each for each in view.scan(Credential) if user in (None, each.user) and not each.revoked_by
     ]
@@ -111,7 +133,7 @@ def revoke_all(view: View, user: str | None, context: CommandContext) -> tuple[C
 def revoke_unmapped(view: View, user: User, context: CommandContext) -> list[Credential]:
     """Return the records that sign out the people whose address or group the user has lost."""
     own = (each for each in view.scan(Credential) if each.user == user.name and each.person)
-    lost = [e for e in own if not e.revoked_by and not is_mapped(user, e.person, e.group)]
+    lost = [e for e in own if not e.revoked_by and not is_mapped(user, e)]
     return [_mark_revoked(each, context) for each in lost]
 
 
@@ -140,11 +162,15 @@ KIND = RecordKind(
     name="credential",
     message=Credential,
     key=lambda credential: credential.credential_id,
-    key_fields=("credential_id", "user"),
+    key_fields=("credential_id", "user", "certificate.certificate_id"),
     from_format=FORMAT_4,
     commands={
         "create_credential": CommandRule(USER, create, deduplicated=False),
         "sign_in": CommandRule(USER, sign_in, from_format=FORMAT_5, deduplicated=False),
         "revoke_credential": CommandRule(USER, revoke),
+        "revoke_all": CommandRule(USER, revoke_others, from_format=FORMAT_6),
+        "record_certificate": CommandRule(
+            USER, user_certificates.record, from_format=FORMAT_6, other_roles=(BBS,)
+        ),
     },
 )

@@ -2,7 +2,9 @@
 
 from collections.abc import Collection, Iterable
 from hmac import compare_digest
+from itertools import chain
 
+from diegod.internal.v1.command_pb2 import SignIn
 from diegod.models import limits
 from diegod.models.timestamps import NS_PER_S, nanoseconds
 from diegod.v1.user_pb2 import Credential, User
@@ -13,19 +15,26 @@ BAD_LINK = (
 )
 
 
-def mapped_user(users: Iterable[User], email: str, groups: Collection[str]) -> tuple[str, str]:
-    """Return the user's name and the group that admits the person. Both are empty for a stranger.
+def mapped_user(
+    users: Iterable[User], subject: str, email: str, groups: Collection[str]
+) -> tuple[str, SignIn] | None:
+    """Return the user's name and the claim that admits the person, or None for a stranger.
 
-    `email` is verified or empty, and takes precedence. Among groups, the highest role does.
+    The subject takes precedence, then `email` (verified or empty), then the highest role's group.
     """
     ordered = sorted(users, key=lambda user: (-user.role, user.name))
-    by_email = ((user.name, "") for user in ordered if email in user.emails)
-    by_group = ((user.name, each) for user in ordered for each in user.groups if each in groups)
-    return next(by_email, None) or next(by_group, ("", ""))
+    matches = chain(
+        ((user.name, SignIn(subject=subject)) for user in ordered if subject in user.subjects),
+        ((user.name, SignIn()) for user in ordered if email in user.emails),
+        ((user.name, SignIn(group=e)) for user in ordered for e in user.groups if e in groups),
+    )
+    return next(matches, None)
 
 
-def is_mapped(user: User, person: str, group: str) -> bool:
-    return group in user.groups if group else person in user.emails
+def is_mapped(user: User, sign_in: SignIn | Credential) -> bool:
+    if sign_in.subject:
+        return sign_in.subject in user.subjects
+    return sign_in.group in user.groups if sign_in.group else sign_in.person in user.emails
 
 
 def is_unused_link(credential: Credential, link_sha256: bytes, now_ns: int) -> bool:

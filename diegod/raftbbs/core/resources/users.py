@@ -9,7 +9,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Decision, RecordRemoved, RecordsKept, Refused
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_5
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import (
     USER,
@@ -18,7 +18,7 @@ from diegod.raftbbs.core.record_kind import (
 )
 from diegod.raftbbs.core.resources import credentials
 from diegod.raftbbs.core.view import CommandContext, View
-from diegod.v1.user_pb2 import User
+from diegod.v1.user_pb2 import Credential, User
 
 
 def save(view: View, command: c.SaveUser, context: CommandContext) -> Decision:
@@ -28,6 +28,8 @@ def save(view: View, command: c.SaveUser, context: CommandContext) -> Decision:
     if view.cluster_format() >= FORMAT_5:
         kept[0].emails.extend(sorted(set(command.emails)))
         kept[0].groups.extend(sorted(set(command.groups)))
+    if view.cluster_format() >= FORMAT_6:
+        kept[0].subjects.extend(sorted(set(command.subjects)))
     if refusal := _mapped_twice(kept[0], known.values()):
         return refusal
     if view.cluster_format() >= FORMAT_4 and _is_repeat(known.get(command.name), kept[0]):
@@ -47,7 +49,8 @@ def remove(view: View, command: c.RemoveUser, context: CommandContext) -> Decisi
         return not_found("user", command.name)
     if not _has_admin(known.values()):
         return _nobody_left(command.name)
-    if revoked := credentials.revoke_all(view, user.name, context):
+    owned = credentials.revoke_all(view, user.name, context)
+    if revoked := tuple(each for each in owned if each.kind == Credential.CREDENTIAL):
         return RecordsKept(revoked, context.revision, forgotten=(user,))
     return RecordRemoved(user, context.revision)
 
@@ -65,14 +68,14 @@ def _user(
 
 
 def _is_repeat(old: User | None, new: User) -> bool:
-    fields = ("role", "domains", "by", "emails", "groups")
+    fields = ("role", "domains", "by", "emails", "groups", "subjects")
     return old is not None and all(getattr(old, each) == getattr(new, each) for each in fields)
 
 
 def _mapped_twice(new: User, users: Iterable[User]) -> Refused | None:
     for other in (each for each in users if each.name != new.name):
         shared = {*new.emails} & {*other.emails} or {*new.groups} & {*other.groups}
-        if shared:
+        if shared := shared or {*new.subjects} & {*other.subjects}:
             message = f"{min(shared)} already signs in as user {other.name}: remove it there first"
             return Refused(Reason.RESOURCE_CONFLICT, message)
     return None

@@ -174,6 +174,7 @@ def _after(*kinds: str) -> Callable[[Scene], None]:
 
 _PERSON = "bob@example.com"
 #: The fields of a sign-in by link.
+BOBS_CERTIFICATE = c.UserCertificate(certificate_id="2f", user="bob")
 BY_LINK = {"link_sha256": b"digest", "person": ""}
 
 
@@ -401,6 +402,7 @@ SCENES |= {
     "a link": _link,
     "a mapped user": lambda scene: scene.carried_out("save_user", emails=[_PERSON]),
     "a revoked credential": _after("save_user", "create_credential", "revoke_credential"),
+    "a revoked certificate": _after("revoke_all"),
     "an image": _after("keep_image"),
     "a volume": _after("create_volume"),
     "a volume with data": _after("create_volume", "use_volume"),
@@ -445,6 +447,8 @@ GOOD |= {
         {"credential_id": "1f", "user": "bob", "expires_at_ns": 2**62},
     ),
     "sign_in": ("a mapped user", "user/bob", {"credential_id": "1f", "person": _PERSON}),
+    "revoke_all": ("a user", ANN, {"user": "bob"}),
+    "record_certificate": ("a user", ANN, {"certificate": BOBS_CERTIFICATE}),
     "revoke_credential": ("a credential", ANN, {"credential_id": "1f"}),
     "keep_image": ("pending", ANN, {"image": _IMAGE}),
     "hold_image": ("an image", C1, {"digest": "sha256:1", "held": True}),

@@ -20,6 +20,7 @@ from tests.unit.raftbbs.core.replication.replicated_volume import OF_REPLICATION
 from tests.unit.raftbbs.core.resources.test_volume_refills import OF_REFILLS
 from tests.unit.raftbbs.core.scenes import (
     ANN,
+    BOBS_CERTIFICATE,
     BY_LINK,
     GOOD,
     OF_CALLBACKS,
@@ -171,6 +172,16 @@ CASES = [
     # Somebody stays who may change who the users are.
     Case("admin", "save_user", CONFLICT, "a user", fields=lambda s: {"name": "ann", "role": 0}),
     Case("admin", "remove_user", CONFLICT, fields=lambda s: {"name": "ann"}),
+    *(
+        Case(
+            "valid_caller",
+            kind,
+            "Unauthenticated",
+            "a revoked certificate",
+            fields=lambda scene: {"caller": BOBS_CERTIFICATE},
+        )
+        for kind in ("revoke_all", "record_certificate")
+    ),
     Case("not_revoked", "create_credential", CONFLICT, "a revoked credential"),
     Case("new_token", "sign_in", "Unauthenticated", before=lambda s: s.carried_out("sign_in")),
     Case("mapped", "sign_in", "PermissionDenied", "a user"),

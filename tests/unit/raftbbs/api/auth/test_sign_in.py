@@ -101,14 +101,15 @@ def test_the_dashboard_can_call_only_the_methods_of_a_sign_in():
     assert allowed == {"BeginSignIn", "SignIn"}
 
 
-def test_an_address_takes_precedence_and_then_the_group_with_the_highest_role():
+def test_a_subject_takes_precedence_then_an_address_then_the_group_with_the_highest_role():
     users = [
         User(name="a", role=User.READER, emails=["a@example.com"], groups=["all"]),
-        User(name="b", role=User.OPERATOR, groups=["developers"]),
+        User(name="b", role=User.OPERATOR, groups=["developers"], subjects=["7"]),
     ]
-    assert mapped_user(users, "a@example.com", {"developers"}) == ("a", "")
-    assert mapped_user(users, "", {"all", "developers"}) == ("b", "developers")
-    assert mapped_user(users, "all", {"a@example.com", "Developers"}) == ("", "")
+    assert mapped_user(users, "7", "a@example.com", {"all"}) == ("b", c.SignIn(subject="7"))
+    assert mapped_user(users, "1", "a@example.com", {"developers"}) == ("a", c.SignIn())
+    assert mapped_user(users, "1", "", {"all", "developers"}) == ("b", c.SignIn(group="developers"))
+    assert mapped_user(users, "a@example.com", "all", {"a@example.com", "Developers", "7"}) is None
 
 
 async def test_a_person_is_signed_out_when_the_mapping_is_removed(teams):
@@ -127,6 +128,16 @@ async def test_a_person_is_signed_out_when_the_mapping_is_removed(teams):
         assert [each for user in listed for each in user.groups] == groups
     for email in ("", "ann", "*@example.com", "Ann <a@example.com>", "a@example.com,b@example.com"):
         assert await reason_of(map_to_shop(emails=[email])) is Reason.INVALID_REQUEST, email
+
+
+async def test_a_subject_belongs_to_one_user_and_is_signed_out_when_removed(teams):
+    await teams.call(ADMIN, "UserService/Set", name=SHOP.id, subjects=["7"])
+    await teams.bbs.done(SHOP, sign_in=c.SignIn(credential_id=FIRST, person="a@b", subject="7"))
+    taken = teams.call(ADMIN, "UserService/Set", name=BLOG.id, subjects=["7"])
+    assert await reason_of(taken) is Reason.RESOURCE_CONFLICT
+    assert not any(each.subjects for each in (await teams.call(BLOG, "UserService/List")).users)
+    reply = await teams.call(ADMIN, "UserService/Set", name=SHOP.id, emails=["a@b"])
+    assert (reply.unmapped, await states(teams)) == (["7"], {FIRST: Credential.REVOKED})
 
 
 async def test_the_client_secret_is_visible_only_to_an_admin_who_asks_for_it(teams):
