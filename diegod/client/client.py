@@ -303,10 +303,12 @@ class Client:
         )
         return reply
 
-    async def network(self) -> cluster_pb2.GetNetworkReply:
+    async def network(self, probing_cell_id: str = "") -> cluster_pb2.GetNetworkReply:
         """Return the cells' subnets, the isolation policy, and the problems between cells."""
         reply: cluster_pb2.GetNetworkReply = await self.connection.cluster.call(
-            "diegod.v1.ClusterService/GetNetwork", cluster_pb2.GetNetworkRequest(), self.timeout_s
+            "diegod.v1.ClusterService/GetNetwork",
+            cluster_pb2.GetNetworkRequest(probing_cell_id=probing_cell_id),
+            self.timeout_s,
         )
         return reply
 

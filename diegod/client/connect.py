@@ -1,18 +1,22 @@
 """Opens the connection to a cluster: loads certificates, creates channels, diagnoses failures.
 
-Only this module and `discovery` depend on gRPC and TLS.
+Only this module, `discovery` and `member_paths` depend on gRPC and TLS.
 """
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 from diegod.client.discovery import DiscoveringClient
 from diegod.client.interfaces import Cluster
+from diegod.client.member_paths import ChosenMemberDialer, MemberDialer
 from diegod.config.contexts import ClusterTarget, TlsFiles
 from diegod.config.credentials_variable import InlineTls
 from diegod.models.errors import DomainError, Reason
+from diegod.models.network.host_port import translated
 from diegod.rpc.channel import GrpcDialer
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.methods import method
@@ -27,10 +31,14 @@ from diegod.security.credentials import (
     load_from,
 )
 from diegod.security.identity import Role
+from diegod.v1.machine_pb2 import ListEndpointsReply
 from diegod.world import Clock, RandomIds, SystemClock
 
 if TYPE_CHECKING:
     from diegod.security.diagnosis import Diagnosis
+
+_LIST = method("diegod.v1.MachineService/ListEndpoints")
+_RELAY_S = 4.0
 
 
 async def _no_findings(timeout_s: float) -> Sequence["Diagnosis"]:
@@ -62,6 +70,11 @@ class Connection:
         """Return a connection to the member at `address`, for requests about that member."""
         return self.cluster if self.at is None else self.at(address)
 
+    def member_addresses(self, reply: ListEndpointsReply) -> list[str]:
+        """Return the addresses that the members have on this client's side of a NAT."""
+        is_inside = self.responding() in reply.endpoints
+        return translated(reply.endpoints, {} if is_inside else reply.public_hosts)
+
 
 def _ignore_reload_failure(why: str) -> None:
     """Ignore unusable new certificate files. The old ones are used until they expire."""
@@ -74,13 +87,19 @@ def connect(target: ClusterTarget) -> Connection:
     """
     clock = SystemClock()
     latest = _identity_source(target, clock)
-    dialer = GrpcDialer(lambda: channel_credentials(latest()), latest)
+    grpc = GrpcDialer(lambda: channel_credentials(latest()), latest)
+    dialer = MemberDialer(grpc)
     cluster = ClusterClient(dialer, target.addresses, clock, RandomIds())
     if cache := target.member_cache:
         cluster = DiscoveringClient(dialer, target.addresses, clock, RandomIds(), cache)
 
+    chosen = ChosenMemberDialer(grpc, partial(_relay_to, cluster))
+
     def at(address: str) -> Cluster:
-        return ClusterClient(dialer, (address,), clock, RandomIds())
+        return ClusterClient(chosen, (address,), clock, RandomIds())
+
+    async def close() -> None:
+        await asyncio.gather(chosen.close(), dialer.close())
 
     async def probe(timeout_s: float) -> Sequence["Diagnosis"]:
         from diegod.security.diagnosis import diagnose  # only after a failure
@@ -100,7 +119,7 @@ def connect(target: ClusterTarget) -> Connection:
     first = latest()
     return Connection(
         cluster,
-        dialer.close,
+        close,
         probe,
         at,
         endings,
@@ -111,12 +130,20 @@ def connect(target: ClusterTarget) -> Connection:
     )
 
 
+async def _relay_to(cluster: ClusterClient, address: str) -> str:
+    """A member of release 0.4 or earlier would answer the call itself."""
+    with suppress(DomainError):
+        reply = await cluster.call(_LIST.name, _LIST.request(), _RELAY_S)
+        if reply.own_endpoint and address in reply.endpoints:
+            return cluster.reader_address
+    return ""
+
+
 async def is_accepted(identity: Identity, address: str, timeout_s: float = 5.0) -> bool:
     """Return whether the member at this address answers a call with this identity."""
-    dialer = GrpcDialer(lambda: channel_credentials(identity))
-    called = method("diegod.v1.MachineService/ListEndpoints")
+    dialer = MemberDialer(GrpcDialer(lambda: channel_credentials(identity)))
     try:
-        await dialer.call(address, called, called.request(), timeout_s)
+        await dialer.call(address, _LIST, _LIST.request(), timeout_s)
     except DomainError as error:
         return error.reason is Reason.PERMISSION_DENIED
     finally:

@@ -159,7 +159,8 @@ class UserCredentials:
         )
 
     async def _default_addresses(self) -> Sequence[str]:
-        members = await Machines(self._connection.cluster, self._ids, self._timeout_s).endpoints()
+        reply = await Machines(self._connection.cluster, self._ids, self._timeout_s).addresses()
+        members = self._connection.member_addresses(reply)
         known = [*dict.fromkeys([*self._connection.addresses, *members])]
         return [each for each in known if not is_loopback(split_address(each)[0])] or known
 

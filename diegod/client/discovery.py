@@ -9,14 +9,14 @@ from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
 from typing import Any, cast
 
+from diegod.client.member_paths import MemberDialer
 from diegod.config.member_cache import MemberCache
 from diegod.models.errors import DomainError
-from diegod.models.network.host_port import host_of
-from diegod.rpc.channel import GrpcDialer
+from diegod.models.network.host_port import host_of, translated
 from diegod.rpc.client import ClusterClient, StreamAdapter
 from diegod.rpc.methods import method
 from diegod.security.hosts import is_loopback
-from diegod.v1.machine_pb2 import ListEndpointsRequest
+from diegod.v1.machine_pb2 import ListEndpointsReply, ListEndpointsRequest
 from diegod.world import Clock, Ids
 
 _LIST = method("diegod.v1.MachineService/ListEndpoints")
@@ -32,7 +32,7 @@ def is_tunnel(address: str, members: Sequence[str]) -> bool:
 class DiscoveringClient(ClusterClient):
     def __init__(
         self,
-        dialer: GrpcDialer,
+        dialer: MemberDialer,
         addresses: Sequence[str],
         clock: Clock,
         ids: Ids,
@@ -82,21 +82,25 @@ class DiscoveringClient(ClusterClient):
                 self.know(candidates)
             self._has_searched = True
 
-    def _use(self, address: str, members: list[str], cached: list[str]) -> None:
-        if is_tunnel(address, members):
-            self._grpc.follows_leader = False
-        elif address in members:  # otherwise a proxy may be the only route to them
+    def _use(self, address: str, reply: ListEndpointsReply, cached: list[str]) -> None:
+        members, public = list(reply.endpoints), translated(reply.endpoints, reply.public_hosts)
+        if address in members:
             self.know(members)
+        elif address in public:
+            self.know(public)
+            self._grpc.follows_leader = False
+        elif is_tunnel(address, members):
+            self._grpc.follows_leader = False
         self._reader = address
-        learned = [each for each in members if each not in self._configured]
+        learned = [a for a in dict.fromkeys([*public, *members]) if a not in self._configured]
         if learned != cached:
             self._cache.write(learned)
 
     async def _first_response(
         self, addresses: Sequence[str], timeout_s: float
-    ) -> tuple[str, list[str]] | None:
+    ) -> tuple[str, ListEndpointsReply] | None:
         waiting, deadline = list(addresses), self._clock.monotonic() + timeout_s
-        running: dict[asyncio.Task[list[str]], str] = {}
+        running: dict[asyncio.Task[ListEndpointsReply], str] = {}
         try:
             while (waiting or running) and (left_s := deadline - self._clock.monotonic()) > 0:
                 if waiting:
@@ -107,17 +111,19 @@ class DiscoveringClient(ClusterClient):
                 )
                 for task in done:
                     address = running.pop(task)
-                    if members := task.result():
-                        return address, members
+                    if task.result().endpoints:
+                        return address, task.result()
             return None
         finally:
             for task in running:
                 task.cancel()
             await asyncio.gather(*running, return_exceptions=True)
 
-    async def _members_at(self, address: str, timeout_s: float) -> list[str]:
+    async def _members_at(self, address: str, timeout_s: float) -> ListEndpointsReply:
         try:
-            reply = await self._grpc.call(address, _LIST, ListEndpointsRequest(), timeout_s)
+            reply: ListEndpointsReply = await self._grpc.call(
+                address, _LIST, ListEndpointsRequest(), timeout_s
+            )
         except DomainError:  # the call that follows reports the reason
-            return []
-        return list(reply.endpoints)
+            return ListEndpointsReply()
+        return reply

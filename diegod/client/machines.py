@@ -119,10 +119,14 @@ class Machines:
 
     async def endpoints(self) -> list[str]:
         """Return the current addresses of the BBS members."""
+        return list((await self.addresses()).endpoints)
+
+    async def addresses(self) -> api.ListEndpointsReply:
+        """Return the members' addresses, and the public addresses of machines behind NAT."""
         reply: api.ListEndpointsReply = await self._call(
             "ListEndpoints", api.ListEndpointsRequest()
         )
-        return list(reply.endpoints)
+        return reply
 
     async def _call(self, verb: str, request: Any) -> Any:
         return await self._cluster.call(f"{_SERVICE}/{verb}", request, self._timeout_s)

@@ -1,13 +1,15 @@
 """Loads a role's certificate and builds its server and channel credentials."""
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import grpc
 import structlog
 
+from diegod.config.rules import is_wildcard
 from diegod.config.schema import Settings
+from diegod.models.network.host_port import join_host_port
 from diegod.process.statuses import HOST_FAULT, PERMANENT_FAILURE, StartError
 from diegod.rpc.channel import GrpcDialer
 from diegod.security.credentials import (
@@ -21,6 +23,7 @@ from diegod.security.credentials import (
 from diegod.security.errors import CertificateDateError, SecurityError
 from diegod.security.identity import Role
 from diegod.world import Clock
+from diegod.world.own_address import has_host
 
 _log = structlog.get_logger("tls")
 
@@ -28,6 +31,7 @@ _log = structlog.get_logger("tls")
 @dataclass(frozen=True)
 class RoleIdentity:
     source: IdentitySource
+    local: Mapping[str, str] = field(default_factory=dict)  # see GrpcDialer
 
     def server(self) -> grpc.ServerCredentials:
         return server_credentials(self.source)
@@ -36,7 +40,10 @@ class RoleIdentity:
         """Return a dialer that reopens its channels when the certificate is replaced."""
         source = self.source
         return GrpcDialer(
-            lambda: channel_credentials(source.current), source.latest, source.latest_ca_removals
+            lambda: channel_credentials(source.current),
+            source.latest,
+            source.latest_ca_removals,
+            self.local,
         )
 
 
@@ -58,4 +65,19 @@ def load(settings: Settings, role: Role, clock: Clock) -> RoleIdentity:
             PERMANENT_FAILURE,
         )
     on_expiry: Callable[[str], None] = lambda line: _log.warning("certificate.expiring", what=line)  # noqa: E731
-    return RoleIdentity(IdentitySource(identity, clock, on_problem, on_expiry))
+    source = IdentitySource(identity, clock, on_problem, on_expiry)
+    return RoleIdentity(source, local_addresses(settings))
+
+
+def local_addresses(settings: Settings) -> dict[str, str]:
+    """Map the addresses of this machine's roles to those at which it reaches them itself.
+
+    Behind NAT, packets to the advertised address leave the machine, and a firewall may drop them.
+    """
+    host, bind = settings.node.advertise, settings.node.bind
+    if not host or has_host(host):
+        return {}
+    local = "127.0.0.1" if is_wildcard(bind) else bind
+    ports = {"bbs": settings.bbs.port, "brain": settings.brain.port, "cell": settings.cell.port}
+    own = (port for role, port in ports.items() if role in settings.roles)
+    return {join_host_port(host, port): join_host_port(local, port) for port in own}

@@ -22,11 +22,13 @@ from diegod.rpc.revocation import CallerRules
 from diegod.security.certificate import (
     CLOCK_SKEW_S,
     alternative_names,
+    has_member_name,
     hosts_of,
     parse_certificate,
 )
 from diegod.security.credentials import Identity, IdentitySource
 from diegod.security.errors import SecurityError
+from diegod.security.identity import Role
 from diegod.security.request import new_request
 from diegod.v1.machine_pb2 import RenewCertificateReply, RenewCertificateRequest
 from diegod.world import Clock, Ids
@@ -98,6 +100,9 @@ async def renew_certificate_when_due(
     """Renew the certificate whenever it is due, until cancelled."""
     renewed = source.latest()
     due_s = renewal_s(renewed, ids.uniform(_EARLIEST, _LATEST))
+    is_member = renewed.principal.role is Role.BBS
+    if is_member and not has_member_name(parse_certificate(renewed.certificate_pem)):
+        due_s = min(due_s, clock.wall() + _CHECK_EVERY_S)  # an earlier release has issued it
     while True:
         await asyncio.sleep(min(max(due_s - clock.wall(), 0.0), _CHECK_EVERY_S))
         latest = source.latest()

@@ -253,7 +253,7 @@ def assemble(
             **ingress.handlers(),
             **LoadService(MemberHandle(member), dialer, traffic, ingress).handlers(),
             **AccessLogRelay(MemberHandle(member), earlier_routers).handlers(),
-            **NetworkStatusService(MemberHandle(member), clock.monotonic).handlers(),
+            **NetworkStatusService(MemberHandle(member), clock.monotonic, dialer).handlers(),
         }
     )
     raft: Handlers = {EXCHANGE: gate.exchange, RAFT_PROBE: probes.on_raft_probe}

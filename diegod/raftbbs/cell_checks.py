@@ -25,11 +25,13 @@ CELLS_PER_ROUND = 32
 _PING = "diegod.internal.v1.CellPingService/Ping"
 
 
-async def ping_cell(dialer: Dialer, cell: Cell, timeout_s: float) -> PingCellReply | None:
+async def ping_cell(
+    dialer: Dialer, cell: Cell, timeout_s: float, *, wants_reached: bool = False
+) -> PingCellReply | None:
     """Return None unless this cell responds at its address."""
     try:
         reply: PingCellReply = await dialer.call(
-            cell.address, method(_PING), PingCellRequest(), timeout_s
+            cell.address, method(_PING), PingCellRequest(wants_reached=wants_reached), timeout_s
         )
     except DomainError:
         return None

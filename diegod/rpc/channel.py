@@ -5,8 +5,8 @@ to handle an unknown outcome.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable
-from dataclasses import dataclass
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
+from dataclasses import dataclass, replace
 from types import TracebackType
 from typing import Any, Self
 
@@ -44,7 +44,7 @@ _OPTIONS = [
 _FIXED_WINDOW = [("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 4 << 20)]
 
 
-def _options(*, is_transfer: bool) -> list[tuple[str, int]]:
+def _options(*, is_transfer: bool) -> list[tuple[str, int | str]]:
     """gRPC has two timeouts for a ping, and `keepalive_timeout_ms` alone has no effect."""
     timeout_ms = int((TRANSFER_PING_TIMEOUT_S if is_transfer else PING_TIMEOUT_S) * 1000)
     return [
@@ -57,8 +57,18 @@ def _options(*, is_transfer: bool) -> list[tuple[str, int]]:
 
 
 @dataclass(frozen=True)
+class CallPath:
+    """The address that a call is sent to, and what is expected there."""
+
+    address: str
+    server_name: str = ""  # the HOST[:PORT] that the certificate must match; empty: `address`
+    headers: tuple[tuple[str, str], ...] = ((FOLLOWS_LEADER, "1"),)
+
+
+@dataclass(frozen=True)
 class _Target:
     address: str
+    server_name: str
     is_transfer: bool
 
 
@@ -87,6 +97,8 @@ class GrpcDialer:
 
     When `ca_removals` increases, all earlier channels are closed with their calls, because their
     servers may have certificates from the removed CA.
+
+    `local` maps the recorded addresses of this machine's own roles to those that are dialled.
     """
 
     def __init__(
@@ -94,21 +106,27 @@ class GrpcDialer:
         credentials: Callable[[], grpc.ChannelCredentials],
         identity: Callable[[], object] = _forever,
         ca_removals: Callable[[], int] | None = None,
+        local: Mapping[str, str] | None = None,
     ) -> None:
+        self._local = {} if local is None else local
         self._ca_removals = ca_removals
         self._checking: asyncio.Task[None] | None = None
         self._credentials = credentials
         self._identity = identity
-        #: If False, a member forwards writes to the leader instead of redirecting them.
-        self.follows_leader = True
         self._channels: dict[_Target, _Open] = {}
         self._replaced: set[_Open] = set()
 
     async def call(
-        self, address: str, method: Method, request: Any, timeout_s: float, caller: str = ""
+        self,
+        address: str | CallPath,
+        method: Method,
+        request: Any,
+        timeout_s: float,
+        caller: str = "",
     ) -> Any:
         """`caller`: the URI of whom a member passes this on for."""
-        async with self._channel(address, method) as channel:
+        path = self._path(address, caller)
+        async with self._channel(path, method) as channel:
             stub: grpc.aio.UnaryUnaryMultiCallable[Any, Any] = channel.unary_unary(
                 method.path,
                 # A member of an earlier release stores the bytes of a map that it does not know.
@@ -117,33 +135,40 @@ class GrpcDialer:
                 response_deserializer=method.reply.FromString,
             )
             try:
-                return await stub(request, timeout=timeout_s, metadata=self._metadata(caller))
+                return await stub(request, timeout=timeout_s, metadata=path.headers)
             except grpc.aio.AioRpcError as error:
-                raise error_of(error, address) from None
+                raise error_of(error, path.address) from None
 
     async def stream(
-        self, address: str, method: Method, request: Any, timeout_s: float | None, caller: str = ""
-    ) -> AsyncIterator[Any]:
-        async with self._channel(address, method) as channel:
+        self,
+        address: str | CallPath,
+        method: Method,
+        request: Any,
+        timeout_s: float | None,
+        caller: str = "",
+    ) -> AsyncGenerator[Any, None]:
+        path = self._path(address, caller)
+        async with self._channel(path, method) as channel:
             stub = channel.unary_stream(
                 method.path,
                 request_serializer=method.request.SerializeToString,
                 response_deserializer=method.reply.FromString,
             )
             async for reply in _replies(
-                stub(request, timeout=timeout_s, metadata=_headers(caller)), address
+                stub(request, timeout=timeout_s, metadata=path.headers), path.address
             ):
                 yield reply
 
     async def duplex(
         self,
-        address: str,
+        address: str | CallPath,
         method: Method,
         requests: AsyncIterator[Any],
         timeout_s: float | None,
         caller: str = "",
-    ) -> AsyncIterator[Any]:
-        async with self._channel(address, method) as channel:
+    ) -> AsyncGenerator[Any, None]:
+        path = self._path(address, caller)
+        async with self._channel(path, method) as channel:
             stub = channel.stream_stream(
                 method.path,
                 request_serializer=method.request.SerializeToString,
@@ -152,7 +177,7 @@ class GrpcDialer:
             sending = _Requests(requests)
             try:
                 async for reply in _replies(
-                    stub(sending, timeout=timeout_s, metadata=self._metadata(caller)), address
+                    stub(sending, timeout=timeout_s, metadata=path.headers), path.address
                 ):
                     yield reply
             finally:
@@ -168,11 +193,25 @@ class GrpcDialer:
         for channel in channels:
             await channel.close()
 
-    def _metadata(self, caller: str) -> tuple[tuple[str, str], ...]:
-        return _headers(caller) if caller or self.follows_leader else ()
+    async def disconnect(self, path: CallPath) -> None:
+        """Close a path's channels after their calls, or gRPC would keep trying to connect."""
+        for is_transfer in (False, True):
+            target = _Target(path.address, path.server_name, is_transfer)
+            if known := self._channels.pop(target, None):
+                known.replaced = True
+                self._replaced.add(known)
+                await self._close_if_over(known)
 
-    def _channel(self, address: str, method: Method) -> "_Use":
-        return _Use(self, _Target(address, method.is_transfer))
+    def _path(self, to: str | CallPath, caller: str) -> CallPath:
+        if isinstance(to, str):
+            to = CallPath(self._local[to], to) if to in self._local else CallPath(to)
+        uri, _, certificate = caller.partition(" ")  # see `revocation.forwarded_caller`
+        return (
+            replace(to, headers=((CALLER, uri), (CALLER_CERTIFICATE, certificate))) if uri else to
+        )
+
+    def _channel(self, path: CallPath, method: Method) -> "_Use":
+        return _Use(self, _Target(path.address, path.server_name, method.is_transfer))
 
     async def begin_use(self, target: _Target) -> _Open:
         """A channel that stays open until `end_use`."""
@@ -216,6 +255,8 @@ class GrpcDialer:
         if self._ca_removals and self._checking is None:
             self._checking = asyncio.create_task(self._close_distrusted(self._ca_removals))
         options = _options(is_transfer=target.is_transfer)
+        if target.server_name:
+            options.append(("grpc.ssl_target_name_override", target.server_name))
         channel = grpc.aio.secure_channel(target.address, self._credentials(), options=options)
         self._channels[target] = _Open(channel, identity, removals)
         return self._channels[target]
@@ -275,12 +316,6 @@ class _Requests:
     def stop(self) -> None:
         if self._reader is not None:
             self._reader.cancel()
-
-
-def _headers(caller: str) -> tuple[tuple[str, str], ...]:
-    """`caller` is empty, or a result of `revocation.forwarded_caller`."""
-    uri, _, certificate = caller.partition(" ")
-    return ((CALLER, uri), (CALLER_CERTIFICATE, certificate)) if uri else ((FOLLOWS_LEADER, "1"),)
 
 
 async def _replies(call: Any, address: str) -> AsyncIterator[Any]:

@@ -47,6 +47,10 @@ _NOT_CARRIED_OUT = (
 _REQUEST_TOO_LARGE = ("SERVER: Received message larger", "CLIENT: Sent message larger")
 
 
+class NotConnectedError(DomainError):
+    """No connection was established. gRPC does not report whether TCP or TLS has failed."""
+
+
 def code_of(error: DomainError) -> grpc.StatusCode:
     """Every reason not in the table is a state that does not allow it."""
     return _CODES.get(error.reason, grpc.StatusCode.FAILED_PRECONDITION)
@@ -137,7 +141,9 @@ def _without_details(call: grpc.aio.AioRpcError, address: str) -> DomainError:
     if code in _NOT_CARRIED_OUT or text.startswith(_REQUEST_TOO_LARGE):
         return DomainError(Reason.PERMISSION_DENIED, f"{address}: {text}")
     if code is grpc.StatusCode.UNAVAILABLE and _never_connected(text):
-        return DomainError(Reason.UNAVAILABLE, f"no answer from {address} ({_shortened(text)})")
+        return NotConnectedError(
+            Reason.UNAVAILABLE, f"no answer from {address} ({_shortened(text)})"
+        )
     return DomainError(
         Reason.UNKNOWN_OUTCOME, f"lost the connection to {address} during a call ({text})"
     )

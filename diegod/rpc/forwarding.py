@@ -1,17 +1,18 @@
-"""Forwards leader-only calls from a follower to the leader, in the name of the original caller.
+"""Forwards a user's call to the leader or to a chosen member, in the name of that user.
 
-So a client in any language can write to any member. diegod's own clients call the leader directly,
-and mark each call accordingly. A call is forwarded only once: if the receiver is not the leader
-either, it rejects the call with the leader's address. Only members may name another caller.
+So a client in any language can do everything through any member. diegod's own clients call the
+leader directly if they reach it, and mark each call accordingly. A call is forwarded only once: if
+the receiver is not the leader either, it rejects the call with the leader's address. Only members
+may name another caller.
 """
 
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.channel import GrpcDialer
-from diegod.rpc.headers import CALLER, FOLLOWS_LEADER
+from diegod.rpc.headers import CALLER, FOLLOWS_LEADER, MEMBER
 from diegod.rpc.methods import CLIENTS, Method
 from diegod.rpc.revocation import forwarded_caller, with_forwarded_certificate
 from diegod.security.errors import SecurityError
@@ -22,48 +23,38 @@ Headers = Sequence[tuple[str, str | bytes]]
 
 @dataclass(frozen=True)
 class LeaderForwarding:
-    """How a member reaches the leader: `leader` is its address; "" while this one leads, or nobody
-    is known to."""
+    """`leader` returns the leader's address, or "" if this member leads or knows no leader."""
 
     dialer: GrpcDialer
     leader: Callable[[], str]
+    #: Returns the address of each member, with True for this one.
+    members: Callable[[], Mapping[str, bool]] = dict
 
     def address(self, method: Method, headers: Headers) -> str:
-        """Where a call is to go on; "" when it is this member's to answer."""
-        said = {name for name, _ in headers}
-        is_forwarded = method.leader_only and method.roles >= CLIENTS
-        return "" if not is_forwarded or said & {CALLER, FOLLOWS_LEADER} else self.leader()
+        """Return the address to forward a call to, or "" if this member answers it."""
+        sent = dict(headers)
+        if CALLER in sent or not method.roles >= CLIENTS:
+            return ""
+        if MEMBER in sent:
+            chosen, members = str(sent[MEMBER]), self.members()
+            if chosen in members:
+                return "" if members[chosen] else chosen
+            if FOLLOWS_LEADER not in sent:  # otherwise the client has dialled that address itself
+                raise DomainError(Reason.RESOURCE_NOT_FOUND, f"no BBS member is at {chosen}")
+        return self.leader() if method.leader_only and FOLLOWS_LEADER not in sent else ""
 
     async def call(
         self, address: str, method: Method, request: Any, caller: Principal, timeout_s: float | None
     ) -> Any:
         seconds = timeout_s or method.deadline_s or 10.0
-        try:
-            return await self.dialer.call(
-                address, method, request, seconds, forwarded_caller(caller)
-            )
-        except DomainError as error:
-            raise _as_told(error, address) from None
+        return await self.dialer.call(address, method, request, seconds, forwarded_caller(caller))
 
-    async def duplex(
+    def duplex(
         self, address: str, method: Method, requests: Any, caller: Principal
     ) -> AsyncIterator[Any]:
         """`requests` is a single request if the method streams only its replies."""
         send = self.dialer.duplex if method.request_stream else self.dialer.stream
-        try:
-            async for reply in send(address, method, requests, None, forwarded_caller(caller)):
-                yield reply
-        except DomainError as error:
-            raise _as_told(error, address) from None
-
-
-def _as_told(error: DomainError, address: str) -> DomainError:
-    """A leader of an earlier release hears a member, which may not do this: the caller has to go
-    there itself."""
-    if error.reason is not Reason.PERMISSION_DENIED:
-        return error
-    message = f"this member is not the leader; the leader is at {address}"
-    return DomainError(Reason.NOT_LEADER, message, leader_address=address)
+        return send(address, method, requests, None, forwarded_caller(caller))
 
 
 def spoken_for(speaker: Principal, headers: Headers) -> Principal:

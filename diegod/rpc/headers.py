@@ -6,3 +6,5 @@ CALLER = "diegod-caller"
 CALLER_CERTIFICATE = "diegod-caller-certificate"
 #: By our own clients: they go to the leader themselves.
 FOLLOWS_LEADER = "diegod-follows-leader"
+#: By a user's client: the recorded address of the member that is to answer the call.
+MEMBER = "diegod-member"

@@ -598,6 +598,10 @@ _ROWS: Iterable[Method] = (
         10.0, repeatable=True, leader_only=True,
     ),
     Method(
+        f"{_MACHINE}/CallBack", machine_pb2.CallBackRequest, machine_pb2.CallBackReply,
+        frozenset({"join"}), 10.0, repeatable=True,
+    ),
+    Method(
         f"{_MACHINE}/RenewCertificate", machine_pb2.RenewCertificateRequest,
         machine_pb2.RenewCertificateReply, ROLES | MEMBERS | {"router"}, 10.0, repeatable=True,
     ),

@@ -180,7 +180,7 @@ def _unary(served: Served) -> Any:
     async def behaviour(request: Any, context: _Context) -> Any:
         try:
             caller = _admitted(served, request, context, _speaker(served, context)[0])
-            forwarding, leader = served.forwarding, _leader_for(served, context)
+            forwarding, leader = served.forwarding, _leader_for(served, context, caller)
             if forwarding and leader:
                 left_s = context.time_remaining()
                 reply = await forwarding.call(leader, served.method, request, caller, left_s)
@@ -201,7 +201,7 @@ def _streaming(served: Served) -> Any:
             caller = _admitted(served, request, context, speaker)
             if served.method.request_stream:
                 request = within_limit(served.method, request)
-            forwarding, leader = served.forwarding, _leader_for(served, context)
+            forwarding, leader = served.forwarding, _leader_for(served, context, caller)
             replies = (
                 forwarding.duplex(leader, served.method, request, caller)
                 if forwarding and leader
@@ -235,9 +235,9 @@ async def _write_all(replies: AsyncIterator[Any], context: _Context, trust: Peer
             raise
 
 
-def _leader_for(served: Served, context: _Context) -> str:
+def _leader_for(served: Served, context: _Context, caller: Principal) -> str:
     """Where this call has to go on; "" when it is ours to answer."""
-    if served.forwarding is None:
+    if served.forwarding is None or caller.role is not Role.USER:
         return ""
     return served.forwarding.address(served.method, _headers(context))
 

@@ -32,6 +32,7 @@ from diegod.security.files import (
     require_absent,
     write_new,
 )
+from diegod.security.hosts import MEMBER_NAME
 from diegod.security.identity import SERVER_ROLES, Role, check_cluster
 from diegod.security.request import PublicKey, Request, new_request, parse_request, private_pem
 
@@ -241,7 +242,8 @@ def _validity(authority: Authority, now: float, life_s: float) -> tuple[datetime
 
 def _names(request: Request) -> x509.SubjectAlternativeName:
     uri = x509.UniformResourceIdentifier(request.principal.uri)
-    return x509.SubjectAlternativeName([uri, *request.hosts])
+    common = [x509.DNSName(MEMBER_NAME)] if request.principal.role is Role.BBS else []
+    return x509.SubjectAlternativeName([uri, *dict.fromkeys([*request.hosts, *common])])
 
 
 def _issuer_key(authority: Authority) -> x509.AuthorityKeyIdentifier:

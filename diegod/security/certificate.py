@@ -12,6 +12,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from diegod.security.errors import SecurityError
+from diegod.security.hosts import MEMBER_NAME
 
 #: Certificates are backdated by this much, so that a machine whose clock is behind accepts them.
 CLOCK_SKEW_S = 300.0
@@ -67,12 +68,16 @@ def alternative_names(
 
 
 def hosts_of(names: Sequence[x509.GeneralName]) -> list[str]:
-    """Return the DNS names and IP addresses among `names`, as text.
+    """Return the DNS names and IP addresses among `names` as text, except MEMBER_NAME.
 
     The names may be untrusted, so terminal control characters are escaped.
     """
     hosts = [str(name.value) for name in names if isinstance(name, (x509.DNSName, x509.IPAddress))]
-    return [host if host.isprintable() else ascii(host) for host in hosts]
+    return [host if host.isprintable() else ascii(host) for host in hosts if host != MEMBER_NAME]
+
+
+def has_member_name(certificate: x509.Certificate) -> bool:
+    return x509.DNSName(MEMBER_NAME) in alternative_names(certificate)
 
 
 def is_issued_by(certificate: x509.Certificate, authority: x509.Certificate) -> bool:

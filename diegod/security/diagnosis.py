@@ -14,6 +14,7 @@ from enum import StrEnum
 
 from diegod.security.certificate import (
     alternative_names,
+    has_member_name,
     hosts_of,
     not_after_s,
     not_before_s,
@@ -22,7 +23,7 @@ from diegod.security.certificate import (
 )
 from diegod.security.credentials import Identity, MemoryIdentity, client_context
 from diegod.security.errors import SecurityError
-from diegod.security.hosts import split_address
+from diegod.security.hosts import MEMBER_NAME, split_address
 from diegod.security.identity import Principal, Role, check_server, principal_from_certificate
 
 
@@ -87,6 +88,7 @@ class _Probe:
     expected_role: Role
     context: str
     connected: bool = False
+    server_name: str = ""  # empty: the host
 
     async def run(self) -> Diagnosis:
         try:
@@ -100,6 +102,8 @@ class _Probe:
             claimed = _claimed_principal(certificate)
             if claimed and claimed.cluster != self.identity.principal.cluster:
                 return self._wrong_cluster(claimed)
+            if claimed and has_member_name(parse_certificate(certificate)):
+                self.server_name = MEMBER_NAME
             return await self._connect_like_grpc(certificate)
         except OSError as error:
             return self._no_connection(error)
@@ -147,7 +151,7 @@ class _Probe:
 
     async def _handshake(self, writer: asyncio.StreamWriter, context: ssl.SSLContext) -> bytes:
         """Do the TLS handshake, and return the server's certificate (DER)."""
-        await writer.start_tls(context, server_hostname=self.host)
+        await writer.start_tls(context, server_hostname=self.server_name or self.host)
         return writer.get_extra_info("ssl_object").getpeercert(binary_form=True) or b""
 
     # The message for each result, in the form WHAT (WHY). WHAT TO DO.

@@ -12,6 +12,10 @@ from diegod.security.errors import SecurityError
 _LABEL = re.compile(r"[a-zA-Z0-9_](?:[a-zA-Z0-9_-]{0,61}[a-zA-Z0-9])?")
 _MAX_DNS_NAME = 253
 
+#: The CA adds this name to the certificates of BBS members, and to no others. A client verifies it
+#: if it dials an address that the certificate lacks, such as that of a load balancer.
+MEMBER_NAME = "bbs.diegod.invalid"
+
 
 def parse_host(text: str) -> x509.DNSName | x509.IPAddress:
     """Parse a host for use in a certificate. DNS names are converted to lower case."""

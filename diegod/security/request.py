@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from diegod.security.certificate import alternative_names
 from diegod.security.errors import SecurityError
 from diegod.security.files import PUBLIC, SECRET, require_absent, write_new
-from diegod.security.hosts import parse_host
+from diegod.security.hosts import MEMBER_NAME, parse_host
 from diegod.security.identity import SERVER_ROLES, Principal, Role, parse_uri
 
 PublicKey = ec.EllipticCurvePublicKey | rsa.RSAPublicKey
@@ -131,6 +131,11 @@ def _check_hosts(principal: Principal, hosts: Sequence[x509.GeneralName]) -> Non
     if principal.role not in SERVER_ROLES and hosts:
         raise SecurityError(
             f"{principal} cannot have a host (this role is not a server). Remove --host."
+        )
+    if principal.role is not Role.BBS and x509.DNSName(MEMBER_NAME) in hosts:
+        raise SecurityError(
+            f"{principal} cannot have the host {MEMBER_NAME} (clients recognize BBS members by "
+            "it). Remove that --host."
         )
 
 

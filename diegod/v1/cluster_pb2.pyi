@@ -594,12 +594,17 @@ Global___CompactReply: _TypeAlias = CompactReply  # noqa: Y015
 class GetNetworkRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    PROBING_CELL_ID_FIELD_NUMBER: _builtins.int
+    probing_cell_id: _builtins.str
+    """Also query this cell for `reached_cell_ids`"""
     def __init__(
         self,
+        *,
+        probing_cell_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["probing_cell_id", b"probing_cell_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -617,6 +622,7 @@ class GetNetworkReply(_message.Message):
     CLUSTER_FORMAT_FIELD_NUMBER: _builtins.int
     ROUTERS_FIELD_NUMBER: _builtins.int
     ROUTER_HTTP_PORTS_FIELD_NUMBER: _builtins.int
+    REACHED_CELL_IDS_FIELD_NUMBER: _builtins.int
     has_restricted_users: _builtins.bool
     """At least one user is restricted to domains"""
     cluster_format: _builtins.int
@@ -641,6 +647,10 @@ class GetNetworkReply(_message.Message):
     def router_http_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """The ports on which those routers serve HTTP and HTTPS"""
 
+    @_builtins.property
+    def reached_cell_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The probing cell, and those that answer it through their tunnels. Empty: not known"""
+
     def __init__(
         self,
         *,
@@ -652,10 +662,11 @@ class GetNetworkReply(_message.Message):
         cluster_format: _builtins.int = ...,
         routers: _builtins.int | None = ...,
         router_http_ports: _abc.Iterable[_builtins.int] | None = ...,
+        reached_cell_ids: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_routers", b"_routers", "policy", b"policy", "routers", b"routers"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_routers", b"_routers", "cluster_format", b"cluster_format", "has_restricted_users", b"has_restricted_users", "isolating_members", b"isolating_members", "nodes", b"nodes", "policy", b"policy", "problems", b"problems", "router_http_ports", b"router_http_ports", "routers", b"routers"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_routers", b"_routers", "cluster_format", b"cluster_format", "has_restricted_users", b"has_restricted_users", "isolating_members", b"isolating_members", "nodes", b"nodes", "policy", b"policy", "problems", b"problems", "reached_cell_ids", b"reached_cell_ids", "router_http_ports", b"router_http_ports", "routers", b"routers"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__routers: _TypeAlias = _typing.Literal["routers"]  # noqa: Y015
     _WhichOneofArgType__routers: _TypeAlias = _typing.Literal["_routers", b"_routers"]  # noqa: Y015
@@ -746,6 +757,26 @@ class GetStatusReply(_message.Message):
         def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
         def WhichOneof(self, oneof_group: _Never) -> None: ...
 
+    @_typing.final
+    class SshDestinationsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     REVISION_FIELD_NUMBER: _builtins.int
     TASKS_FIELD_NUMBER: _builtins.int
     INSTANCES_FIELD_NUMBER: _builtins.int
@@ -771,6 +802,7 @@ class GetStatusReply(_message.Message):
     OPEN_LRPS_FIELD_NUMBER: _builtins.int
     ROUTED_LRPS_FIELD_NUMBER: _builtins.int
     FAILOVER_FIELD_NUMBER: _builtins.int
+    SSH_DESTINATIONS_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     lrps: _builtins.int
     short_lrps_total: _builtins.int
@@ -850,6 +882,10 @@ class GetStatusReply(_message.Message):
     def failover(self) -> Global___FailoverReadiness:
         """Unset: no volume has replicas, or the brain did not respond"""
 
+    @_builtins.property
+    def ssh_destinations(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """For admins: the settings `ssh.NAME`, by node ID"""
+
     def __init__(
         self,
         *,
@@ -878,10 +914,11 @@ class GetStatusReply(_message.Message):
         open_lrps: _abc.Iterable[_builtins.str] | None = ...,
         routed_lrps: _builtins.int = ...,
         failover: Global___FailoverReadiness | None = ...,
+        ssh_destinations: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "failover", b"failover", "mass_loss", b"mass_loss", "oldest_ended_task", b"oldest_ended_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "brain_id", b"brain_id", "cells", b"cells", "collected_tasks", b"collected_tasks", "collisions", b"collisions", "failing_schedules", b"failing_schedules", "failover", b"failover", "full_domains", b"full_domains", "instances", b"instances", "loopback_lrps", b"loopback_lrps", "lrps", b"lrps", "maintenance", b"maintenance", "mass_loss", b"mass_loss", "notices", b"notices", "oldest_ended_task", b"oldest_ended_task", "open_lrps", b"open_lrps", "revision", b"revision", "rollouts", b"rollouts", "routed_lrps", b"routed_lrps", "short_lrps", b"short_lrps", "short_lrps_total", b"short_lrps_total", "stale_domains", b"stale_domains", "standstills", b"standstills", "tasks", b"tasks"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "brain_id", b"brain_id", "cells", b"cells", "collected_tasks", b"collected_tasks", "collisions", b"collisions", "failing_schedules", b"failing_schedules", "failover", b"failover", "full_domains", b"full_domains", "instances", b"instances", "loopback_lrps", b"loopback_lrps", "lrps", b"lrps", "maintenance", b"maintenance", "mass_loss", b"mass_loss", "notices", b"notices", "oldest_ended_task", b"oldest_ended_task", "open_lrps", b"open_lrps", "revision", b"revision", "rollouts", b"rollouts", "routed_lrps", b"routed_lrps", "short_lrps", b"short_lrps", "short_lrps_total", b"short_lrps_total", "ssh_destinations", b"ssh_destinations", "stale_domains", b"stale_domains", "standstills", b"standstills", "tasks", b"tasks"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

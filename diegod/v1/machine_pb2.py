@@ -26,7 +26,7 @@ from diegod.v1 import options_pb2 as diegod_dot_v1_dot_options__pb2
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17\x64iegod/v1/machine.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/options.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc4\x01\n\x0cMachineToken\x12\x10\n\x08token_id\x18\x01 \x01(\t\x12\r\n\x05roles\x18\x02 \x03(\t\x12\x0c\n\x04zone\x18\x03 \x01(\t\x12\x0c\n\x04uses\x18\x04 \x01(\r\x12\x10\n\x08node_ids\x18\x05 \x03(\t\x12.\n\nexpires_at\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12)\n\x05since\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x08 \x01(\t\"\x90\x01\n\x12\x43reateTokenRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x10\n\x08token_id\x18\x02 \x01(\t\x12\r\n\x05roles\x18\x03 \x03(\t\x12\x0c\n\x04zone\x18\x04 \x01(\t\x12\x0c\n\x04uses\x18\x05 \x01(\r\x12\r\n\x05ttl_s\x18\x06 \x01(\x04\x12\x0b\n\x03\x63sr\x18\x07 \x01(\x0c\x12\r\n\x05\x63\x61use\x18\x08 \x01(\t\"b\n\x10\x43reateTokenReply\x12&\n\x05token\x18\x01 \x01(\x0b\x32\x17.diegod.v1.MachineToken\x12\x13\n\x0b\x63\x65rtificate\x18\x02 \x01(\x0c\x12\x11\n\tauthority\x18\x03 \x01(\x0c\"\"\n\x11ListTokensRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\"L\n\x0fListTokensReply\x12\'\n\x06tokens\x18\x01 \x03(\x0b\x32\x17.diegod.v1.MachineToken\x12\x10\n\x08revision\x18\x02 \x01(\x04\"I\n\x12RevokeTokenRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x10\n\x08token_id\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"$\n\x10RevokeTokenReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"\x96\x01\n\x14KeepAuthorityRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x13\n\x0b\x63\x65rtificate\x18\x02 \x01(\x0c\x12\x11\n\x03key\x18\x03 \x01(\x0c\x42\x04\x88\xe7\x18\x01\x12\x1a\n\x12\x63\x65rtificate_life_s\x18\x04 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\x12\x17\n\x0frevoke_previous\x18\x06 \x01(\x08\"&\n\x12KeepAuthorityReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"O\n\x0bJoinRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\x0c\n\x04\x63srs\x18\x03 \x03(\x0c\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"\xc7\x02\n\tJoinReply\x12\x14\n\x0c\x63luster_name\x18\x01 \x01(\t\x12\x14\n\x0c\x63\x65rtificates\x18\x02 \x03(\x0c\x12\x11\n\tauthority\x18\x03 \x01(\x0c\x12\x11\n\tendpoints\x18\x04 \x03(\t\x12\x0c\n\x04zone\x18\x05 \x01(\t\x12\x10\n\x08was_cell\x18\x06 \x01(\x08\x12\x12\n\nwas_member\x18\x07 \x01(\x08\x12\x1b\n\x13\x65ncryption_key_name\x18\x08 \x01(\t\x12\x1c\n\x0e\x65ncryption_key\x18\t \x01(\x0c\x42\x04\x88\xe7\x18\x01\x12:\n\x08settings\x18\n \x03(\x0b\x32\".diegod.v1.JoinReply.SettingsEntryB\x04\x88\xe7\x18\x01\x12\x0c\n\x04mesh\x18\x0b \x01(\t\x1a/\n\rSettingsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"&\n\x17RenewCertificateRequest\x12\x0b\n\x03\x63sr\x18\x01 \x01(\x0c\"?\n\x15RenewCertificateReply\x12\x13\n\x0b\x63\x65rtificate\x18\x01 \x01(\x0c\x12\x11\n\tauthority\x18\x02 \x01(\x0c\"\x16\n\x14ListEndpointsRequest\"o\n\x12ListEndpointsReply\x12\x11\n\tendpoints\x18\x01 \x03(\t\x12\x33\n\x10removed_machines\x18\x02 \x03(\x0b\x32\x19.diegod.v1.RemovedMachine\x12\x11\n\thas_users\x18\x03 \x01(\x08\"X\n\x0eRemovedMachine\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12)\n\x05since\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x03 \x01(\t\"J\n\x14RemoveMachineRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"&\n\x12RemoveMachineReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"&\n\x17IssueCertificateRequest\x12\x0b\n\x03\x63sr\x18\x01 \x01(\x0c\"?\n\x15IssueCertificateReply\x12\x13\n\x0b\x63\x65rtificate\x18\x01 \x01(\x0c\x12\x11\n\tauthority\x18\x02 \x01(\x0c\x32\xc4\x05\n\x0eMachineService\x12I\n\x0b\x43reateToken\x12\x1d.diegod.v1.CreateTokenRequest\x1a\x1b.diegod.v1.CreateTokenReply\x12\x46\n\nListTokens\x12\x1c.diegod.v1.ListTokensRequest\x1a\x1a.diegod.v1.ListTokensReply\x12I\n\x0bRevokeToken\x12\x1d.diegod.v1.RevokeTokenRequest\x1a\x1b.diegod.v1.RevokeTokenReply\x12O\n\rKeepAuthority\x12\x1f.diegod.v1.KeepAuthorityRequest\x1a\x1d.diegod.v1.KeepAuthorityReply\x12\x34\n\x04Join\x12\x16.diegod.v1.JoinRequest\x1a\x14.diegod.v1.JoinReply\x12X\n\x10RenewCertificate\x12\".diegod.v1.RenewCertificateRequest\x1a .diegod.v1.RenewCertificateReply\x12X\n\x10IssueCertificate\x12\".diegod.v1.IssueCertificateRequest\x1a .diegod.v1.IssueCertificateReply\x12H\n\x06Remove\x12\x1f.diegod.v1.RemoveMachineRequest\x1a\x1d.diegod.v1.RemoveMachineReply\x12O\n\rListEndpoints\x12\x1f.diegod.v1.ListEndpointsRequest\x1a\x1d.diegod.v1.ListEndpointsReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17\x64iegod/v1/machine.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/options.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc4\x01\n\x0cMachineToken\x12\x10\n\x08token_id\x18\x01 \x01(\t\x12\r\n\x05roles\x18\x02 \x03(\t\x12\x0c\n\x04zone\x18\x03 \x01(\t\x12\x0c\n\x04uses\x18\x04 \x01(\r\x12\x10\n\x08node_ids\x18\x05 \x03(\t\x12.\n\nexpires_at\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12)\n\x05since\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x08 \x01(\t\"\x90\x01\n\x12\x43reateTokenRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x10\n\x08token_id\x18\x02 \x01(\t\x12\r\n\x05roles\x18\x03 \x03(\t\x12\x0c\n\x04zone\x18\x04 \x01(\t\x12\x0c\n\x04uses\x18\x05 \x01(\r\x12\r\n\x05ttl_s\x18\x06 \x01(\x04\x12\x0b\n\x03\x63sr\x18\x07 \x01(\x0c\x12\r\n\x05\x63\x61use\x18\x08 \x01(\t\"b\n\x10\x43reateTokenReply\x12&\n\x05token\x18\x01 \x01(\x0b\x32\x17.diegod.v1.MachineToken\x12\x13\n\x0b\x63\x65rtificate\x18\x02 \x01(\x0c\x12\x11\n\tauthority\x18\x03 \x01(\x0c\"\"\n\x11ListTokensRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\"L\n\x0fListTokensReply\x12\'\n\x06tokens\x18\x01 \x03(\x0b\x32\x17.diegod.v1.MachineToken\x12\x10\n\x08revision\x18\x02 \x01(\x04\"I\n\x12RevokeTokenRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x10\n\x08token_id\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"$\n\x10RevokeTokenReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"\x96\x01\n\x14KeepAuthorityRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x13\n\x0b\x63\x65rtificate\x18\x02 \x01(\x0c\x12\x11\n\x03key\x18\x03 \x01(\x0c\x42\x04\x88\xe7\x18\x01\x12\x1a\n\x12\x63\x65rtificate_life_s\x18\x04 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\x12\x17\n\x0frevoke_previous\x18\x06 \x01(\x08\"&\n\x12KeepAuthorityReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"O\n\x0bJoinRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\x0c\n\x04\x63srs\x18\x03 \x03(\x0c\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"\xc7\x02\n\tJoinReply\x12\x14\n\x0c\x63luster_name\x18\x01 \x01(\t\x12\x14\n\x0c\x63\x65rtificates\x18\x02 \x03(\x0c\x12\x11\n\tauthority\x18\x03 \x01(\x0c\x12\x11\n\tendpoints\x18\x04 \x03(\t\x12\x0c\n\x04zone\x18\x05 \x01(\t\x12\x10\n\x08was_cell\x18\x06 \x01(\x08\x12\x12\n\nwas_member\x18\x07 \x01(\x08\x12\x1b\n\x13\x65ncryption_key_name\x18\x08 \x01(\t\x12\x1c\n\x0e\x65ncryption_key\x18\t \x01(\x0c\x42\x04\x88\xe7\x18\x01\x12:\n\x08settings\x18\n \x03(\x0b\x32\".diegod.v1.JoinReply.SettingsEntryB\x04\x88\xe7\x18\x01\x12\x0c\n\x04mesh\x18\x0b \x01(\t\x1a/\n\rSettingsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\".\n\x0f\x43\x61llBackRequest\x12\x0c\n\x04host\x18\x01 \x01(\t\x12\r\n\x05ports\x18\x02 \x03(\r\"=\n\rCallBackReply\x12\x15\n\rreached_ports\x18\x01 \x03(\r\x12\x15\n\ris_translated\x18\x02 \x01(\x08\"&\n\x17RenewCertificateRequest\x12\x0b\n\x03\x63sr\x18\x01 \x01(\x0c\"?\n\x15RenewCertificateReply\x12\x13\n\x0b\x63\x65rtificate\x18\x01 \x01(\x0c\x12\x11\n\tauthority\x18\x02 \x01(\x0c\"\x16\n\x14ListEndpointsRequest\"\xff\x01\n\x12ListEndpointsReply\x12\x11\n\tendpoints\x18\x01 \x03(\t\x12\x33\n\x10removed_machines\x18\x02 \x03(\x0b\x32\x19.diegod.v1.RemovedMachine\x12\x11\n\thas_users\x18\x03 \x01(\x08\x12\x14\n\x0cown_endpoint\x18\n \x01(\t\x12\x44\n\x0cpublic_hosts\x18\x0b \x03(\x0b\x32..diegod.v1.ListEndpointsReply.PublicHostsEntry\x1a\x32\n\x10PublicHostsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"X\n\x0eRemovedMachine\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12)\n\x05since\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x03 \x01(\t\"J\n\x14RemoveMachineRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"&\n\x12RemoveMachineReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"&\n\x17IssueCertificateRequest\x12\x0b\n\x03\x63sr\x18\x01 \x01(\x0c\"?\n\x15IssueCertificateReply\x12\x13\n\x0b\x63\x65rtificate\x18\x01 \x01(\x0c\x12\x11\n\tauthority\x18\x02 \x01(\x0c\x32\x86\x06\n\x0eMachineService\x12I\n\x0b\x43reateToken\x12\x1d.diegod.v1.CreateTokenRequest\x1a\x1b.diegod.v1.CreateTokenReply\x12\x46\n\nListTokens\x12\x1c.diegod.v1.ListTokensRequest\x1a\x1a.diegod.v1.ListTokensReply\x12I\n\x0bRevokeToken\x12\x1d.diegod.v1.RevokeTokenRequest\x1a\x1b.diegod.v1.RevokeTokenReply\x12O\n\rKeepAuthority\x12\x1f.diegod.v1.KeepAuthorityRequest\x1a\x1d.diegod.v1.KeepAuthorityReply\x12\x34\n\x04Join\x12\x16.diegod.v1.JoinRequest\x1a\x14.diegod.v1.JoinReply\x12@\n\x08\x43\x61llBack\x12\x1a.diegod.v1.CallBackRequest\x1a\x18.diegod.v1.CallBackReply\x12X\n\x10RenewCertificate\x12\".diegod.v1.RenewCertificateRequest\x1a .diegod.v1.RenewCertificateReply\x12X\n\x10IssueCertificate\x12\".diegod.v1.IssueCertificateRequest\x1a .diegod.v1.IssueCertificateReply\x12H\n\x06Remove\x12\x1f.diegod.v1.RemoveMachineRequest\x1a\x1d.diegod.v1.RemoveMachineReply\x12O\n\rListEndpoints\x12\x1f.diegod.v1.ListEndpointsRequest\x1a\x1d.diegod.v1.ListEndpointsReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -42,6 +42,8 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_JOINREPLY'].fields_by_name['encryption_key']._serialized_options = b'\210\347\030\001'
   _globals['_JOINREPLY'].fields_by_name['settings']._loaded_options = None
   _globals['_JOINREPLY'].fields_by_name['settings']._serialized_options = b'\210\347\030\001'
+  _globals['_LISTENDPOINTSREPLY_PUBLICHOSTSENTRY']._loaded_options = None
+  _globals['_LISTENDPOINTSREPLY_PUBLICHOSTSENTRY']._serialized_options = b'8\001'
   _globals['_MACHINETOKEN']._serialized_start=97
   _globals['_MACHINETOKEN']._serialized_end=293
   _globals['_CREATETOKENREQUEST']._serialized_start=296
@@ -66,24 +68,30 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_JOINREPLY']._serialized_end=1371
   _globals['_JOINREPLY_SETTINGSENTRY']._serialized_start=1324
   _globals['_JOINREPLY_SETTINGSENTRY']._serialized_end=1371
-  _globals['_RENEWCERTIFICATEREQUEST']._serialized_start=1373
-  _globals['_RENEWCERTIFICATEREQUEST']._serialized_end=1411
-  _globals['_RENEWCERTIFICATEREPLY']._serialized_start=1413
-  _globals['_RENEWCERTIFICATEREPLY']._serialized_end=1476
-  _globals['_LISTENDPOINTSREQUEST']._serialized_start=1478
-  _globals['_LISTENDPOINTSREQUEST']._serialized_end=1500
-  _globals['_LISTENDPOINTSREPLY']._serialized_start=1502
-  _globals['_LISTENDPOINTSREPLY']._serialized_end=1613
-  _globals['_REMOVEDMACHINE']._serialized_start=1615
-  _globals['_REMOVEDMACHINE']._serialized_end=1703
-  _globals['_REMOVEMACHINEREQUEST']._serialized_start=1705
-  _globals['_REMOVEMACHINEREQUEST']._serialized_end=1779
-  _globals['_REMOVEMACHINEREPLY']._serialized_start=1781
-  _globals['_REMOVEMACHINEREPLY']._serialized_end=1819
-  _globals['_ISSUECERTIFICATEREQUEST']._serialized_start=1821
-  _globals['_ISSUECERTIFICATEREQUEST']._serialized_end=1859
-  _globals['_ISSUECERTIFICATEREPLY']._serialized_start=1861
-  _globals['_ISSUECERTIFICATEREPLY']._serialized_end=1924
-  _globals['_MACHINESERVICE']._serialized_start=1927
-  _globals['_MACHINESERVICE']._serialized_end=2635
+  _globals['_CALLBACKREQUEST']._serialized_start=1373
+  _globals['_CALLBACKREQUEST']._serialized_end=1419
+  _globals['_CALLBACKREPLY']._serialized_start=1421
+  _globals['_CALLBACKREPLY']._serialized_end=1482
+  _globals['_RENEWCERTIFICATEREQUEST']._serialized_start=1484
+  _globals['_RENEWCERTIFICATEREQUEST']._serialized_end=1522
+  _globals['_RENEWCERTIFICATEREPLY']._serialized_start=1524
+  _globals['_RENEWCERTIFICATEREPLY']._serialized_end=1587
+  _globals['_LISTENDPOINTSREQUEST']._serialized_start=1589
+  _globals['_LISTENDPOINTSREQUEST']._serialized_end=1611
+  _globals['_LISTENDPOINTSREPLY']._serialized_start=1614
+  _globals['_LISTENDPOINTSREPLY']._serialized_end=1869
+  _globals['_LISTENDPOINTSREPLY_PUBLICHOSTSENTRY']._serialized_start=1819
+  _globals['_LISTENDPOINTSREPLY_PUBLICHOSTSENTRY']._serialized_end=1869
+  _globals['_REMOVEDMACHINE']._serialized_start=1871
+  _globals['_REMOVEDMACHINE']._serialized_end=1959
+  _globals['_REMOVEMACHINEREQUEST']._serialized_start=1961
+  _globals['_REMOVEMACHINEREQUEST']._serialized_end=2035
+  _globals['_REMOVEMACHINEREPLY']._serialized_start=2037
+  _globals['_REMOVEMACHINEREPLY']._serialized_end=2075
+  _globals['_ISSUECERTIFICATEREQUEST']._serialized_start=2077
+  _globals['_ISSUECERTIFICATEREQUEST']._serialized_end=2115
+  _globals['_ISSUECERTIFICATEREPLY']._serialized_start=2117
+  _globals['_ISSUECERTIFICATEREPLY']._serialized_end=2180
+  _globals['_MACHINESERVICE']._serialized_start=2183
+  _globals['_MACHINESERVICE']._serialized_end=2957
 # @@protoc_insertion_point(module_scope)

@@ -401,6 +401,55 @@ class JoinReply(_message.Message):
 Global___JoinReply: _TypeAlias = JoinReply  # noqa: Y015
 
 @_typing.final
+class CallBackRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    HOST_FIELD_NUMBER: _builtins.int
+    PORTS_FIELD_NUMBER: _builtins.int
+    host: _builtins.str
+    @_builtins.property
+    def ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """At most 8. The machine sends the token's ID on each connection to them"""
+
+    def __init__(
+        self,
+        *,
+        host: _builtins.str = ...,
+        ports: _abc.Iterable[_builtins.int] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["host", b"host", "ports", b"ports"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CallBackRequest: _TypeAlias = CallBackRequest  # noqa: Y015
+
+@_typing.final
+class CallBackReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REACHED_PORTS_FIELD_NUMBER: _builtins.int
+    IS_TRANSLATED_FIELD_NUMBER: _builtins.int
+    is_translated: _builtins.bool
+    """This member is recorded at its address outside a NAT"""
+    @_builtins.property
+    def reached_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]: ...
+    def __init__(
+        self,
+        *,
+        reached_ports: _abc.Iterable[_builtins.int] | None = ...,
+        is_translated: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_translated", b"is_translated", "reached_ports", b"reached_ports"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CallBackReply: _TypeAlias = CallBackReply  # noqa: Y015
+
+@_typing.final
 class RenewCertificateRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -460,25 +509,55 @@ Global___ListEndpointsRequest: _TypeAlias = ListEndpointsRequest  # noqa: Y015
 class ListEndpointsReply(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    @_typing.final
+    class PublicHostsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     ENDPOINTS_FIELD_NUMBER: _builtins.int
     REMOVED_MACHINES_FIELD_NUMBER: _builtins.int
     HAS_USERS_FIELD_NUMBER: _builtins.int
+    OWN_ENDPOINT_FIELD_NUMBER: _builtins.int
+    PUBLIC_HOSTS_FIELD_NUMBER: _builtins.int
     has_users: _builtins.bool
     """Users must call a member, because the cluster has users or revoked certificates"""
+    own_endpoint: _builtins.str
+    """That of the member that replies. If set, it supports the header `diegod-member`"""
     @_builtins.property
     def endpoints(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
     def removed_machines(self) -> _containers.RepeatedCompositeFieldContainer[Global___RemovedMachine]: ...
+    @_builtins.property
+    def public_hosts(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """For users: the addresses of machines outside their NAT, by their host in the cluster"""
+
     def __init__(
         self,
         *,
         endpoints: _abc.Iterable[_builtins.str] | None = ...,
         removed_machines: _abc.Iterable[Global___RemovedMachine] | None = ...,
         has_users: _builtins.bool = ...,
+        own_endpoint: _builtins.str = ...,
+        public_hosts: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["endpoints", b"endpoints", "has_users", b"has_users", "removed_machines", b"removed_machines"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["endpoints", b"endpoints", "has_users", b"has_users", "own_endpoint", b"own_endpoint", "public_hosts", b"public_hosts", "removed_machines", b"removed_machines"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

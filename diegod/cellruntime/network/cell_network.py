@@ -155,6 +155,10 @@ class CellNetwork:
                     is_warning=True,
                 )
 
+    def reached_cells(self) -> list[str]:
+        """Return the cells that answer probes through their tunnels."""
+        return [each for each, reach in self._probes.reaches().items() if reach is Reach.DIRECT]
+
     def _path_targets(self) -> PathTargets | None:
         if not self._has_written:
             return None

@@ -64,6 +64,7 @@ class CellServices:
         this cell from reaching others."""
         self._feed = feed
         self._network = network
+        self.reached_cells = network.reached_cells
         self._ledger = ledger
         self._directory = directory
         self._open_ports = OpenPortsFile(directory)

@@ -1,13 +1,11 @@
 """`diegod bbs join|members|remove|transfer`: changes the membership and transfers leadership."""
 
 import os
-from dataclasses import replace
 from typing import Annotated
 
 import typer
 
 from diegod.cli.bbs.options import ConfigOption
-from diegod.cli.terminal import session as sessions
 from diegod.cli.terminal.errors import CliError
 from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
@@ -136,18 +134,15 @@ async def _of_leader(session: Session) -> GetBbsStatusReply:
         status = await client.bbs_status()
     if status.leader_id in ("", status.member_id):
         return status
-    target = replace(session.target, addresses=(status.leader_address,), member_cache=None)
-    direct = sessions.open_client(target, session.timeout_s)
     try:
-        return await direct.bbs_status()
-    except DomainError:
+        async with session.client_at(status.leader_address) as leader:
+            return await leader.bbs_status()
+    except (DomainError, CliError):
         session.say(
             f"the leader, {status.leader_id}, did not respond; showing the view of "
             f"{status.member_id}"
         )
         return status
-    finally:
-        await direct.close()
 
 
 def _view(status: GetBbsStatusReply) -> RecordView[BbsMember]:

@@ -109,6 +109,9 @@ async def set_setting(
     The key `base-image.NAME` replaces the official image NAME (such as python or buildah) in
     the builds of `diegod push`. {version} in its value is the version that the app needs.
 
+    The keys `ssh.NAME` and `public-address.NAME` are the SSH destination of the machine NAME, and
+    the address at which clients reach it through NAT. `machine init` and `machine add` set them.
+
     The key `dashboard.host` makes the routers serve the dashboard at that host name, with HTTPS.
     Users sign in with `diegod user link`, or with the OpenID Connect provider in
     `dashboard.oidc.issuer`, `dashboard.oidc.client_id` and `dashboard.oidc.client_secret`.

@@ -237,7 +237,7 @@ async def refresh(session: Session) -> None:
     """Update the context with the current BBS member addresses.
 
     Commands learn the members automatically. This also writes them to the contexts file, and
-    removes former members from it. The address of a local tunnel is retained.
+    removes former members from it. The address of a tunnel or a load balancer is retained.
     """
     from diegod.client.discovery import is_tunnel
 
@@ -249,11 +249,13 @@ async def refresh(session: Session) -> None:
             "one with --context NAME"
         )
     async with session.client() as client:
-        members = await client.machines.endpoints()
+        members = client.connection.member_addresses(await client.machines.addresses())
+    proxies = {client.connection.responding()} - {"", *members}
     known = _read()
-    addresses = [
-        each for each in known.named(name).addresses if is_tunnel(each, members)
-    ] or members
+    addresses = [each for each in known.named(name).addresses if is_tunnel(each, members)] or [
+        *proxies,
+        *members,
+    ]
     context = replace(known.named(name), addresses=tuple(addresses))
     write_contexts(known.with_context(name, context, current=False), os.environ)
     session.say(f'context "{name}" now has the addresses {", ".join(addresses)}')

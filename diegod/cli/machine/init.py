@@ -82,6 +82,10 @@ async def init(
     data_dir: join.DataOption = Path("/var/lib/diegod"),
     backend: join.BackendOption = "runc",
     wait_s: join.WaitOption = 120.0,
+    # For `machine init`. Clients of release 0.4 need the dialled address in the certificate.
+    public_host: Annotated[
+        str, typer.Option("--public-host", hidden=True, help="Address outside the NAT.")
+    ] = "",
 ) -> None:
     """Create a new cluster on this machine.
 
@@ -119,6 +123,7 @@ async def init(
         zone=zone,
         data_dir=data_dir.absolute(),
         backend=backend,
+        public_host=public_host,
     )
     try:
         if flags.restore is None:

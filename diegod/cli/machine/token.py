@@ -1,6 +1,6 @@
 """`diegod token …`: manages join tokens, which expire and admit a limited number of machines."""
 
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -13,6 +13,9 @@ from diegod.specs.json_form import json_form
 from diegod.v1.machine_pb2 import MachineToken
 from diegod.views.records import since
 from diegod.views.tables import Column, RecordView
+
+if TYPE_CHECKING:
+    from diegod.client import Client
 
 app = command_group(
     """Manage join tokens for adding machines.
@@ -41,6 +44,12 @@ def roles_of(role: list[str] | None) -> list[str]:
         if each not in WITH_ROLE:
             raise CliError(f'--role: "{each}" is not one of {", ".join(WITH_ROLE)}', USAGE)
     return [found for each in WITH_ROLE if each in (role or ["cell"]) for found in WITH_ROLE[each]]
+
+
+async def join_address(session: Session, client: "Client") -> str:
+    """Return a member's address for other machines. This client may be outside their NAT."""
+    own = (await client.machines.addresses()).own_endpoint
+    return own or client.connection.responding() or session.target.addresses[0]
 
 
 def state_of(token: MachineToken, now: float) -> str:
@@ -104,7 +113,7 @@ async def create(
         text, made = await client.machines.create_token(
             roles_of(role), uses=uses, ttl_s=ttl_s, zone=zone, cause="diegod token create"
         )
-    address = client.connection.responding() or session.target.addresses[0]
+        address = await join_address(session, client)
     session.say(
         f"on the new machine, run this and paste the token: diegod join {address} --token-file -"
     )

@@ -11,6 +11,7 @@ class ClusterMachine:
     node_id: str
     host: str = ""  # the cluster has no address for a machine that is only a router or a brain
     roles: list[str] = field(default_factory=list)
+    ssh: str = ""  # the setting `ssh.NAME`
 
 
 def machines_of(health: ClusterHealth) -> dict[str, ClusterMachine]:
@@ -28,4 +29,6 @@ def machines_of(health: ClusterHealth) -> dict[str, ClusterMachine]:
             machine.host = split_address(address)[0]
     if brain := health.status.brain_id:
         found.setdefault(brain, ClusterMachine(brain, roles=["brain"]))
+    for name, machine in found.items():
+        machine.ssh = health.status.ssh_destinations.get(name, "")
     return found

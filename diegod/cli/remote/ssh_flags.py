@@ -3,6 +3,7 @@
 import os
 import shlex
 import shutil
+import sys
 from dataclasses import dataclass
 from typing import Annotated, ClassVar
 
@@ -14,6 +15,7 @@ from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.errors import ConfigError
 from diegod.config.load import load_settings
+from diegod.models.settings.keys import SSH, normal_destination
 
 #: ssh uses the first value of an option, so those in --ssh override these.
 _TIMEOUTS = ("-o", "ConnectTimeout=15", "-o", "ServerAliveInterval=15")
@@ -26,16 +28,19 @@ class SshFlags:
     user: Annotated[
         str,
         typer.Option(
-            "--user", metavar="NAME", help="SSH user: root, or a user with passwordless sudo."
+            "--user",
+            metavar="NAME",
+            help="SSH user: root, or a user with passwordless sudo (default: the remembered one, "
+            "or root).",
         ),
-    ] = "root"
+    ] = ""
     host: Annotated[
         list[str] | None,
         typer.Option(
             "--host",
             metavar="MACHINE=[USER@]HOST",
-            help="SSH destination of a machine (repeatable; default: its address in the cluster, "
-            "or its node ID if it is only a router or a brain).",
+            help="SSH destination of a machine (repeatable; default: the remembered one, its "
+            "address in the cluster, or its node ID).",
         ),
     ] = None
     ssh: Annotated[
@@ -57,8 +62,29 @@ class SshFlags:
         if named is None and local_node() == (cluster, machine.node_id):
             return MachineShell(machine.node_id)
         host = (named or machine).host or machine.node_id
-        destination = host if "@" in host else f"{self.user}@{host}"
+        destination = host if "@" in host else f"{self.user or 'root'}@{host}"
+        if machine.ssh and named is None:
+            destination = self._remembered(machine, host)
         return shell_of(destination, self.ssh, machine.node_id)
+
+    def _remembered(self, machine: ClusterMachine, host: str) -> str:
+        """It is validated again, because a compromised member must not run commands here."""
+        try:
+            scheme, slashes, rest = normal_destination(machine.ssh).rpartition("//")
+            user, _, stored_host = rest.rpartition("@")
+            login = "@".join(filter(None, (self.user or user, stored_host or host)))
+            return normal_destination(scheme + slashes + login)
+        except ValueError as error:
+            raise CliError(f"the setting {SSH}{machine.node_id}: {error}", FAILED) from None
+
+
+def split_command(text: str, *, is_windows: bool = sys.platform == "win32") -> list[str]:
+    """On Windows, a backslash separates directories. Raises ValueError."""
+    words = shlex.shlex(text, posix=True)
+    words.whitespace_split, words.commenters = True, ""
+    if is_windows:
+        words.escape = ""
+    return list(words)
 
 
 def shell_of(destination: str, ssh: str, node_id: str = "") -> MachineShell:
@@ -66,7 +92,7 @@ def shell_of(destination: str, ssh: str, node_id: str = "") -> MachineShell:
     if not node_id and destination[:1] in ("", "-"):
         raise CliError(f'"{destination}" is not a valid SSH destination. Use USER@HOST', USAGE)
     try:
-        program, *options = shlex.split(ssh)
+        program, *options = split_command(ssh)
     except ValueError:
         raise CliError("--ssh is empty, or has an unclosed quotation mark", USAGE) from None
     if shutil.which(program) is None:

@@ -158,9 +158,26 @@ class RollingRestart:
             raise CliError(f"the cluster is not healthy {when}", FAILED, [*map(str, found)])
 
     async def _lag_of(self, member: BbsMember, before: GetStatusReply) -> list[UpgradeObstacle]:
-        own = await self.client.connection.member(member.address).call(
-            "diegod.v1.ClusterService/GetBbsStatus", GetBbsStatusRequest(), self.client.timeout_s
-        )
-        if own.leader_id and own.applied_index >= before.bbs.commit_index:
+        if await self._has_caught_up(member, before.bbs.commit_index):
             return []
         return [UpgradeObstacle("member_behind", f"{member.member_id} has not caught up")]
+
+    async def _has_caught_up(self, member: BbsMember, index: int) -> bool:
+        """A member of release 0.4 cannot forward the query to one that is unreachable from here.
+
+        Its own view is used then, which has the progress of others only if it leads.
+        """
+        try:
+            own = await self.client.connection.member(member.address).call(
+                "diegod.v1.ClusterService/GetBbsStatus",
+                GetBbsStatusRequest(),
+                self.client.timeout_s,
+            )
+        except DomainError:
+            if (await self.client.machines.addresses()).own_endpoint:
+                raise
+            view = await self.client.bbs_status()
+            leads = view.leader_id == view.member_id
+            seen = (each for each in view.members if each.member_id == member.member_id)
+            return any(each.connected and (each.match_index >= index or not leads) for each in seen)
+        return bool(own.leader_id and own.applied_index >= index)

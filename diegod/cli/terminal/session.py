@@ -161,9 +161,9 @@ class Session(Caller):
     @asynccontextmanager
     async def client_at(self, address: str) -> AsyncIterator["Client"]:
         """One member, and no other that could answer in its place."""
-        target = replace(self.target, addresses=(address,), member_cache=None)
-        async with self._client_of(target) as client:
-            yield client
+        async with self.client() as client:
+            connection = replace(client.connection, cluster=client.connection.member(address))
+            yield client.over(connection, domain=self.target.domain, timeout_s=self.timeout_s)
 
     @asynccontextmanager
     async def _client_of(self, target: "ClusterTarget") -> AsyncIterator["Client"]:

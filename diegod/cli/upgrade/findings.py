@@ -42,14 +42,17 @@ class Own:
 def of_members(members: Sequence[Known], own: Own) -> Iterator[UpgradeFinding]:
     """A store is read by the version that wrote it, and by those that know its format."""
     voters = [each for each in members if not each.member.learner]
-    answering = sum(each.version is not None for each in voters)
+    answering = sum(each.version is not None or each.member.connected for each in voters)
     is_enough = answering - 1 > len(voters) // 2  # with another one away
     if len(voters) < _REDUNDANT:
         what = "while a member restarts, the cluster accepts no changes; containers keep running"
         yield UpgradeFinding("members", NOTE, what)
     for each in members:
         name = f"member {each.member.member_id}"
-        if each.version is None:
+        if each.version is None and each.member.connected:
+            what = f"it is connected, but this computer cannot query it at {each.member.address}"
+            yield UpgradeFinding(name, NOTE, what, "run diegod upgrade check on its machine too")
+        elif each.version is None:
             yield UpgradeFinding(
                 name,
                 NOTE if is_enough or each.member.learner else REFUSES,

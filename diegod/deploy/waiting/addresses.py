@@ -34,13 +34,21 @@ async def report_urls(caller: Caller, client: "Client", lrps: Sequence[DesiredLr
         ingress = await client.ingress.get()
         cells = await client.cells.list() if any(each.routes.tcp for each in lrps) else []
         hosts = {each.cell.cell_id: host_of(each.cell.address) for each in cells}
+        public: Mapping[str, str] = {}
+        if cells or any(map(_is_on_cell, lrps)):
+            public = (await client.machines.addresses()).public_hosts
+        hosts = {cell_id: public.get(host, host) for cell_id, host in hosts.items()}
         for lrp in lrps:
-            is_on_cell = lrp.needs.published_ports or any(
-                p.host_port or p.public for p in lrp.ports
-            )
+            is_on_cell = _is_on_cell(lrp)
             rows = await client.lrps.instances(process_guid=lrp.process_guid) if is_on_cell else []
+            for net in (each.net_info for each in rows):
+                net.address = public.get(net.address, net.address)
             for url in service_urls(lrp, rows, ingress, hosts)[:_SHOWN_MAX]:
                 caller.note(f"{name_of(lrp)}: {url}")
+
+
+def _is_on_cell(lrp: DesiredLrp) -> bool:
+    return bool(lrp.needs.published_ports) or any(p.host_port or p.public for p in lrp.ports)
 
 
 def service_urls(

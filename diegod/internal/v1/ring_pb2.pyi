@@ -29,12 +29,16 @@ DESCRIPTOR: _descriptor.FileDescriptor
 class PingCellRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    WANTS_REACHED_FIELD_NUMBER: _builtins.int
+    wants_reached: _builtins.bool
     def __init__(
         self,
+        *,
+        wants_reached: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["wants_reached", b"wants_reached"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -47,19 +51,25 @@ class PingCellReply(_message.Message):
     CELL_ID_FIELD_NUMBER: _builtins.int
     MACHINE_ID_FIELD_NUMBER: _builtins.int
     WALL_S_FIELD_NUMBER: _builtins.int
+    REACHED_CELL_IDS_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     machine_id: _builtins.str
     wall_s: _builtins.float
+    @_builtins.property
+    def reached_cell_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """As in GetNetworkReply"""
+
     def __init__(
         self,
         *,
         cell_id: _builtins.str = ...,
         machine_id: _builtins.str = ...,
         wall_s: _builtins.float = ...,
+        reached_cell_ids: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "machine_id", b"machine_id", "wall_s", b"wall_s"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "machine_id", b"machine_id", "reached_cell_ids", b"reached_cell_ids", "wall_s", b"wall_s"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

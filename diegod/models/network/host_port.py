@@ -1,6 +1,7 @@
 """Joins and splits HOST:PORT. An IPv6 address has brackets only when it is joined with a port."""
 
 import re
+from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Address
 
 _HOST_PORT = re.compile(r"(?:\[([^\[\]]+)\]|([^\[\]:]+)):([0-9]{1,5})")
@@ -38,3 +39,8 @@ def canonical_host(host: str) -> str:
 
 def _without_brackets(host: str) -> str:
     return host[1:-1] if host.startswith("[") and host.endswith("]") else host
+
+
+def translated(addresses: Iterable[str], hosts: Mapping[str, str]) -> list[str]:
+    """Return the addresses, with each host replaced if it is a key of `hosts`."""
+    return [join_host_port(hosts.get(h, h), port) for h, port in map(split_host_port, addresses)]

@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from ipaddress import ip_network
+from ipaddress import ip_address, ip_network
 
 from diegod.models import limits
 from diegod.models.backups import policy as backup_policy
@@ -27,7 +27,16 @@ PUBLISH_ALL = "publish-all"
 HOST_PORT_CLIENTS = "host-port-clients"
 #: The prefix of the keys that replace the official images of builders, such as base-image.python.
 BASE_IMAGE = "base-image."
-_BASE_IMAGE_KEY = re.compile(r"base-image\.[a-z0-9][a-z0-9_-]{0,63}")
+#: The prefixes of the keys with a machine's SSH destination, and with its address outside a NAT.
+SSH, PUBLIC_ADDRESS = "ssh.", "public-address."
+_NAMED_KEY = re.compile(
+    r"base-image\.[a-z0-9][a-z0-9_-]{0,63}|(ssh|public-address)\.[a-z0-9][a-z0-9._-]{0,127}"
+)
+#: ssh may pass the user and the host to a shell, through ProxyCommand.
+_DESTINATION = re.compile(
+    r"(ssh://)?(\w[\w.@-]{0,127}@)?(\w[\w.:-]{0,259}|\[[\da-fA-F:]{2,45}\](:\d{1,5})?|(?<=@))",
+    re.ASCII,
+)
 #: The host name at which the routers serve the dashboard.
 DASHBOARD_HOST = "dashboard.host"
 NO_DASHBOARD = (
@@ -99,6 +108,27 @@ def _normal_issuer(text: str) -> str:
     return issuer
 
 
+def normal_destination(text: str) -> str:
+    """`USER@` stands for that user at the machine's address in the cluster."""
+    if not _DESTINATION.fullmatch(destination := text.strip()):
+        raise ValueError(
+            f'"{rules.shortened(text)}" is not an SSH destination, such as admin@203.0.113.7 or '
+            "ssh://admin@203.0.113.7:2222"
+        )
+    return destination
+
+
+def _normal_address(text: str) -> str:
+    with suppress(ValueError):
+        if "%" not in text:
+            return str(ip_address(text.strip()))
+    with suppress(ValueError):
+        return _normal_host(text)
+    raise ValueError(
+        f'"{rules.shortened(text)}" is not an IP address or a DNS name, without a port'
+    )
+
+
 def _normal_word(text: str) -> str:
     """Validate one line of ASCII text. The error omits the value, which may be a secret."""
     if not (word := text.strip()) or not (word.isascii() and word.isprintable()):
@@ -118,14 +148,16 @@ KEYS: Mapping[str, SettingKey] = {
     ),
     PATH_LOCATIONS: SettingKey(normalize=normal_path, is_list=True, per_domain=True, per_cell=True),
     f"{BASE_IMAGE}NAME": SettingKey(normalize=_normal_image),
+    f"{SSH}NAME": SettingKey(normalize=normal_destination),
+    f"{PUBLIC_ADDRESS}NAME": SettingKey(normalize=_normal_address),
     **{key: SettingKey(normalize=each) for key, each in backup_policy.NORMALIZERS.items()},
 }
 
 
 def declared_key(key: str) -> SettingKey | None:
     """Return the rules of a key, or None if there is no such key."""
-    if key.startswith(BASE_IMAGE):
-        return KEYS[f"{BASE_IMAGE}NAME"] if _BASE_IMAGE_KEY.fullmatch(key) else None
+    if named := KEYS.get(f"{key.partition('.')[0]}.NAME"):
+        return named if _NAMED_KEY.fullmatch(key) else None
     return KEYS.get(key)
 
 

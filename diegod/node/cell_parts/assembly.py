@@ -184,7 +184,7 @@ class AssembledCell:
                 cell_id, self._imported, images.free_space, _in_thread, images.shared_blob
             ),
             self._volume_copies,
-            CellPingService(self._described, clock),
+            CellPingService(self._described, clock, self.services.reached_cells),
             self._backups,
             VolumeReplicaService(self._replication),
         )

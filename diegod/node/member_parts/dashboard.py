@@ -8,6 +8,7 @@ import json
 import os
 import socket
 import sys
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 
@@ -50,8 +51,15 @@ class _Wanted:
 
 
 class DashboardProcess:
-    def __init__(self, handle: MemberHandle, relay: DashboardRelay, clock: Clock) -> None:
+    def __init__(
+        self,
+        handle: MemberHandle,
+        relay: DashboardRelay,
+        clock: Clock,
+        local: Mapping[str, str] | None = None,
+    ) -> None:
         self._handle, self._relay, self._clock = handle, relay, clock
+        self._local = local or {}  # see GrpcDialer
         self._failures = 0
         handle.member.alarm_sources.append(self._alarms)
 
@@ -133,7 +141,7 @@ class DashboardProcess:
         return DashboardLaunch(
             wanted.host,
             wanted.provider,
-            [each.address for each in members],
+            [self._local.get(each.address, each.address) for each in members],
             socket_fd,
             wanted.trusted.decode(),
             sign(authority, csr, self._clock.wall(), _CERTIFICATE_DAYS).decode(),

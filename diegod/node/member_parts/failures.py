@@ -106,7 +106,7 @@ async def keep_reporting_clone(settings: Settings, who: RoleIdentity, ready: Rea
 
 async def _send(settings: Settings, who: RoleIdentity, report: MemberReport) -> None:
     report.member_id = settings.node.id
-    dialer = who.dialer()
+    dialer = RoleIdentity(who.source).dialer()  # a clone's address is that of its original
 
     async def send_to(address: str) -> None:
         with suppress(DomainError):

@@ -29,14 +29,17 @@ from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.assembly import Outside, assemble
 from diegod.raftbbs.backup.automatic import sweep_copies
 from diegod.raftbbs.cell_checks import CellChecks
+from diegod.raftbbs.core.formats import FORMAT_3
 from diegod.raftbbs.driver import ThreadDriver
 from diegod.raftbbs.loops import until_one_fails
+from diegod.raftbbs.member import Member
 from diegod.raftbbs.monitor.probes import ClonedStoreError
 from diegod.raftbbs.raft.api import Diverged, Fatal, Quarantined, Replaced
 from diegod.raftbbs.store import opening, quarantine
 from diegod.raftbbs.store.environment import STORE_DIRECTORY, Environment, StoreFailed
 from diegod.raftbbs.store.identity import StoreIdentity, StoreRefused
 from diegod.raftbbs.store.quarantine import Mark
+from diegod.rpc.channel import GrpcDialer
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.forwarding import LeaderForwarding
 from diegod.rpc.methods import served_by
@@ -166,8 +169,7 @@ async def _serve(
     member = assembled.member
     member.fail = fail
     member.note = lambda notice: _log.warning("bbs.store", what=notice)
-    leader = lambda: "" if member.leadership.leads else member.leader_address  # noqa: E731
-    forwarding = LeaderForwarding(dialer, leader)
+    forwarding = _forwarding(member, dialer)
     name, caller_rules = settings.cluster.name, assembled.caller_rules
     api = Server(
         who.server(), name, clock, forwarding, caller_rules=caller_rules, identity=who.source
@@ -192,7 +194,7 @@ async def _serve(
         cells = CellChecks(MemberHandle(member), dialer, clock).keep_checking()
         on_host = keep_members_saved(settings, member), failures.require_writable_disk(settings)
         dashboard = DashboardProcess(
-            MemberHandle(member), assembled.dashboard, clock
+            MemberHandle(member), assembled.dashboard, clock, who.local
         ).keep_running()
         await until_one_fails(*assembled.loops(), *on_host, cells, alarms, renewing, dashboard)
     finally:
@@ -203,6 +205,19 @@ async def _serve(
         await asyncio.to_thread(copying.shutdown, cancel_futures=True)
         await member.close()
         assembled.log.close()
+
+
+def _forwarding(member: Member, dialer: GrpcDialer) -> LeaderForwarding:
+    def leader() -> str:
+        """A leader of format 2 would reject a call in a user's name."""
+        forwards = not member.leadership.leads and MemberHandle(member).has_format(FORMAT_3)
+        return member.leader_address if forwards else ""
+
+    def members() -> dict[str, bool]:
+        own = member.identity.member_id
+        return {each.address: each.member_id == own for each in member.members.members}
+
+    return LeaderForwarding(dialer, leader, members)
 
 
 async def _listen(server: Server, host: str, port: int) -> None:

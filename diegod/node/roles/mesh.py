@@ -13,6 +13,7 @@ from diegod.rpc.service_feed import ServiceFeed
 from diegod.wireguard import link
 from diegod.wireguard.mesh import Mesh, MeshPlace
 from diegod.world import Ids
+from diegod.world.own_address import replacement_of
 
 
 def make_mesh(settings: Settings, bbs: RingClient) -> Mesh | None:
@@ -26,14 +27,26 @@ def make_mesh(settings: Settings, bbs: RingClient) -> Mesh | None:
 
 
 def feed_of(
-    bbs: RingClient, mesh: Mesh | None, *, for_cell: bool = False, ids: Ids | None = None
+    bbs: RingClient,
+    mesh: Mesh | None,
+    *,
+    for_cell: bool = False,
+    ids: Ids | None = None,
+    own_host: str = "",
 ) -> ServiceFeed:
-    """`for_cell`: request the cluster network as this cell may reach it, not a router's view."""
-    stream = _AfterMesh(bbs, mesh, for_cell)
-    if mesh is None:
-        return ServiceFeed(stream, ids=ids)
-    feed = ServiceFeed(stream, mesh.way, ids)
-    mesh.on_change.append(feed.lead_anew)
+    """`for_cell`: request the cluster network as this cell may reach it, not a router's view.
+
+    Connections to `own_host` stay on this machine, also if that is its address outside a NAT.
+    """
+
+    def way(host: str, ip: str) -> str:
+        if host == own_host:
+            return replacement_of(ip) or ip
+        return ip if mesh is None else mesh.way(host, ip)
+
+    feed = ServiceFeed(_AfterMesh(bbs, mesh, for_cell), way, ids)
+    if mesh is not None:
+        mesh.on_change.append(feed.lead_anew)
     return feed
 
 

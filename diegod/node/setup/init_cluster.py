@@ -27,6 +27,7 @@ from diegod.config.user_files import local_user_name
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.host_port import join_host_port
 from diegod.node.setup.machine_files import Machine, write_settings
+from diegod.process.identity import local_addresses
 from diegod.process.statuses import StartError
 from diegod.raftbbs.offline.bootstrap import init_store, voter
 from diegod.security.at_rest import new_key
@@ -67,27 +68,29 @@ async def found(
     write_settings(machine, cluster, [endpoint], _KEY_NAME, new_key())
     settings = load_settings(machine.config, environ).settings
     init_store(settings, ids)
-    tls = _befriend(authority, voter(settings).api_address, environ, clock)
-    await _hand_over(machine.config, settings, authority, ca, tls)
+    address = voter(settings).api_address
+    local = local_addresses(settings).get(address, address)
+    tls = _befriend(authority, (*dict.fromkeys([address, local]),), environ, clock)
+    await _hand_over(machine.config, local, authority, ca, tls)
     shutil.rmtree(ca)
     key_file = machine.config.parent / "keys" / f"{_KEY_NAME}.key"
     return Founded(settings, authority.sha256, key_file)
 
 
-def _befriend(authority: Authority, address: str, environ: Mapping[str, str], clock: Clock) -> Path:
+def _befriend(
+    authority: Authority, addresses: tuple[str, ...], environ: Mapping[str, str], clock: Clock
+) -> Path:
     """A certificate and a context for who makes the cluster, also through sudo."""
     file, cluster = contexts_file(environ), authority.cluster
     folder = file.parent / cluster
-    context = ClusterContext((address,), TlsFiles.of_user(folder), cluster=cluster)
+    context = ClusterContext(addresses, TlsFiles.of_user(folder), cluster=cluster)
     write_contexts(read_contexts(file).with_context(cluster, context, current=True), environ)
     issue(authority, Role.USER, local_user_name(environ), (), folder, clock.wall())
     own_by_person([folder, *folder.iterdir()], environ)
     return folder
 
 
-async def _hand_over(
-    config: Path, settings: Settings, authority: Authority, ca: Path, tls: Path
-) -> None:
+async def _hand_over(config: Path, address: str, authority: Authority, ca: Path, tls: Path) -> None:
     """The CA, to a member that runs for as long as that takes."""
     command = [sys.executable, "-m", "diegod", "--role=bbs", "--config", str(config)]
     environment = {**os.environ, "DIEGOD_TELEMETRY__METRICS": ""}
@@ -98,14 +101,15 @@ async def _hand_over(
     telling = asyncio.create_task(_last_line(member))
     try:
         async with asyncio.timeout(_LEADS_WITHIN_S):
-            async with Client([voter(settings).api_address], tls) as client:
+            async with Client([address], tls) as client:
                 while not await _is_kept(client, authority, (ca / CA_KEY).read_bytes()):
                     if member.returncode is not None:
                         raise StartError(f"the first BBS member exited: {await telling}")
                     await asyncio.sleep(0.1)
     except TimeoutError:
         raise StartError(
-            "the first BBS member did not become the leader. Run diegod bbs status"
+            f"the first BBS member did not accept writes at {address}. Check that this "
+            "machine's firewall lets it connect to itself there"
         ) from None
     finally:
         if member.returncode is None:

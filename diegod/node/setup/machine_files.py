@@ -30,6 +30,7 @@ class Machine:
     zone: str
     data_dir: Path
     backend: str
+    public_host: str = ""  # by which clients reach it through NAT
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "host", canonical_host(self.host))
@@ -45,7 +46,8 @@ class Machine:
         """What this certificate is good for: itself, too, for whoever asks on it."""
         if role not in SERVER_ROLES:
             return []
-        return list(dict.fromkeys([self.host, "127.0.0.1", "localhost"]))
+        public = [canonical_host(self.public_host)] if self.public_host and role is Role.BBS else []
+        return list(dict.fromkeys([self.host, *public, "127.0.0.1", "localhost"]))
 
     def require_new(self) -> None:
         """Nothing of it may be there: neither is a machine in two clusters, nor a key lost."""
@@ -55,7 +57,8 @@ class Machine:
                 "with scope global.",
                 WRONG_USAGE,
             )
-        parse_host(self.host)
+        for host in self.hosts_for(Role.BBS):
+            parse_host(host)
         if self.config.exists():
             raise StartError(
                 f"this machine is already set up: {self.config} exists. To start over, stop "

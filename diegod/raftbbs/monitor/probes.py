@@ -7,6 +7,9 @@ from dataclasses import dataclass
 from diegod.internal.v1.member_probe_pb2 import MemberAddress, MemberReport, RaftProbe
 from diegod.models.cluster.size import timeout_factor
 from diegod.models.errors import DomainError, Reason
+from diegod.models.network.host_port import host_of
+from diegod.raftbbs.api.cluster.machine_addresses import public_hosts
+from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.core.cluster.membership import voters
 from diegod.raftbbs.core.members import alarms, leadership, participation
 from diegod.raftbbs.core.members.peer_table import (
@@ -117,9 +120,13 @@ class MemberProbes:
         found += [alarms.clone_alarm(*clone) for clone in self.table.clones(now)]
         is_reached = any(self._id in each.reached for each in self.running_peers())
         is_lost = self._actual_host and self._own_api.is_persistent and not is_reached
-        if is_lost and self._id in addresses:
+        if is_lost and self._id in addresses and not self._is_public(addresses[self._id]):
             found.append(alarms.address_alarm(addresses[self._id], self._actual_host))
         return [each for each in found if each is not None]
+
+    def _is_public(self, own: MemberAddress) -> bool:
+        """A firewall may keep a machine from reaching its own address outside a NAT."""
+        return host_of(own.address) in public_hosts(MemberHandle(self._member)).values()
 
     def report(self) -> MemberReport:
         member, peers = self._member, self.table.peers

@@ -17,13 +17,14 @@ MEMBERS = ["m1:1", "m2:1", "[fd00::3]:1"]
 class MembersDialer:
     follows_leader = True
 
-    def __init__(self, *responding):
+    def __init__(self, *responding, public=None):
+        self.public = public
         self.responding = responding
 
     async def call(self, address, method, request, timeout_s):
         if address not in self.responding:
             await asyncio.Event().wait()
-        return ListEndpointsReply(endpoints=MEMBERS)
+        return ListEndpointsReply(endpoints=MEMBERS, public_hosts=self.public)
 
 
 @pytest.fixture
@@ -32,8 +33,8 @@ def cache(tmp_path, monkeypatch):
     return MemberCache("prod", {"HOME": str(tmp_path)})
 
 
-async def command(cache, address, *responding):
-    dialer = MembersDialer(*responding)
+async def command(cache, address, *responding, public=None):
+    dialer = MembersDialer(*responding, public=public)
     client = discovery.DiscoveringClient(dialer, [address], SystemClock(), RandomIds(), cache)
     await client.call("diegod.v1.ClusterService/GetVersion", GetVersionRequest())
     return client
@@ -73,3 +74,10 @@ def test_a_former_member_is_tried_only_after_the_current_ones_keep_failing():
         client.leave(client.reader_address)
         tried.append(client.reader_address)
     assert tried == [*MEMBERS * 4, "old:1"]
+
+
+async def test_a_client_outside_a_nat_uses_the_public_addresses(cache):
+    client = await command(cache, "p1:1", "p1:1", public={"m1": "p1", "m2": "p2"})
+    assert client.addresses == ["p1:1", "p2:1", MEMBERS[2]]
+    assert not client.dialer.follows_leader
+    assert (await command(cache, "p1:1", "p2:1")).reader_address == "p2:1"

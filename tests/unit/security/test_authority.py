@@ -81,7 +81,8 @@ def test_server_certificate_has_its_hosts_and_both_key_usages(
     certificate = signed(authority, role, ["bbs-1.example.com", "10.0.0.11"])
     assert principal_from_certificate(certificate) == Principal("prod", role, "x-1")
     names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    assert names.get_values_for_type(x509.DNSName) == ["bbs-1.example.com"]
+    common = ["bbs.diegod.invalid"] if role is Role.BBS else []
+    assert names.get_values_for_type(x509.DNSName) == ["bbs-1.example.com", *common]
     assert [str(ip) for ip in names.get_values_for_type(x509.IPAddress)] == ["10.0.0.11"]
     assert names.get_values_for_type(x509.UniformResourceIdentifier) == [
         f"spiffe://prod/{role}/x-1"

@@ -18,9 +18,11 @@ import structlog
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1 import dashboard_pb2 as api
 from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.network.host_port import translated
 from diegod.models.settings import keys
 from diegod.models.timestamps import NS_PER_S
 from diegod.raftbbs.api.auth.issuer import load_issuer
+from diegod.raftbbs.api.cluster.machine_addresses import public_hosts
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, raise_refusal
 from diegod.raftbbs.core.resources.settings import setting_value
 from diegod.raftbbs.core.resources.sign_in import BAD_LINK, is_unused_link, mapped_user
@@ -89,10 +91,12 @@ class SignInService:
         except DomainError as error:
             _log.warning("sign_in.rejected", why=error.message)
             raise
+        members = [each.address for each in self._handle.member.members.members]
+        public = translated(members, public_hosts(self._handle))
         with self._handle.state() as state:
             reply = api.SignInReply(
                 authority=issuer.trusted,
-                addresses=[each.address for each in self._handle.member.members.members],
+                addresses=dict.fromkeys([*public, *members]),
                 user=state.user(name),
                 credential=state.get(Credential, user.credential_id),
             )

@@ -5,18 +5,22 @@ because a certificate for another node's host could be used to impersonate that 
 """
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
 from diegod.config.cluster_keys import MESH, values_for
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.settings.keys import PUBLIC_ADDRESS
 from diegod.raftbbs.api.auth.issuer import Issuer, load_issuer
 from diegod.raftbbs.api.auth.permissions import require_admin
 from diegod.raftbbs.api.auth.user_certificates import record_certificate
+from diegod.raftbbs.api.cluster.machine_addresses import call_back, own_endpoint, public_hosts
 from diegod.raftbbs.api.cluster.settings_rollout import mesh_of_cells, stored_values
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
 from diegod.raftbbs.core.cluster import membership
 from diegod.raftbbs.core.cluster.machines import LIFE_OF_PEOPLE_S, is_forgotten
 from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_6
+from diegod.raftbbs.core.resources.settings import named_values
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -67,6 +71,7 @@ class MachineService:
             f"{_SERVICE}/RevokeToken": self.revoke_token,
             f"{_SERVICE}/KeepAuthority": self.keep_authority,
             f"{_SERVICE}/Join": self.join,
+            f"{_SERVICE}/CallBack": partial(call_back, self._handle),
             f"{_SERVICE}/RenewCertificate": self.renew_certificate,
             f"{_SERVICE}/IssueCertificate": self.issue_certificate,
             f"{_SERVICE}/Remove": self.remove,
@@ -264,9 +269,12 @@ class MachineService:
     async def list_endpoints(
         self, request: api.ListEndpointsRequest, caller: Principal
     ) -> api.ListEndpointsReply:
+        public = public_hosts(self._handle) if caller.role is Role.USER else {}
         with self._handle.state() as state:
             return api.ListEndpointsReply(
                 endpoints=self._endpoints(),
+                own_endpoint=own_endpoint(self._handle),
+                public_hosts=public,
                 removed_machines=state.removed_machines(),
                 has_users=state.restricts_users(),
             )
@@ -285,7 +293,8 @@ class MachineService:
 
     def _refuse_hosts_of_others(self, asked: Sequence[Request]) -> None:
         with self._handle.state() as state:
-            taken = dict(self._hosts(state))
+            is_member = any(each.principal.role is Role.BBS for each in asked)
+            taken = dict(self._hosts(state, is_member=is_member))
         for each in asked:
             for host in hosts_of(each.hosts):
                 owner = taken.get(host, each.principal.id)
@@ -297,8 +306,12 @@ class MachineService:
                         f"--id {owner}",
                     )
 
-    def _hosts(self, state: StateView) -> Iterator[tuple[str, str]]:
+    def _hosts(self, state: StateView, *, is_member: bool) -> Iterator[tuple[str, str]]:
         """Each host that a node is known to be dialled by, with the node."""
+        public = named_values(state, PUBLIC_ADDRESS)
+        for member in self._handle.member.members.members:
+            if member.member_id in public and not is_member:  # members may share a load balancer
+                yield public[member.member_id], member.member_id
         for cell in state.scan(Cell):
             yield split_address(cell.address)[0], cell.cell_id
         for member in self._handle.member.members.members:

@@ -11,8 +11,10 @@ from diegod.internal.v1 import ring_pb2 as ring
 from diegod.models.limits import NAME_BYTES_MAX
 from diegod.raftbbs.api.cluster.network_policy import network_policy
 from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.cell_checks import ping_cell
 from diegod.raftbbs.core.cluster.isolation_default import isolating_members
 from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.v1 import cluster_pb2 as api
@@ -24,6 +26,7 @@ PROBLEMS_PER_CELL_MAX = 256
 DETAIL_CHARACTERS_MAX = 200
 #: The problems in one reply. Most gRPC clients accept 4 MiB.
 _REPLY_BYTES_MAX = 2 << 20
+_PING_S = 2.0
 
 
 @dataclass(frozen=True)
@@ -33,7 +36,10 @@ class _Report:
 
 
 class NetworkStatusService:
-    def __init__(self, handle: MemberHandle, monotonic: Callable[[], float]) -> None:
+    def __init__(
+        self, handle: MemberHandle, monotonic: Callable[[], float], dialer: Dialer | None = None
+    ) -> None:
+        self._dialer = dialer
         self._handle = handle
         self._monotonic = monotonic
         self._reports: dict[str, _Report] = {}  # the latest of each cell, oldest first
@@ -71,7 +77,14 @@ class NetworkStatusService:
                 routers = state.routers()
                 reply.routers = len(routers)
                 reply.router_http_ports.extend(sorted({p for r in routers for p in r.http_ports}))
-        reply.problems.extend(self._problems({node.cell_id for node in reply.nodes}))
+            cell_ids = {node.cell_id for node in reply.nodes}
+            cell = (
+                state.cell(request.probing_cell_id) if request.probing_cell_id in cell_ids else None
+            )
+        reply.problems.extend(self._problems(cell_ids))
+        if cell and self._dialer:
+            ping = await ping_cell(self._dialer, cell, _PING_S, wants_reached=True)
+            reply.reached_cell_ids.extend(ping.reached_cell_ids if ping else ())
         return reply
 
     def _problems(self, cell_ids: set[str]) -> Iterable[PeerProblem]:

@@ -7,8 +7,10 @@ import diegod
 from diegod.contracts import INTERFACE_VERSION
 from diegod.models.cluster.alarms import alarm_text
 from diegod.models.errors import DomainError
+from diegod.models.settings.keys import SSH
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.raftbbs.api.cluster.overview import overview
+from diegod.raftbbs.api.cluster.settings import is_admin
 from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.api.resources.volume_alarms import (
@@ -17,6 +19,7 @@ from diegod.raftbbs.api.resources.volume_alarms import (
     volume_alarms,
 )
 from diegod.raftbbs.core.clocks.clock_alarms import CLOCK_SKEW_S_MAX
+from diegod.raftbbs.core.resources.settings import named_values
 from diegod.raftbbs.member import Member
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -118,6 +121,8 @@ class ClusterService:
         bbs = await self.get_bbs_status(api.GetBbsStatusRequest(), caller)
         async with self._handle.snapshot() as state:
             reply, now = await overview(state, self._index), state.counters().at_ns / NS_PER_S
+            if is_admin(state, caller):
+                reply.ssh_destinations.update(named_values(state, SSH))
             of_volumes = volume_alarms(state, caller, now, bbs.members, obstacles)
             if obstacles is not None and (
                 readiness := failover_readiness(state, caller, bbs.members, obstacles)

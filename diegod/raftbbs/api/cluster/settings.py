@@ -101,12 +101,12 @@ class SettingService:
         await self._handle.read(request.stale)
         with self._handle.state() as state:
             rows = state.scan(Setting, f"{request.key}/" if request.key else "")
-            if not (request.key and _is_admin(state, caller)):
+            if not (request.key and is_admin(state, caller)):
                 rows = map(hide_setting, rows)
             return api.ListSettingsReply(settings=rows, revision=state.counters().revision)
 
 
-def _is_admin(state: StateView, caller: Principal) -> bool:
+def is_admin(state: StateView, caller: Principal) -> bool:
     if caller.role is not Role.USER:
         return False
     user = state.user(caller.id)

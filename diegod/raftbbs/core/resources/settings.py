@@ -88,6 +88,11 @@ def setting_value(view: View, key: str) -> str:
     return "".join(stored_row(view, key, "", "").values)
 
 
+def named_values(view: View, prefix: str) -> dict[str, str]:
+    """Return the values of keys such as `ssh.NAME`, by name."""
+    return {row.key.removeprefix(prefix): row.values[0] for row in view.scan(Setting, prefix)}
+
+
 def with_values(row: Setting, values: Iterable[str]) -> Sequence[RowChange]:
     """Return the change that gives the row these values, if there is one."""
     new = sorted(set(values))

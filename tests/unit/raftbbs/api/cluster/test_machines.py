@@ -1,14 +1,18 @@
 """MachineService over a real member: who gets a certificate, for which names, and who does not."""
 
+import asyncio
 import time
+from contextlib import AsyncExitStack
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from diegod.models.errors import Reason
+from diegod.models.errors import DomainError, Reason
+from diegod.raftbbs.api.cluster.machine_addresses import call_back
 from diegod.raftbbs.api.cluster.machines import MachineService
+from diegod.raftbbs.api.cluster.settings import SettingService
 from diegod.raftbbs.store.rekeying import RekeyingProgress
 from diegod.rpc.methods import METHODS
 from diegod.rpc.revocation import since_s
@@ -25,6 +29,7 @@ from diegod.security.identity import Principal, Role, principal_from_certificate
 from diegod.security.request import new_request
 from diegod.v1 import machine_pb2 as api
 from diegod.v1.record_pb2 import Cell
+from diegod.v1.setting_pb2 import SetSettingRequest
 from tests.unit.raftbbs.bbs import ANN, C1, CLUSTER, Bbs, refused, running
 
 HOLDER = Principal(CLUSTER, Role.JOIN, "t1")
@@ -56,10 +61,42 @@ def _join(node: str, *hosts: str, role: Role = Role.CELL) -> api.JoinRequest:
     return api.JoinRequest(request_id=f"r-{node}", node_id=node, csrs=[csr])
 
 
-def test_a_token_opens_one_door_alone() -> None:
+def test_a_token_permits_only_the_calls_of_a_join() -> None:
     assert [name for name, row in METHODS.items() if "join" in row.roles] == [
-        "diegod.v1.MachineService/Join"
+        "diegod.v1.MachineService/Join",
+        "diegod.v1.MachineService/CallBack",
     ]
+
+
+async def test_a_member_calls_back_only_the_holder_of_a_valid_token(tmp_path):
+    async with running(tmp_path / "m1") as bbs, AsyncExitStack() as stack:
+        ports = []
+        for greeting in (b"t1", b"t2", b""):
+            server = await asyncio.start_server(
+                lambda _, w, g=greeting: (w.write(g), w.close()), "127.0.0.1"
+            )
+            ports.append((await stack.enter_async_context(server)).sockets[0].getsockname()[1])
+        request = api.CallBackRequest(host="127.0.0.1", ports=ports)
+        await _keep(bbs, tmp_path / "ca")
+        await _token(bbs)
+        assert (await call_back(bbs.handle, request, HOLDER)).reached_ports == ports[:1]
+        await _service(bbs).join(_join("c7"), HOLDER)
+        with pytest.raises(DomainError) as error:
+            await call_back(bbs.handle, request, HOLDER)
+        assert error.value.reason is Reason.PERMISSION_DENIED
+
+
+async def test_a_cell_gets_no_certificate_for_the_public_address_of_a_member(tmp_path):
+    async with running(tmp_path / "m1") as bbs:
+        await _keep(bbs, tmp_path / "ca")
+        await _token(bbs)
+        setting = SetSettingRequest(key="public-address.m1", values=["203.0.113.7"])
+        await SettingService(bbs.handle).set(setting, ANN)
+        listed = await _service(bbs).list_endpoints(api.ListEndpointsRequest(), ANN)
+        assert listed.public_hosts == {"m1": "203.0.113.7"}
+        with pytest.raises(DomainError) as error:
+            await _service(bbs).join(_join("c7", "203.0.113.7"), HOLDER)
+        assert error.value.reason is Reason.PERMISSION_DENIED
 
 
 async def test_who_joins_is_certified_for_itself(tmp_path: Path) -> None:
