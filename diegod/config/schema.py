@@ -385,7 +385,7 @@ class CellSettings:
         None,
         rules.auto_or(rules.whole_number(16, 2**32 - 1)),
         'the memory that all containers together can reserve and use, in MB; "auto": 90 % of the '
-        "host's memory",
+        "host's memory, but the host retains at least 320 MB (a third, if it has under 960 MB)",
     )
     disk_mb: int | None = setting(
         None,

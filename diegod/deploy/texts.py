@@ -3,7 +3,7 @@
 from diegod.models.arrays.outcomes import summary_text
 from diegod.models.lifecycle.instance_health import EXITED, health_label
 from diegod.models.network.published_ports import port_text
-from diegod.v1.record_pb2 import ActualLrp, Task
+from diegod.v1.record_pb2 import ActualLrp, PlacementObstacle, Task
 
 
 def has_own_status(task: Task) -> bool:
@@ -65,3 +65,10 @@ _DOCKERS = "docker.io/library/"
 def short_name(name: str) -> str:
     """As people write it."""
     return name.removeprefix(_DOCKERS)
+
+
+def size_hint(row: ActualLrp | Task) -> str:
+    """Return a sentence to append to a placement error, if the cells are full."""
+    if row.placement_obstacle != PlacementObstacle.NO_ROOM:
+        return ""
+    return f". It reserves {row.needs.resources.memory_mb} MB of memory (-m)"

@@ -1,4 +1,4 @@
-"""Sends HTTP requests for web.example.com from a site's switch."""
+"""Sends HTTP requests for a route from a site's switch."""
 
 import http.client
 import threading
@@ -8,13 +8,17 @@ from contextlib import closing, contextmanager
 
 from tests.packages.site import SystemdSite
 
+_NAME = "web.example.com"
 
-def request_failure(site: SystemdSite, host: str, port: int = 80, timeout_s: float = 10) -> str:
+
+def request_failure(
+    site: SystemdSite, host: str, port: int = 80, timeout_s: float = 10, name: str = _NAME
+) -> str:
     """Return why one request failed, or ""."""
     connection = http.client.HTTPConnection(host, port, timeout=timeout_s)
     try:
         with site.switch.entered(), closing(connection):
-            connection.request("GET", "/", headers={"Host": "web.example.com"})
+            connection.request("GET", "/", headers={"Host": name})
             with connection.getresponse() as response:
                 return "" if response.status == 200 else f"status {response.status}"
     except (OSError, http.client.HTTPException) as error:
@@ -22,13 +26,15 @@ def request_failure(site: SystemdSite, host: str, port: int = 80, timeout_s: flo
 
 
 @contextmanager
-def no_request_lost(site: SystemdSite, *hosts: str) -> Iterator[None]:
+def no_request_lost(
+    site: SystemdSite, *hosts: str, name: str = _NAME, pause_s: float = 0.02
+) -> Iterator[None]:
     stopped = threading.Event()
 
     def send() -> list[str]:
         results = []
-        while not stopped.wait(0.02):
-            results += [request_failure(site, host) for host in hosts]
+        while not stopped.wait(pause_s):
+            results += [request_failure(site, host, name=name) for host in hosts]
         return results
 
     with ThreadPoolExecutor(1) as pool:

@@ -74,7 +74,7 @@ def oom_advice(s: CellState, container: Container) -> str:
         return f"it has no limit, but its cell has only {limit_mb} MB for all containers"
     if limit_mb == container.domain_memory_mb:
         return f"limit {limit_mb} MB, which is the quota of its domain"
-    return f"limit {limit_mb} MB; raise it with --memory-limit, or add memory to a full cell"
+    return f"limit {limit_mb} MB; raise it with -m or --memory-limit, or add memory to a full cell"
 
 
 def on_prepared(s: CellState, container: Container) -> None:

@@ -67,8 +67,8 @@ class WebFlags:
             "-m",
             "--memory",
             metavar="SIZE",
-            help="Memory limit of each web instance, in MB or with a unit, such as 1g "
-            "(default: unchanged, or 512).",
+            help="Memory limit and reservation of each web instance, in MB or with a unit, such as "
+            "1g (default: unchanged, or a limit of 512).",
         ),
     ] = ""
     check_path: Annotated[
@@ -155,7 +155,8 @@ class BuildFlags:
         typer.Option(
             "--build-memory",
             metavar="SIZE",
-            help="Memory limit of builds, in MB or with a unit (default: unchanged, or 1024).",
+            help="Memory limit of builds, in MB or with a unit (default: unchanged, or 1024, "
+            "or two thirds of a small cell).",
         ),
     ] = ""
     build_timeout: Annotated[

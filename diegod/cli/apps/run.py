@@ -16,6 +16,7 @@ from diegod.deploy.apps.naming import app_name
 from diegod.deploy.apps.one_off import app_task
 from diegod.deploy.checks.definitions import admitted
 from diegod.models.definitions.repeated_fields import remove_where
+from diegod.specs.apps.memory import set_memory
 from diegod.v1.definition_pb2 import TaskDefinition
 
 _CAUSE = "diegod app run"
@@ -88,7 +89,7 @@ async def run(
         task = await app_task(client, app_name(name), command or [], flags.process)
     _override(task, overrides, session)
     if flags.memory:
-        task.memory_mb = memory_of(flags.memory)
+        set_memory(task, memory_of(flags.memory))
     task.standard_input = not flags.detach
     task.terminal = not flags.detach and wants_terminal(no_tty=flags.no_tty)
     admitted(task)

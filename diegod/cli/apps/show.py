@@ -84,13 +84,18 @@ def _fields(summary: AppSummary, found: GetAppReply) -> Iterator[tuple[str, str]
             yield "last build", f"{task_result(task)}. See diegod app logs --build"
 
 
+def _memory(lrp: DesiredLrp) -> str:
+    reserved = amount_mb(lrp.needs.resources.memory_mb)
+    return f"{reserved} reserved" if lrp.needs.may_exceed_memory else reserved
+
+
 def _process_view(config: AppConfig) -> RecordView[DesiredLrp]:
     commands = {each.type: each.command or "(the image's command)" for each in config.processes}
     return RecordView(
         columns=[
             Column("PROCESS", process_type),
             Column("RUNNING", records.running_of),
-            Column("MEMORY", lambda lrp: amount_mb(lrp.needs.resources.memory_mb)),
+            Column("MEMORY", _memory),
             Column("COMMAND", lambda lrp: commands.get(process_type(lrp), "")),
             Column("NOTE", _note, wide=True, needed_by=lambda lrp: bool(_note(lrp))),
         ],

@@ -21,6 +21,7 @@ from diegod.cli.terminal.output import write_stream
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import handle_signals
 from diegod.client import Client
+from diegod.deploy.checks.capacity import require_large_cell
 from diegod.deploy.checks.cluster_support import check_format
 from diegod.deploy.checks.grants import require_grants
 from diegod.deploy.waiting.pulls import pulls_reported
@@ -29,6 +30,7 @@ from diegod.deploy.waiting.task_status import failure_line
 from diegod.models.errors import DomainError
 from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import set_identity
+from diegod.models.validation.defaults import DEFAULT_DISK_MB, DEFAULT_MEMORY_MB
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 
@@ -49,6 +51,7 @@ async def run_attached(
     async with session.client() as client:
         await check_format(client, [definition])
         await require_grants(client, [definition])
+        await _require_capacity(client, definition)
         reply = await client.tasks.desire(definition, cause=cause, by_name=True)
         set_identity(definition, reply.task.task_guid, reply.task.name)
         if reply.already_there:
@@ -62,6 +65,13 @@ async def run_attached(
         if remove and not attachment.detached.is_set():
             await client.tasks.delete(definition.task_guid, cause=f"{cause} --rm")
         return status
+
+
+async def _require_capacity(client: Client, task: TaskDefinition) -> None:
+    """A task with a start deadline may wait for a larger cell to join, like a detached one."""
+    is_large = task.memory_mb > DEFAULT_MEMORY_MB or task.disk_mb > DEFAULT_DISK_MB
+    if is_large and not task.start_deadline_ms:
+        require_large_cell(await client.cells.list(), "the task", task, "-m", "disk_mb")
 
 
 class _Attachment:

@@ -11,7 +11,9 @@ from diegod.client.sources.scanning import DOCKERFILE
 from diegod.contracts.builder import BuildError, BuildPlan
 from diegod.deploy.apps import dockerfile
 from diegod.deploy.apps.locked_app import LockedApp
+from diegod.deploy.apps.sizing import build_with_limit
 from diegod.deploy.apps.tasks import failure_text, new_task_guid, run_task
+from diegod.deploy.checks.capacity import fit_task, image_cells
 from diegod.deploy.errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.quantities import amount
@@ -36,6 +38,8 @@ async def build_app(
     try:
         if plan is None:
             return await _build_dockerfile(app, source, config, no_cache=no_cache)
+        cells = image_cells(await app.client.cells.list())
+        build = build_with_limit(config.build, cells)
         configured = configured_images(await app.client.settings.list())
         tools = {
             name: await app.client.images.resolve(rootfs, domain=app.domain)
@@ -48,11 +52,12 @@ async def build_app(
             base_images=configured,
             tools=tools,
             source_layer=await _upload(app, source),
-            build=config.build,
+            build=build,
             config=config,
             preferred_cell_id=app.lock.app.staging_cell_id,
             clear_cache=no_cache,
         )
+        await fit_task(app.client, cells, "the build", definition)
         app.step(f"Building on {definition.rootfs.removeprefix('docker://')}")
         return await _stage(app, definition)
     except BuildError as error:
@@ -139,6 +144,7 @@ async def _stage(app: LockedApp, definition: TaskDefinition) -> str:
     if task.failed:
         log = f". See: {app.command('logs')} --build"
         raise DeployError(
-            Reason.FAILED, f"the build {failure_text(task)}{_HINTS.get(task.failure, log)}"
+            Reason.FAILED,
+            f"the build {failure_text(task, definition)}{_HINTS.get(task.failure, log)}",
         )
     return task.built_image

@@ -14,7 +14,9 @@ from diegod.client.file_layers import PackingError
 from diegod.client.sources import SourceTree
 from diegod.contracts.builder import BuildError
 from diegod.deploy.apps.local_build import build_archive, import_built_image, local_secrets
+from diegod.deploy.apps.sizing import build_with_limit
 from diegod.deploy.caller import Caller
+from diegod.deploy.checks.capacity import accepts_workloads, fit_task
 from diegod.deploy.checks.grants import settings_of
 from diegod.deploy.errors import DeployError
 from diegod.deploy.images.builder_choice import find_builder
@@ -62,6 +64,9 @@ async def dockerfile_task(
                 Reason.FAILED, f"domain {domain} no longer has a builder cell. Push again"
             )
         first = next((cell for cell in cells if cell.cell_id == preferred_cell_id), cells[0])
+        kind = (first.arch, first.placement_tags)
+        alike = [cell.cell_id for cell in cells if (cell.arch, cell.placement_tags) == kind]
+        statuses = [each for each in await client.cells.list() if each.cell.cell_id in alike]
         with _source_errors():
             text = _read(source, dockerfile)
             uses = used_images(dockerfile, text, build.environment_variables, first.arch)
@@ -72,13 +77,13 @@ async def dockerfile_task(
                 app=app,
                 domain=domain,
                 source_layer=source_layer,
-                build=build,
+                build=build_with_limit(build, statuses),
                 preferred_cell_id=preferred_cell_id,
                 clear_cache=clear_cache,
             )
+        await fit_task(client, statuses, "the build", task)
     # A wider grant, such as `privileged`, would also admit the task to cells that are not marked.
-    alike = [c for c in cells if (c.arch, c.placement_tags) == (first.arch, first.placement_tags)]
-    task.placement.constraints.append(f"cell in {', '.join(cell.cell_id for cell in alike)}")
+    task.placement.constraints.append(f"cell in {', '.join(alike)}")
     task.placement_tags.extend(first.placement_tags)
     return task
 
@@ -131,7 +136,7 @@ def _obstacle(cell: Cell) -> str:
     """Return why the cell cannot build now, or "" if it can."""
     if cell.state != Cell.PRESENT:
         return "is missing"
-    if cell.cordoned or cell.HasField("drain") or cell.unhealthy_reason or cell.short_of_disk:
+    if not accepts_workloads(cell):
         return "accepts no new workloads"
     backend = next((each for each in cell.backend.split(", ") if each != "exec"), "")
     if "docker" not in cell.rootfs_providers or backend != "runc":

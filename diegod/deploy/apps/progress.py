@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from diegod.deploy.texts import instance_ref
+from diegod.deploy.texts import instance_ref, size_hint
 from diegod.deploy.waiting.progress import RolloutProgress, is_refused
 from diegod.deploy.waiting.result import WaitResult
 from diegod.models.errors import Reason
@@ -78,7 +78,7 @@ class ReleaseProgress(RolloutProgress):
         why = f"{instance_ref(row)} cannot be placed: {row.placement_error}"
         if self._is_rolling():
             why += ". An update needs capacity for one more instance of each process type"
-        return WaitResult(Reason.NOT_PLACED, why)
+        return WaitResult(Reason.NOT_PLACED, why + size_hint(row))
 
     def _failure_line(self, version: int) -> str:
         return f"  the new instances of {name_of(self.desired)} failed: {self._reason()}"

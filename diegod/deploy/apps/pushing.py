@@ -127,7 +127,7 @@ async def _build_and_deploy(
         source_ids=ids,
     )
     deployment = Deployment(app, release, app.config, options.flags)
-    await deployment.check()
+    await deployment.check(with_release_command=options.with_release_command)
     if app.current is None and app.has_settings:  # the next push reuses it if the build fails
         await app.lock.update(draft_config=prepared.config)
     if prepared.source is None:

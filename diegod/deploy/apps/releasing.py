@@ -9,6 +9,7 @@ from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.preflight import check_definitions
 from diegod.deploy.apps.rollout import roll_out
 from diegod.deploy.apps.sampling import sample_app
+from diegod.deploy.apps.sizing import check_release_task, check_sizes, process_memory
 from diegod.deploy.apps.tasks import failure_text, new_task_guid, run_task
 from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.apps.volumes import check_volumes, create_volumes
@@ -39,7 +40,7 @@ class Deployment:
     flags: AppConfig = field(default_factory=AppConfig)
     _exposed_ports: Sequence[int] = ()
 
-    async def check(self) -> list[LrpDefinition]:
+    async def check(self, *, with_release_command: bool) -> list[LrpDefinition]:
         """Return the definitions, or raise DeployError if the cluster would reject them."""
         if problems := [str(each) for each in config_problems("config", self.release.config)]:
             raise DeployError(Reason.INVALID_REQUEST, "nothing was deployed", problems)
@@ -49,11 +50,16 @@ class Deployment:
         definitions = await self._definitions(present)
         await check_definitions(self.app, definitions, present)
         await check_volumes(self.app, definitions, present)
+        await check_sizes(self.app, definitions, present)
+        task = release_task(self.release, guid="", like=definitions[0])
+        if with_release_command and task is not None:
+            await check_release_task(self.app.client, task)
         return definitions
 
     async def deploy(self, *, with_release_command: bool, allow_5xx: bool = False) -> None:
         """Add the release and make it the current one. Raises DeployError."""
-        definitions, present = await self.check(), await self.app.lrps()
+        definitions = await self.check(with_release_command=with_release_command)
+        present = await self.app.lrps()
         await create_volumes(self.app, self.release.config, definitions, present)
         if not self.app.has_settings:
             self.release.config.ClearField("manifest")  # the BBS would not redact its variables
@@ -124,6 +130,7 @@ class Deployment:
                 exposed_ports=self._exposed_ports,
                 ingress=await app_ingress(self.app.client, self.app.name, self.app.domain),
                 flags=self.flags,
+                memory=await process_memory(self.app.client, self.release),
             )
         except AppConfigError as error:
             raise DeployError(Reason.INVALID_REQUEST, f"nothing was deployed: {error}") from None
@@ -174,8 +181,11 @@ async def _run_release_command(app: LockedApp, release: Release, like: LrpDefini
     if task.outcome_unknown:
         raise DeployError(
             Reason.FAILED,
-            f"the release command {failure_text(task)}. Its outcome is unknown, and it is not "
-            "repeated: check what it has changed before you try again",
+            f"the release command {failure_text(task, definition)}. Its outcome is unknown, and "
+            "it is not repeated: check what it has changed before you try again",
         )
     if task.failed:
-        raise DeployError(Reason.FAILED, f"the release command {failure_text(task)}")
+        hint = ". Raise the app's limit with -m" if task.failure == task.OUT_OF_MEMORY else ""
+        raise DeployError(
+            Reason.FAILED, f"the release command {failure_text(task, definition)}{hint}"
+        )

@@ -32,11 +32,13 @@ async def run_task(app: LockedApp, definition: TaskDefinition) -> Task:
         return await TaskFollower(app.caller, app.client, reply.task.task_guid, write).follow()
 
 
-def failure_text(task: Task) -> str:
+def failure_text(task: Task, definition: TaskDefinition) -> str:
     """Describe a failed task. The caller supplies the subject, such as "the build"."""
     match task.failure:
         case Task.TIMED_OUT:
             return f"timed out after {task.execution_timeout_ms / 1000:g} s"
+        case Task.OUT_OF_MEMORY if limit_mb := definition.container.memory_limit_mb:
+            return f"ran out of memory (limit {limit_mb} MB, or what cell {task.cell_id} had free)"
         case Task.OUT_OF_MEMORY:
             return f"ran out of memory (limit {task.needs.resources.memory_mb} MB)"
         case Task.CANCELLED:

@@ -9,7 +9,7 @@ as done: only the brain knows how long instances must be healthy, and whether it
 
 from dataclasses import dataclass, field
 
-from diegod.deploy.texts import instance_ref, instance_state, port_mappings
+from diegod.deploy.texts import instance_ref, instance_state, port_mappings, size_hint
 from diegod.deploy.waiting.canary_texts import share_text
 from diegod.deploy.waiting.result import WaitResult
 from diegod.models.errors import Reason
@@ -343,8 +343,9 @@ class RolloutProgress:
             if since is not None and now - since >= PLACEMENT_PATIENCE_S:
                 ref = instance_ref(row)
                 message = (
-                    f"{ref} could not be placed: {row.placement_error}. It starts when a cell "
-                    f"can run it. For details: diegod explain {ref}{self._without_more_room()}"
+                    f"{ref} could not be placed: {row.placement_error}{size_hint(row)}. It starts "
+                    f"when a cell can run it. For details: diegod explain {ref}"
+                    f"{self._without_more_room()}"
                 )
                 return WaitResult(Reason.NOT_PLACED, message)
         return None

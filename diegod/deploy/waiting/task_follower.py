@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.limits import warn_of_unenforced_limit
+from diegod.deploy.texts import size_hint
 from diegod.models.errors import DomainError
 from diegod.v1.record_pb2 import Task
 
@@ -58,7 +59,8 @@ class TaskFollower:
         """Report why the task is pending, unless it is placed within a few seconds."""
         self._cancel_note()
         if task.state == Task.PENDING and task.placement_error:
-            line = f"task {self._guid} is pending: {task.placement_error}. See diegod cell ls"
+            why = task.placement_error + ("" if task.app else size_hint(task))
+            line = f"task {self._guid} is pending: {why}. See diegod cell ls"
             loop = asyncio.get_running_loop()
             self._note = loop.call_later(_PLACEMENT_NOTE_S, self._caller.note, line)
 

@@ -21,6 +21,11 @@ from diegod.world.atomic_files import write_atomically
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 #: The share of memory and disk that `auto` leaves to the host.
 _HOST_SHARE = 0.1
+#: The memory that `auto` leaves to diegod and the operating system, up to a third of the host's.
+_HOST_MEMORY_MB = 320
+#: Cells that release 0.4 or earlier created lack this file. They leave only `_HOST_SHARE`, because
+#: their workloads must still fit after an upgrade.
+_HOST_MEMORY_FILE = "reserves-host-memory"
 _OWNER_FILE = "owner-id"
 _STORE = "store"  # of a BBS member, as `raftbbs` calls it, which a cell does not load
 
@@ -42,6 +47,7 @@ def owner_of(settings: Settings, ids: Ids) -> Owner:
     """
     path = data_folder(settings) / _OWNER_FILE
     if not path.exists():
+        write_atomically(path.with_name(_HOST_MEMORY_FILE), "")
         # With another id, the cell would not recognize its own containers.
         write_atomically(path, ids.new_id(), sync=True)
     return Owner(path.read_text().strip(), settings.node.id)
@@ -70,7 +76,7 @@ def described_cell(settings: Settings) -> Cell:
         zone=settings.node.zone,
         address=join_host_port(host, cell.port),
         capacity=Resources(
-            memory_mb=cell.memory_mb or _of_host(host_memory_mb()),
+            memory_mb=cell.memory_mb or offered_memory_mb(data, host_memory_mb()),
             disk_mb=cell.disk_mb or _of_host(usable_disk_mb(data)),
             containers=cell.max_containers,
             cpu_percent=cell.cpu_percent,
@@ -91,6 +97,11 @@ def described_cell(settings: Settings) -> Cell:
         exec_domains=cell.exec_domains,
         machine_id=machine_id(boot_id()),
     )
+
+
+def offered_memory_mb(data: Path, host_mb: int) -> int:
+    reserved_mb = min(_HOST_MEMORY_MB, host_mb // 3) if (data / _HOST_MEMORY_FILE).exists() else 0
+    return min(_of_host(host_mb), host_mb - reserved_mb)
 
 
 def _of_host(amount: int) -> int:

@@ -14,6 +14,7 @@ from diegod.models.lifecycle.apps import lrp_name
 from diegod.models.validation.defaults import fill_defaults
 from diegod.specs.apps.config import changed_variables, known_process, process_of
 from diegod.specs.apps.declared_settings import mount_path
+from diegod.specs.apps.memory import APP_MEMORY_MB, AppMemory, has_reduced_reservation, set_memory
 from diegod.specs.apps.process_checks import check_definition, checks_port
 from diegod.specs.apps.procfile import WEB
 from diegod.specs.apps.profile_scripts import profile_prefix
@@ -35,7 +36,6 @@ from diegod.v1.definition_pb2 import (
 from diegod.v1.record_pb2 import DesiredLrp
 
 APP_PORT = 8080
-APP_MEMORY_MB = 512
 RELEASE_TIMEOUT_MS = limits.HOUR_MS
 DOCKERFILE_BUILDER = "dockerfile"
 
@@ -64,12 +64,15 @@ def lrp_definitions(
     exposed_ports: Sequence[int] = (),
     ingress: AppIngress | None = None,
     flags: AppConfig | None = None,
+    memory: AppMemory | None = None,
 ) -> dict[str, LrpDefinition]:
     """Return the definition of each process type. Desire them with `by_name`.
 
     `present`: the app's LRPs with their definitions, by name. `previous`: the configuration of the
     current release. `flags`: settings that apply even if the previous release has them too.
+    `memory`: the default for a new process type.
     """
+    memory = memory or AppMemory()
     previous, flags, ingress = (
         previous or AppConfig(),
         flags or AppConfig(),
@@ -84,10 +87,10 @@ def lrp_definitions(
             lrp = DesiredLrp(definition=last.definition, instances=last.definition.instances)
             lrp.definition.process_guid, lrp.definition.name, volumes = name, "", last.volumes
         before = known_process(previous, process.type) if lrp.HasField("definition") else None
-        definition = _base(release, process, lrp)
-        _set_sizes(definition, process, before)
+        definition = _base(release, process, lrp, memory)
+        _set_sizes(definition, process, before, memory)
         if given := process_of(flags, process.type):
-            _set_sizes(definition, given, None)
+            _set_sizes(definition, given, None, memory)
         now, old = _mounts(release.config.volumes, process), _mounts(volumes, before)
         _set_mounts(definition, now, old, is_new=before is None)
         put_by_key(definition.volume_mounts, flags.volumes, mount_path)
@@ -154,15 +157,16 @@ def scheduled_task(release: Release, command: str, *, like: LrpDefinition | None
     return _task(release, "", run_action(line, may_lack_shell=has_own_image(release)), like)
 
 
-def _base(release: Release, process: AppProcess, lrp: DesiredLrp) -> LrpDefinition:
-    definition = LrpDefinition(
-        memory_mb=APP_MEMORY_MB, stop_timeout_ms=_STOP_TIMEOUT_MS, update=_UPDATE
-    )
+def _base(
+    release: Release, process: AppProcess, lrp: DesiredLrp, memory: AppMemory
+) -> LrpDefinition:
+    definition = LrpDefinition(stop_timeout_ms=_STOP_TIMEOUT_MS, update=_UPDATE)
     if lrp.HasField("definition"):
         definition.CopyFrom(lrp.definition)
         definition.instances = lrp.instances
     else:
         definition.process_guid = lrp_name(release.app, process.type)
+        set_memory(definition, *memory)
         if process.type == WEB:
             definition.update.min_healthy_ms = _WEB_MIN_HEALTHY_MS
     for name in ("environment_variables", "secrets", "sidecars"):
@@ -183,16 +187,18 @@ def _set_release(definition: LrpDefinition | TaskDefinition, release: Release) -
     definition.secrets.extend(release.config.secrets)
 
 
-def _set_sizes(definition: LrpDefinition, process: AppProcess, before: AppProcess | None) -> None:
+def _set_sizes(
+    definition: LrpDefinition, process: AppProcess, before: AppProcess | None, memory: AppMemory
+) -> None:
     for name in ("instances", "memory_mb", "disk_mb", "start_timeout_ms", "stop_timeout_ms"):
         now = getattr(process, name) if process.HasField(name) else None
         old = getattr(before, name) if before and before.HasField(name) else None
         if now == old:
             continue
-        if now is not None:
+        if name == "memory_mb":
+            set_memory(definition, *(memory if now is None else AppMemory(now, now)))
+        elif now is not None:
             setattr(definition, name, now)
-        elif name == "memory_mb":
-            definition.memory_mb = APP_MEMORY_MB
         elif name not in ("instances", "stop_timeout_ms"):
             definition.ClearField(name)
     before = before or AppProcess()
@@ -299,7 +305,8 @@ def _task(
     for secret in task.secrets:
         secret.on_change = SecretReference.NOTHING
     if like is not None:
-        task.memory_mb = like.memory_mb or APP_MEMORY_MB
+        limit_mb = APP_MEMORY_MB if has_reduced_reservation(like) else 0
+        set_memory(task, like.memory_mb or APP_MEMORY_MB, limit_mb)
         task.action.run.user, task.action.run.dir = like.action.run.user, like.action.run.dir
         task.volume_mounts.extend(like.volume_mounts)
         for name in _INHERITED:

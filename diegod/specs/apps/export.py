@@ -15,6 +15,7 @@ from diegod.specs.apps.export_omissions import omissions
 from diegod.specs.apps.export_routes import exported_routes
 from diegod.specs.apps.manifest_processes import AUTOSCALE_KEYS
 from diegod.specs.apps.manifest_volumes import MOUNT_SWITCHES
+from diegod.specs.apps.memory import has_reduced_reservation
 from diegod.specs.apps.process_checks import check_definition
 from diegod.specs.apps.procfile import RELEASE, WEB
 from diegod.specs.apps.profile_scripts import profile_prefix
@@ -161,7 +162,7 @@ def _process(process: AppProcess, lrp: LrpDefinition) -> dict[str, Any]:
     return {
         "instances": None if autoscale else lrp.instances,
         "autoscale": {k: duration_text(x) if "window" in k else x for k, x in autoscale.items()},
-        "memory": f"{lrp.memory_mb}M",
+        "memory": None if has_reduced_reservation(lrp) else f"{lrp.memory_mb}M",
         "disk_quota": None if lrp.disk_mb in (0, DEFAULT_DISK_MB) else f"{lrp.disk_mb}M",
         "timeout": _seconds(lrp.start_timeout_ms, value_of(LrpDefinition(), "start_timeout_ms")),
         "stop-timeout": duration_text(lrp.stop_timeout_ms) if lrp.stop_timeout_ms else 0,

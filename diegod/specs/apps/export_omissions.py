@@ -17,6 +17,7 @@ from diegod.specs.apps.definitions import lrp_definitions
 from diegod.specs.apps.export_inputs import RunningApp
 from diegod.specs.apps.export_routes import is_redundant
 from diegod.specs.apps.manifest import read_manifest
+from diegod.specs.apps.memory import APP_MEMORY_MB, has_reduced_reservation, set_memory
 from diegod.specs.apps.procfile import WEB
 from diegod.specs.apps.web_routes import redirect_to_https
 from diegod.specs.definition_diff import differences
@@ -62,6 +63,8 @@ def _pushed(app: RunningApp, manifest: AppConfig) -> dict[str, LrpDefinition]:
 
 def _comparable(app: RunningApp, lrp: LrpDefinition) -> LrpDefinition:
     """Remove the differences that have no effect, or that the placeholders cause."""
+    if has_reduced_reservation(lrp):
+        set_memory(lrp, APP_MEMORY_MB)
     fill_defaults(lrp)
     lrp.process_guid, lrp.name, lrp.instances = "", "", 0
     remove_where(lrp.volume_mounts, lambda each: not each.volume)

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from diegod.config.load import load_settings
-from diegod.node.cell_parts.description import data_folder
+from diegod.node.cell_parts.description import data_folder, offered_memory_mb
 from diegod.raftbbs.store.environment import STORE_DIRECTORY
 
 
@@ -37,3 +37,12 @@ def test_two_units_whose_roles_only_their_commands_name(tmp_path: Path) -> None:
     config.write_text(f'[cluster]\nname = "prod"\n[node]\nid = "n1"\ndata_dir = "{tmp_path}"\n')
     (tmp_path / STORE_DIRECTORY).mkdir()
     assert data_folder(load_settings(config, {}).settings) == tmp_path / "cell"
+
+
+@pytest.mark.parametrize(
+    ("host_mb", "new_mb"), [(480, 320), (960, 640), (1980, 1660), (8000, 7200)]
+)
+def test_only_a_new_cell_leaves_more_memory_to_a_small_host(tmp_path, host_mb, new_mb) -> None:
+    assert offered_memory_mb(tmp_path, host_mb) == host_mb * 9 // 10
+    (tmp_path / "reserves-host-memory").touch()
+    assert offered_memory_mb(tmp_path, host_mb) == new_mb

@@ -87,6 +87,7 @@ def test_flags_become_the_definition(
     running: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch, tmp_path: object
 ) -> None:
     monkeypatch.setenv("PASSED", "on")
+    running.streams["CellService/List"] = []
     with open("env", "w") as file:
         file.write("# comment\nA=file\nB=x=y\nC=a$NOBODY\n")
     told = run(

@@ -4,6 +4,7 @@ import pytest
 
 from diegod.models.validation import admission
 from diegod.specs.apps.definitions import lrp_definitions, release_task, runs_release
+from diegod.specs.apps.memory import default_memory
 from diegod.specs.apps.web_routes import AppIngress
 from diegod.v1.app_pb2 import Release
 from diegod.v1.record_pb2 import DesiredLrp
@@ -115,3 +116,34 @@ def test_the_port_is_public_only_while_no_route_leads_to_the_app():
     assert hidden.HasField("automatic_hostname")
     assert not hidden.automatic_hostname
     assert not hidden.ports[0].public
+
+
+def sizes(definition):
+    return definition.memory_mb, definition.container.memory_limit_mb
+
+
+@pytest.mark.parametrize(
+    ("builder", "cell_mb", "has_quota", "expected"),
+    [
+        ("static", 880, False, (16, 512)),
+        ("python", 880, False, (32, 512)),
+        ("python", 1780, False, (128, 512)),
+        ("python", 3500, False, (512, 0)),
+        ("python", 640, True, (256, 0)),
+    ],
+)
+def test_only_a_new_process_is_fitted_to_the_cells(builder, cell_mb, has_quota, expected):
+    new = release(release_command="migrate")
+    memory = default_memory(builder, cell_mb, has_quota=has_quota)
+    web = web_of(new, memory=memory)
+    assert not admission.problems(web)
+    assert sizes(web) == sizes(release_task(new, guid="t", like=web)) == expected
+    assert sizes(updated(web, new, new)) == expected
+    assert sizes(updated(web_of(new), new, new, memory=memory)) == (512, 0)
+
+
+def test_a_specified_size_replaces_the_reservation_and_the_limit():
+    memory, sized = default_memory("python", 640, has_quota=False), release(web={"memory_mb": 600})
+    web = web_of(release(), memory=memory)
+    assert updated(web, release(), sized) == web_of(sized, memory=memory) == web_of(sized)
+    assert updated(web_of(sized), sized, release(), memory=memory) == web

@@ -1,0 +1,63 @@
+"""A build is fitted to the capacity that LRPs leave on a cell."""
+
+import asyncio
+
+import pytest
+
+from diegod.builders.staging import build_task
+from diegod.client import Client
+from diegod.client.connect import Connection
+from diegod.deploy.apps.sizing import build_with_limit
+from diegod.deploy.checks.capacity import fit_task
+from diegod.deploy.errors import DeployError
+from diegod.models.errors import Reason
+from diegod.v1.app_pb2 import BuildConfig
+from diegod.v1.cell_pb2 import CellStatus
+from diegod.v1.domain_pb2 import ListDomainsReply
+from diegod.v1.lrp_pb2 import ListInstancesReply
+from diegod.v1.record_pb2 import ActualLrp
+from tests.unit.client.fake_cluster import FakeCluster
+
+
+async def fitted(cell_mb, lrp_mb=0, *, disk_mb=9000, task_mb=0, quota_mb=0, **build):
+    """Return the build's reservation, separate limit and disk space."""
+    capacity = {"memory_mb": cell_mb, "disk_mb": disk_mb}
+    cell = {"cell_id": "c", "state": "PRESENT", "capacity": capacity}
+    cells = [CellStatus(cell=cell, used={"memory_mb": lrp_mb + task_mb})]
+    row = ActualLrp(cell_id="c", state="RUNNING", needs={"resources": {"memory_mb": lrp_mb}})
+    cluster = FakeCluster()
+    cluster.streams["LrpService/ListInstances"] = [ListInstancesReply(actual_lrps=[row])]
+    cluster.calls["DomainService/List"] = ListDomainsReply(default_quota={"memory_mb": quota_mb})
+    task = build_task("a", "d", "layer", build_with_limit(BuildConfig(**build), cells), "")
+    client = Client.over(Connection(cluster, lambda: asyncio.sleep(0)))
+    await fit_task(client, cells, "the build", task)
+    return task.memory_mb, task.container.memory_limit_mb, task.disk_mb
+
+
+async def test_a_build_reserves_its_limit_if_that_is_free():
+    assert await fitted(8000, 2000) == (1024, 0, 4096)
+    assert await fitted(880) == (586, 0, 4096)
+    assert await fitted(880, memory_mb=800) == (800, 0, 4096)
+
+
+async def test_a_build_next_to_a_database_reserves_less_than_its_limit():
+    assert await fitted(1780, 1024) == (379, 1024, 4096)
+    assert await fitted(640, 560) == (41, 426, 4096)
+
+
+async def test_a_build_waits_for_other_tasks():
+    assert await fitted(1780, task_mb=1780) == (1024, 0, 4096)
+
+
+async def test_a_quota_allows_no_separate_limit():
+    assert await fitted(1780, 1024, quota_mb=4000) == (756, 0, 4096)
+
+
+async def test_a_build_fits_a_small_disk():
+    assert await fitted(8000, disk_mb=2320) == (1024, 0, 1740)
+
+
+async def test_a_build_fails_if_lrps_fill_the_cell():
+    with pytest.raises(DeployError) as failure:
+        await fitted(640, 640)
+    assert failure.value.reason is Reason.NOT_PLACED
