@@ -37,6 +37,7 @@ from diegod.contracts.exec import FileAccess, StandardStreams
 from diegod.rootfs import within
 from diegod.rootfs.busybox import build_busybox
 from diegod.rootfs.program import check_program
+from diegod.world.coreutils import copy_command
 from diegod.world.programs import Silence, run_program
 
 _ROOT = "root"
@@ -197,8 +198,7 @@ def _copy(source: str, root: Path) -> None:
         return
     staging = Path(tempfile.mkdtemp(prefix=f"{root.name}.", dir=root.parent))
     try:
-        copy_command = ["cp", "-a", "--reflink=auto", f"{source}/.", str(staging)]
-        result = run_program(copy_command, Silence())
+        result = run_program(copy_command(source, staging, "--reflink=auto"), Silence())
         if result.status:
             raise BackendError(f"cannot copy the root file system: {result.why}")
         with suppress(OSError):  # another agent was faster

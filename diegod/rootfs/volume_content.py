@@ -9,6 +9,7 @@ from pathlib import Path
 
 from diegod.contracts.backend import DEFAULT_PATH, BackendError, Mount
 from diegod.rootfs import within
+from diegod.world.coreutils import copy_command
 from diegod.world.programs import Silence, run_program
 
 #: Adjusts a complete copy before it is put in place.
@@ -99,7 +100,7 @@ def _copy(directory: int, to: Path, path: str) -> None:
             f"cannot mount a volume at {path}: the path exists and is not a directory"
         )
     done = run_program(
-        ["cp", "-a", f"/proc/self/fd/{directory}/.", str(to)],
+        copy_command(f"/proc/self/fd/{directory}", to),
         Silence(),
         env={"PATH": f"{os.environ.get('PATH', DEFAULT_PATH)}:{DEFAULT_PATH}", "LC_ALL": "C"},
         pass_fds=(directory,),

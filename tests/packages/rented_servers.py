@@ -61,9 +61,20 @@ def install_packages(host: SystemdHost, release: str, *packages: str) -> None:
 def use_rust_tools(host: SystemdHost) -> None:
     """Replace sudo with sudo-rs, and coreutils with uutils, as Ubuntu 26.04 does. For Debian 13."""
     install_packages(host, DEBIAN_13, "sudo-rs", "rust-coreutils")
+    host.run("cp /usr/bin/env /usr/local/bin")  # `host.run` needs it; the units use /usr/bin/env
     host.run("ln -sf /usr/lib/cargo/bin/coreutils/* /usr/lib/cargo/bin/sudo /usr/bin")
     assert "sudo-rs" in host.run("sudo --version 2>&1").stdout
     assert "GNU" not in host.run("mv --version").stdout
+
+
+def offer_debian_13(host: SystemdHost) -> None:
+    """Add the packages of a release upgrade. apt uses them once its sources name that release."""
+    run_tool("machines.sh", DEBIAN_13)
+    _fill_mirror(DEBIAN_13)
+    name = _repository_for(host, DEBIAN_13, "full-upgrade").name
+    source = f"deb [trusted=yes] http://{GATEWAY}:{_PORT}/{DEBIAN_12}/{name} ./\n"
+    host.run("cat >> /etc/apt/sources.list", input=source)
+    host.run(f"sed -i s/{DEBIAN_12}/{DEBIAN_13}/ /etc/pip.conf")
 
 
 def _repository_for(host: SystemdHost, release: str, *command: str) -> Path:

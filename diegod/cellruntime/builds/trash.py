@@ -25,10 +25,10 @@ class Trash:
             self._has_content.set()
 
     async def empty(self) -> None:
-        """Uses `rm`, because `shutil.rmtree` fails on deeply nested directories."""
+        """`shutil.rmtree` fails on deeply nested directories, and uutils' `rm` enters mounts."""
         async with self._emptying:
             for path in list(self._directory.iterdir()):
-                argv = ["rm", "-rf", "--one-file-system", str(path)]
+                argv = ["find", str(path), "-xdev", "-delete"]
                 result = await tools.run(argv, tools.Bounds(self._directory, 1 << 30, 0))
                 if result.status:
                     _log.warning("builds.cleanup_failed", reason=result.complaint[-500:])

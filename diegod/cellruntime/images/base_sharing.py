@@ -10,11 +10,14 @@ from pathlib import Path
 
 from diegod.cellruntime.images import manifest, tools, umoci
 from diegod.cellruntime.images.manifest import Blob
+from diegod.world.coreutils import without_uutils
 
 
 async def clone(base: Path, rootfs: Path) -> bool:
     """Return False on failure, for example if a file has too many links. `rootfs` may remain."""
-    argv = ["cp", "--archive", "--link", "--no-target-directory", str(base), str(rootfs)]
+    if not (cp := without_uutils("cp")):
+        return False
+    argv = [cp, "--archive", "--link", "--no-target-directory", str(base), str(rootfs)]
     return not (await tools.run(argv, tools.Bounds(rootfs.parent, 1 << 20, 0))).status
 
 

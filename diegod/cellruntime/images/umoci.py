@@ -9,6 +9,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from diegod.cellruntime.images import refusals, tools
+from diegod.world.coreutils import without_uutils
 
 
 def write_layout(layout: Path, manifest: bytes) -> None:
@@ -51,5 +52,6 @@ async def _remove_devices(rootfs: Path, bounds: tools.Bounds) -> None:
 async def disk_bytes(rootfs: Path, bounds: tools.Bounds, base: Path | None = None) -> int:
     """Returns the size of the files, without those that are hard links to files in `base`."""
     paths = [str(each) for each in (base, rootfs) if each]
-    found = await tools.run(["du", "--summarize", "--block-size=1", *paths], bounds)
+    du = without_uutils("du") or "du"  # uutils overestimates the size of a clone
+    found = await tools.run([du, "--summarize", "--block-size=1", *paths], bounds)
     return int(found.output.splitlines()[-1].partition(b"\t")[0])

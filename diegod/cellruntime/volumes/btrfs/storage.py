@@ -31,6 +31,7 @@ from diegod.cellruntime.volumes.replication.interfaces import CopyContents, Pool
 from diegod.cellruntime.volumes.replication.record import CopyRecord
 from diegod.contracts.volume import VolumeError
 from diegod.world.atomic_files import sync_folder, write_atomically
+from diegod.world.coreutils import copy_command
 
 _SNAPSHOT = re.compile(r"([0-9]+)-([0-9]+)")
 _SET_ASIDE = re.compile(r"aside-([0-9]+-[\w-]+)")
@@ -263,7 +264,7 @@ def _entries(directory: Path, pattern: str = "*") -> list[Path]:
 
 
 async def _copy_files(source: Path, target: Path) -> None:
-    await run("cp", "--archive", "--reflink=auto", "--no-target-directory", source, target)
+    await run(*copy_command(source, target, "--reflink=auto"))
 
 
 def _remove_foreign_entries(subvolume: Path) -> None:
