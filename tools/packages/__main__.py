@@ -39,6 +39,7 @@ import sys
 from typer._completion_shared import get_completion_script
 print(get_completion_script(prog_name="diegod", complete_var="_DIEGOD_COMPLETE", shell=sys.argv[1]))
 """
+_NEEDRESTART = "etc/needrestart/conf.d/diegod.conf"
 _PLUGINS = ("runc", "docker")
 
 
@@ -115,6 +116,7 @@ def _install_around(stage: Path) -> None:
         place = stage / "usr/lib/systemd/system" / drop_in.parent.name / drop_in.name
         _write(place, drop_in.read_text("utf-8"))
     _write(stage / PREFIX / "libexec/hand-over", (PACKAGING / "deb/hand-over").read_text(), 0o755)
+    _write(stage / _NEEDRESTART, (PACKAGING / "deb/needrestart.conf").read_text("utf-8"))
     for shell, path in COMPLETIONS.items():
         _write(stage / path, _output(*python, "-c", _PRINT_COMPLETION, shell) + "\n")
     page = _output(*python, "-m", "tools.reference.manual")
@@ -142,7 +144,8 @@ def _write_control(stage: Path, release: str, architecture: str) -> None:
     for name, value in values.items():
         control = control.replace(f"@{name}@", value)
     _write(stage / "DEBIAN/control", control)
-    for script in ("postinst", "prerm", "postrm"):
+    _write(stage / "DEBIAN/conffiles", f"/{_NEEDRESTART}\n")
+    for script in ("preinst", "postinst", "prerm", "postrm"):
         _write(stage / "DEBIAN" / script, (PACKAGING / "deb" / script).read_text("utf-8"), 0o755)
 
 

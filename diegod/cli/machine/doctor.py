@@ -69,6 +69,7 @@ def doctor(session: Session) -> int:
     system = Row("system", "ok", f"{platform.system()} {platform.release()}")
     checked = [
         system,
+        *_units(),
         *_backends(),
         *_images(),
         *_services(),
@@ -121,6 +122,28 @@ async def _network_rows(session: Session) -> list[Row]:
         for each in network_findings(network, cells)
     ]
     return rows or [Row("network", "ok", "no cell reports a problem")]
+
+
+def _units() -> Iterator[Row]:
+    """Check that a configured machine runs its roles, now and after a reboot."""
+    from diegod.config.default_file import DEFAULT_FILE
+    from diegod.node.setup import units
+
+    file = Path(os.environ.get("DIEGOD_CONFIG") or DEFAULT_FILE)
+    if not units.are_possible(file) or (settings := _settings()) is None:
+        return
+    for name, enabled, active in units.installed_states(settings.roles):
+        check, finding = f"unit {name.removesuffix('.service')}", f"{enabled} and {active}"
+        why, fix = f"it runs a role of {file}", f"systemctl enable --now {name}"
+        if enabled == "masked":
+            fix = f"systemctl unmask {name}; {fix}"
+        if enabled != "enabled" or active == "inactive":
+            yield Row(check, "LACKING", finding, why, fix)
+        elif active == "active":
+            yield Row(check, "ok", finding)
+        else:
+            state = "LACKING" if active == "failed" else "note"
+            yield Row(check, state, finding, why, f"read journalctl -u {name}")
 
 
 def _backends() -> Iterator[Row]:

@@ -29,6 +29,17 @@ def are_possible(config: Path) -> bool:
     return _RUNS.is_dir() and config == DEFAULT_FILE
 
 
+def installed_states(roles: Sequence[str]) -> Iterator[tuple[str, str, str]]:
+    """Yield the roles' installed units, each with its results of `is-enabled` and `is-active`."""
+    for name in units_of(roles):
+        if (_PACKAGED / name).exists() or (_OWN / name).exists():
+            enabled, active = (
+                run_program(["systemctl", query, name], 30.0).text.strip()
+                for query in ("is-enabled", "is-active")
+            )
+            yield name, enabled, active
+
+
 def start(roles: Sequence[str]) -> list[str]:
     """Start the units of these roles, now and with the machine. Raises StartError."""
     names = units_of(roles)
