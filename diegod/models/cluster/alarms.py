@@ -2,6 +2,9 @@
 
 from diegod.v1.cluster_pb2 import Alarm
 
+#: A pending reboot is routine, so it appears in the status but causes no alert.
+REBOOT_KIND = "reboot"
+
 
 def fix_text(fix: str, command: str, node_id: str) -> str:
     """Format the advice on how to fix an alarm.

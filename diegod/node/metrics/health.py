@@ -9,6 +9,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from diegod.config.schema import BackupSettings
+from diegod.models.cluster.alarms import REBOOT_KIND
 from diegod.models.network.certificate_states import alarm_time
 from diegod.security.credentials import IdentitySource
 from diegod.security.expiry import ExpiryTracker
@@ -155,7 +156,8 @@ def of_brain(status: "BrainStatus", source: IdentitySource, measure: Measure) ->
 
 def _of_host_alarms(member: "Member") -> Iterator[Figure]:
     """Without alarms there is one series with empty labels, so that the metric always exists."""
-    counts = Counter((each.about, each.kind) for each in member.own_alarms if each.is_host_fault)
+    faults = (each for each in member.own_alarms if each.is_host_fault and each.kind != REBOOT_KIND)
+    counts = Counter((each.about, each.kind) for each in faults)
     for (about, kind), count in sorted(counts.items()) or [(("", ""), 0)]:
         labels = {"about": about, "kind": kind}
         yield Figure("host_alarms", count, "alarms about cells and routers", labels)

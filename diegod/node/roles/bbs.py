@@ -14,6 +14,7 @@ from diegod.node.member_parts import failures
 from diegod.node.member_parts.dashboard import DashboardProcess
 from diegod.node.member_parts.host import keep_members_saved, member_host, probe_dialer
 from diegod.node.metrics.health import Ready, of_member
+from diegod.node.roles.pending_reboot import RebootWatch
 from diegod.node.roles.quotas import default_quota
 from diegod.node.settings.checks import plugin_problem
 from diegod.process import directory_lock, identity
@@ -191,6 +192,7 @@ async def _serve(
         own = join_host_port(settings.node.advertise or settings.node.bind, settings.bbs.port)
         cluster = ClusterClient(dialer, [own, *settings.cluster.endpoints], clock, ids)
         renewing = renew_certificate_when_due(who.source, cluster, clock, ids)
+        member.alarm_sources.append(RebootWatch("bbs", settings, clock).alarms)
         cells = CellChecks(MemberHandle(member), dialer, clock).keep_checking()
         on_host = keep_members_saved(settings, member), failures.require_writable_disk(settings)
         dashboard = DashboardProcess(

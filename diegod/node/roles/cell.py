@@ -17,6 +17,7 @@ from diegod.node.cell_parts.services import remove_services
 from diegod.node.metrics.health import Ready, of_cell
 from diegod.node.roles import host_faults
 from diegod.node.roles.mesh import remove as remove_mesh
+from diegod.node.roles.pending_reboot import RebootWatch
 from diegod.node.roles.router import router_beside
 from diegod.process import directory_lock, identity, notify
 from diegod.process.host_shutdown import is_shutting_down
@@ -90,6 +91,7 @@ async def _run_parts(cell: AssembledCell, ready: Ready) -> None:
         https = router.status().certificates if router is not None else ()
         return of_cell(agent.status(), source, figures.measure, https)
 
+    cell.alarms.add_source(RebootWatch("cell", cell.settings, clock).alarms)
     loops = [*cell.upkeep(), cell.alarms.keep_reporting, *([cell.mesh.keep] if cell.mesh else [])]
     tasks = [asyncio.create_task(_announce(cell, lambda: ready(health)))]
     tasks += [asyncio.create_task(_once_registered(agent, each)) for each in loops]

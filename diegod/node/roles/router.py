@@ -17,15 +17,17 @@ from diegod.cellruntime.network.host_view import read_host
 from diegod.cellruntime.network.programs import NetworkError
 from diegod.config.schema import Settings
 from diegod.contracts.routes import RouteEmitter
-from diegod.haproxy.proxy import PROGRAM
+from diegod.haproxy.proxy import PROGRAM, Haproxy
 from diegod.models.validation.network_node_rules import HOST_ADDRESSES_MAX
 from diegod.node.metrics.health import Ready, of_router
 from diegod.node.plugins import load_all_plugins
 from diegod.node.roles.floating import add_floating_addresses, remove_floating_addresses
 from diegod.node.roles.host_faults import ProgramWatch, source_address
 from diegod.node.roles.mesh import feed_of, make_mesh
+from diegod.node.roles.pending_reboot import RebootWatch
 from diegod.process import identity
 from diegod.process.endpoints import known_endpoints
+from diegod.process.host_shutdown import is_shutting_down
 from diegod.process.live_value import LiveValue
 from diegod.process.renewal import exit_on_machine_removal, maintain_cluster_access
 from diegod.process.statuses import HOST_FAULT, PERMANENT_FAILURE, StartError
@@ -53,6 +55,7 @@ from diegod.world import Clock, Ids, background
 _log = structlog.get_logger("router")
 
 _AGAIN_S = 1.0
+_LAST_REQUESTS_S, _POLL_S = 5.0, 0.1
 #: This file marks the directory of a router that a cell runs.
 _IN_CELL = "in-cell"
 _DEFAULT: Mapping[str, Mapping[str, object]] = {"haproxy": {}}
@@ -67,6 +70,7 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
     cluster = ClusterClient(dialer, endpoints, clock, ids)
     bbs = RingClient(cluster)
     alarms = NodeAlarms(bbs)
+    alarms.add_source(RebootWatch("router", settings, clock).alarms)
     mesh = make_mesh(settings, bbs)
     feed = feed_of(bbs, mesh, own_host=settings.node.advertise)
     router = make_router(settings, feed, bbs, clock)
@@ -101,9 +105,27 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
     finally:
         telling.cancel()
         announcing.cancel()
+        await asyncio.create_task(_hand_over_at_shutdown(settings))
         await router.close()
         await bbs.close()
         await dialer.close()
+
+
+async def _hand_over_at_shutdown(settings: Settings) -> None:
+    """Release the floating addresses while the network is up, and finish the requests in flight.
+
+    keepalived and HAProxy outlive the router, so systemd would kill them only at the very end.
+    """
+    if not await is_shutting_down():
+        return
+    directory = router_folder(settings).absolute()
+    await asyncio.to_thread(remove_floating_addresses, directory)
+    proxy = Haproxy(directory / PROGRAM)
+    await asyncio.to_thread(proxy.retire)
+    for _ in range(round(_LAST_REQUESTS_S / _POLL_S)):
+        if not await asyncio.to_thread(proxy.is_running):
+            return
+        await asyncio.sleep(_POLL_S)
 
 
 def _own_addresses(settings: Settings, source: str) -> list[str]:
@@ -180,6 +202,7 @@ async def router_beside(
     finally:
         for each in running:
             each.cancel()
+        await asyncio.create_task(_hand_over_at_shutdown(settings))
         await router.close()
         if dialer is not None:
             await sharing.close()

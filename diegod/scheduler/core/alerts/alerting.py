@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from diegod.models.cluster.alarms import alarm_text
+from diegod.models.cluster.alarms import REBOOT_KIND, alarm_text
 from diegod.models.network.certificate_states import ALARMING
 from diegod.models.timestamps import NS_PER_S, seconds, stamp
 from diegod.scheduler.core.alerts.problems import (
@@ -118,7 +118,8 @@ def _member_alerts(member: MemberReport) -> Iterator[tuple[AlertKey, str]]:
         yield AlertKey("DiegodFollowerBehind", member.member_id), what
         return
     for alarm in member.alarms:
-        yield _key_of(alarm, member.member_id), _short_text(alarm)
+        if alarm.kind != REBOOT_KIND:
+            yield _key_of(alarm, member.member_id), _short_text(alarm)
 
 
 def _short_text(alarm: Alarm) -> str:
