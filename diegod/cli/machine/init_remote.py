@@ -16,6 +16,7 @@ import typer
 from diegod.cli.machine.settings_rollout import wait_until_applied
 from diegod.cli.remote.installer import MachineInstaller
 from diegod.cli.remote.package_files import require_package
+from diegod.cli.remote.requirements import Requirement
 from diegod.cli.remote.shell import capture
 from diegod.cli.remote.ssh_flags import shell_of
 from diegod.cli.terminal.errors import NO_ANSWER, REFUSED, USAGE, CliError
@@ -28,6 +29,7 @@ from diegod.config.contexts import (
     read_contexts,
     write_contexts,
 )
+from diegod.config.schema import ROLES
 from diegod.config.user_files import local_user_name, replace_file, sudo_user
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.host_port import canonical_host, join_host_port
@@ -51,6 +53,14 @@ PackageOption = Annotated[
         "--package",
         metavar="FILE",
         help="Debian package to install (default: the machine builds this client's version).",
+    ),
+]
+IgnoreCheckOption = Annotated[
+    list[Requirement] | None,
+    typer.Option(
+        "--ignore",
+        metavar="CHECK",
+        help=f"Install although this check fails: {', '.join(Requirement)} (repeatable).",
     ),
 ]
 IdOption = Annotated[
@@ -95,12 +105,13 @@ async def init_machine(
     id_: IdOption = "",
     package: PackageOption = None,
     ssh: SshOption = "ssh",
+    ignore: IgnoreCheckOption = None,
 ) -> None:
     """Create a cluster on a new server, over SSH.
 
     Installs diegod and its programs on Debian 12, Debian 13 or Ubuntu 24.04, runs all roles there,
     and makes the cluster your current context. You can run the command again after an
-    interruption, or to get access from another computer.
+    interruption, to reinstall a removed package, or to get access from another computer.
 
     Examples:
         diegod machine init root@203.0.113.7 --apps-domain example.com --acme-email me@example.com
@@ -121,8 +132,9 @@ async def init_machine(
     host = canonical_host(host or await _address_of(machine))
     address = join_host_port(host, _API_PORT)
     known = read_contexts(contexts_file(session.environ)).contexts.get(name)
-    if known and (address not in known.addresses or not machine.version):
+    if known and (address not in known.addresses or "is_configured" not in machine.facts):
         raise _name_in_use(name)
+    machine.check_requirements(ROLES, packages, ignore or ())
     await machine.install_new(packages)
     command = ["diegod", "init", name, "--host", host, *_ROLES, *(["--id", id_] if id_ else [])]
     if not await machine.set_up(command, name):
@@ -131,6 +143,7 @@ async def init_machine(
             message = f"{target} is already {node_id} of cluster {cluster}"
             raise CliError(f"{message}. To use that cluster, add: --name {cluster}", REFUSED)
         session.say(f"{target} is already {node_id} of cluster {cluster}")
+        await machine.start_units()
     context = await _context_of(machine, name, address, known, session.environ)
     contexts = read_contexts(contexts_file(session.environ))
     write_contexts(contexts.with_context(name, context, current=True), session.environ)

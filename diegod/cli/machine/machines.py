@@ -1,18 +1,21 @@
 """`diegod machine …`: sets up remote machines over SSH, and removes machines from the cluster."""
 
 import shlex
+from contextlib import suppress
 from typing import Annotated
 
 import typer
 
 from diegod.cli.machine.init_remote import (
     IdOption,
+    IgnoreCheckOption,
     PackageOption,
     SshOption,
     TargetArgument,
     checked_packages,
     init_machine,
 )
+from diegod.cli.machine.reboot import reboot_machines
 from diegod.cli.machine.removal import put_out
 from diegod.cli.machine.renew import renew
 from diegod.cli.machine.set_address import set_address
@@ -23,6 +26,7 @@ from diegod.cli.terminal.asking import YesOption
 from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import command_group, verb
+from diegod.models.errors import DomainError
 from diegod.security.hosts import is_loopback, split_address
 
 app = command_group("Set up machines over SSH, or remove and revoke them.")
@@ -46,6 +50,7 @@ async def add(
         ),
     ] = "",
     ssh: SshOption = "ssh",
+    ignore: IgnoreCheckOption = None,
     join_options: Annotated[
         str,
         typer.Option(
@@ -60,7 +65,7 @@ async def add(
     Installs diegod and its programs if necessary, then runs diegod join on the machine. Your SSH
     configuration applies, and ssh prompts for passwords and host keys as usual. The join token is
     valid for one machine and ten minutes, and is sent through ssh's standard input. You can run
-    the command again after an interruption.
+    the command again after an interruption, or to reinstall a removed package.
 
     Examples:
         diegod machine add root@10.0.0.2
@@ -81,6 +86,7 @@ async def add(
     await machine.describe()
     is_packaged = bool(packages) or not machine.has_other_installation
     if is_packaged:
+        machine.check_requirements(await _with_router(session, roles), packages, ignore or ())
         await machine.install_new(packages)
     async with session.client() as client:
         cause = f"diegod machine add {target}"
@@ -101,6 +107,17 @@ async def add(
     if own != cluster:
         raise CliError(f"{target} is already {name} of cluster {own}", REFUSED)
     session.say(f"{target} is already {name} of cluster {cluster}")
+    await machine.start_units()
+
+
+async def _with_router(session: Session, roles: list[str]) -> list[str]:
+    """Add the role router if the cluster runs one in each cell."""
+    with suppress(DomainError):  # earlier releases do not have this setting
+        async with session.client() as client:
+            stored = await client.settings.list("cell.router")
+        if "cell" in roles and any("true" in each.values for each in stored):
+            return [*roles, "router"]
+    return roles
 
 
 @verb(app, "rm")
@@ -122,4 +139,5 @@ async def rm(
 
 
 verb(app, "set-address")(set_address)
+verb(app, "reboot")(reboot_machines)
 verb(app, "renew")(renew)

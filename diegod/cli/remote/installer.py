@@ -5,17 +5,24 @@ The steps that run on the machine are in `installer.sh`.
 
 import re
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
 from importlib.resources import files
 from pathlib import Path
+from typing import Any
 
 from diegod import __version__
 from diegod.cli.remote.package_files import package_for
+from diegod.cli.remote.requirements import Requirement, unmet_requirements
 from diegod.cli.remote.settings import setting_rows
 from diegod.cli.remote.shell import MachineShell
 from diegod.cli.remote.source import pack_source
 from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
+from diegod.node.setup.units import units_of
+from diegod.world import SystemClock
 
+#: A shell adds this to the number of the signal that killed a command.
+_SIGNALLED = 128
 _PYTHON_MIN = (3, 11)
 _NEEDED_PYTHON = re.compile(r"python3 \(>= (\d+\.\d+)")
 _SUPPORTED = "Use Debian 12, Debian 13, Ubuntu 24.04 or newer"
@@ -30,6 +37,7 @@ class MachineInstaller:
         self._say = say
         self._script = files("diegod.cli.remote").joinpath("installer.sh").read_text("utf-8")
         self._has_copy = False
+        self._described_at = 0.0
 
     @property
     def version(self) -> str:
@@ -49,7 +57,25 @@ class MachineInstaller:
         output = await self.shell.run(self._script, "describe", _debian_version(), as_root=False)
         if output.status:
             raise CliError(f"{self.shell.node_id}: cannot run sh", FAILED, output.last_lines)
-        self.facts = _variables(output.stdout)
+        self.facts, self._described_at = _variables(output.stdout), SystemClock().wall()
+
+    def check_requirements(
+        self, roles: Collection[str], packages: Sequence[Path], ignored: Collection[Requirement]
+    ) -> None:
+        """A machine that is in a cluster only gets warnings, so that it can always be repaired."""
+        name, has_package = self.shell.node_id, bool(packages) or self.is_current
+        found = unmet_requirements(self.facts, roles, self._described_at, has_package=has_package)
+        blocking = [each for each in found if each.kind not in ignored]
+        if blocking and "is_configured" not in self.facts:
+            flags = " ".join(dict.fromkeys(f"--ignore {each.kind}" for each in blocking))
+            raise CliError(
+                f"{name} does not meet the requirements, so nothing was installed. Fix the "
+                f"problems above, or add: {flags}",
+                FAILED,
+                [*map(str, blocking)],
+            )
+        for each in found:
+            self._say(f"warning: {name}: {each.text}")
 
     async def step(self, failure: str, *arguments: str, stdin: Path | None = None) -> str:
         """Run a function of the script as root, and return its output."""
@@ -60,12 +86,29 @@ class MachineInstaller:
 
     async def identity(self) -> tuple[str, str]:
         """Return the machine's node ID and the name of its cluster, or empty strings."""
-        output = await self.step("cannot read its diegod settings as root", "show_settings")
-        settings = {row["key"]: row["value"] for row in setting_rows(output)}
+        settings = await self._settings()
         return settings.get("node.id", ""), settings.get("cluster.name", "")
 
+    async def require_identity(self, cluster: str) -> None:
+        """A private address can belong to another machine in the client's own network."""
+        name = self.shell.node_id
+        if (found := await self.identity()) != (name, cluster):
+            what = f"{found[0]} of cluster {found[1]}" if any(found) else "in no cluster"
+            raise CliError(
+                f"{self.shell.destination} is {what}, not {name} of {cluster}. Specify the right "
+                f"destination with: --host {name}=USER@HOST",
+                REFUSED,
+            )
+
+    async def start_units(self) -> None:
+        """Enable and start the units of a configured machine's roles, and wait for them."""
+        if units := units_of((await self._settings()).get("roles", ())):
+            failure = "cannot start diegod. Read `journalctl -u 'diegod-*'` on that machine"
+            if started := _units(await self.values(failure, "start_units", *units)):
+                self._say(f"{self.shell.node_id}: enabled and started {', '.join(started)}")
+
     async def install_new(self, packages: Sequence[Path]) -> None:
-        """Install diegod with its programs. A machine that is in a cluster is never upgraded."""
+        """Install diegod with its programs. The package of a cluster's machine is retained."""
         name = self.shell.node_id
         if "architecture" not in self.facts or "has_systemd" not in self.facts:
             raise CliError(f"{name} needs apt and systemd. {_SUPPORTED}", FAILED)
@@ -74,6 +117,9 @@ class MachineInstaller:
         ):
             self._say(f"{name}: diegod {self.version} is installed")
             return
+        if "is_newer" in self.facts and "is_configured" in self.facts and not packages:
+            message = f"{name} has the data of diegod {self.version}, but this client has"
+            raise CliError(f"{message} {__version__}. Upgrade the client first", REFUSED)
         try:
             await self._provide_package(packages)
             self._say(f"{name}: installing diegod and its programs")
@@ -115,14 +161,10 @@ class MachineInstaller:
         if not self.version:
             message = f"{name} does not use the Debian package. Upgrade it manually"
             raise CliError(f"{message}, and add: --skip {name}", FAILED)
-        # A private address can belong to another machine in the client's own network.
-        if (found := await self.identity()) != (name, cluster):
-            what = f"{found[0]} of cluster {found[1]}" if any(found) else "in no cluster"
-            raise CliError(
-                f"{self.shell.destination} is {what}, not {name} of {cluster}. Specify the right "
-                f"destination with: --host {name}=USER@HOST",
-                REFUSED,
-            )
+        if "has_command" not in self.facts:
+            message = f"diegod was removed from {name}. To install it again, run:"
+            raise CliError(f"{message} diegod machine add {self.shell.destination}", FAILED)
+        await self.require_identity(cluster)
         if "is_newer" in self.facts:
             message = f"{name} has {self.version}, which is newer than {__version__}"
             raise CliError(f"{message}. This command does not downgrade", REFUSED)
@@ -144,14 +186,39 @@ class MachineInstaller:
 
     async def running_units(self) -> dict[str, str]:
         """Return the active units, each with an ID that changes when it restarts."""
-        found = await self.values("cannot list its units", "running_units")
-        return {unit: run for unit, run in found.items() if unit.startswith("diegod-")}
+        return _units(await self.values("cannot list its units", "running_units"))
+
+    async def prepare_reboot(self, cluster: str) -> None:
+        """Fail if this is another machine, or if diegod would not start at boot."""
+        await self.require_identity(cluster)
+        message = f"{self.shell.node_id} would not start diegod after a reboot"
+        if not await self.running_units():
+            raise CliError(f"{message}: it has no active unit. Run diegod doctor there", FAILED)
+        if units := _units(await self.values("cannot list its units", "disabled_units")):
+            raise CliError(f"{message}. Run there: systemctl enable {' '.join(units)}", FAILED)
+
+    async def boot_state(self) -> tuple[str, set[str]]:
+        """Return an ID that changes at each boot, and the active units."""
+        found = await self.values("cannot list its units", "boot_state")
+        return found["boot_id"], set(_units(found))
+
+    async def reboot(self) -> None:
+        """The shutdown may close the connection or kill the command. `boot_state` is the proof."""
+        output = None
+        with suppress(CliError):
+            output = await self.shell.run(self._script, "reboot_machine")
+        if output and 0 < output.status < _SIGNALLED:
+            raise CliError(f"{self.shell.node_id}: cannot reboot", FAILED, output.last_lines)
 
     async def remove_copy(self) -> None:
         """Waits for an installation that is in progress."""
         if self._has_copy:
             await self.step("cannot remove the copy", "remove_copy")
             self._has_copy = False
+
+    async def _settings(self) -> dict[str, Any]:
+        output = await self.step("cannot read its diegod settings as root", "show_settings")
+        return {row["key"]: row["value"] for row in setting_rows(output)}
 
     async def _provide_package(self, packages: Sequence[Path]) -> str:
         """Copy or build the package, and return its version."""
@@ -189,6 +256,10 @@ class MachineInstaller:
 
 def _variables(output: str) -> dict[str, str]:
     return dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
+
+
+def _units(variables: dict[str, str]) -> dict[str, str]:
+    return {name: value for name, value in variables.items() if name.startswith("diegod-")}
 
 
 def _python_version(debian: str) -> str:

@@ -72,6 +72,35 @@ move_unfinished_setup() { # CONTEXT
     rmdir "$aside" 2>/dev/null || echo "moved the files of an unfinished setup to $aside"
 }
 
+# The directory, or the parent in which it will be created.
+free_kb() { # DIRECTORY
+    [ -d "$1" ] || set -- "${1%/*}/"
+    df -Pk "$1" | awk 'NR == 2 { print $4 }'
+}
+
+describe_package() { # CLIENT_VERSION
+    command -v apt-get >/dev/null || return 0
+    echo "architecture=$(dpkg --print-architecture)"
+    version=$(dpkg-query --show --showformat='${Version}' diegod 2>/dev/null) || return 0
+    echo "version=$version"
+    ! is_installed diegod || echo is_installed=1
+    ! dpkg --compare-versions "$version" gt "$1" || echo is_newer=1
+}
+
+# For requirements.py. The time is last, because the client compares it when the output ends.
+describe_host() {
+    echo "cpu_flags=$(awk -F: '/^flags/ { print $2; exit }' /proc/cpuinfo)"
+    echo "controllers=$(cd /sys/fs/cgroup && { cat cgroup.controllers 2>/dev/null || echo *; })"
+    for file in /boot/cmdline.txt /boot/firmware/cmdline.txt; do
+        [ ! -e $file ] || echo cmdline_file=$file
+    done
+    echo "memory_kb=$(awk '/^MemTotal/ { print $2 }' /proc/meminfo)"
+    echo "opt_free_kb=$(free_kb /opt)"
+    echo "data_free_kb=$(free_kb /var/lib/diegod)"
+    echo "listening_ports_hex=$(awk '$4 == "0A" { sub(/.*:/, "", $2); printf "%s ", $2 }' /proc/net/tcp*)"
+    echo "time_s=$(date +%s)"
+}
+
 # --- The steps. Only `describe` runs without root.
 
 describe() { # CLIENT_VERSION
@@ -79,12 +108,12 @@ describe() { # CLIENT_VERSION
     echo "server_address=$(echo "${SSH_CONNECTION:-}" | cut -d' ' -f3)"
     [ ! -d /run/systemd/system ] || echo has_systemd=1
     ! command -v diegod >/dev/null || echo has_command=1
-    command -v apt-get >/dev/null || return 0
-    echo "architecture=$(dpkg --print-architecture)"
-    version=$(dpkg-query --show --showformat='${Version}' diegod 2>/dev/null) || return 0
-    echo "version=$version"
-    ! is_installed diegod || echo is_installed=1
-    ! dpkg --compare-versions "$version" gt "$1" || echo is_newer=1
+    # An operator may have closed the directory to other users than root.
+    if [ -e "$settings" ] || { [ -d /etc/diegod ] && [ ! -x /etc/diegod ]; }; then
+        echo is_configured=1
+    fi
+    describe_package "$1"
+    describe_host
 }
 
 show_settings() {
@@ -191,6 +220,34 @@ running_units() {
             echo "$unit=$(systemctl show --value --property InvocationID $unit)"
         fi
     done
+}
+
+start_units() { # UNIT...
+    echo
+    for unit in "$@"; do
+        systemctl is-enabled --quiet "$unit" && systemctl is-active --quiet "$unit" ||
+            echo "$unit=started"
+    done
+    systemctl enable --quiet --now "$@"
+}
+
+# The units that run now, but would not start at boot.
+disabled_units() {
+    echo
+    for unit in $(running_units | cut -d= -f1); do
+        systemctl is-enabled --quiet "$unit" || echo "$unit=disabled"
+    done
+}
+
+# A system container may share the host's boot ID, so the start time of process 1 is added.
+boot_state() {
+    running_units
+    echo "boot_id=$(cat /proc/sys/kernel/random/boot_id) $(cut -d' ' -f22 /proc/1/stat)"
+}
+
+reboot_machine() {
+    lock
+    systemctl reboot
 }
 
 remove_copy() {

@@ -34,13 +34,13 @@ _POLL_S = 0.2
 
 
 async def unsaved_data_obstacles(
-    client: "Client", ignored: Collection[str]
+    client: "Client", ignored: Collection[str], *, all_volumes: bool
 ) -> list[UpgradeObstacle]:
-    """Describe the data that the moves would delete, because they restart instances."""
+    """Describe the data that a restart of the instances with replicated volumes would delete."""
     if UNSAVED_DATA in ignored:
         return []
-    replicated = (each for each in await client.volumes.list() if is_replicated(each.volume))
-    guids = sorted({guid for each in replicated for guid in each.lrps})
+    volumes = (e for e in await client.volumes.list() if all_volumes or is_replicated(e.volume))
+    guids = sorted({guid for each in volumes for guid in each.lrps})
     lrps = [(await client.lrps.get(guid)).desired_lrp for guid in guids]
     found = await find_unsaved_data(client, lrps)
     return [UpgradeObstacle(UNSAVED_DATA, one_line(each.what)) for each in found]

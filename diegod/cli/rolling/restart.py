@@ -41,6 +41,7 @@ class RollingRestart:
     ignored: Collection[str]
     stable_s: float
     wait_s: float
+    restarts_containers: bool = False
     #: A line for each instance that has stopped unexpectedly.
     interrupted: list[str] = field(default_factory=list)
 
@@ -50,7 +51,9 @@ class RollingRestart:
             flags = " ".join(dict.fromkeys(f"--ignore {each.kind}" for each in found))
             message = f"the cluster is not healthy. Fix the problems above, or add: {flags}"
             raise CliError(message, FAILED, [*map(str, found)])
-        if found := await unsaved_data_obstacles(self.client, self.ignored):
+        if found := await unsaved_data_obstacles(
+            self.client, self.ignored, all_volumes=self.restarts_containers
+        ):
             message = f"the {self.operation} restarts these LRPs. Save their data, and then add:"
             raise CliError(f"{message} --ignore {found[0].kind}", FAILED, [*map(str, found)])
 
@@ -68,7 +71,10 @@ class RollingRestart:
         units = await machine.running_units()
         if not units:
             self.session.say(f"warning: {name} has no active diegod unit. Restart diegod manually")
-        before = await self.begin(name, finished)
+        before = await self.begin(name)
+        if PRIMARY_KIND not in self.ignored:
+            moves = PrimaryMoves(self.session, self.client, self.wait_s, self.cause)
+            await moves.move_off(name, finished)
         await self.release_member(name)
         exposed = await self._exposed_instances(name)
         await action()
@@ -79,14 +85,10 @@ class RollingRestart:
             self.session.say(f"warning: {each}")
         return stops
 
-    async def begin(self, name: str, finished: Collection[str]) -> GetStatusReply:
-        """Wait for health, and move the replicated volumes away. Return the status for `verify`."""
+    async def begin(self, name: str) -> GetStatusReply:
+        """Wait for health, and return the status for `verify`."""
         await self._wait(f"before the {self.operation} of {name}", await self.client.status(), 0)
-        before = await self._require_quorum_without(name)
-        if PRIMARY_KIND not in self.ignored:
-            moves = PrimaryMoves(self.session, self.client, self.wait_s, self.cause)
-            await moves.move_off(name, finished)
-        return before
+        return await self._require_quorum_without(name)
 
     async def release_member(self, name: str) -> None:
         """Call it just before the restart, because another member may have failed since `begin`."""

@@ -38,6 +38,12 @@ def needs_for_quorum(bbs: GetBbsStatusReply, node_id: str) -> bool:
     return len(voters) >= _REDUNDANT_VOTERS and node_id in voters and others <= len(voters) // 2
 
 
+def is_needed_for_api(bbs: GetBbsStatusReply, node_id: str) -> bool:
+    """Whether the BBS has too few voters to keep a quorum without this machine."""
+    voters = [each.member_id for each in bbs.members if not each.learner]
+    return node_id in voters and len(voters) < _REDUNDANT_VOTERS
+
+
 def obstacles(
     health: ClusterHealth, before: GetStatusReply, ignored: Collection[str]
 ) -> list[UpgradeObstacle]:

@@ -15,8 +15,12 @@ async def wait_until_stable(
     *,
     stable_s: float,
     wait_s: float,
+    quiet_s: float = 0,
 ) -> list[UpgradeObstacle]:
-    """Return [] after `stable_s` without an obstacle, or the obstacles found after `wait_s`."""
+    """Return [] after `stable_s` without an obstacle, or the obstacles found after `wait_s`.
+
+    Obstacles are reported only after both `stable_s` and `quiet_s`.
+    """
     now = asyncio.get_running_loop().time
     started = stable_since = now()
     reported: set[str] = set()
@@ -29,7 +33,7 @@ async def wait_until_stable(
             stable_since = now()
             if stable_since - started >= wait_s:
                 return found
-            if found[0].kind not in reported and stable_since - started >= stable_s:
+            if found[0].kind not in reported and stable_since - started >= max(stable_s, quiet_s):
                 reported.add(found[0].kind)
                 report(found[0])
         elif now() - stable_since >= stable_s:

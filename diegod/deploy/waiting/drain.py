@@ -24,7 +24,7 @@ async def wait_until_empty(caller: Caller, client: "Client", cell_id: str) -> No
     progress = Drain()
     try:
         while True:
-            look = await _look(client, cell_id)
+            look = await read_drain(client, cell_id)
             now = caller.clock.wall()
             for line in progress.observe(look, now):
                 caller.note(line)
@@ -42,7 +42,7 @@ async def wait_until_empty(caller: Caller, client: "Client", cell_id: str) -> No
     caller.note(f"{verdict.message}. To return it to service: diegod cell uncordon {cell_id}")
 
 
-async def _look(client: "Client", cell_id: str) -> Look:
+async def read_drain(client: "Client", cell_id: str) -> Look:
     """The cell, what is on it, and the other instances of the processes on it."""
     status = await client.cells.get(cell_id)
     instances = await client.lrps.instances(cell_id=cell_id)

@@ -82,7 +82,7 @@ class Drain:
 
     def observe(self, look: Look, now: float) -> list[str]:
         """Lines to show: what has changed since the last look."""
-        lines = {instance_ref(row): _instance_line(row, look) for row in look.instances}
+        lines = {instance_ref(row): instance_line(row, look) for row in look.instances}
         lines |= {f"task {task.task_guid}": _task_line(task, now) for task in look.tasks}
         gone = [what for what in self.told if what not in lines]
         new = [what for what, line in lines.items() if self.told.get(what) != line]
@@ -96,7 +96,7 @@ class Drain:
         return shown + [f"  {image}  waiting for a copy on another cell" for image in images]
 
     def _observe_volumes(self, look: Look) -> list[str]:
-        lines = {label: _primary_line(folder, look) for label, folder in look.primaries.items()}
+        lines = {label: primary_line(folder, look) for label, folder in look.primaries.items()}
         before, self.volumes = self.volumes, lines
         lines = dict.fromkeys(before, "has left the cell") | lines
         return [f"  {label}  {line}" for label, line in lines.items() if before.get(label) != line]
@@ -136,7 +136,7 @@ def _volume_label(name: str, index: int) -> str:
     return f"volume {name_of(name, index)}"
 
 
-def _primary_line(folder: VolumeFolder, look: Look) -> str:
+def primary_line(folder: VolumeFolder, look: Look) -> str:
     if folder.moving_to and folder.move_problem:
         return f"its move to {folder.moving_to} is waiting: {folder.move_problem}"
     if folder.moving_to:
@@ -147,7 +147,7 @@ def _primary_line(folder: VolumeFolder, look: Look) -> str:
     return "queued to be moved to a cell that can run its workloads"
 
 
-def _instance_line(row: ActualLrp, look: Look) -> str:
+def instance_line(row: ActualLrp, look: Look) -> str:
     for need in () if row.stopping else volume_needs(row.needs, row.index):
         if (label := _volume_label(need.volume, need.index)) in look.primaries:
             return f"moves with {label}"
