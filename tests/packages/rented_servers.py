@@ -37,18 +37,23 @@ def boot_rented(site: SystemdSite, name: str, number: int, release: str, **optio
     The options are those of `site.boot`.
     """
     run_tool("machines.sh", release)
-    _fill_mirror(release)
     usual, site.layers = site.layers, [(_CACHE / release / "root").resolve()]
     try:
         host = site.boot(name, number, **options)
     finally:
         site.layers = usual
+    use_mirror(host, release)
+    host.run("! command -v python3 && ! command -v runc && ! ls /var/lib/apt/lists/*Packages*")
+    return host
+
+
+def use_mirror(host: SystemdHost, release: str) -> None:
+    """Point apt and pip at the mirror. Run `package_mirror` too."""
+    _fill_mirror(release)
     url = f"http://{GATEWAY}:{_PORT}/{release}/mirror"
     host.run("cat > /etc/apt/sources.list", input=f"deb [trusted=yes] {url}/apt ./\n")
     pip = f"[global]\nno-index = true\nfind-links = {url}/pip/\ntrusted-host = {GATEWAY}\n"
     host.run("cat > /etc/pip.conf", input=pip)
-    host.run("! command -v python3 && ! command -v runc && ! ls /var/lib/apt/lists/*Packages*")
-    return host
 
 
 def install_packages(host: SystemdHost, release: str, *packages: str) -> None:
@@ -69,7 +74,6 @@ def use_rust_tools(host: SystemdHost) -> None:
 
 def offer_debian_13(host: SystemdHost) -> None:
     """Add the packages of a release upgrade. apt uses them once its sources name that release."""
-    run_tool("machines.sh", DEBIAN_13)
     _fill_mirror(DEBIAN_13)
     name = _repository_for(host, DEBIAN_13, "full-upgrade").name
     source = f"deb [trusted=yes] http://{GATEWAY}:{_PORT}/{DEBIAN_12}/{name} ./\n"
@@ -104,6 +108,7 @@ def package_mirror(site: SystemdSite) -> Iterator[None]:
 
 
 def _fill_mirror(release: str) -> None:
+    run_tool("machines.sh", release)
     control = (tree.ROOT / "packaging/deb/control").read_text().replace("@PYTHON@", "python3-venv")
     listed = ", ".join(re.findall(r"^(?:Depends|Recommends): (.*)$", control, re.MULTILINE))
     packages = [each.split()[0] for each in listed.split(", ")]
