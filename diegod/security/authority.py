@@ -5,7 +5,7 @@ server checks, limit it to URIs whose host is the cluster's name. It cannot sign
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -39,6 +39,10 @@ from diegod.security.request import PublicKey, Request, new_request, parse_reque
 AUTHORITY_DAYS = 3650
 CERTIFICATE_DAYS = 365
 DAY_S = 86_400.0
+#: Every CA is valid from this time, so a clock that was ahead at its creation does not affect it.
+_CA_START = datetime(1970, 1, 2, tzinfo=UTC)
+#: A CA that expires earlier seems older than diegod, so the clock was behind at its creation.
+_CA_END_MIN = datetime(2036, 1, 1, tzinfo=UTC)
 
 _CLIENT = ExtendedKeyUsageOID.CLIENT_AUTH
 _SERVER = ExtendedKeyUsageOID.SERVER_AUTH
@@ -63,7 +67,21 @@ class Authority:
 def new_authority(cluster: str, now: float) -> Authority:
     """Create a CA in memory."""
     key = ec.generate_private_key(ec.SECP256R1())
-    return Authority(cluster, _self_signed_certificate(cluster, key, now), key)
+    end = _to_datetime(now) + timedelta(days=AUTHORITY_DAYS)
+    return Authority(cluster, _self_signed_certificate(cluster, key, end), key)
+
+
+def with_correct_dates(authority: Authority, now: float) -> Authority:
+    """Return the CA, with a new certificate for the same key if a wrong clock made it invalid.
+
+    Every member derives the same certificate. Certificates that the CA has issued are unaffected.
+    """
+    old, at = authority.certificate, _to_datetime(now)
+    if not (at < old.not_valid_before_utc or old.not_valid_after_utc < at < _CA_END_MIN):
+        return authority
+    end = max(old.not_valid_after_utc, _CA_END_MIN)
+    new = _self_signed_certificate(authority.cluster, authority.key, end, old.serial_number ^ 1)
+    return replace(authority, certificate=new)
 
 
 def create_authority(cluster: str, directory: Path, now: float) -> Authority:
@@ -191,7 +209,7 @@ def _holds_authority(ca_file: Path, authority: Authority) -> bool:
 
 
 def _self_signed_certificate(
-    cluster: str, key: ec.EllipticCurvePrivateKey, now: float
+    cluster: str, key: ec.EllipticCurvePrivateKey, end: datetime, serial: int = 0
 ) -> x509.Certificate:
     name = x509.Name(
         [
@@ -200,16 +218,15 @@ def _self_signed_certificate(
         ]
     )
     constraints = x509.NameConstraints([x509.UniformResourceIdentifier(cluster)], None)
-    start = _to_datetime(now)
     builder = (
-        _builder(name, key.public_key(), start, start + timedelta(days=AUTHORITY_DAYS))
+        _builder(name, key.public_key(), _CA_START, end, serial)
         .subject_name(name)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(_key_usage(signs_certificates=True), critical=True)
         .add_extension(constraints, critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
     )
-    return builder.sign(key, SHA256())
+    return builder.sign(key, SHA256(), ecdsa_deterministic=bool(serial) or None)
 
 
 def _builder(
@@ -217,12 +234,13 @@ def _builder(
     public_key: PublicKey,
     start: datetime,
     end: datetime,
+    serial: int = 0,
 ) -> x509.CertificateBuilder:
     return (
         x509.CertificateBuilder()
         .issuer_name(issuer)
         .public_key(public_key)
-        .serial_number(x509.random_serial_number())
+        .serial_number(serial or x509.random_serial_number())
         .not_valid_before(start - timedelta(seconds=CLOCK_SKEW_S))
         .not_valid_after(end)
     )

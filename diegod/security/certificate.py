@@ -88,6 +88,12 @@ def is_issued_by(certificate: x509.Certificate, authority: x509.Certificate) -> 
     return True
 
 
+def share_a_key(some: Iterable[x509.Certificate], others: Iterable[x509.Certificate]) -> bool:
+    """Compare CAs by their keys, because a CA gets a new certificate if its dates were wrong."""
+    keys = [each.public_key() for each in others]
+    return any(each.public_key() in keys for each in some)
+
+
 def not_before_s(certificate: x509.Certificate) -> float:
     return certificate.not_valid_before_utc.timestamp()
 

@@ -74,6 +74,15 @@ class RoleTlsFiles:
             "run diegod join with a new token and --replace-certificates"
         )
 
+    @property
+    def how_to_repair(self) -> str:
+        if self.role is not Role.USER:
+            return self.how_to_renew
+        return (
+            "Correct the clock of each BBS member, and run there as root: diegod machine renew. "
+            "On another computer, then run diegod machine init again"
+        )
+
 
 @dataclass(frozen=True)
 class Identity:
@@ -118,8 +127,7 @@ def load_from(files: RoleTlsFiles, now: float, expected_cluster: str | None = No
     certificate = chain[0]
     principal = _check_principal(files, certificate, expected_cluster)
     authorities = parse_authorities(ca_data, str(files.ca_file))
-    _check_issuer(files, certificate, authorities)
-    _check_dates(files, certificate, now)
+    _check_dates(files, certificate, _find_issuer(files, certificate, authorities), now)
     key_pem = _check_key(files, certificate, key_data)
     return Identity(
         principal,
@@ -131,6 +139,14 @@ def load_from(files: RoleTlsFiles, now: float, expected_cluster: str | None = No
         max(map(not_after_s, authorities)),
         not_before_s(certificate),
     )
+
+
+def is_usable(files: RoleTlsFiles, now: float) -> bool:
+    try:
+        load_from(files, now)
+    except SecurityError:
+        return False
+    return True
 
 
 def channel_credentials(identity: Identity | MemoryIdentity) -> grpc.ChannelCredentials:
@@ -381,29 +397,35 @@ def _check_principal(
     return principal
 
 
-def _check_issuer(
+def _find_issuer(
     files: RoleTlsFiles, certificate: x509.Certificate, authorities: Sequence[x509.Certificate]
-) -> None:
-    if any(is_issued_by(certificate, authority) for authority in authorities):
-        return
+) -> x509.Certificate:
+    if issuers := [each for each in authorities if is_issued_by(certificate, each)]:
+        return min(issuers, key=not_before_s)
     raise SecurityError(
         f"your certificate {files.certificate_file} was issued by a different CA (not signed by "
         f"{files.ca_file}). {files.how_to_renew}"
     )
 
 
-def _check_dates(files: RoleTlsFiles, certificate: x509.Certificate, now: float) -> None:
-    start, end = not_before_s(certificate), not_after_s(certificate)
+def _check_dates(
+    files: RoleTlsFiles, certificate: x509.Certificate, issuer: x509.Certificate, now: float
+) -> None:
+    start, end = max(not_before_s(certificate), not_before_s(issuer)), not_after_s(certificate)
     if now > end:
         is_sign_in = principal_from_certificate(certificate).credential_id
+        fix = "Run diegod login again" if is_sign_in else files.how_to_renew
+        if files.role is Role.USER and not is_sign_in:
+            fix += f". If it is new, the issuer's clock was behind. {files.how_to_repair}"
         raise CertificateDateError(
             f"your certificate {files.certificate_file} expired {duration_text(now - end)} ago "
-            f"({utc_text(end)}). {'Run diegod login again' if is_sign_in else files.how_to_renew}"
+            f"({utc_text(end)}). {fix}"
         )
     if now < start:
         raise CertificateDateError(
             f"your certificate {files.certificate_file} is not valid for another "
-            f"{duration_text(start - now)} (until {utc_text(start)}). Check this machine's clock."
+            f"{duration_text(start - now)} (until {utc_text(start)}). If this machine's clock is "
+            f"correct, the issuer's clock was ahead. {files.how_to_repair}"
         )
 
 

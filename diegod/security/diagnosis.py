@@ -225,12 +225,14 @@ class _Probe:
         if kind is Kind.SERVER_EXPIRED:
             return (
                 f"the certificate of {owner} expired ({self.address}, "
-                f"{utc_text(not_after_s(parsed))}). Renew it on that machine: diegod ca csr"
+                f"{utc_text(not_after_s(parsed))}). Check the clock of that machine, and run there "
+                "as root: diegod machine renew (with an offline CA: diegod ca csr)"
             )
         if kind is Kind.SERVER_NOT_YET_VALID:
             return (
                 f"the certificate of {owner} is not yet valid ({self.address}, not before "
-                f"{utc_text(not_before_s(parsed))}). Check the clocks of both machines."
+                f"{utc_text(not_before_s(parsed))}). Check the clocks of both machines. If one "
+                "was ahead, correct it, and run on that machine as root: diegod machine renew"
             )
         if kind is Kind.OTHER_ROLE:
             return (

@@ -10,7 +10,13 @@ from pathlib import Path
 
 from cryptography import x509
 
-from diegod.security.certificate import is_issued_by, parse_authorities, parse_certificate, pem_of
+from diegod.security.certificate import (
+    is_issued_by,
+    parse_authorities,
+    parse_certificate,
+    pem_of,
+    share_a_key,
+)
 from diegod.security.errors import SecurityError
 from diegod.security.files import PUBLIC, normalize_text, write_over
 
@@ -24,7 +30,7 @@ def trust(ca_file: Path, cluster_pem: bytes) -> None:
     cluster_cas = parse_authorities(cluster_pem, "the CA data sent by the cluster")
     cluster_file = ca_file.with_name(_CLUSTER_CAS)
     known = [*cluster_cas, *_authorities(cluster_file)]
-    others = [each for each in _authorities(ca_file) if each not in known]
+    others = [each for each in _authorities(ca_file) if not share_a_key([each], known)]
     write_over(ca_file, cluster_pem + pem_of(others), PUBLIC)
     # Write this last, so that a crash cannot make an old cluster CA look like an operator's.
     write_over(cluster_file, cluster_pem, PUBLIC)
@@ -32,7 +38,8 @@ def trust(ca_file: Path, cluster_pem: bytes) -> None:
 
 def trust_also(ca_file: Path, ca_pem: bytes) -> None:
     require_not_revoked(ca_file, ca_pem)
-    both = [*_authorities(ca_file), *parse_authorities(ca_pem, "the new CA")]
+    new = parse_authorities(ca_pem, "the new CA")
+    both = [*(e for e in _authorities(ca_file) if e in new or not share_a_key([e], new)), *new]
     write_over(ca_file, pem_of(dict.fromkeys(both)), PUBLIC)
 
 
@@ -43,20 +50,23 @@ def trust_only(ca_file: Path, ca_pem: bytes) -> None:
     """
     new, revoked_file = parse_authorities(ca_pem, "the new CA"), ca_file.with_name(_REVOKED)
     known = dict.fromkeys([*_authorities(revoked_file), *_authorities(ca_file)])
-    write_over(revoked_file, pem_of(each for each in known if each not in new), PUBLIC)
+    write_over(revoked_file, pem_of(each for each in known if not share_a_key([each], new)), PUBLIC)
     write_over(ca_file, ca_pem, PUBLIC)
     write_over(ca_file.with_name(_CLUSTER_CAS), ca_pem, PUBLIC)
 
 
 def require_not_revoked(ca_file: Path, ca_pem: bytes) -> None:
     revoked_file = ca_file.with_name(_REVOKED)
-    revoked = [each.public_key() for each in _authorities(revoked_file)]
     offered = parse_authorities(ca_pem, "the CA data sent by the cluster")
-    if any(each.public_key() in revoked for each in offered):
+    if share_a_key(offered, _authorities(revoked_file)):
         raise SecurityError(
             f"the CA of the cluster or token was revoked (it is in {revoked_file}). Use a new "
             "token, or after a restore or an interrupted rotation run: diegod ca rotate --emergency"
         )
+
+
+def has_any_of(ca_file: Path, ca_pem: bytes) -> bool:
+    return share_a_key(_authorities(ca_file), parse_authorities(ca_pem, "the cluster's CA"))
 
 
 def has_lost_ca(old_pem: bytes, new_pem: bytes) -> bool:

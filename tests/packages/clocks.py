@@ -1,4 +1,4 @@
-"""Moves the wall clock of a site's machines forward, for diegod's units and commands."""
+"""Moves the wall clock of a site's machines, for diegod's units and commands."""
 
 from tests.packages.host import SystemdHost
 from tests.packages.site import SystemdSite
@@ -29,6 +29,6 @@ def install_clock(site: SystemdSite, host: SystemdHost) -> None:
 
 
 def set_clock(site: SystemdSite, days: int) -> None:
-    (new := site.shared / "clock.new").write_text(f"+{days}d\n")
+    (new := site.shared / "clock.new").write_text(f"{days:+}d\n")
     new.chmod(0o644)
     new.replace(site.shared / "clock")

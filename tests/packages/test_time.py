@@ -1,4 +1,4 @@
-"""A long downtime and a year of operation, with an accelerated wall clock."""
+"""A long downtime, a wrong clock, a lost laptop and a year of operation, with a faked clock."""
 
 import json
 import time
@@ -57,6 +57,72 @@ def test_a_cluster_returns_after_its_certificates_have_expired(site):
     run_task(m1, on="m3")
     wait_for_output(m1, "diegod exec db/0 -- wc -l /d/rows", "2 /d/rows")
     assert "m4" not in m1.run("diegod cell ls").stdout
+
+
+#: Release 0.4 dated the CA from its creation.
+_INIT_LIKE_0_4 = """
+file=$(echo /opt/diegod/lib/python3*/site-packages)/diegod/security/authority.py
+sed -i.new 's/^_CA_START = .*/_CA_START = datetime.now(UTC)/' $file
+rm -f $(dirname $file)/__pycache__/authority.*
+diegod init prod --host 10.0.0.1 && mv $file.new $file
+"""
+
+
+def start_with_wrong_clock(site, days):
+    """Return a member whose clock has just been corrected."""
+    m1 = site.boot("m1", 1)
+    install_clock(site, m1)
+    set_clock(site, days)
+    m1.run(_INIT_LIKE_0_4)
+    m1.run("diegod lrp run db -- sleep 2000000000")
+    set_clock(site, 0)
+    assert "diegod machine renew" in m1.run("diegod status", check=False).stderr
+    return m1
+
+
+def test_a_cluster_whose_clock_was_a_year_ahead_is_repaired(site):
+    m1, m2 = start_with_wrong_clock(site, 365), site.boot("m2", 2)
+    assert "--reset-time" in m1.run("diegod machine renew").stderr
+    wait_for_output(m1, "diegod status", "--reset-time")
+    join(m1, m2, "cell", "router")
+    run_task(m1, on="m2")
+    instance = m1.run("diegod exec db/0 -- cut -d' ' -f22 /proc/1/stat").stdout
+    old_ca = m1.run("cat /etc/diegod/tls/ca.crt").stdout
+
+    follow(site, PAGE, "## Reset the cluster time")
+    assert old_ca not in m1.run("cat /etc/diegod/tls/ca.crt").stdout
+    wait_for_output(m1, "diegod cell ls | grep m2", "MISSING")
+    token = m1.run("diegod token create --role cell --role router").stdout
+    m2.run("diegod join 10.0.0.1:8889 --token-file - --replace-certificates", input=token)
+    wait_until_healthy(m1, voters=1)
+    assert "ahead" not in m1.run("diegod status").stdout
+    assert m1.run("diegod exec db/0 -- cut -d' ' -f22 /proc/1/stat").stdout == instance
+    run_task(m1, on="m2")
+    m1.run("diegod user add ci --role reader")
+    m1.run("DIEGOD_CREDENTIALS=$(diegod user credentials ci --ttl 1h) diegod lrp ls")
+    assert table_sizes(m1)
+    assert "not ahead" in m1.run("diegod machine renew --reset-time", check=False).stderr
+
+
+def test_a_cluster_whose_clock_was_behind_is_repaired_and_revokes_a_lost_laptop(site):
+    m1, m2 = start_with_wrong_clock(site, -20 * 365), site.boot("m2", 2)
+    m1.run("diegod machine renew")
+    wait_until_healthy(m1, voters=1)
+    join(m1, m2, "bbs")
+    wait_until_healthy(m1, voters=2)
+
+    m1.run("diegod ca issue user ann")
+    m1.run("diegod context add lost --address 10.0.0.2:8889 --cert ann")
+    m1.run("diegod --context lost context renew")  # the follower forwards this request
+    for heading in ("## Regain access", "## Revoke the old certificates"):
+        follow(site, "docs/howto/lost-laptop.md", heading)
+    for command in ("lrp ls", "lrp rm db --yes", "context renew"):
+        assert "was revoked" in m1.run(f"diegod --context lost {command}", check=False).stderr
+    m2.run("diegod exec db/0 -- true")
+
+    set_clock(site, 400)
+    renewed = m1.run("diegod machine renew").stderr
+    assert ('context "prod"' in renewed, 'context "lost"' in renewed) == (True, False)
 
 
 def table_sizes(host):

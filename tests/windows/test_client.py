@@ -68,5 +68,5 @@ def test_push_and_manage_an_app(tmp_path):
         assert "win" in run("app", "ls")
         assert "win.localhost" in run("app", "show", "win")
         run("app", "rm", "win", "--yes")
-        run("user", "revoke", run("user", "credentials", "--list", "-o", "name").split()[-1])
+        run("user", "revoke", run("user", "credentials", "--list", "-o", "name").strip())
         assert "revoked" in run("app", "ls", status=5)

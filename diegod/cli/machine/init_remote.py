@@ -35,7 +35,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.network.host_port import canonical_host, join_host_port
 from diegod.security.errors import SecurityError
 from diegod.security.hosts import parse_host
-from diegod.security.identity import check_cluster
+from diegod.security.identity import Role, check_cluster
 
 _API_PORT = 8889
 _ROLES = ("--role", "bbs", "--role", "cell", "--role", "router")
@@ -144,7 +144,14 @@ async def init_machine(
             raise CliError(f"{message}. To use that cluster, add: --name {cluster}", REFUSED)
         session.say(f"{target} is already {node_id} of cluster {cluster}")
         await machine.start_units()
-    context = await _context_of(machine, name, address, known, session.environ)
+        if known is None:
+            session.say(
+                "the certificates of other computers remain valid. If you have lost one, run: "
+                f"diegod user revoke --user {local_user_name(session.environ)}"
+            )
+    context = await _context_of(
+        machine, name, address, known, session.environ, session.clock.wall()
+    )
     contexts = read_contexts(contexts_file(session.environ))
     write_contexts(contexts.with_context(name, context, current=True), session.environ)
     await _apply(replace(session, context=name), address, settings)
@@ -206,15 +213,20 @@ async def _context_of(
     address: str,
     known: ClusterContext | None,
     environ: Mapping[str, str],
+    now: float,
 ) -> ClusterContext:
     """The directory is named after the CA, so the keys of an earlier cluster are not replaced."""
+    from diegod.security.credentials import RoleTlsFiles, is_usable
+    from diegod.security.trust import has_any_of
+
     encoded = await machine.values("cannot read the cluster's CA", "show_ca")
     ca = base64.b64decode(encoded["ca.crt"]).decode()
     if known is not None:
-        with suppress(OSError):
-            if _certificates(ca) & _certificates(known.tls.ca_cert.read_text()):
-                return known
-        raise _name_in_use(name)
+        tls = known.tls
+        if not has_any_of(tls.ca_cert, ca.encode()):
+            raise _name_in_use(name)
+        if is_usable(RoleTlsFiles(Role.USER, tls.ca_cert, tls.client_cert, tls.client_key), now):
+            return known
     failure = "cannot get a certificate from the cluster. Read `journalctl -u diegod-control` there"
     encoded |= await machine.values(failure, "issue_certificate", local_user_name(environ))
     directory = (
@@ -223,10 +235,6 @@ async def _context_of(
     for file in ("ca.crt", "user.crt", "user.key"):
         replace_file(directory / file, base64.b64decode(encoded[file]).decode(), sudo_user(environ))
     return ClusterContext((address,), TlsFiles.of_user(directory), cluster=name)
-
-
-def _certificates(pem: str) -> set[str]:
-    return {"".join(each.split()) for each in pem.split("-----END CERTIFICATE-----")} - {""}
 
 
 async def _apply(session: Session, address: str, settings: Mapping[str, str]) -> None:

@@ -18,6 +18,7 @@ from diegod.config.dashboard_launch import DashboardLaunch
 from diegod.models.backoff import backoff_s
 from diegod.models.settings.keys import DASHBOARD_HOST, OIDC_CLIENT_ID, OIDC_ISSUER
 from diegod.models.timestamps import NS_PER_S
+from diegod.raftbbs.api.auth.issuer import issuer_of
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.api.relays.dashboard import DashboardRelay
 from diegod.raftbbs.core.cluster.machines import authorities
@@ -93,7 +94,8 @@ class DashboardProcess:
                 return None
             provider = setting_value(state, OIDC_CLIENT_ID) and setting_value(state, OIDC_ISSUER)
         current = authorities(stored, int(self._clock.wall() * NS_PER_S))
-        return _Wanted(host, provider, b"".join(current.trusted), current.certificate, current.key)
+        trusted = issuer_of(stored, self._clock.wall()).trusted
+        return _Wanted(host, provider, trusted, current.certificate, current.key)
 
     async def _run(self, wanted: _Wanted) -> None:
         """Return when the process needs other parameters. It exits when its stdin is closed."""

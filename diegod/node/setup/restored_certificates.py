@@ -12,13 +12,12 @@ from diegod.config.contexts import (
     write_contexts,
 )
 from diegod.config.user_files import local_user_name
-from diegod.models.timestamps import NS_PER_S
 from diegod.node.setup.machine_files import Machine
 from diegod.process.statuses import WRONG_USAGE, StartError
-from diegod.raftbbs.api.auth.issuer import Issuer
-from diegod.raftbbs.core.cluster.machines import LIFE_OF_PEOPLE_S, authorities
+from diegod.raftbbs.api.auth.issuer import Issuer, issuer_of
+from diegod.raftbbs.core.cluster.machines import LIFE_OF_PEOPLE_S
 from diegod.raftbbs.offline.rebuild import RebuiltStore
-from diegod.security.authority import load_authority, parse_authority
+from diegod.security.authority import load_authority
 from diegod.security.files import CA_CERTIFICATE, PUBLIC, SECRET, write_new
 from diegod.security.identity import Role, parse_role
 from diegod.security.request import new_request
@@ -26,9 +25,7 @@ from diegod.security.request import new_request
 
 def issuer_for(rebuilt: RebuiltStore, ca_directory: Path | None, now: float) -> Issuer:
     if stored := rebuilt.contents.authority:
-        current = authorities(stored, int(now * NS_PER_S))
-        authority = parse_authority(current.certificate, current.key)
-        return Issuer(authority, b"".join(current.trusted), stored.certificate_life_s, now)
+        return issuer_of(stored, now)
     cluster = rebuilt.manifest.cluster_name
     if ca_directory is None:
         raise StartError(

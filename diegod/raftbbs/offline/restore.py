@@ -39,7 +39,7 @@ from diegod.raftbbs.store.key_registry import KeysRefused
 from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.store.tables import Tables
 from diegod.security.at_rest import Keyring
-from diegod.security.certificate import parse_authorities
+from diegod.security.certificate import parse_authorities, share_a_key
 from diegod.security.files import CA_CERTIFICATE
 from diegod.world import Clock, Ids
 
@@ -99,17 +99,25 @@ def recover(
     ids: Ids,
     *,
     epoch: int = 0,
+    amend: Callable[[Environment], None] = lambda store: None,
 ) -> NewEpoch:
-    """Make this member, stopped, the only one of its cluster. Its old store stays beside."""
+    """Make this stopped member the only one of its cluster, and retain a copy of its old store.
+
+    `amend` can change the new store before it replaces the old one.
+    """
 
     def prepare(data: Path, keyring: Keyring) -> Callable[[Environment], NewEpoch]:
         store, aside = data / STORE_DIRECTORY, data / ASIDE_FOLDER
         _undo_half_a_recovery(data)
         before = _copy_checked(store, aside, settings, keyring)
         opened = epoch or before + 1
-        return lambda copy: _begin(
-            copy, settings, ids, clock, RECOVERED, opened, "", finish_log=True
-        )
+
+        def begin(copy: Environment) -> NewEpoch:
+            begun = _begin(copy, settings, ids, clock, RECOVERED, opened, "", finish_log=True)
+            amend(copy)
+            return begun
+
+        return begin
 
     return _reborn(settings, prepare)
 
@@ -220,7 +228,7 @@ def _require_same_ca(store: Path, keyring: Keyring, settings: Settings) -> None:
     if stored is None or not path.exists():
         return
     restored = parse_authorities(stored.certificate + stored.former_certificate, "the backup's CA")
-    if set(restored).isdisjoint(parse_authorities(path.read_bytes(), str(path))):
+    if not share_a_key(restored, parse_authorities(path.read_bytes(), str(path))):
         raise StartError(
             f"the backup has a different CA than this node ({path}). To rebuild the cluster here, "
             "move this node's settings and data directories away, and run: diegod init --restore "

@@ -34,3 +34,7 @@ def note(tables: Tables, transaction: WriteTransaction, began_ns: int, ended_ns:
     if began_ns < ended_ns:
         kept = (stored + _PAIR.pack(began_ns, ended_ns))[-KEPT * _PAIR.size :]
         transaction.put(tables.counters, _KEY, kept)
+
+
+def clear(tables: Tables, transaction: WriteTransaction) -> None:
+    transaction.delete(tables.counters, _KEY)

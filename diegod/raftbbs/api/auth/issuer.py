@@ -3,11 +3,12 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from diegod.internal.v1.command_pb2 import StoredAuthority
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.core.cluster.machines import authorities
 from diegod.rpc.revocation import since_s
-from diegod.security.authority import Authority, parse_authority, sign_request
+from diegod.security.authority import Authority, parse_authority, sign_request, with_correct_dates
 from diegod.security.errors import SecurityError
 from diegod.security.request import Request, parse_request
 from diegod.v1.machine_pb2 import RemovedMachine
@@ -41,9 +42,12 @@ async def load_issuer(handle: MemberHandle, wall: Callable[[], float]) -> Issuer
     await handle.read(stale=False)
     with handle.state() as state:
         stored = state.authority()
-    if stored is None:
-        return None
-    now = wall()
+    return None if stored is None else issuer_of(stored, wall())
+
+
+def issuer_of(stored: StoredAuthority, now: float) -> Issuer:
     current = authorities(stored, int(now * 1e9))
-    authority = parse_authority(current.certificate, current.key)
-    return Issuer(authority, b"".join(current.trusted), stored.certificate_life_s, now)
+    keys = {stored.certificate: stored.key, stored.former_certificate: stored.former_key}
+    cas = {pem: with_correct_dates(parse_authority(pem, keys[pem]), now) for pem in current.trusted}
+    trusted = b"".join(each.certificate_pem for each in cas.values())
+    return Issuer(cas[current.certificate], trusted, stored.certificate_life_s, now)

@@ -9,6 +9,8 @@ from diegod.raftbbs.core.clocks.member_clocks import AgreedTime, agreement
 CLOCK_SKEW_S_MAX = 5
 _ODD_NS = CLOCK_SKEW_S_MAX * NS_PER_S
 _SET_IT = "Enable time synchronization on that machine: timedatectl set-ntp true"
+_RESET_NS = 2 * 3600 * NS_PER_S
+_RESET_IT = "To correct it now, run as root on a member: diegod machine renew --reset-time"
 _UNITS = ((86_400, "d"), (3600, "h"), (60, "min"), (1, "s"))
 
 
@@ -45,10 +47,11 @@ def _undecided(clocks: Mapping[str, int], agreed: AgreedTime) -> Iterator[str]:
 def _ahead(agreed: AgreedTime, time_ns: int) -> Iterator[str]:
     ahead_ns = time_ns - agreed.latest_ns
     if ahead_ns > _ODD_NS:
+        fix = _RESET_IT if ahead_ns > _RESET_NS else "No action is needed"
         yield (
             f"the cluster's time is {_span(ahead_ns)} ahead of its members' clocks, which were set "
             "back. Cluster time never goes backwards: it runs slower until the clocks catch up, in "
-            f"{_span(10 * ahead_ns)}. No action is needed"
+            f"{_span(10 * ahead_ns)}. {fix}"
         )
 
 

@@ -39,7 +39,8 @@ def record(view: View, command: c.RecordCertificate, context: CommandContext) ->
     if view.get(Credential, new.certificate_id) is not None:
         return RecordsKept((), context.revision, is_repeat=True)
     known = [each for each in view.scan(Credential) if each.kind == Credential.CERTIFICATE]
-    expired = [each for each in known if nanoseconds(each.expires_at) < context.at_ns]
+    now_ns = min(context.at_ns, new.issued_at_s * NS_PER_S)  # the cluster time may be ahead
+    expired = [each for each in known if nanoseconds(each.expires_at) < now_ns]
     count = sum(e.user == new.user for e in known) - sum(e.user == new.user for e in expired)
     if command.caller.user == new.user and count >= limits.USER_CREDENTIALS_MAX:
         message = (
