@@ -13,6 +13,7 @@ from typing import Any
 
 from authlib.common.errors import AuthlibBaseError
 from authlib.integrations.base_client import BaseApp, FrameworkIntegration, OAuth2Mixin, OpenIDMixin
+from authlib.integrations.base_client.errors import MismatchingIssuerError
 from authlib.integrations.requests_client import OAuth2Session
 from joserfc.errors import JoseError
 from requests import RequestException
@@ -24,9 +25,16 @@ from diegod.models.hints.printable import one_line
 _TIMEOUT_S = 8.0
 _CLOCK_SKEW_S = 60
 _ENDPOINTS = ("authorization_endpoint", "token_endpoint", "jwks_uri")
-#: Some providers reject a scope that they do not list. Authentik has the groups in `profile`.
-_OPTIONAL_SCOPES = ("profile", "groups")
 _MESSAGE_CHARS_MAX = 400
+_WRONG_ISSUER = (
+    "the provider reports another issuer than {}. An admin must set dashboard.oidc.issuer to the "
+    '"issuer" in its /.well-known/openid-configuration. For Entra ID, the URL must contain your '
+    "tenant's ID, not common or a domain"
+)
+_NO_KEYS = (
+    "it publishes no signing keys. An admin must select an RSA or EC signing key for this client "
+    "at the provider"
+)
 
 
 @dataclass(frozen=True)
@@ -34,6 +42,8 @@ class OidcProvider:
     issuer: str
     client_id: str
     client_secret: str = field(repr=False)  # empty for a public client
+    #: A provider lists the scopes of all its clients, and rejects those that this one may not use.
+    needs_groups: bool = False
 
 
 @dataclass(frozen=True)
@@ -55,8 +65,10 @@ class _Application(OAuth2Mixin[Any], OpenIDMixin, BaseApp[Any]):
 def authorization_url(provider: OidcProvider, redirect_uri: str, verifier: str, state: str) -> str:
     """Return the provider's sign-in URL. Raises DomainError."""
     with _open_client(provider) as app:
+        # Some providers reject a scope that they do not list. Authentik has groups in `profile`.
         offered = app.server_metadata.get("scopes_supported") or ()
-        scopes = ["openid", "email", *(each for each in _OPTIONAL_SCOPES if each in offered)]
+        wanted = ("profile", "groups") if provider.needs_groups else ("profile",)
+        scopes = ["openid", "email", *(each for each in wanted if each in offered)]
         found = app.create_authorization_url(
             redirect_uri,
             scope=" ".join(scopes),
@@ -72,13 +84,18 @@ def verified_identity(
 ) -> OidcIdentity:
     """Exchange the code for an ID token, and verify that token. Raises DomainError."""
     with _open_client(provider) as app:
+        if not app.fetch_jwk_set().get("keys"):
+            raise ValueError(_NO_KEYS)
         tokens = app.fetch_access_token(redirect_uri, code=code, code_verifier=verifier)
         claims = app.parse_id_token(tokens, _nonce(verifier), leeway=_CLOCK_SKEW_S)
         if claims is None:
             raise ValueError("its response has no ID token")
         details: Mapping[str, Any] = {}
-        if "userinfo_endpoint" in app.server_metadata and not {"email", "groups"} <= claims.keys():
-            details = app.userinfo(token={**tokens, "userinfo": claims})
+        is_complete = _has_email(claims) and ("groups" in claims or not provider.needs_groups)
+        if "userinfo_endpoint" in app.server_metadata and not is_complete:
+            # The expiry is omitted, because authlib tries to refresh a token of at most 60 s.
+            token = {"access_token": tokens["access_token"], "token_type": "Bearer"}
+            details = app.userinfo(token={**token, "userinfo": claims})
         return _identity(claims, details)
 
 
@@ -87,9 +104,9 @@ def _identity(claims: Mapping[str, Any], details: Mapping[str, Any]) -> OidcIden
 
     Some providers put only the subject in the ID token.
     """
-    source = claims if {"email", "email_verified"} <= claims.keys() else details or claims
+    source = claims if _has_email(claims) else details or claims
     email, groups = _text(source.get("email")), claims.get("groups", details.get("groups"))
-    is_verified = source.get("email_verified") in (True, "true") and email.isascii()
+    is_verified = _verification(source) in (True, "true", "1") and email.isascii()
     listed = groups if isinstance(groups, list) else [groups]
     if not (subject := _text(claims["sub"])):
         raise ValueError("its ID token has no valid subject")
@@ -99,6 +116,15 @@ def _identity(claims: Mapping[str, Any], details: Mapping[str, Any]) -> OidcIden
         frozenset(filter(None, map(_text, listed))),
         "" if is_verified else email,
     )
+
+
+def _verification(claims: Mapping[str, Any]) -> object:
+    """Entra ID has no `email_verified`. It reports whether the address's domain is verified."""
+    return claims.get("email_verified", claims.get("xms_edov"))
+
+
+def _has_email(claims: Mapping[str, Any]) -> bool:
+    return "email" in claims and _verification(claims) is not None
 
 
 def _text(value: object) -> str:
@@ -125,7 +151,13 @@ def _open_client(provider: OidcProvider) -> Iterator[_Application]:
     )
     try:
         _require_tls(provider, app.load_server_metadata())
+        methods = app.server_metadata.get("token_endpoint_auth_methods_supported") or ()
+        needs_post = "client_secret_post" in methods and "client_secret_basic" not in methods
+        if provider.client_secret and needs_post:
+            app.client_kwargs["token_endpoint_auth_method"] = "client_secret_post"  # noqa: S105
         yield app
+    except MismatchingIssuerError:
+        raise _failure(Reason.UNAUTHENTICATED, _WRONG_ISSUER.format(provider.issuer)) from None
     except RequestException as error:
         raise _failure(Reason.FAILED, f"a request to {provider.issuer} failed: {error}") from None
     except (AuthlibBaseError, JoseError, ValueError, TypeError, KeyError, AttributeError) as error:

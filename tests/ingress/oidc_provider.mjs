@@ -2,6 +2,7 @@
 // Usage: node oidc_provider.mjs PORT REDIRECT_URI...
 // A POST to /forge changes the next ID token: {claims} are signed with the provider's own key,
 // {isForeign} with another key, and {isReplay} repeats the previous response.
+// The variable QUIRK imitates other providers: post_only, no_keys or tenant_placeholder.
 import { generateKeyPairSync } from "node:crypto";
 import { createRequire } from "node:module";
 import { json } from "node:stream/consumers";
@@ -11,6 +12,8 @@ const { default: Provider } = await import(resolve("oidc-provider"));
 const { SignJWT, decodeJwt } = await import(resolve("jose"));
 
 const [port, ...redirectUris] = process.argv.slice(2);
+const quirk = process.env.QUIRK;
+const authMethod = quirk === "post_only" ? "client_secret_post" : "client_secret_basic";
 const newKey = () => generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey;
 const key = newKey();
 const accounts = {
@@ -23,6 +26,8 @@ const accounts = {
 
 const provider = new Provider(`http://127.0.0.1:${port}`, {
   clients: [{ client_id: "diegod", client_secret: "s3cr3t of the client", redirect_uris: redirectUris }],
+  clientAuthMethods: [authMethod],
+  clientDefaults: { token_endpoint_auth_method: authMethod },
   claims: { email: ["email", "email_verified"], groups: ["groups"] },
   cookies: { keys: ["only for tests"] },
   features: { devInteractions: { enabled: false } },
@@ -48,7 +53,10 @@ let [forgery, previous] = [null, null];
 provider.use(async (ctx, next) => {
   if (ctx.path.startsWith("/interaction/")) return logIn(ctx);
   if (ctx.path === "/forge") return void ([forgery, ctx.body] = [await json(ctx.req), {}]);
+  if (quirk === "no_keys" && ctx.path === "/jwks") return void (ctx.body = {});
+  if (quirk === "tenant_placeholder") return next().then(() => (ctx.body.issuer += "/{tenantid}"));
   if (ctx.path !== "/token") return next();
+  if (quirk === "post_only" && ctx.get("authorization")) return void (ctx.body = { error: "invalid_client" });
   const wanted = forgery;
   forgery = null;
   if (wanted?.isReplay) return void (ctx.body = previous);

@@ -172,7 +172,7 @@ def events_of(response: Response) -> list[dict]:
 
 
 @contextmanager
-def _provider(port: int, *redirect_uris: str) -> Iterator[None]:
+def oidc_provider(port: int, *redirect_uris: str, quirk: str = "") -> Iterator[None]:
     _CACHE.mkdir(parents=True, exist_ok=True)
     with (_CACHE / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -187,7 +187,7 @@ def _provider(port: int, *redirect_uris: str) -> Iterator[None]:
                 _PROVIDER,
             )
     script = Path(__file__).with_name("oidc_provider.mjs")
-    environ = os.environ | {"NODE_PATH": str(_CACHE / "node_modules")}
+    environ = os.environ | {"NODE_PATH": str(_CACHE / "node_modules"), "QUIRK": quirk}
     command = ["node", str(script), str(port), *redirect_uris]
     with subprocess.Popen(command, env=environ, stdout=subprocess.PIPE, text=True) as process:
         try:
@@ -215,7 +215,7 @@ def running_team(directory: Path) -> Iterator[Team]:
     with (
         dev_cluster(terminal, "runc", "--members", "3") as dev,
         router(dev, directory, http_port, *settings, *own) as process,
-        _provider(provider_port, *callbacks),
+        oidc_provider(provider_port, *callbacks),
     ):
         team = Team(
             Site(dev, process, https_port, certificates), f"http://127.0.0.1:{provider_port}"

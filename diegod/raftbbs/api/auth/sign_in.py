@@ -143,12 +143,13 @@ class SignInService:
         with self._handle.state() as state:
             names = (keys.OIDC_ISSUER, keys.OIDC_CLIENT_ID, keys.OIDC_CLIENT_SECRET)
             issuer, client_id, secret = (setting_value(state, each) for each in names)
+            needs_groups = any(each.groups for each in state.users())
         if not (issuer and client_id):
             raise DomainError(Reason.INVALID_STATE_TRANSITION, _NO_PROVIDER)
         await asyncio.to_thread(import_module, "diegod.security.oidc")
         from diegod.security.oidc import OidcProvider
 
-        return OidcProvider(issuer, client_id, secret)
+        return OidcProvider(issuer, client_id, secret, needs_groups)
 
 
 def _stranger(found: "OidcIdentity") -> str:
