@@ -40,7 +40,7 @@ AUTHORITY_DAYS = 3650
 CERTIFICATE_DAYS = 365
 DAY_S = 86_400.0
 #: Every CA is valid from this time, so a clock that was ahead at its creation does not affect it.
-_CA_START = datetime(1970, 1, 2, tzinfo=UTC)
+_CA_START = datetime(1970, 1, 1, 0, 5, 1, tzinfo=UTC)
 #: A CA that expires earlier seems older than diegod, so the clock was behind at its creation.
 _CA_END_MIN = datetime(2036, 1, 1, tzinfo=UTC)
 

@@ -89,7 +89,7 @@ def _renew_stopped(session: Session, settings: "Settings", *, reset_time: bool) 
         issuer = stored_ca.reset_cluster_time(settings, issuer, session.clock, RandomIds())
         session.say(f"set the cluster time back by {ahead}, and replaced the CA")
     else:
-        roles = stored_ca.extend_machine_certificates(settings, issuer)
+        roles = stored_ca.extend_machine_certificates(Path(settings.tls.dir), issuer)
         session.say(f"renewed the certificates of {settings.node.id}: {', '.join(roles)}")
     for name, files in contexts.items():
         if reset_time or not is_usable(files, issuer.now):

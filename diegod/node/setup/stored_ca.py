@@ -77,9 +77,9 @@ def reset_cluster_time(settings: Settings, old: Issuer, clock: Clock, ids: Ids) 
     return issuer
 
 
-def extend_machine_certificates(settings: Settings, issuer: Issuer) -> list[str]:
+def extend_machine_certificates(directory: Path, issuer: Issuer) -> list[str]:
     """Return the roles. No start date advances, so revoked certificates stay revoked."""
-    identities = ca_replacement.machine_identities(Path(settings.tls.dir))
+    identities = ca_replacement.machine_identities(directory)
     for files in identities:
         old = parse_certificate(files.certificate_file.read_bytes())
         issued_s = min(issuer.now, not_before_s(old) + CLOCK_SKEW_S)
