@@ -8,9 +8,12 @@ import asyncio
 import math
 from collections.abc import Collection, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory
+
+import structlog
 
 from diegod.models.backups.destinations import is_directory
 from diegod.models.backups.repositories import CORRUPT_PACKS_MAX, DAMAGED_IDS_MAX
@@ -22,42 +25,63 @@ from diegod.v1.backup_pb2 import RepositoryState
 
 #: A check reads one part. A data file (pack) has about 16 MB.
 _PARTS_MAX, _PART_PACKS_MIN = 28, 16
+_ATTEMPTS = 2
+
+_log = structlog.get_logger("backup")
 
 
 async def check_and_repair(
     restic: Restic, before: RepositoryState, now_ns: int, missing_ids: Collection[str] = ()
 ) -> RepositoryState:
     """`missing_ids`: backups that the repository should have, but lacks. Raises ResticError."""
-    restic = Restic(restic.repository, None, restic.lock_wait_s)  # a cache would hide damage
+    restic = replace(restic, cache=None)  # a cache would hide damage
     if before.needs_full_read:  # otherwise restic retries the download of each lost pack
         await _repair(restic, ())
     packs = await _packs(restic)
     parts = min(_PARTS_MAX, math.ceil(len(packs) / _PART_PACKS_MIN) or 1)
     part = "1/1" if before.needs_full_read else f"{before.checks % parts + 1}/{parts}"
-    suspects, damaged, has_failed = list(before.corrupt_packs), list(missing_ids), False
-    try:
-        await restic.run("check", "--quiet", f"--read-data-subset={part}")
-    except ResticError as error:
-        if error.fault is not ResticFault.OTHER:
-            raise
-        has_failed = True
+    suspects, damaged = list(before.corrupt_packs), list(missing_ids)
+    if error := await _check(restic, part):
         suspects += [each for each in packs if each[:SHORT_ID_DIGITS].encode() in error.output]
     corrupt = []
-    if has_failed or suspects:
+    if error or suspects:
         corrupt = await _repair(restic, sorted(set(suspects) & set(packs)))
         ids = [each.id[:SHORT_ID_DIGITS] for each in await restic.snapshots()]
         damaged += await _incomplete(restic, ids)
     state = RepositoryState(
         domain=before.domain,
-        checks=before.checks + 1,
+        checks=before.checks,
+        checked_at=before.checked_at if before.HasField("checked_at") else None,
         damaged_ids=damaged[:DAMAGED_IDS_MAX],
         corrupt_packs=corrupt[:CORRUPT_PACKS_MAX],
         damaged_at=before.damaged_at if before.HasField("damaged_at") else None,
     )
-    set_stamp(state.checked_at, now_ns)
+    if error and error.fault is ResticFault.INTERRUPTED:  # the check remains due
+        state.needs_full_read = before.needs_full_read
+    else:
+        state.checks += 1
+        set_stamp(state.checked_at, now_ns)
     if {*state.damaged_ids, *state.corrupt_packs} - {*before.damaged_ids, *before.corrupt_packs}:
         set_stamp(state.damaged_at, now_ns)
     return state
+
+
+async def _check(restic: Restic, part: str) -> ResticError | None:
+    """Return the failure. A check that is always killed, for its memory, must not stop backups."""
+    interruption = None
+    for _ in range(_ATTEMPTS):
+        try:
+            await restic.run("check", "--quiet", f"--read-data-subset={part}")
+        except ResticError as error:
+            if error.fault is ResticFault.OTHER:
+                return error
+            if error.fault is not ResticFault.INTERRUPTED:
+                raise
+            _log.warning("backup.check_interrupted", why=str(error))
+            interruption = error
+        else:
+            return None
+    return interruption
 
 
 async def _packs(restic: Restic) -> list[str]:
@@ -97,7 +121,9 @@ async def _incomplete(restic: Restic, ids: Sequence[str]) -> list[str]:
     try:
         if ids:
             await restic.run("stats", "--mode=raw-data", "--no-lock", *ids)
-    except ResticError:
+    except ResticError as error:
+        if error.fault is ResticFault.INTERRUPTED:
+            raise
         await restic.open()  # a lost connection is not damage
         if len(ids) == 1:
             return [*ids]

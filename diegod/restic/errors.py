@@ -23,6 +23,7 @@ class ResticFault(Enum):
     WRONG_PASSWORD = auto()
     LOCKED = auto()
     INCOMPLETE = auto()  # a snapshot was created, but some files could not be read
+    INTERRUPTED = auto()  # by a signal
     OTHER = auto()
 
 
@@ -31,6 +32,7 @@ _OF_STATUS = {
     10: ResticFault.NO_REPOSITORY,
     11: ResticFault.LOCKED,
     12: ResticFault.WRONG_PASSWORD,
+    130: ResticFault.INTERRUPTED,
 }
 _OF_TEXT = {
     "repository is already locked": ResticFault.LOCKED,
@@ -55,6 +57,9 @@ def failure_of(command: str, status: int, output: bytes, errors: bytes) -> Resti
     fault = _OF_STATUS.get(
         status, ResticFault.NO_REPOSITORY if _NOT_FOUND.search(text) else by_text
     )
+    if status < 0:
+        message = f"restic {command} was killed by signal {-status}"
+        return ResticError(message, ResticFault.INTERRUPTED, output + errors)
     why = summary_of(errors) or f"exit status {status}"
     return ResticError(f"restic {command} failed: {why}", fault, output + errors)
 

@@ -5,13 +5,16 @@ import json
 import os
 import re
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+import structlog
+
 from diegod.models.backups.destinations import CLUSTER_REPOSITORY, is_directory
+from diegod.models.hints.printable import one_line
 from diegod.restic.errors import ResticError, ResticFault, failure_of, summary_of
 from diegod.restic.invocation import command_for, environment_for
 from diegod.v1.backup_pb2 import BackupDestination
@@ -21,8 +24,11 @@ from diegod.world.programs import ProgramTimeoutError, Silence
 #: restic retries an unreachable server for up to 15 minutes.
 OPEN_TIMEOUT_S = 45.0
 #: The lock of a process that died on another machine expires after 30 minutes.
+_LOCK_TTL = timedelta(minutes=30)
 _LOCK_WAIT_S = 35 * 60.0
 _LOCK_RETRY_S_MAX = 20.0
+
+_log = structlog.get_logger("backup")
 
 
 @dataclass(frozen=True)
@@ -44,22 +50,37 @@ class Restic:
     repository: BackupDestination
     cache: Path | None = None
     lock_wait_s: float = _LOCK_WAIT_S
+    #: Receives a description of the locks that a command waits for, and "" when it has finished.
+    on_lock: Callable[[str], None] | None = None
 
     async def run(
         self, *arguments: str, cwd: Path | None = None, timeout_s: float | None = None
     ) -> bytes:
         """Return the output. Removes stale locks, and waits for others. Cancelling stops restic."""
-        waited_s = 0.0
-        while True:
-            try:
-                return await self._run_once(arguments, cwd, timeout_s)
-            except ResticError as error:
-                if error.fault is not ResticFault.LOCKED or waited_s > self.lock_wait_s:
-                    raise
-            await self._run_once(["unlock"], None, OPEN_TIMEOUT_S)
-            pause_s = min(_LOCK_RETRY_S_MAX, waited_s + 0.5)
-            await asyncio.sleep(pause_s)
-            waited_s += pause_s
+        waited_s, notice = 0.0, ""
+        try:
+            while True:
+                try:
+                    return await self._run_once(arguments, cwd, timeout_s)
+                except ResticError as error:
+                    if error.fault is not ResticFault.LOCKED or waited_s > self.lock_wait_s:
+                        raise
+                await self.remove_stale_locks()
+                if waited_s and (latest := await self._lock_notice()) not in ("", notice):
+                    notice = latest
+                    _log.warning("backup.locked", why=notice)
+                    if self.on_lock:
+                        self.on_lock(notice)
+                pause_s = min(_LOCK_RETRY_S_MAX, waited_s + 0.5)
+                await asyncio.sleep(pause_s)
+                waited_s += pause_s
+        finally:
+            if notice and self.on_lock:
+                self.on_lock("")
+
+    async def remove_stale_locks(self) -> None:
+        """Remove expired locks, and those of this machine's processes that have exited."""
+        await self._run_once(["unlock"], None, OPEN_TIMEOUT_S)
 
     async def version(self) -> tuple[int, ...]:
         numbers = re.findall(rb"\d+", await self.run("version", timeout_s=OPEN_TIMEOUT_S))
@@ -103,6 +124,20 @@ class Restic:
             with suppress(ValueError, KeyError, TypeError):
                 return str(json.loads(line)["snapshot_id"])[:8]
         raise ResticError("restic backup reported no snapshot")
+
+    async def _lock_notice(self) -> str:
+        """Describe one lock. The result is empty if the lock was removed meanwhile."""
+        with suppress(ResticError, ValueError, LookupError, TypeError):
+            ids = await self._run_once(["list", "locks", "-q", "--no-lock"], None, OPEN_TIMEOUT_S)
+            read = ["cat", "lock", min(ids.decode().split()), "-q", "--no-lock"]
+            lock = json.loads(await self._run_once(read, None, OPEN_TIMEOUT_S))
+            expiry = datetime.fromisoformat(lock["time"]).astimezone(UTC) + _LOCK_TTL
+            return one_line(
+                f"the backup waits for a repository lock of process {lock['pid']} on "
+                f"{lock['hostname']}. If that process has died, the lock expires at "
+                f"{expiry:%H:%M} UTC"
+            )
+        return ""
 
     def _require_mounted(self) -> None:
         """A repository in an empty mount point would be lost together with its machine."""

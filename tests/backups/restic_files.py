@@ -12,6 +12,8 @@ from pathlib import Path
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.poly1305 import Poly1305
 
+_NO_PID = 2**22 + 1  # above the kernel's limit
+
 
 def create_repository(path: Path, password: str) -> None:
     """One that opens in milliseconds instead of half a second: its key uses the smallest
@@ -30,10 +32,10 @@ def create_repository(path: Path, password: str) -> None:
         directory.rmdir()  # restic creates them as needed; 256 of them are slow to copy
 
 
-def add_exclusive_lock(path: Path, password: str, at: datetime) -> None:
+def add_exclusive_lock(path: Path, password: str, at: datetime, host: str = "lost-machine") -> None:
     master = json.loads(_restic(path, password, "cat", "masterkey", "--no-lock"))
     keys = map(b64decode, (master["encrypt"], master["mac"]["k"], master["mac"]["r"]))
-    lock = {"time": at.isoformat(), "exclusive": True, "hostname": "lost-machine", "pid": 1}
+    lock = {"time": at.isoformat(), "exclusive": True, "hostname": host, "pid": _NO_PID}
     _store(path / "locks", _encrypted(json.dumps(lock).encode(), *keys))
 
 

@@ -1,6 +1,7 @@
 """Storage that loses or corrupts data, or rejects requests, with a real restic."""
 
 import os
+import shutil
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -64,6 +65,25 @@ async def test_the_backup_after_a_check_is_complete(restic, tmp_path, kind):
     new = await back_up(restic, tmp_path / "data", table)
     await Restic(restic.repository).run("restore", new, f"--target={tmp_path}/restored")
     assert (tmp_path / "restored/table").read_bytes() == table
+
+
+@pytest.mark.parametrize(("kills", "checks"), [(1, 1), (2, 0)])
+async def test_a_killed_check_is_repeated_or_stays_due(
+    restic, tmp_path, monkeypatch, kills, checks
+):
+    wrapper, attempts = tmp_path / "restic", tmp_path / "attempts"
+    wrapper.write_text(f"""#!/bin/sh
+        [ "$2" = check ] && echo >>{attempts} && [ $(wc -l <{attempts}) -le {kills} ] && kill -9 $$
+        exec {shutil.which("restic")} "$@"
+    """)
+    wrapper.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    state = await check_and_repair(restic, RepositoryState(), 10**9)
+    assert (len(attempts.read_text()), state.checks, state.checked_at.seconds) == (
+        2,
+        checks,
+        checks,
+    )
 
 
 async def test_a_lost_index_costs_no_backup(restic, tmp_path):

@@ -2,9 +2,15 @@
 
 import os
 import shutil
+import socket
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 
 import pytest
 
+from diegod.models.backups.destinations import cluster_repository
+from diegod.models.backups.recovery_file import decode_recovery
+from tests.backups.restic_files import add_exclusive_lock
 from tests.cluster.joined import Site
 from tests.cluster.machines import machines
 from tests.cluster.terminal import new_terminal
@@ -52,6 +58,32 @@ def activate_new_key(site):
     config.write_text(f'{text}second = {{ file = "{key}" }}\n')
     site.lose(1)
     start(site, 1)
+
+
+@pytest.mark.timeout(300)
+def test_a_member_removes_its_own_lock_and_reports_that_of_another_machine(site, tmp_path):
+    cluster, file = tmp_path / "repository/cluster", tmp_path / "recovery"
+    cluster.parent.mkdir()
+    init(site, 1, "prod").succeeded()
+    start(site, 1)
+    backup(site, "setup", cluster.parent, "--recovery-file", file).succeeded()
+    password = cluster_repository(decode_recovery(file.read_text()).destination).password
+    site.lose(1)
+    add_exclusive_lock(cluster, password, datetime.now(UTC))
+    [foreign] = cluster.glob("locks/*")
+    add_exclusive_lock(cluster, password, datetime.now(UTC), socket.gethostname())
+    start(site, 1)
+    until("its own lock is gone", lambda: [*cluster.glob("locks/*")] == [foreign], 60)
+
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(backup, site, "now")
+        try:
+            until("the alarm", lambda: "on lost-machine" in backup(site, "status").out, 90)
+        finally:
+            foreign.unlink()
+    done = waiting.result().succeeded()
+    assert "the lock expires at" in done.out + done.err
+    assert "lost-machine" not in backup(site, "status").out
 
 
 @pytest.mark.timeout(600)

@@ -27,6 +27,8 @@ class RepositoryAccess:
         self._data = self.member.environment.path.parent
         self.scratch = ScratchSpace(self._data / "store.scratch", settings.min_free_disk_mb << 20)
         self._probes: dict[str, asyncio.Task[str]] = {}
+        #: Describes the lock that restic is waiting for, if any.
+        self.lock_notice = ""
 
     @property
     def origin(self) -> str:
@@ -59,7 +61,8 @@ class RepositoryAccess:
     async def open(self, destination: BackupDestination, *, create: bool = False) -> Restic:
         if is_directory(destination) and (why := await self._probe(destination.address, create)):
             raise BackupRefused(why)
-        restic = Restic(cluster_repository(destination), self._data / "store.restic-cache")
+        cache = self._data / "store.restic-cache"
+        restic = Restic(cluster_repository(destination), cache, on_lock=self._note_lock)
         try:
             await (restic.create_if_missing() if create else restic.open())
         except ResticError as error:
@@ -70,6 +73,9 @@ class RepositoryAccess:
                 "rebuild that cluster with diegod init --restore"
             ) from None
         return restic
+
+    def _note_lock(self, notice: str) -> None:
+        self.lock_notice = notice
 
     async def _probe(self, address: str, may_be_empty: bool) -> str:
         """A dead NFS server blocks the thread, so a directory has at most one probe."""

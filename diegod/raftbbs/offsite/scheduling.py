@@ -11,6 +11,7 @@ from diegod.models.errors import DomainError
 from diegod.raftbbs.core.cluster.backups import backup_policy
 from diegod.raftbbs.loops import until_one_fails
 from diegod.raftbbs.offsite.access import RepositoryAccess
+from diegod.raftbbs.offsite.errors import BACKUP_ERRORS, reason_of
 from diegod.raftbbs.offsite.image_refill import ImageRefill
 from diegod.raftbbs.offsite.jobs import BackupJobs
 from diegod.raftbbs.offsite.reporting import (
@@ -25,6 +26,8 @@ from diegod.world import Clock
 _CHECK_EVERY_S = 5.0
 #: After `backup setup`, its client writes the recovery file and starts the first backup.
 _SETUP_S = 30.0
+#: After a boot, the network or the repository's mount may not be ready yet.
+_UNLOCK_DELAYS_S = (0, 30, 120)
 
 _log = structlog.get_logger("bbs.backup")
 
@@ -41,7 +44,11 @@ class BackupScheduler:
 
     async def run(self) -> None:
         self._access.remove_leftovers()
-        await until_one_fails(self._repeat(self._back_up_if_due), self._repeat(self._refill.check))
+        await until_one_fails(
+            self._remove_own_locks(),
+            self._repeat(self._back_up_if_due),
+            self._repeat(self._refill.check),
+        )
 
     def postpone(self) -> None:
         self._not_before = self._clock.monotonic() + _SETUP_S
@@ -52,6 +59,8 @@ class BackupScheduler:
         if member.leadership.leads and self._refill.failure:
             what = f"{member.identity.member_id} cannot restore images: {self._refill.failure}"
             found.append(backup_alarm("image restore", what))
+        if self._access.lock_notice:
+            found.append(backup_alarm("repository lock", self._access.lock_notice))
         if stored.is_scheduled:
             found += recovery_file_alarms(stored, self._access.own_keys())
             if member.leadership.leads:
@@ -68,6 +77,18 @@ class BackupScheduler:
     def _every_s(self) -> float:
         with self._access.handle.state() as state:
             return backup_policy(state).every_s
+
+    async def _remove_own_locks(self) -> None:
+        """After a power loss, only this machine can determine that its restic is gone."""
+        for delay_s in _UNLOCK_DELAYS_S:
+            await asyncio.sleep(delay_s)
+            try:
+                if (stored := self._access.stored()).is_scheduled:
+                    await (await self._access.open(stored.destination)).remove_stale_locks()
+            except BACKUP_ERRORS as error:
+                _log.info("backup.unlock_failed", why=reason_of(error))
+            else:
+                return
 
     async def _back_up_if_due(self) -> None:
         stored = self._access.stored()

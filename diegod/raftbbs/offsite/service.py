@@ -28,6 +28,7 @@ from diegod.v1.backup_pb2 import BackupProgress
 from diegod.world import Clock, Ids
 
 _SERVICE = "diegod.v1.BackupService"
+_LOCK_CHECK_S = 1.0
 _WAITING = "waiting for the backup or rehearsal that is in progress"
 
 
@@ -101,7 +102,16 @@ class OffsiteBackupService:
             yield _of_volume(name, problem, "backed up")
         if self._jobs.lock.locked():
             yield BackupProgress(text=_WAITING)
-        yield await self._jobs.back_up()
+        backup, notice = asyncio.create_task(self._jobs.back_up()), ""
+        try:
+            while not backup.done():
+                if self._access.lock_notice not in ("", notice):
+                    notice = self._access.lock_notice
+                    yield BackupProgress(text=notice, severity=BackupProgress.WARNING)
+                await asyncio.wait([backup], timeout=_LOCK_CHECK_S)
+        finally:
+            backup.cancel()
+        yield backup.result()
 
     async def verify(
         self, request: api.VerifyBackupRequest, caller: Principal
