@@ -193,9 +193,12 @@ def _cause_and_fix(group: _Group, ports: Mapping[tuple[int, _Machine], int]) -> 
                 f'on {everyone}, set [network] mesh = "wireguard" and restart diegod',
             )
         case PeerProblem.SUBNET_CONFLICT:
+            cell_id = group.problem.peer_cell_id
             return (
                 f"a container subnet overlaps a network of the host of {hub.name}",
-                f"find that network with `ip route` on {hub.name}, and remove or renumber it",
+                f"diegod cell drain {cell_id} (the empty cell moves to a free subnet "
+                f"automatically), then diegod cell uncordon {cell_id}. If its subnet is fixed "
+                f"or none is free, renumber that network on {hub.name}",
             )
         case PeerProblem.NO_TUNNEL:
             return (

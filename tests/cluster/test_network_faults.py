@@ -1,11 +1,13 @@
 """Faults between machines: a dead machine or agent, a closed port, public addresses, a low MTU."""
 
 import os
+import re
 import signal
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from ipaddress import ip_network
 
 import pytest
 
@@ -122,6 +124,29 @@ def test_public_addresses_need_consent_and_the_mtu_follows_the_host(terminal: Te
         until("the problem is gone", lambda: not _lines(echo, "status", "vxlan_over_public"), 30)
         assert max(map(echo.mtu, site.cells)) <= 1400
         echo.check_large_transfers("cell-1", "cell-2")
+
+
+def test_a_cell_leaves_the_host_network_of_a_peer_once_it_is_empty(terminal: Terminal) -> None:
+    with site_on_machines(terminal, 2) as site:
+
+        def subnet() -> str:
+            return re.findall(r"(\S+) \(runc\)", site.run("cell", "show", "cell-1"))[0]
+
+        def cover_subnet() -> str:
+            old = subnet()
+            wider = str(ip_network(old).supernet())
+            site.machine_of("cell-2").run("ip", "route", "add", wider, "dev", "eth0")
+            return old
+
+        start_idle(site, [Workload("default", "web", "cell-1")])
+        first = cover_subnet()
+        until("the advice", lambda: "cell drain cell-1" in site.attempt("status").out, 60)
+        assert subnet() == first
+        site.run("lrp", "rm", "-y", "web")
+        until("the emptied cell has moved", lambda: subnet() != first, 60)
+        until("no overlap remains", lambda: "cannot reach" not in site.attempt("status").out, 60)
+        second = cover_subnet()
+        until("the empty cell has moved", lambda: subnet() != second, 60)
 
 
 def test_an_address_is_not_reused_while_a_cell_may_still_route_to_it(terminal: Terminal) -> None:

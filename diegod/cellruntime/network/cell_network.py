@@ -60,6 +60,7 @@ from diegod.world.time_slices import run_in_slices
 
 #: One in this many checks also compares the host's routes and firewall.
 _CHECKS_PER_FULL_CHECK = 5
+_TUNNEL_BLOCKED = (PeerProblem.VXLAN_BLOCKED, PeerProblem.WIREGUARD_BLOCKED)
 _NO_BRIDGE_FILTER = "its kernel lacks nftables for bridges"
 _RESTORED = "the cluster network's rules were removed (was nftables reloaded?); restored them"
 
@@ -294,7 +295,10 @@ class CellNetwork:
             earlier, self._firewall_notice = self._firewall_notice, await self._firewall.repair()
             notice = "" if self._firewall_notice == earlier else self._firewall_notice
         listed = self._feed.directory.peers.get(self.membership.description.cell_id)
-        await self.membership.check(listed.node if listed else None)
+        unreachable = [
+            e.peer_cell_id for e in self._probes.problems() if e.cause in _TUNNEL_BLOCKED
+        ]
+        await self.membership.check(listed.node if listed else None, unreachable)
         return notice
 
     async def requests(self) -> Counts:

@@ -7,6 +7,7 @@ subnet keeps them running, and moves when it has been drained.
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import asynccontextmanager, suppress
+from itertools import product
 from typing import Protocol
 
 import structlog
@@ -64,6 +65,7 @@ class NetworkMembership:
         self._is_settled = asyncio.Event()  # the first answer is in, and no backend is moving
         self._preparing = 0
         self._move_error = ""
+        self._suspected: set[tuple[str, str]] = set()  # (empty backend, unreachable peer)
 
     def node(self) -> NetworkNode:
         """Return this cell's node as it is now, with the latest allotment."""
@@ -73,11 +75,16 @@ class NetworkMembership:
             subnet.allotted = allotted.get(subnet.backend, "")
         return node
 
-    async def check(self, listed: NetworkNode | None) -> None:
+    async def check(self, listed: NetworkNode | None, unreachable: Collection[str] = ()) -> None:
         """Report the node again if that is needed. `listed`: the node in the service feed.
 
-        After a restore, the BBS may have an older node or none.
+        After a restore, the BBS may have an older node or none. A host network of an `unreachable`
+        peer may overlap this cell's subnet. Only the BBS knows that, and moves an empty backend.
         """
+        empty = [e for e in self.backends if unreachable and not await self.has_containers(e)]
+        earlier, self._suspected = self._suspected, set(product(empty, unreachable))
+        if self._suspected - earlier:
+            self._is_due.set()
         is_listed = listed is not None and _as_listed(listed) == _as_listed(self._stored)
         unrouted = (each for each in self.node().subnets if each.allotted != each.subnet)
         can_move = [each for each in unrouted if not await self.has_containers(each.backend)]

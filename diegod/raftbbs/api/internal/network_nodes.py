@@ -63,9 +63,9 @@ class NetworkNodeService:
             stored = state.get(NetworkNode, node.cell_id)
             if stored is None or stored.HasField("removed_at") or as_reported(stored) != node:
                 return None
-            if all(each.subnet == each.allotted for each in stored.subnets):
+            if all(e.subnet == e.allotted and (e.in_use or e.fixed) for e in stored.subnets):
                 return stored
-            # The conflict may be resolved by now.
+            # A conflict may be resolved by now, or an empty backend may have a new one.
             counters = state.counters()
             context = CommandContext(counters.revision + 1, counters.at_ns, command.by, 0)
             is_same = isinstance(join(state, command.join_network, context), Unchanged)

@@ -10,7 +10,7 @@ from diegod.models.network.subnet_allotment import Allotment, SpanUsage, allot_s
 from diegod.models.timestamps import NS_PER_S, nanoseconds, set_stamp
 from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.decision import Changed, Decision, RowChange, Unchanged
-from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.record_kind import BBS, Carried, CommandRule, RecordKind
 from diegod.raftbbs.core.view import CommandContext, Opening, View
 from diegod.v1.record_pb2 import Change, ContainerSubnet, NetworkNode
@@ -39,7 +39,12 @@ def join(view: View, command: c.JoinNetwork, context: CommandContext) -> Decisio
             (expired if _has_expired(other, context.at_ns) else others).append(other)
     earlier = None if old is None or _has_expired(old, context.at_ns) else old
     allotments = allot_subnets(node, earlier, others, command.container_ranges)
+    routed = {(each.backend, each.allotted) for each in earlier.subnets} if earlier else set()
     for subnet, allotment in zip(node.subnets, allotments, strict=True):
+        is_routed = (subnet.backend, subnet.subnet) in routed
+        if is_routed and not allotment.subnet and view.cluster_format() >= FORMAT_6:
+            subnet.allotted = subnet.subnet  # no subnet is free, and most peers reach this one
+            continue
         subnet.allotted = allotment.subnet
         subnet.conflict = _conflict(subnet, allotment)
     if old is not None:

@@ -24,8 +24,8 @@ def a_node(**fields: Any) -> NetworkNode:
     return NetworkNode(**(usual | fields))
 
 
-async def join(bbs: Bbs, caller: Principal, node: NetworkNode) -> NetworkNode:
-    service = NetworkNodeService(bbs.handle, ["10.48.0.0/23"])
+async def join(bbs: Bbs, caller: Principal, node: NetworkNode, *more_ranges: str) -> NetworkNode:
+    service = NetworkNodeService(bbs.handle, ["10.48.0.0/23", *more_ranges])
     return (await service.join(api.JoinNetworkRequest(node=node), caller)).node
 
 
@@ -115,3 +115,17 @@ async def test_only_a_watch_that_names_the_kind_receives_nodes(
         replies: Any = EventService(bbs.handle).watch(WatchRequest(kinds=kinds), ANN)
         assert len((await anext(replies)).rows) == expected
         await replies.aclose()
+
+
+async def test_an_empty_cell_leaves_a_new_host_network_if_a_subnet_is_free(tmp_path: Path) -> None:
+    old, free = "10.48.0.0/23", "10.49.0.0/23"
+    node = a_node(subnets=[SUBNET | {"subnet": old}])
+    async with running(tmp_path / "m1") as bbs:
+        await join(bbs, C1, node)
+        await join(
+            bbs,
+            C2,
+            a_node(cell_id="c2", machine_id="n", subnets=[], host_networks=["10.48.0.0/16"]),
+        )
+        assert (await join(bbs, C1, node)).subnets[0].allotted == old
+        assert (await join(bbs, C1, node, free)).subnets[0].allotted == free
