@@ -1,6 +1,7 @@
 """Messages by the real library, to a mail server and a web server of the test's own."""
 
 import json
+import re
 import sys
 import threading
 from collections.abc import Iterator
@@ -11,11 +12,13 @@ from socketserver import StreamRequestHandler, ThreadingTCPServer
 from urllib.parse import urlsplit
 
 import pytest
+from apprise.manager_plugins import NotificationManager
 
 from diegod.config.schema import AlertsSettings
 from diegod.node.roles.alerts import NamedAddresses, addresses_of, digest_of, public_name, tell
 from diegod.process.statuses import StartError
-from diegod.telemetry.notifier import without_secrets
+from diegod.telemetry.notifier import native, without_secrets
+from tests.repo.tree import ROOT
 
 PASSWORD = "correct-horse"
 
@@ -153,3 +156,10 @@ async def test_without_a_process_nobody_is_told_and_nothing_ends(
     assert "cannot start the notifier process" in await tell(
         "mailto:ann@example.com", "title", "text"
     )
+
+
+def test_apprise_supports_every_scheme_in_the_guide() -> None:
+    listed = set(re.findall(r"`(\w+)://", (ROOT / "docs/howto/alerts.md").read_text()))
+    schemes = {urlsplit(native(f"{each}://example.com")).scheme for each in listed}
+    assert "workflows" in schemes
+    assert [each for each in schemes if each not in NotificationManager()] == []
