@@ -30,7 +30,7 @@ class SystemdSite:
         self.hosts: dict[str, SystemdHost] = {}
         self._disks = directory / "disks"
         self._ports = itertools.count()
-        self._port_of: dict[str, str] = {}
+        self.port_of: dict[str, str] = {}
 
     def boot(
         self,
@@ -53,7 +53,7 @@ class SystemdSite:
         if not disk.exists():
             _create_disk(disk, GATEWAY if ipv4 else GATEWAY6, data_mb)
         host = self.hosts[name] = SystemdHost(name, number, disk, self.layers, self.shared)
-        port = self._port_of[name] = f"port{next(self._ports)}"
+        port = self.port_of[name] = f"port{next(self._ports)}"
         self.switch.run(
             f"ip link add {port} master switch up type veth "
             f"peer name eth0 address 02:00:00:00:00:{number:02x} netns {host.pid}"
@@ -83,10 +83,10 @@ class SystemdSite:
 
     def disconnect(self, name: str) -> None:
         """Drop all packets from and to a machine. Its link stays up."""
-        self.switch.run(f"ip link set {self._port_of[name]} nomaster")
+        self.switch.run(f"ip link set {self.port_of[name]} nomaster")
 
     def reconnect(self, name: str) -> None:
-        self.switch.run(f"ip link set {self._port_of[name]} master switch")
+        self.switch.run(f"ip link set {self.port_of[name]} master switch")
 
     def allow_ssh(self, client: SystemdHost, *servers: SystemdHost) -> None:
         """Start sshd on the servers, and let root on the client log in to them as root."""

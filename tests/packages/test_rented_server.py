@@ -12,6 +12,7 @@ from diegod import __version__
 from tests.cluster.pebble import pebble
 from tests.cluster.waiting import until
 from tests.images import registry
+from tests.packages.cloud import SMALLEST, Cloud
 from tests.packages.outsider import (
     USUAL_PORTS,
     doctor_list,
@@ -22,7 +23,13 @@ from tests.packages.outsider import (
 )
 from tests.packages.pages import follow
 from tests.packages.releases import with_version
-from tests.packages.rented_servers import DEBIAN_12, DEBIAN_13, boot_rented, package_mirror
+from tests.packages.rented_servers import (
+    DEBIAN_12,
+    DEBIAN_13,
+    boot_rented,
+    package_mirror,
+    use_rust_tools,
+)
 from tests.push.base_images import image_source
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
@@ -36,15 +43,15 @@ services:
 
 
 @pytest.fixture
-def laptop(site):
-    with package_mirror(site):
-        yield site.boot("laptop", 100)
+def stack(site):
+    with ExitStack() as stack:
+        stack.enter_context(package_mirror(site))
+        yield stack
 
 
 @pytest.fixture
-def stack(laptop):
-    with ExitStack() as stack:
-        yield stack
+def laptop(site, stack):
+    return site.boot("laptop", 100)
 
 
 def replace_internet(stack, site, server, directory):
@@ -62,13 +69,12 @@ def replace_internet(stack, site, server, directory):
 
 
 @pytest.mark.ci
-def test_two_commands_give_a_safe_https_site_on_debian_13(site, laptop, stack, tmp_path):
-    server = boot_rented(site, "server", 1, DEBIAN_13)
-    site.allow_ssh(laptop, server)
-    server.network.run(f"ip address add {PUBLIC} dev eth0")
-    for client in (laptop.network, site.switch):
-        client.run(f"ip route add {PUBLIC} via {server.address}")
-    laptop.run(f"sed -i 's/^/{PUBLIC},/' .ssh/known_hosts")
+def test_two_commands_give_a_safe_https_site_on_debian_13(site, stack, tmp_path):
+    """The server is the smallest one, is behind NAT, and has Ubuntu's sudo and coreutils."""
+    cloud = Cloud(site)
+    laptop, server = cloud.laptop, boot_rented(site, "server", 1, DEBIAN_13, **SMALLEST)
+    cloud.publish(server, PUBLIC)
+    use_rust_tools(server)
     laptop.run("mkdir hello; echo '<h1>Hello</h1>' > hello/index.html")
     replace_internet(stack, site, server, tmp_path)
     print(*follow(site, "README.md", "## Run it on a server", on="laptop"))
@@ -78,7 +84,8 @@ def test_two_commands_give_a_safe_https_site_on_debian_13(site, laptop, stack, t
 
     import_busybox(laptop)
     laptop.run("mkdir shop; cd shop; cat > compose.yaml; diegod compose up -d", input=DATABASE)
-    server.run(f"busybox wget -qO- http://{PUBLIC}:{host_port(laptop, 'db', 'shop')}")
+    check_update(laptop, f"{request} -f https://{name}")
+    server.run(f"busybox wget -qO- http://{server.address}:{host_port(laptop, 'db', 'shop')}")
     for address in (PUBLIC, server.address6):
         assert open_ports(site, address) == USUAL_PORTS | {443}
     assert http_status(site, PUBLIC, "db.shop.apps.example.com") == 404
@@ -89,6 +96,14 @@ def test_two_commands_give_a_safe_https_site_on_debian_13(site, laptop, stack, t
     check_dashboard(site, laptop, server)
 
 
+def check_update(laptop, request):
+    loop = f"until [ -e pushed ]; do {request}; sleep 0.2; done; {request}"
+    visitor = laptop.start(loop, stdout=subprocess.PIPE)
+    laptop.run("echo Again > hello/index.html; diegod push hello; touch pushed", timeout_s=600)
+    pages = visitor.communicate(timeout=60)[0].split()
+    assert (visitor.returncode, pages[0], pages[-1]) == (0, "<h1>Hello</h1>", "Again")
+
+
 def check_dashboard(site, laptop, server):
     laptop.run(f"echo '{PUBLIC} dashboard.apps.example.com' >> /etc/hosts")
     follow(site, "docs/howto/sign-in.md", "## Serve the dashboard", on="laptop")
@@ -97,7 +112,7 @@ def check_dashboard(site, laptop, server):
     until("it has a certificate", lambda: "error" in laptop.run(f"{session} || true").stdout, 90)
     commands = "find /proc -maxdepth 1 -user diegod -exec cat {}/cmdline ';' || true"
     assert "dashboard.hosted" in server.run(commands).stdout
-    laptop.run(f"{trusting} diegod login $(diegod user link ann -q) --address {PUBLIC}:8889")
+    laptop.run(f"{trusting} diegod login $(diegod user link ann -q)")
     assert "hello" in laptop.run("diegod app ls").stdout
     assert open_ports(site, PUBLIC) == USUAL_PORTS | {443}
 

@@ -9,6 +9,7 @@ import pytest
 
 from tests.cluster.pebble import pebble
 from tests.images import registry
+from tests.packages.cloud import SMALLEST, Cloud
 from tests.packages.pages import follow, section
 from tests.packages.rented_servers import DEBIAN_13, boot_rented, package_mirror
 from tests.packages.site import GATEWAY
@@ -29,13 +30,6 @@ def stack(site):
         yield stack
 
 
-def connect(site, laptop, host, address):
-    """Give a machine its public address, and let the laptop log in there."""
-    site.allow_ssh(laptop, host)
-    host.network.run(f"ip address add {address}/24 dev eth0")
-    laptop.run(f"sed -i 's/^{host.address},/{address},/' .ssh/known_hosts")
-
-
 def start_registry(stack, site, directory):
     images = {name: image_source(name) for name in ("nginx:stable", "python:3.13")}
     images["postgres:17"] = postgres_with_initdb(directory)
@@ -46,10 +40,10 @@ def start_registry(stack, site, directory):
     return hub.address
 
 
-def rent_servers(stack, site, laptop, directory):
+def rent_servers(stack, site, cloud, directory):
     """The servers' own settings name local stand-ins for Docker Hub and Let's Encrypt."""
     hub = start_registry(stack, site, directory)
-    servers = [boot_rented(site, name, int(name[1]), DEBIAN_13) for name in ADDRESSES]
+    servers = [boot_rented(site, name, int(name[1]), DEBIAN_13, **SMALLEST) for name in ADDRESSES]
     with site.switch.entered():
         acme = stack.enter_context(pebble(site.shared / "pebble", 80, listen="0.0.0.0"))
         for name in ("hello", "hello.default", "visits", "visits.default"):
@@ -60,12 +54,12 @@ def rent_servers(stack, site, laptop, directory):
         f'[router.acme]\nserver = "{url}"\nca_file = "/mnt/shared/pebble/pebble.pem"\n'
     )
     for server in servers:
-        connect(site, laptop, server, ADDRESSES[server.name])
+        cloud.publish(server, ADDRESSES[server.name])
         server.run("mkdir -p /etc/diegod/conf.d; cat >/etc/diegod/conf.d/test.toml", input=settings)
         server.run(f"echo {GATEWAY} acme.test >> /etc/hosts")
         # Debian's kernel has WireGuard, but that of the test's host may not.
         shutil.copy(shutil.which("wireguard-go"), server.path("/usr/local/bin"))
-    laptop.run("echo cacert=/mnt/shared/pebble/root.pem > .curlrc")
+    cloud.laptop.run("echo cacert=/mnt/shared/pebble/root.pem > .curlrc")
 
 
 def add_dns_record(laptop, server):
@@ -86,9 +80,11 @@ def start_package_index(site, laptop):
     )
 
 
-def start_vault(site, laptop):
-    vault = site.boot("vault", 20)
-    connect(site, laptop, vault, VAULT)
+def start_vault(site, cloud):
+    laptop, vault = cloud.laptop, site.boot("vault", 20)
+    cloud.publish(vault, VAULT)
+    for name in ADDRESSES:
+        cloud.allow(site.hosts[name], vault)
     key = laptop.run("ssh-keygen -q -t ed25519 -N '' -f backup-key; cat backup-key.pub").stdout
     vault.run("useradd -m -p '*' vault; install -d -o vault /srv/backups ~vault/.ssh")
     vault.run("cat > ~vault/.ssh/authorized_keys", input=key)
@@ -108,10 +104,10 @@ def read(site, name):
 
 
 def test_from_a_laptop_to_three_servers_with_a_database_and_backups(site, stack, tmp_path):
-    laptop = site.boot("laptop", 100)
-    laptop.network.run("ip address add 203.0.113.100/24 dev eth0")
-    site.switch.run("ip address add 203.0.113.254/24 dev switch")
-    rent_servers(stack, site, laptop, tmp_path)
+    """The servers are the smallest ones, and are behind NAT. Each of them leads in turn."""
+    cloud = Cloud(site)
+    laptop = cloud.laptop
+    rent_servers(stack, site, cloud, tmp_path)
     add_dns_record(laptop, "m1")
     list(read(site, "server"))
 
@@ -121,11 +117,18 @@ def test_from_a_laptop_to_three_servers_with_a_database_and_backups(site, stack,
     add_dns_record(laptop, "m3")
 
     start_package_index(site, laptop)
+    laptop.run("diegod bbs transfer m2")
     list(read(site, "database"))
-    start_vault(site, laptop)
+    start_vault(site, cloud)
+    laptop.run("diegod bbs transfer m3")
     list(read(site, "backups"))
+    for name in ADDRESSES:
+        laptop.run(f"diegod bbs transfer {name}; echo {name} > hello/index.html; diegod push hello")
+        assert laptop.run("curl -sS https://hello.apps.example.com").stdout == f"{name}\n"
 
     failure = read(site, "failure")
     _, instances = next(failure)
     site.hosts[re.search(r"\bm[123]\b", instances)[0]].power_off()
     list(failure)
+    site.switch.run("nft insert rule ip cloud firewall ip daddr 10.0.0.1 drop")
+    assert laptop.run("diegod task run -m 32 echo written").stdout == "written\n"

@@ -1,23 +1,19 @@
 """`diegod machine init`: turns a new server into a cluster, over SSH."""
 
-import asyncio
 import base64
 import hashlib
-import socket
 from collections.abc import Mapping
-from contextlib import suppress
 from dataclasses import replace
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from diegod.cli.machine.settings_rollout import wait_until_applied
+from diegod.cli.remote.addresses import dialled_address, private_address, remember
 from diegod.cli.remote.installer import MachineInstaller
 from diegod.cli.remote.package_files import require_package
 from diegod.cli.remote.requirements import Requirement
-from diegod.cli.remote.shell import capture
 from diegod.cli.remote.ssh_flags import shell_of
 from diegod.cli.terminal.errors import NO_ANSWER, REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
@@ -32,7 +28,7 @@ from diegod.config.contexts import (
 from diegod.config.schema import ROLES
 from diegod.config.user_files import local_user_name, replace_file, sudo_user
 from diegod.models.errors import DomainError, Reason
-from diegod.models.network.host_port import canonical_host, join_host_port
+from diegod.models.network.host_port import canonical_host, host_of, join_host_port
 from diegod.security.errors import SecurityError
 from diegod.security.hosts import parse_host
 from diegod.security.identity import Role, check_cluster
@@ -99,7 +95,8 @@ async def init_machine(
         typer.Option(
             "--host",
             metavar="HOST",
-            help="Address at which you and other machines reach the server (default: that of SSH).",
+            help="Address at which you and other machines reach the server (default: that of SSH, "
+            "or for machines the private one behind it).",
         ),
     ] = "",
     id_: IdOption = "",
@@ -129,14 +126,18 @@ async def init_machine(
     if machine.has_other_installation:
         message = f"{target} has diegod without its Debian package. Run diegod init there"
         raise CliError(message, REFUSED)
-    host = canonical_host(host or await _address_of(machine))
+    is_chosen, host = bool(host), canonical_host(host or await dialled_address(machine))
+    if not host:
+        raise CliError(f"cannot find the address of {target}. Add: --host ADDRESS", USAGE)
     address = join_host_port(host, _API_PORT)
     known = read_contexts(contexts_file(session.environ)).contexts.get(name)
-    if known and (address not in known.addresses or "is_configured" not in machine.facts):
+    if known and ("is_configured" not in machine.facts):
         raise _name_in_use(name)
     machine.check_requirements(ROLES, packages, ignore or ())
     await machine.install_new(packages)
-    command = ["diegod", "init", name, "--host", host, *_ROLES, *(["--id", id_] if id_ else [])]
+    private = "" if is_chosen else await private_address(machine, host)
+    hosts = ["--host", private, "--public-host", host] if private else ["--host", host]
+    command = ["diegod", "init", name, *hosts, *_ROLES, *(["--id", id_] if id_ else [])]
     if not await machine.set_up(command, name):
         node_id, cluster = await machine.identity()
         if cluster != name:
@@ -152,9 +153,11 @@ async def init_machine(
     context = await _context_of(
         machine, name, address, known, session.environ, session.clock.wall()
     )
+    if address not in context.addresses:  # the CA has shown that this is the same cluster
+        context = replace(context, addresses=(address, *context.addresses))
     contexts = read_contexts(contexts_file(session.environ))
     write_contexts(contexts.with_context(name, context, current=True), session.environ)
-    await _apply(replace(session, context=name), address, settings)
+    await _apply(replace(session, context=name), machine, address, settings)
     session.say(f'cluster {name} is ready, and context "{name}" is current')
     if apps_domain:
         session.say(f"point *.{apps_domain} at {host}, and deploy an app with: diegod push")
@@ -177,26 +180,6 @@ def _valid_settings(apps_domain: str, acme_email: str) -> dict[str, str]:
                 raise CliError(f"{flag}: {problem.message}", USAGE)
             settings[key] = value
     return settings
-
-
-async def _address_of(machine: MachineInstaller) -> str:
-    """Return the address that ssh connects to. Behind NAT, the server does not know it.
-
-    A name is resolved here, because the server's /etc/hosts may map it to a loopback address.
-    """
-    *command, dashes, destination = machine.shell.ssh
-    options = map(
-        str.split, (await capture([*command, "-G", dashes, destination])).stdout.split("\n")
-    )
-    name = next((each[-1] for each in options if each[:1] == ["hostname"]), "")
-    found: list[str] = []
-    with suppress(OSError, UnicodeError):  # only a jump host may know the name
-        entries = await asyncio.get_running_loop().getaddrinfo(name, None, type=socket.SOCK_STREAM)
-        found = sorted((str(each[4][0]) for each in entries), key=lambda each: ":" in each)
-    for each in filter(None, (*found, machine.facts["server_address"])):
-        if not ip_address(each).is_loopback:
-            return each
-    raise CliError(f"cannot find the address of {destination}. Add: --host ADDRESS", USAGE)
 
 
 def _name_in_use(name: str) -> CliError:
@@ -237,12 +220,14 @@ async def _context_of(
     return ClusterContext((address,), TlsFiles.of_user(directory), cluster=name)
 
 
-async def _apply(session: Session, address: str, settings: Mapping[str, str]) -> None:
+async def _apply(
+    session: Session, machine: MachineInstaller, address: str, settings: Mapping[str, str]
+) -> None:
     async with session.client() as client:
         try:
             await client.status()
         except DomainError as error:
-            if error.reason is not Reason.UNAVAILABLE:
+            if error.reason not in (Reason.UNAVAILABLE, Reason.UNKNOWN_OUTCOME):
                 raise
             raise CliError(
                 f"the cluster runs, but this computer cannot reach it at {address}. Allow TCP "
@@ -251,6 +236,7 @@ async def _apply(session: Session, address: str, settings: Mapping[str, str]) ->
                 NO_ANSWER,
                 [error.message],
             ) from None
+        await remember(session, client, machine, (await machine.identity())[0], host_of(address))
         for key, value in settings.items():
             await client.settings.set(key, [value], cause="diegod machine init")
         for key in settings:

@@ -1,7 +1,9 @@
 """`diegod machine …`: sets up remote machines over SSH, and removes machines from the cluster."""
 
 import shlex
+from collections.abc import Sequence
 from contextlib import suppress
+from itertools import pairwise
 from typing import Annotated
 
 import typer
@@ -19,14 +21,17 @@ from diegod.cli.machine.reboot import reboot_machines
 from diegod.cli.machine.removal import put_out
 from diegod.cli.machine.renew import renew
 from diegod.cli.machine.set_address import set_address
-from diegod.cli.machine.token import RoleOption, roles_of
+from diegod.cli.machine.token import RoleOption, join_address, roles_of
+from diegod.cli.remote.addresses import dialled_address, remember
 from diegod.cli.remote.installer import MachineInstaller
-from diegod.cli.remote.ssh_flags import shell_of
+from diegod.cli.remote.requirements import Requirement
+from diegod.cli.remote.ssh_flags import SshFlags, shell_of
 from diegod.cli.terminal.asking import YesOption
 from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.models.errors import DomainError
+from diegod.models.network.host_port import canonical_host
 from diegod.security.hosts import is_loopback, split_address
 
 app = command_group("Set up machines over SSH, or remove and revoke them.")
@@ -62,16 +67,23 @@ async def add(
 ) -> None:
     """Add a machine to the cluster over SSH.
 
-    Installs diegod and its programs if necessary, then runs diegod join on the machine. Your SSH
-    configuration applies, and ssh prompts for passwords and host keys as usual. The join token is
-    valid for one machine and ten minutes, and is sent through ssh's standard input. You can run
-    the command again after an interruption, or to reinstall a removed package.
+    Installs diegod and its programs if necessary, tests the paths to and from the other machines,
+    and runs diegod join. Your SSH configuration applies, and ssh prompts for passwords and host
+    keys as usual. The join token is valid for one machine and ten minutes, and is sent through
+    ssh's standard input. You can run the command again after an interruption, or to reinstall a
+    removed package.
 
     Examples:
         diegod machine add root@10.0.0.2
     """
+    from diegod.cli.machine.join_paths import JoinPaths, require_tunnels
+
     machine = MachineInstaller(shell_of(target, ssh), session.say)
-    address = session.target.addresses[0]
+    roles, packages = roles_of(role), checked_packages(package)
+    options = [*(["--id", id_] if id_ else []), *shlex.split(join_options)]
+    async with session.client() as client:
+        cluster = (await client.version()).cluster_name
+        address = await join_address(session, client)
     if is_loopback(split_address(address)[0]):
         raise CliError(
             f"the cluster's address {address} is a loopback address, which the new machine cannot "
@@ -79,10 +91,6 @@ async def add(
             "diegod machine set-address on its machine",
             USAGE,
         )
-    roles, packages = roles_of(role), checked_packages(package)
-    options = [*(["--id", id_] if id_ else []), *shlex.split(join_options)]
-    async with session.client() as client:
-        cluster = (await client.version()).cluster_name
     await machine.describe()
     is_packaged = bool(packages) or not machine.has_other_installation
     if is_packaged:
@@ -93,21 +101,62 @@ async def add(
         token, made = await client.machines.create_token(
             roles, ttl_s=_TTL_S, zone=zone, cause=cause
         )
-        address = client.connection.responding() or address
-        command, has_joined = ["diegod", "join", address, "--token-file", "-", *options], False
+        dialled, has_joined = await dialled_address(machine), False
+        tests_paths = Requirement.PATHS not in (ignore or ())
         try:
+            if tests_paths and not (is_packaged and await machine.running_units()):
+                paths = JoinPaths(
+                    session=session,
+                    client=client,
+                    shell=machine.shell,
+                    as_root=is_packaged,
+                    ssh=SshFlags(ssh=ssh),
+                    token=token,
+                    roles=roles,
+                    host=_chosen_host(options),
+                    public_host=dialled,
+                )
+                options = ["--host", (await paths.check()).host, *options]
+            address = await join_address(session, client)
+            command = ["diegod", "join", address, "--token-file", "-", *options]
             has_joined = await machine.set_up(command, stdin=token, is_packaged=is_packaged)
         finally:
             if not has_joined:
                 await client.machines.revoke_token(made.token_id, "the machine did not join")
+        if has_joined:
+            tokens = await client.machines.tokens()
+            name = next(each.node_ids[0] for each in tokens if each.token_id == made.token_id)
+        else:
+            name = await _resume(session, machine, cluster)
+        await remember(session, client, machine, name, dialled)
+        if tests_paths:
+            await require_tunnels(session, client, name)
     if has_joined:
         session.say(f"{target} joined the cluster. To list the cells: diegod cell ls")
-        return
+
+
+def _chosen_host(options: Sequence[str]) -> str:
+    words = [part for each in options for part in each.split("=", 1)]
+    return canonical_host(dict(pairwise(words)).get("--host", ""))
+
+
+async def _resume(session: Session, machine: MachineInstaller, cluster: str) -> str:
+    """Start a machine that has joined before, and return its node ID."""
     name, own = await machine.identity()
+    what = f"{machine.shell.destination} is already {name} of cluster {own}"
     if own != cluster:
-        raise CliError(f"{target} is already {name} of cluster {own}", REFUSED)
-    session.say(f"{target} is already {name} of cluster {cluster}")
+        raise CliError(what, REFUSED)
+    session.say(what)
     await machine.start_units()
+    return name
+
+
+@verb(app, "probe", hidden=True)
+async def probe(session: Session) -> None:
+    """Test this machine's paths, for diegod machine add."""
+    from diegod.cli.machine.join_paths import answer_query
+
+    await answer_query(session)
 
 
 async def _with_router(session: Session, roles: list[str]) -> list[str]:

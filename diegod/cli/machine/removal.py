@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.machine.token import state_of
 from diegod.cli.record.cell_volumes import volume_warnings
+from diegod.cli.remote.addresses import forget
 from diegod.cli.terminal.asking import is_agreed
 from diegod.cli.terminal.errors import FAILED, NOT_FOUND, CliError
 from diegod.cli.terminal.session import Session
@@ -44,6 +45,7 @@ async def put_out(session: Session, client: "Client", name: str, *, yes: bool) -
         await client.members.remove(name)
         session.say(f"member {name} removed")
     await client.machines.remove(name, _CAUSE)
+    await forget(session, client, name)
     if cell is not None:
         await _remove_cell(session, client, name)
     session.say(

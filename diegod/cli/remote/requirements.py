@@ -28,6 +28,7 @@ class Requirement(StrEnum):
     DISK = "disk"
     CLOCK = "clock"
     PORTS = "ports"
+    PATHS = "paths"  # `machine add` tests them after the installation
 
 
 @dataclass(frozen=True)

@@ -14,6 +14,7 @@ from diegod.v1.cluster_pb2 import (
 )
 from diegod.v1.machine_pb2 import ListTokensReply, MachineToken, RemoveMachineReply
 from diegod.v1.record_pb2 import Cell
+from diegod.v1.setting_pb2 import ListSettingsReply
 from diegod.v1.volume_pb2 import ListVolumesReply
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.records import NOW, a_cell
@@ -40,6 +41,7 @@ def machines(cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> FakeClust
         "ClusterService/TransferLeadership": TransferLeadershipReply(leader_id="bbs-2"),
         "ClusterService/RemoveMember": RemoveMemberReply(members_revision=2),
         "MachineService/Remove": RemoveMachineReply(revision=9),
+        "SettingService/List": ListSettingsReply(),
         "VolumeService/List": ListVolumesReply(),
         "MachineService/ListTokens": ListTokensReply(tokens=[token]),
         "CellService/Control": ControlCellReply(cell=status.cell),
