@@ -15,7 +15,7 @@ TARGET=.cache/vm
 PACKAGES=linux-image-cloud-amd64,initramfs-tools,systemd-sysv,udev,dbus,procps,ca-certificates
 PACKAGES=$PACKAGES,python3,runc,conmon,tini,busybox-static,bash-static,nftables,iproute2
 PACKAGES=$PACKAGES,conntrack,skopeo,umoci,haproxy,dnsmasq-base,restic,btrfs-progs,lego
-PACKAGES=$PACKAGES,wireguard-tools,crun,qemu-guest-agent
+PACKAGES=$PACKAGES,wireguard-tools,crun,apparmor,qemu-guest-agent
 
 fail() {
     echo "set-up: $*" >&2

@@ -85,10 +85,7 @@ def _difference(name: str, value: str, *, is_privileged: bool) -> tuple[str, boo
         case _, "unconfined" if is_privileged:
             return None
         case "apparmor", "unconfined":
-            return (
-                "only the docker backend applies an AppArmor profile, and keeps it",
-                False,
-            )
+            return f"the cell's AppArmor profile applies: {_USE_PRIVILEGED}", False
         case "seccomp", "unconfined":
             return f"the cell's seccomp profile applies: {_USE_PRIVILEGED}", False
         case "seccomp", _:

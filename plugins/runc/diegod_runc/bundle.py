@@ -38,7 +38,8 @@ MASKED_PATHS = (
     "/sys/firmware",
 )
 READONLY_PATHS = ("/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger")
-
+#: The profiles in `apparmor.profile`.
+DEFAULT_APPARMOR, PERMISSIVE_APPARMOR = "diegod-default", "diegod-permissive"
 
 MAX_PIDS_OF_RUNC = 1024  # far more than runc needs on any machine
 _CPU_SHARES_FULL = 1024  # the kernel's default for a cgroup
@@ -60,6 +61,7 @@ class Host:
     agent_is_oom_protected: bool = (
         False  # its oom_score_adj is negative; containers must not inherit that
     )
+    apparmor: str = ""  # the profile of ordinary containers, or "" if containers get none
 
     @cached_property
     def filter_for(self) -> Callable[[frozenset[str]], Mapping[str, Any]]:
@@ -121,16 +123,19 @@ def config(spec: ContainerSpec, identity: ProcessUser, place: Place, host: Host)
 def process(spec: ContainerSpec, identity: ProcessUser, host: Host) -> dict[str, Any]:
     """Return `process` of config.json: the command, its user and its privileges."""
     oom_score_adj = spec.options.oom_score_adj
+    granted = capabilities.capabilities(spec.options, identity.uid, host.allowed)
+    apparmor = PERMISSIVE_APPARMOR if "CAP_SYS_ADMIN" in granted["bounding"] else host.apparmor
     return {
         "terminal": spec.options.terminal,
         "user": _user(identity),
         "args": container_init.with_init(spec.argv) if _has_init(spec, host) else list(spec.argv),
         "env": _environment(spec.env, identity.home, spec.hostname),
         "cwd": spec.working_dir or "/",
-        "capabilities": capabilities.capabilities(spec.options, identity.uid, host.allowed),
+        "capabilities": granted,
         "rlimits": capabilities.rlimits(spec.options, host.allowed),
         "noNewPrivileges": not (spec.options.privileged or spec.options.allow_new_privileges),
         **({"oomScoreAdj": oom_score_adj} if oom_score_adj or host.agent_is_oom_protected else {}),
+        **({"apparmorProfile": apparmor} if host.apparmor else {}),
     }
 
 

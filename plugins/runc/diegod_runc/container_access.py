@@ -14,6 +14,7 @@ from diegod.contracts.log_format import LOG_FILE
 from diegod.rootfs import within
 
 from diegod_runc import (
+    apparmor,
     config_file,
     exec_process,
     execution,
@@ -34,6 +35,7 @@ class RuncAccess(RuncState):
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], timeout_s: float
     ) -> ExecResult:
         bundle_dir = await self._running_bundle(handle)
+        await apparmor.reload_if_removed(self._ready.host.apparmor)
         runtime, loop = self._ready.runtimes.of(handle), asyncio.get_running_loop()
         deadline = loop.time() + timeout_s
         while True:
@@ -68,6 +70,7 @@ class RuncAccess(RuncState):
     ) -> exec_process.RuncExecProcess:
         ready, bundle_dir = self._ready, await self._running_bundle(handle)
         cgroup = self._names.container_cgroup(handle)
+        await apparmor.reload_if_removed(ready.host.apparmor)
         runtime = ready.runtimes.of(handle)
         target = exec_process.ExecTarget(runtime, ready.cgroups, handle, bundle_dir, cgroup)
         while True:

@@ -13,7 +13,7 @@ from diegod.contracts.backend import Finding
 from diegod.contracts.programs import Version, version_text
 from diegod.world.programs import output_of
 
-from diegod_runc import etc, host, runtime_choice, uplinks
+from diegod_runc import apparmor, etc, host, runtime_choice, uplinks
 from diegod_runc.cgroups import Cgroups
 from diegod_runc.processes import TOOL_ENVIRONMENT
 from diegod_runc.programs import PROGRAMS
@@ -55,6 +55,7 @@ def problems(runtime: str = "runc", settings: Mapping[str, object] | None = None
     found += [
         *_controllers(Cgroups.detect().missing_controllers()),
         *_name_servers(host.resolver()),
+        *apparmor.problems((settings or {}).get("apparmor")),
     ]
     found += _bridge_filters(_can_filter_bridges())
     found += _forwarding(_IP_FORWARD.read_text().strip())

@@ -14,6 +14,7 @@ from diegod.contracts.log_format import LOG_FILE
 from diegod.rootfs.program import check_program
 
 from diegod_runc import (
+    apparmor,
     bundle,
     config_file,
     network_modes,
@@ -43,6 +44,7 @@ class RuncLifecycle(RuncState):
             await self._kill_and_clean_up(spec.handle, bundle_dir, record)
         config_file.update_environment(bundle_dir, spec.env)
         check_program(rootfs.rootfs_of(bundle_dir), spec.argv, spec.env, spec.working_dir)
+        await apparmor.reload_if_removed(ready.host.apparmor)
         async with self._tools_at_once:
             socket = self._names.socket(spec.handle)
             streams = standard_input.conmon_options(spec.options)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from diegod.contracts.backend import Capabilities, ContainerOptions
 
-from diegod_runc import archives, bundle, host, host_programs, procfs, rootfs
+from diegod_runc import apparmor, archives, bundle, host, host_programs, procfs, rootfs
 from diegod_runc.capabilities import Allowed
 from diegod_runc.cgroups import Cgroups
 from diegod_runc.conmon import Conmon
@@ -71,6 +71,7 @@ def _host(settings: RuncSettings, cgroups: Cgroups) -> bundle.Host:
         host.init(),
         profile(settings.seccomp) if host.has_seccomp() else None,
         procfs.is_oom_protected(),
+        apparmor.set_up(settings.apparmor),
     )
 
 

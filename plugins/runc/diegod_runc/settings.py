@@ -54,6 +54,8 @@ class RuncSettings:
     ipv6: bool | None = None
     #: The OCI runtime for new containers: one of `RUNTIMES`, or the path of one.
     runtime: str = "runc"
+    #: "default", "unconfined", or the name of a loaded AppArmor profile.
+    apparmor: str = DEFAULT
 
     @classmethod
     def parse(cls, given: Mapping[str, object]) -> "RuncSettings":
@@ -156,6 +158,14 @@ SCHEMA: Mapping[str, object] = {
             "description": (
                 "the seccomp profile: default (Docker's profile), unconfined, or the path of a"
                 " profile"
+            ),
+        },
+        "apparmor": {
+            "type": "string",
+            "default": "default",
+            "description": (
+                "the AppArmor profile: default (diegod's, if the host has AppArmor), unconfined,"
+                " or the name of a loaded profile"
             ),
         },
         "uplinks": {
@@ -262,6 +272,12 @@ def _seccomp(value: object) -> str:
     return str(value) if value in (DEFAULT, UNCONFINED) else str(_absolute(value))
 
 
+def _apparmor(value: object) -> str:
+    if not isinstance(value, str) or not value:
+        raise ValueError('expected "default", "unconfined" or the name of a loaded profile')
+    return value
+
+
 def _runtime(value: object) -> str:
     if not isinstance(value, str) or not (value in RUNTIMES or value.startswith("/")):
         raise ValueError('expected "runc", "crun" or an absolute path')
@@ -293,6 +309,7 @@ _READERS: Mapping[str, Callable[[object], object]] = {
     "max_ulimits": _ulimits,
     "allow_capabilities": _capabilities,
     "seccomp": _seccomp,
+    "apparmor": _apparmor,
     "uplinks": _links,
     "address": str,
     "ipv6": _boolean,
