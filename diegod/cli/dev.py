@@ -112,7 +112,9 @@ def dev(
     if members not in (None, 1, 3, 5):
         raise typer.BadParameter(f"--members must be 1, 3 or 5, not {members}")
     from diegod.dev.foreground import DevOptions
+    from diegod.raftbbs.store.environment import require_lmdb
 
+    require_lmdb()
     options = DevOptions(name, data_directory(name, data), members, cells, backend, fresh)
     raise typer.Exit(_in_background(options) if detach else _in_foreground(options))
 

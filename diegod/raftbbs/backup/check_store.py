@@ -17,6 +17,7 @@ from diegod.process.encryption_keys import KeyFiles, keyring_from
 from diegod.process.statuses import DONE, FAILED, WRONG_USAGE
 from diegod.raftbbs.backup.checking import Checked, check_folder
 from diegod.raftbbs.backup.file import Manifest
+from diegod.raftbbs.store.environment import require_lmdb
 from diegod.security.at_rest import KeysUnusable
 from diegod.world.programs import ProgramResult, never, run_program
 
@@ -31,6 +32,7 @@ def checked_apart(
     gives_up: Callable[[], bool] = never,
 ) -> Checked:
     """What a child process finds in the store of a folder, and how it differs from a manifest."""
+    require_lmdb()  # otherwise the failure of the child would be reported as damage
     command = [sys.executable, "-m", "diegod.raftbbs.backup.check_store", str(folder)]
     command += chain.from_iterable(key_files.items())
     try:

@@ -26,11 +26,13 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Protocol, Self
 
-import lmdb
-
 from diegod.raftbbs import failpoints
 from diegod.raftbbs.store.envelope import PLAIN_ENVELOPE, Envelope
 from diegod.security.at_rest import NO_KEYS, Keyring
+
+# A client may lack lmdb, but imports the store's constants and formats. See `require_lmdb`.
+with suppress(ModuleNotFoundError):
+    import lmdb
 
 KEY_BYTES_MAX = 511  # LMDB's own limit
 MAP_SIZE_BYTES = 64 << 30  # address space, not disk: the file grows as it is used
@@ -54,6 +56,11 @@ class StoreFailed(Exception):  # noqa: N818  # named for the event
 
 class StoreMissing(Exception):  # noqa: N818  # named for the condition
     """The directory does not contain a store."""
+
+
+def require_lmdb() -> None:
+    """Raise ModuleNotFoundError if lmdb is not installed. The CLI adds the fix."""
+    import lmdb  # noqa: F401
 
 
 class Hash(Protocol):
@@ -325,7 +332,7 @@ class Environment:
     """An open store, created by `Environment.open`. A process opens each directory only once."""
 
     def __init__(
-        self, path: Path, environment: lmdb.Environment, durable: bool, map_size: int
+        self, path: Path, environment: "lmdb.Environment", durable: bool, map_size: int
     ) -> None:
         self.path = path
         self.durable = durable
@@ -354,6 +361,7 @@ class Environment:
 
         `durable=False` disables flushing, and is only for simulations.
         """
+        require_lmdb()
         if not create and not (path / DATA_FILE).exists():
             raise StoreMissing(f"no store found in {path}")
         if create:
@@ -486,13 +494,13 @@ def _with_headroom(path: Path, map_size: int) -> int:
     return file_bytes + max(file_bytes // 8, _HEADROOM_BYTES)
 
 
-def _store_error(action: str, error: lmdb.Error) -> StoreFailed:
+def _store_error(action: str, error: "lmdb.Error") -> StoreFailed:
     if isinstance(error, lmdb.MapFullError):
         return StoreFailed(f"the store cannot {action}: it is full. Raise max_store_mb in [bbs]")
     return StoreFailed(f"the store cannot {action}: {error}")
 
 
-def _write_error(action: str, error: lmdb.Error, path: Path) -> StoreFailed:
+def _write_error(action: str, error: "lmdb.Error", path: Path) -> StoreFailed:
     """Return the error for a failed write, and detect whether a full disk caused it.
 
     LMDB reports a partial write as EIO, so a disk that fills up would look broken.
