@@ -91,7 +91,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("config", "machine.config", "Manage cluster-wide and machine settings"),
         ("context", "machine.context", "Select the cluster that commands connect to"),
         ("login", "machine.login", "Sign in through the dashboard, and save a context"),
-        ("plugin", "machine.plugin", "List, test and create plugins"),
+        ("plugin", "machine.plugin", "Install, list, test and create plugins"),
         ("api", "machine.api", "Export the gRPC API as .proto files"),
     ],
 }

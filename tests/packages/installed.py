@@ -57,6 +57,7 @@ def use_work_tree(layer: Path) -> None:
     for source in map(Path, _SOURCES):
         shutil.rmtree(packages / source.name)
         shutil.copytree(tree.ROOT / source, packages / source.name)
+    shutil.copy(tree.ROOT / "packaging/deb/diegod-plugins.pth", packages)
     for units in ("packaging/systemd", "packaging/deb/systemd"):
         shutil.copytree(tree.ROOT / units, layer / "usr/lib/systemd/system", dirs_exist_ok=True)
     shutil.copyfile(tree.ROOT / "packaging/deb/hand-over", layer / "opt/diegod/libexec/hand-over")

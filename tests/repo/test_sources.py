@@ -55,6 +55,7 @@ STARTS_PROCESSES = {
     "diegod/cli/dev.py",
     "diegod/cli/upgrade/packages.py",
     "diegod/node/member_parts/dashboard.py",
+    "diegod/node/plugin_store/activation.py",
     "diegod/node/setup/init_cluster.py",
     "diegod/node/supervisor/supervise.py",
     "plugins/runc/diegod_runc/processes.py",

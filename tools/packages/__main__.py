@@ -61,6 +61,10 @@ def build(place: Path, python: str, target: Path) -> Path:
     _install_environment(stage / PREFIX, python, place)
     _compile(stage / PREFIX, python, release)
     _install_around(stage)
+    plugins = PACKAGING / "deb/diegod-plugins.pth"  # last, so that the build sees no plugin
+    _write(
+        stage / PREFIX / f"lib/python{release}/site-packages" / plugins.name, plugins.read_text()
+    )
     _write_control(stage, release, architecture)
     file = target / f"diegod_{_debian_version()}_py{release}_{architecture}.deb"
     _run("dpkg-deb", "--root-owner-group", "-Zzstd", "-z3", "--build", str(stage), str(file))

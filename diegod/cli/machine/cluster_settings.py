@@ -112,6 +112,8 @@ async def set_setting(
     The keys `ssh.NAME` and `public-address.NAME` are the SSH destination of the machine NAME, and
     the address at which clients reach it through NAT. `machine init` and `machine add` set them.
 
+    The key `plugin.NAME` pins the plugin that new machines get. `diegod plugin install` sets it.
+
     The key `dashboard.host` makes the routers serve the dashboard at that host name, with HTTPS.
     Users sign in with `diegod user link`, or with the OpenID Connect provider in
     `dashboard.oidc.issuer`, `dashboard.oidc.client_id` and `dashboard.oidc.client_secret`.

@@ -24,6 +24,7 @@ from diegod.cli.machine.set_address import set_address
 from diegod.cli.machine.token import RoleOption, join_address, roles_of
 from diegod.cli.remote.addresses import dialled_address, remember
 from diegod.cli.remote.installer import MachineInstaller
+from diegod.cli.remote.plugins import copy_plugins
 from diegod.cli.remote.requirements import Requirement
 from diegod.cli.remote.ssh_flags import SshFlags, shell_of
 from diegod.cli.terminal.asking import YesOption
@@ -97,6 +98,8 @@ async def add(
         machine.check_requirements(await _with_router(session, roles), packages, ignore or ())
         await machine.install_new(packages)
     async with session.client() as client:
+        if is_packaged:
+            await copy_plugins(client, machine, ssh, session.say)
         cause = f"diegod machine add {target}"
         token, made = await client.machines.create_token(
             roles, ttl_s=_TTL_S, zone=zone, cause=cause

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from diegod.cli.machine import plugin_install
 from diegod.cli.terminal.errors import FAILED, NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
     from diegod.plugins.registry import Plugins
 
 app = command_group(
-    """List, test and create plugins.
+    """Install, list, test and create plugins.
 
     Plugins provide container backends, health checks, placement strategies and filters, volume
     drivers, route emitters and builders.
@@ -89,11 +90,17 @@ _VIEW: RecordView[PluginEntry] = RecordView(
 )
 
 
+verb(app, "install")(plugin_install.install)
+verb(app, "rm", aliases=["uninstall"])(plugin_install.remove)
+verb(app, "status")(plugin_install.status)
+
+
 @verb(app, "ls", aliases=["list"])
 def ls(session: Session) -> None:
-    """List the installed plugins.
+    """List the plugins on this computer.
 
-    To add one, install its package into the same Python environment as diegod.
+    For the cluster's machines, use diegod plugin status and diegod plugin install. Elsewhere,
+    install a plugin's package into the same Python environment as diegod.
     """
     print_rows(session, _VIEW, _installed().entries)
 
@@ -153,6 +160,8 @@ def new(
         file.write_text(text, encoding="utf-8")
         print(file)
     session.say(f"Next:  pip install -e '{folder}[test]'  &&  pytest --diegod-{kind}={name}")
+    if kind != "builder":  # builders run in the client
+        session.say(f"To install it on the cluster's machines:  diegod plugin install '{folder}'")
 
 
 def _settings(given: list[str]) -> dict[str, object]:

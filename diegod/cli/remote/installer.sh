@@ -175,6 +175,14 @@ install_new() {
     apt_install --no-remove --no-install-recommends "$package"
 }
 
+# For `diegod plugin install`.
+install_pip() {
+    ! is_installed python3-pip-whl || return 0
+    update_lists
+    trap 'rm -rf "$dir"' EXIT
+    install_missing python3-pip-whl
+}
+
 install_upgrade() {
     lock
     apt_install --no-remove "$package"

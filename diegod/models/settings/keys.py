@@ -31,12 +31,15 @@ BASE_IMAGE = "base-image."
 SSH, PUBLIC_ADDRESS = "ssh.", "public-address."
 _NAMED_KEY = re.compile(
     r"base-image\.[a-z0-9][a-z0-9_-]{0,63}|(ssh|public-address)\.[a-z0-9][a-z0-9._-]{0,127}"
+    r"|plugin\.[a-z0-9][a-z0-9-]{0,63}"
 )
 #: ssh may pass the user and the host to a shell, through ProxyCommand.
 _DESTINATION = re.compile(
     r"(ssh://)?(\w[\w.@-]{0,127}@)?(\w[\w.:-]{0,259}|\[[\da-fA-F:]{2,45}\](:\d{1,5})?|(?<=@))",
     re.ASCII,
 )
+#: The prefix of the keys with the source digest of each plugin that `machine add` installs.
+PLUGIN = "plugin."
 #: The host name at which the routers serve the dashboard.
 DASHBOARD_HOST = "dashboard.host"
 NO_DASHBOARD = (
@@ -70,6 +73,17 @@ def _normal_image(text: str) -> str:
             "{version} in the tag is the version that the app needs"
         )
     return name
+
+
+def package_name(text: str) -> str:
+    """Return the canonical name of a Python package, as in the key `plugin.NAME`."""
+    return re.sub(r"[-_.]+", "-", text).lower()
+
+
+def _normal_digest(text: str) -> str:
+    if not re.fullmatch(r"[0-9a-f]{64}", text):
+        raise ValueError("the value must be a SHA-256 digest. `diegod plugin install` sets it")
+    return text
 
 
 def _normal_boolean(text: str) -> str:
@@ -150,6 +164,7 @@ KEYS: Mapping[str, SettingKey] = {
     f"{BASE_IMAGE}NAME": SettingKey(normalize=_normal_image),
     f"{SSH}NAME": SettingKey(normalize=normal_destination),
     f"{PUBLIC_ADDRESS}NAME": SettingKey(normalize=_normal_address),
+    f"{PLUGIN}NAME": SettingKey(normalize=_normal_digest),
     **{key: SettingKey(normalize=each) for key, each in backup_policy.NORMALIZERS.items()},
 }
 
