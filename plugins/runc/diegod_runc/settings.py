@@ -160,14 +160,6 @@ SCHEMA: Mapping[str, object] = {
                 " profile"
             ),
         },
-        "apparmor": {
-            "type": "string",
-            "default": "default",
-            "description": (
-                "the AppArmor profile: default (diegod's, if the host has AppArmor), unconfined,"
-                " or the name of a loaded profile"
-            ),
-        },
         "uplinks": {
             "type": "array",
             "items": {"type": "string"},
@@ -194,6 +186,14 @@ SCHEMA: Mapping[str, object] = {
             "default": "runc",
             "description": (
                 "the OCI runtime for new containers: runc, crun, or the absolute path of either"
+            ),
+        },
+        "apparmor": {
+            "type": "string",
+            "default": "default",
+            "description": (
+                "the AppArmor profile: default (diegod's, if the host has AppArmor), unconfined,"
+                " or the name of a loaded profile"
             ),
         },
     },

@@ -134,3 +134,22 @@ def test_with_environment_replaces_all_variables_of_an_existing_config(a_spec: M
     later = replace(spec, env={"TOKEN": "42"})
     first = config(spec, ROOT, PLACE, VERSION_1)
     assert with_environment(first, later.env) == config(later, ROOT, PLACE, VERSION_1)
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        (ContainerOptions(), "custom"),
+        (ContainerOptions(add_capabilities=["NET_ADMIN"]), "custom"),
+        (ContainerOptions(add_capabilities=["ALL"]), "diegod-permissive"),
+        (ContainerOptions(privileged=True), "diegod-permissive"),
+    ],
+)
+def test_only_containers_that_may_mount_get_the_permissive_apparmor_profile(
+    options: ContainerOptions, expected: str, a_spec: MakeSpec
+) -> None:
+    spec = a_spec(Path("/data/l-web-0"), options=options)
+    host = replace(VERSION_2, allowed=Allowed(["ALL"]))
+    assert "apparmorProfile" not in config(spec, ROOT, PLACE, host)["process"]
+    main = config(spec, ROOT, PLACE, replace(host, apparmor="custom"))["process"]
+    assert exec_process(main, ["true"], {})["apparmorProfile"] == expected
