@@ -153,9 +153,10 @@ class JoinPaths:
 def path_problems(name: str, report: PathReport) -> Iterator[str]:
     if report.unreachable:
         yield f"{name} cannot reach {named(report.unreachable)}"
+    hosts = " or ".join(report.tried) or report.host
     for member, ports in sorted(report.blocked.items()):
         if needed := ", ".join(str(p) for p in ports if p not in (_HOST_PORT, _HTTP_PORT)):
-            yield f"the BBS member at {member} cannot reach {report.host} on these ports: {needed}"
+            yield f"the BBS member at {member} cannot reach {hosts} on these ports: {needed}"
 
 
 async def require_tunnels(session: Session, client: "Client", name: str) -> None:

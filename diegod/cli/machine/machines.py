@@ -107,7 +107,7 @@ async def add(
         dialled, has_joined = await dialled_address(machine), False
         tests_paths = Requirement.PATHS not in (ignore or ())
         try:
-            if tests_paths and not (is_packaged and await machine.running_units()):
+            if tests_paths and not (is_packaged and "has_joined" in machine.facts):
                 paths = JoinPaths(
                     session=session,
                     client=client,

@@ -69,14 +69,21 @@ async def forget(session: Session, client: "Client", name: str) -> None:
 
 
 async def _store(session: Session, client: "Client", key: str, value: str) -> None:
-    """A leader of an earlier release rejects these keys."""
+    """Only admins can set these keys, and a leader of an earlier release rejects them."""
     try:
-        if value:
+        old = "".join(value for row in await client.settings.list(key) for value in row.values)
+        if value and value != old:
             await client.settings.set(key, [value], cause="diegod machine")
-        elif await client.settings.list(key):
+            if old:
+                session.say(f"changed the cluster's setting {key} from {old} to {value}")
+        elif old and not value:
             await client.settings.unset(key, cause="diegod machine")
     except DomainError as error:
-        if error.reason not in (Reason.INVALID_REQUEST, Reason.UNIMPLEMENTED):
+        if error.reason not in (
+            Reason.INVALID_REQUEST,
+            Reason.UNIMPLEMENTED,
+            Reason.PERMISSION_DENIED,
+        ):
             raise
         if value:
-            session.say(f"warning: the cluster rejects the setting {key} = {value}")
+            session.say(f"warning: the cluster has rejected the setting {key} = {value}")

@@ -111,6 +111,7 @@ describe() { # CLIENT_VERSION
     # An operator may have closed the directory to other users than root.
     if [ -e "$settings" ] || { [ -d /etc/diegod ] && [ ! -x /etc/diegod ]; }; then
         echo is_configured=1
+        [ -e "$unfinished" ] || echo has_joined=1
     fi
     describe_package "$1"
     describe_host

@@ -51,7 +51,10 @@ class MachineShell:
             message = f"cannot connect to {self.destination} over SSH"
             if self.node_id != self.destination:
                 name = self.node_id
-                message += f". If {name} has another SSH address, add: --host {name}=USER@HOST"
+                message += (
+                    f". If {name} has another SSH address, run: diegod config set ssh.{name} "
+                )
+                message += f"USER@HOST (or for one upgrade, add: --host {name}=USER@HOST)"
             raise CliError(message, NO_ANSWER, output.last_lines)
         return output
 

@@ -1,7 +1,7 @@
 """Ends a deployment: waits for new certificates, redirects to HTTPS, and finds the URLs."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass
 from http import HTTPStatus
@@ -94,10 +94,15 @@ async def _urls(app: LockedApp, web: DesiredLrp) -> list[str]:
     else:
         why = "The cluster has no router: set router = true under [cell] on one machine."
     app.detail(why)
+    public: Mapping[str, str] = {}
     if web.HasField("automatic_hostname") and not (web.ports[0].public or web.ports[0].host_port):
         app.detail("Its port is private, so only the cluster's machines can use the address.")
+    else:
+        public = (await app.client.machines.addresses()).public_hosts
     app.detail("The address below is that of an instance, and changes when it is replaced.")
     instances = await app.client.lrps.instances(process_guid=web.process_guid)
+    for net in (each.net_info for each in instances):
+        net.address = public.get(net.address, net.address)
     return list(instance_urls(instances))[:1]
 
 

@@ -7,7 +7,7 @@ import asyncio
 import socket
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from diegod.client.member_paths import MemberDialer
 from diegod.models.errors import DomainError, Reason
@@ -39,6 +39,7 @@ class PathReport:
     unreachable: list[str] = field(default_factory=list)
     #: The ports at `host` that a member cannot reach. Members of earlier releases are absent.
     blocked: dict[str, list[int]] = field(default_factory=dict)
+    tried: list[str] = field(default_factory=list)  # if no member found it at any address
 
 
 async def probe_paths(query: PathQuery, token: Identity) -> PathReport:
@@ -77,7 +78,7 @@ def _best(reports: Sequence[PathReport], ports: int) -> PathReport:
     """
     found = (each for each in reports if any(len(b) < ports for b in each.blocked.values()))
     own = (each for each in reports if each.host == each.local_host)
-    return next(found, None) or next(own, reports[0])
+    return next(found, None) or replace(next(own, reports[0]), tried=[r.host for r in reports])
 
 
 async def _call_backs(
