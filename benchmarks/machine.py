@@ -1,8 +1,8 @@
-"""One machine with all roles and no work: its memory and its processor time, process by process.
+"""The memory and CPU time of each process of an idle server, with the router and the dashboard.
 
-Made as the manual says, `diegod init`, in a network of its own. Processor time is what the kernel
-counted for each process, so a machine that others keep busy changes it little. Memory is counted
-by pages, each once: libraries and all, whoever else uses them.
+`diegod init` creates it in its own network namespace. Each resident page is counted once, which is
+the sum of PSS on a server where no other process shares the libraries. The PSS on this host is
+lower, because the benchmark itself shares them.
 """
 
 import asyncio
@@ -15,14 +15,14 @@ from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from benchmarks.bbs.processes import PAGES_A_MB, cpu_s, pages_of
+from benchmarks.bbs.processes import PAGES_A_MB, cpu_s, pages_of, pss_mb
 from tests.cluster.machines import Machine, machines
 from tests.cluster.terminal import PROGRAM
 
 _SETTLES_S = 30.0
 _MEASURED_S = 60.0
 _READY_S = 60.0
-MEMORY_MB, CORE_PERCENT = 200, 2.0
+MEMORY_MB, CORE_PERCENT = 250, 2.0
 
 
 async def run() -> Iterator[str]:
@@ -35,6 +35,7 @@ async def _measured(machine: Machine, home: Path) -> list[str]:
     environment = {**os.environ, "HOME": str(home), "XDG_CONFIG_HOME": str(home / "config")}
     begin = ["init", "prod", "--host", machine.address, "--config", str(settings)]
     data = ["--data-dir", str(home / "data"), "--wait-s", "0"]
+    begin += ["--role", "bbs", "--role", "cell", "--role", "router"]
     command = [*machine.inside, str(PROGRAM)]
     made = await asyncio.to_thread(
         subprocess.run, [*command, *begin, *data], env=environment, capture_output=True, text=True
@@ -50,6 +51,7 @@ async def _measured(machine: Machine, home: Path) -> list[str]:
         )
     try:
         await _takes_work(command, environment)
+        await _serve_dashboard(machine, environment)
         await asyncio.sleep(_SETTLES_S)
         return await _report(machine)
     finally:
@@ -72,8 +74,18 @@ async def _takes_work(command: list[str], environment: dict[str, str]) -> None:
             await asyncio.sleep(0.5)
 
 
+async def _serve_dashboard(machine: Machine, environment: dict[str, str]) -> None:
+    for line in ("user add ann --role operator", "config set dashboard.host ui.example.com"):
+        command = [*machine.inside, str(PROGRAM), *line.split()]
+        await asyncio.to_thread(
+            subprocess.run, command, env=environment, capture_output=True, check=True
+        )
+
+
 async def _report(machine: Machine) -> list[str]:
     before = {pid: cpu_s(pid) for pid in _processes(machine)}
+    for part in ("haproxy", "dashboard"):
+        assert any(part in _name(pid) for pid in before), f"{part} is not running"
     await asyncio.sleep(_MEASURED_S)
     lines, pages, share = [], set[int](), 0.0
     for pid, spent_s in before.items():
@@ -82,7 +94,8 @@ async def _report(machine: Machine) -> list[str]:
         pages, share = pages | more, share + own
     memory = len(pages) / PAGES_A_MB
     total = f"one machine, all roles, no work {'':<10} {memory:8.1f} MB {share:8.2f} % of a core"
-    return [f"{total}   goal: {MEMORY_MB} MB, {CORE_PERCENT} %", *lines]
+    pss = f"  {'sum of PSS on this host':<40} {sum(map(pss_mb, before)):8.1f} MB"
+    return [f"{total}   goal: {MEMORY_MB} MB, {CORE_PERCENT} %", *lines, pss]
 
 
 def _processes(machine: Machine) -> list[int]:

@@ -12,10 +12,14 @@ from contextlib import suppress
 from pathlib import Path
 
 from diegod.config.dashboard_launch import DashboardLaunch
-from diegod.dashboard.server.application import PAGE, serving
-from diegod.dashboard.server.cluster_gate import ClusterGate
-from diegod.telemetry import logs
+from diegod.telemetry.plain_structlog import import_structlog
 from diegod.world import RandomIds, SystemClock
+
+import_structlog()
+
+from diegod.dashboard.server.application import PAGE, serving  # noqa: E402
+from diegod.dashboard.server.cluster_gate import ClusterGate  # noqa: E402
+from diegod.telemetry import logs  # noqa: E402
 
 _NOBODY = 65534
 _NICENESS = 5

@@ -15,6 +15,7 @@ from diegod.security.credentials import load_identity
 from diegod.security.diagnosis import Kind, diagnose
 from diegod.security.hosts import split_address
 from diegod.security.identity import parse_role
+from diegod.telemetry.plain_structlog import import_structlog
 from diegod.world import SystemClock
 
 _PROBE_S = 3.0
@@ -25,6 +26,7 @@ def start_roles(roles: Sequence[str], config: Path | None) -> int:
     """Run the roles until SIGTERM, and return the exit status."""
     _require_known(roles)
     _require_file(roles, config)
+    import_structlog()
     from diegod.node.supervisor.run import run_roles
 
     return run_roles(roles, config)
