@@ -51,8 +51,8 @@ def hold(path: Path) -> LockedDirectory:
     try:
         descriptor = _open_lock(path)
         file_lock.hold(descriptor)
-        os.ftruncate(descriptor, 0)
-        os.write(descriptor, f"{os.getpid()}\n".encode())
+        # The file retains its block, which a full disk could not allocate again.
+        os.ftruncate(descriptor, os.write(descriptor, f"{os.getpid()}\n".encode()))
     except OSError as error:
         start_error = _start_error(path, descriptor, error)
         if descriptor >= 0:

@@ -23,6 +23,7 @@ from diegod.raftbbs.core.cluster.load_limits import (
     retry_after_s,
     short_of_disk,
     short_of_room,
+    space_error,
 )
 from diegod.raftbbs.core.cluster.membership import find
 from diegod.raftbbs.feed import Feed
@@ -213,6 +214,10 @@ class Member:
             self._queued_bytes -= size
             del self._queued_at[number]
             self.write_durations.note(clock() - began_at)
+
+    def space_error(self, command: Command) -> str:
+        """Return why the disk or the store is too full for this command, or ""."""
+        return space_error({command.WhichOneof("command") or ""}, self.load, self._limits)
 
     def queue_delay_s(self) -> float:
         """Return how long the oldest unanswered write has waited."""

@@ -83,8 +83,11 @@ NAMED = [
     HostFault("read-only disk", "mount --bind -o ro /var/lib/diegod /var/lib/diegod",
               "umount --lazy /var/lib/diegod", "disk", "Read-only", runs_fix=True),
     HostFault("full disk", _FILL, _FREE, "disk", "delete files on /var/lib/diegod"),
-    HostFault("restart with a full disk", f"{_FILL}; {_RESTART}", _FREE, "start",
-              "free disk space"),
+    HostFault("restart with a full disk", f"{_FILL}; {_RESTART}", _FREE, "disk",
+              "delete files on /var/lib/diegod"),
+    HostFault("restart with a full disk and no reserve",
+              f"{_FILL}; find /var/lib/diegod -name disk-reserve -delete; {_FILL}; {_RESTART}",
+              _FREE, "start", "free disk space"),
     HostFault("wrong clock",
               f"mkdir -p {_DROP_IN}; printf '[Service]\\nEnvironment=LD_PRELOAD=%s FAKETIME=+10m "
               "FAKETIME_DONT_FAKE_MONOTONIC=1\\n' /usr/lib/*/faketime/libfaketimeMT.so.1 "

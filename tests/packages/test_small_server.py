@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.cluster.waiting import until
 from tests.packages.request_load import no_request_lost
 from tests.packages.test_tutorial import start_registry
 from tests.push import packages
@@ -71,10 +72,6 @@ def serving(site, server, app):
     return no_request_lost(site, server.address, name=f"{app}.example.com", pause_s=0.25)
 
 
-def names(server, kind):
-    return server.run(f"diegod {kind} ls -o name").stdout.split()
-
-
 def test_a_site_and_an_app_update_without_downtime_while_the_database_runs(module_site, server):
     cell = json.loads(server.run("diegod cell ls -o json").stdout)["cell"]
     assert cell["capacity"]["memory_mb"] == 640
@@ -122,3 +119,76 @@ def test_a_workload_that_can_never_fit_fails_at_once(server, command, status, te
     assert done.returncode == status, done.stderr
     assert text in done.stderr
     assert "Uploading" not in done.stderr
+
+
+def create_workloads(server):
+    server.run("diegod app rm visits --yes", check=False)  # its memory is needed
+    server.run(
+        "diegod push hello; diegod volume create files --size 100m;"
+        "diegod lrp run writer -m 16 -v files:/files -- sh -c 'echo a > /files/a; exec sleep 999';"
+        "diegod task run --detach --name job -m 8 sleep 999; diegod wait job --for running;"
+        "diegod app schedule hello tick --cron '* * * * *' -- true;"
+        "echo '{kind: task, rootfs: \"preloaded:busybox\", action: {run: {path: id}}}'"
+        " > tock.yaml; diegod task schedule tock --cron '* * * * *' tock.yaml;"
+        "mkdir -p shop; cd shop; cat > compose.yaml; diegod compose up --detach",
+        input="services: {a: {image: 'nginx:stable', entrypoint: sleep 999, mem_limit: 16m, "
+        "init: true, volumes: ['data:/data']}}\nvolumes: {data: {}}\n",
+    )
+
+
+REMOVALS = (
+    "diegod app scale hello web=0",
+    "diegod app stop hello",
+    "diegod app schedule hello tick --rm",
+    "diegod app rm hello --yes",
+    "diegod task schedule pause tock",
+    "diegod task schedule rm tock",
+    "diegod task cancel job",
+    "diegod task rm job",
+    "diegod lrp stop writer",
+    "diegod lrp rm writer",
+    "diegod volume rm files --yes",
+    "cd shop; diegod compose stop",
+    "cd shop; diegod compose down --volumes --yes",
+    "diegod image prune",
+)
+
+
+def fill_disk(server):
+    """Use the last block, as a container that continues to write would."""
+    fill = (
+        f"cd {DATA}; touch filler; sync -f .; for size in 256m 16m 1m 64k 4k; do "
+        "while fallocate -o $(stat -c %s filler) -l $size filler; do :; done; done; stat -f -c %a ."
+    )
+    until("no block is free", lambda: server.run(fill).stdout == "0\n", 60)
+
+
+def stored_volumes(server):
+    return len(server.run(f"find {DATA}/cell/volumes -name volume.json").stdout.split())
+
+
+def test_workloads_can_be_stopped_and_removed_on_a_full_disk(server):
+    create_workloads(server)
+    fill_disk(server)
+    alarm = "has 0 MB of free disk space"
+    until("the leader notices", lambda: alarm in server.run("diegod status").stdout, 60)
+    assert server.run("diegod task run --detach true", check=False).returncode == 4
+    for command in REMOVALS:
+        fill_disk(server)
+        server.run(command, timeout_s=90)
+    until("they exit", lambda: not server.run("pgrep 'sleep|nginx'", check=False).stdout, 60)
+    until("only the database has a volume", lambda: stored_volumes(server) == 1, 60)
+
+
+def test_a_volume_can_be_removed_after_a_reboot_with_a_full_disk(module_site, server):
+    units = "diegod-control diegod-cell"
+    server.run(f"systemctl disable {units}; sync -f {DATA}")  # the reboot itself frees some blocks
+    server.power_off()
+    server = module_site.boot("m1", 1, memory_mb=960, cpus=1)
+    fill_disk(server)
+    server.run(f"systemctl start {units}")
+    server.run("diegod lrp rm db; diegod volume rm db-data --yes")
+    until("its data is deleted", lambda: not stored_volumes(server), 60)
+    server.run(f"rm {DATA}/filler")
+    task = "diegod task run true"
+    until("a task runs", lambda: not server.run(task, check=False).returncode, 90)

@@ -50,6 +50,7 @@ from diegod.node.plugins import load_all_plugins
 from diegod.node.roles import host_faults
 from diegod.node.roles.mesh import make_mesh
 from diegod.process import identity
+from diegod.process.disk_reserve import reserve_for_start
 from diegod.process.endpoints import known_endpoints
 from diegod.process.live_value import LiveValue
 from diegod.process.ports import listening_ports_in
@@ -201,7 +202,7 @@ class AssembledCell:
             self.settings.cell.min_free_disk_mb,
             [each.free_space for each in stores],
             self.agent.row.report_disk_problem,
-            lambda: asyncio.to_thread(host_faults.write_error, data),
+            lambda: asyncio.to_thread(self._check_disk),
         )
         self.alarms = alarms = NodeAlarms(self.bbs)
         alarms.add_source(lambda: host_faults.disk_alarms(data, cleaner.problem, cleaner.is_short))
@@ -211,6 +212,10 @@ class AssembledCell:
         self._unsaved = UnsavedData(self.agent.directory_users, self._images.held_by)
         for source in (self._replication, self._volumes, self._image_copies, self._unsaved):
             alarms.add_source(source.alarms)
+
+    def _check_disk(self) -> str:
+        reserve_for_start(self.data, self.settings.cell.min_free_disk_mb)
+        return host_faults.write_error(self.data)
 
     def figures(self) -> CellFigures:
         return CellFigures(

@@ -15,6 +15,7 @@ from diegod.models.cluster.alarms import alarm_text
 from diegod.models.errors import DomainError
 from diegod.node.member_parts.host import saved_members
 from diegod.node.metrics.health import Ready
+from diegod.process.disk_reserve import reserve_growth
 from diegod.process.identity import RoleIdentity
 from diegod.process.parent import supervisor_pid
 from diegod.process.statuses import FAILED, HOST_FAULT, PERMANENT_FAILURE, StartError
@@ -55,7 +56,9 @@ def _full(data: Path) -> str:
 
 async def require_writable_disk(settings: Settings) -> None:
     """Raises StoreFailed. An idle member would not notice a failed disk until the next write."""
+    file = Path(settings.node.data_dir, STORE_DIRECTORY, DATA_FILE)
     while True:
+        await asyncio.to_thread(reserve_growth, file, settings.bbs.min_free_disk_mb)
         await asyncio.sleep(_CHECK_DISK_EVERY_S)
         if problem := await asyncio.to_thread(_unwritable, Path(settings.node.data_dir)):
             raise StoreFailed(problem)

@@ -20,6 +20,7 @@ from diegod.node.roles.mesh import remove as remove_mesh
 from diegod.node.roles.pending_reboot import RebootWatch
 from diegod.node.roles.router import router_beside
 from diegod.process import directory_lock, identity, notify
+from diegod.process.disk_reserve import release_if_full
 from diegod.process.host_shutdown import is_shutting_down
 from diegod.process.live_value import LiveValue
 from diegod.process.ports import unusable
@@ -55,6 +56,7 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
 async def _hold_and_serve(
     live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready, who: identity.RoleIdentity
 ) -> None:
+    release_if_full(data_folder(live.current))
     held = directory_lock.hold(data_folder(live.current))
     try:
         await _serve(AssembledCell(live, clock, ids, who), ready)

@@ -92,8 +92,8 @@ class RingService:
                 await self._clones.admit(caller.id, command.register_cell.cell.machine_id)
             elif command.HasField("fire_schedule") and caller.role is Role.BRAIN:
                 await add_app_task(self._handle, command)
-        over_quota = await self._over_quota(commands)
-        commands = [each for number, each in enumerate(commands) if number not in over_quota]
+        rejected = await self._over_quota(commands) | self._without_space(commands, caller)
+        commands = [each for number, each in enumerate(commands) if number not in rejected]
         is_small = request.ByteSize() + 8 * len(commands) <= SUBMISSION_BYTES_MAX
         reply, member = api.SubmitReply(), self._handle.member
         gather_s = report_gather_s(member.leased_cells) if caller.role is Role.CELL else 0.0
@@ -104,7 +104,7 @@ class RingService:
                 if reply.outcomes:  # an earlier part was carried out, so 'nothing was' is not true
                     raise DomainError(Reason.UNKNOWN_OUTCOME, error.message) from error
                 raise
-        for number, outcome in over_quota.items():
+        for number, outcome in sorted(rejected.items()):
             reply.outcomes.insert(number, outcome)
         return reply
 
@@ -113,6 +113,17 @@ class RingService:
     ) -> AsyncIterator[api.SubmitReply]:
         async for request in requests:
             yield await self.submit(request, caller)
+
+    def _without_space(self, commands: Sequence[Command], caller: Principal) -> dict[int, Outcome]:
+        """Reject a brain's new workloads individually, so that the removals in its batch apply."""
+        member = self._handle.member
+        if not (caller.role is Role.BRAIN and member.leadership.leads and member.is_short_of_space):
+            return {}
+        return {
+            number: Outcome(reason=Reason.RESOURCE_EXHAUSTED, message=why)
+            for number, command in enumerate(commands)
+            if (why := member.space_error(command))
+        }
 
     async def _over_quota(self, commands: Sequence[Command]) -> dict[int, Outcome]:
         """Return the rejections of autoscaling steps that exceed a quota, by their position.

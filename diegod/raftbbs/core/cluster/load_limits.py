@@ -2,7 +2,8 @@
 
 A write that does not fit is rejected as a whole, with the reason. When resources run low, new tasks
 and LRPs are rejected first, while updates to existing ones (a task that finishes, an instance that
-moves) are still accepted. When they are nearly exhausted, only commands that free space are.
+moves) are still accepted. When they are nearly exhausted, other new records are rejected too.
+Stopping and removing always work, and so do the leases, locks and reports that they depend on.
 
 Does not belong here: the limits of one request (`models.validation.admission`), and the size of a
 log entry (`raftbbs.tick`).
@@ -24,7 +25,9 @@ NEW_WORK = frozenset(
         "extend_array",
     }
 )
-#: These take rows away, or lead to it: a member that is short of everything still serves them.
+#: These store new data, so they are rejected when the space is nearly exhausted.
+NEW_DATA = NEW_WORK | {"add_release", "create_volume", "keep_image", "save_login", "save_secret"}
+#: These remove rows, so the leader accepts them even if its log has a backlog.
 MAKES_ROOM = frozenset(
     {
         "cancel_task",
@@ -48,7 +51,7 @@ class LoadLimits:
     queued_writes: int = 10_000  # writes queued at the leader; more are rejected temporarily
     queued_bytes: int = 64 * MB  # total size of the queued writes
     backlog_entries: int = 4_000  # entries in the leader's log that are not applied yet
-    free_disk_bytes: int = 0  # below it no new work; below a quarter, only what makes room
+    free_disk_bytes: int = 0  # below it no new work; below a quarter, no new data
     store_room_bytes: int = 0  # the same, of what the store may still grow by
 
 
@@ -79,6 +82,13 @@ def refusal(kinds: Set[str], load: MemberLoad, limits: LoadLimits) -> str:
             f"the leader is overloaded ({load.backlog_entries} log entries are not applied yet): "
             "try again later"
         )
+    return space_error(kinds, load, limits)
+
+
+def space_error(kinds: Set[str], load: MemberLoad, limits: LoadLimits) -> str:
+    """Return why the disk or the store is too full for these commands, or ""."""
+    if kinds.isdisjoint(NEW_DATA):
+        return ""
     return _no_disk(kinds, load, limits) or _no_room(kinds, load, limits)
 
 
@@ -119,6 +129,6 @@ def _no_disk(kinds: Set[str], load: MemberLoad, limits: LoadLimits) -> str:
         return ""
     return (
         f"the leader has {load.free_disk_bytes // MB} MB of free disk space, but new tasks and "
-        f"LRPs require {limits.free_disk_bytes // MB} MB: free some disk space, or delete "
-        "completed tasks"
+        f"LRPs require {limits.free_disk_bytes // MB} MB: free some disk space, for example with "
+        "diegod image prune, or by removing an app or a volume"
     )

@@ -7,6 +7,7 @@ import pytest
 from diegod.raftbbs.core import RULES
 from diegod.raftbbs.core.cluster.load_limits import (
     MAKES_ROOM,
+    NEW_DATA,
     NEW_WORK,
     LoadLimits,
     MemberLoad,
@@ -56,9 +57,9 @@ def test_each_kind_of_command_when_new_work_is_refused(kind: str, what: str) -> 
 
 @pytest.mark.parametrize("kind", sorted(RULES))
 @pytest.mark.parametrize("what", SHORT_OF)
-def test_each_kind_of_command_when_nothing_but_room_is_wanted(kind: str, what: str) -> None:
+def test_only_new_data_is_rejected_on_a_full_disk(kind: str, what: str) -> None:
     refused = refusal({kind}, _load(**{what: 999}), LIMITS)
-    assert bool(refused) == (kind not in MAKES_ROOM)
+    assert bool(refused) == (kind in NEW_DATA)
 
 
 @pytest.mark.parametrize("kind", sorted(RULES))
@@ -79,5 +80,5 @@ def test_the_edge_of_too_little_disk() -> None:
 
 
 def test_what_is_named_is_a_command() -> None:
-    assert set(RULES) >= NEW_WORK | MAKES_ROOM
-    assert not NEW_WORK & MAKES_ROOM
+    assert set(RULES) >= NEW_DATA | MAKES_ROOM
+    assert not NEW_DATA & MAKES_ROOM
