@@ -75,7 +75,8 @@ def start_package_index(site, laptop):
     laptop.run(
         "diegod config set grants --domain packages --cell m1 path=/mnt/shared/index:ro;"
         "diegod lrp run index -d packages --image python:3.13 --port 8080 --check tcp:8080 "
-        "-m 4 --memory-limit 128 -v /mnt/shared/index:/index:ro -w /index -- python index_server.py",
+        "-m 4 --memory-limit 128 "
+        "-v /mnt/shared/index:/index:ro -w /index -- python index_server.py",
         timeout_s=300,
     )
 
