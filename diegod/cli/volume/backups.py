@@ -9,7 +9,13 @@ from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume.group import IndexOption, NameArgument, app, find
-from diegod.cli.volume.repository import FolderOption, SecretOption, find_repository, run_task
+from diegod.cli.volume.repository import (
+    FolderOption,
+    SecretOption,
+    find_repository,
+    fit_to_cells,
+    run_task,
+)
 from diegod.deploy.checks.definitions import admitted
 from diegod.models.definitions import host_folders
 from diegod.specs import volume_backups
@@ -104,6 +110,7 @@ async def backup(
                 f"volume {name} has one directory per instance, and only directory 0 is backed "
                 f"up. Repeat the command with --index {', '.join(map(str, others))}"
             )
+        await fit_to_cells(client, definition)
         if cron:
             await _schedule(session, client, definition, cron, zone, index)
             return 0

@@ -1,6 +1,7 @@
 """Shared parts of the backup commands: repository options, listing snapshots, running a task."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -8,7 +9,9 @@ import typer
 from diegod.cli.definition.attached import run_attached
 from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
+from diegod.deploy.checks.capacity import fit_task
 from diegod.deploy.checks.definitions import admitted
+from diegod.deploy.errors import DeployError
 from diegod.deploy.waiting.task_status import failure_line
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
@@ -71,6 +74,7 @@ async def read_snapshots(
     definition.task_guid = unique_guid(f"backups-{name}")
     if cell_id:
         definition.placement.cell_id = cell_id
+    await fit_to_cells(client, definition)
     await client.tasks.desire(definition, cause="diegod volume backups")
     task, reported = Task(), False
     async for task in client.tasks.follow(definition.task_guid):
@@ -93,6 +97,12 @@ async def read_snapshots(
         return volume_snapshots.parse(output[LogChunk.STDOUT])
     except ValueError as error:
         raise CliError(f"cannot read the repository: {error}", FAILED) from None
+
+
+async def fit_to_cells(client: "Client", definition: TaskDefinition) -> None:
+    """A small server cannot reserve restic's memory limit next to a database."""
+    with suppress(DeployError):  # the cells are full, so the task waits
+        await fit_task(client, await client.cells.list(), "the task", definition)
 
 
 def unique_guid(name: str) -> str:

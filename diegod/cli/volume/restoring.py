@@ -16,6 +16,7 @@ from diegod.cli.volume.repository import (
     FolderOption,
     SecretOption,
     find_repository,
+    fit_to_cells,
     read_snapshots,
     run_task,
 )
@@ -129,11 +130,12 @@ async def restore(
         chosen = _choose(session, snapshots, wanted, wanted_id)
         volume = await _unused_volume(client, name)  # reading the repository takes a while
         paused = await paused_backups(client, volume, index)
+        definition = volume_backups.restore(
+            volume, opened, chosen.id, index=index, only=chosen.path or ""
+        )
+        await fit_to_cells(client, definition)
     taken = age(session.clock.wall() - chosen.taken_at_s)
     session.say(f"restoring snapshot {chosen.short_id} of volume {chosen.name}, taken {taken} ago")
-    definition = volume_backups.restore(
-        volume, opened, chosen.id, index=index, only=chosen.path or ""
-    )
     status = await run_task(session, definition, f"restore-{name}")
     for schedule in paused if status == 0 else ():
         session.say(

@@ -18,7 +18,7 @@ def status(cluster: FakeCluster) -> VolumeStatus:
     folders = [VolumeFolder(index=index, cell_id="c1", since=ago(5)) for index in (0, 1)]
     reply = ListVolumesReply()
     cluster.calls = {"VolumeService/List": reply, "VolumeService/Remove": RemoveVolumeReply()}
-    cluster.streams = {"TaskScheduleService/List": [ListSchedulesReply()]}
+    cluster.streams = {"TaskScheduleService/List": [ListSchedulesReply()], "CellService/List": []}
     return reply.volumes.add(volume=Volume(name="data", domain="shop", folders=folders))
 
 
