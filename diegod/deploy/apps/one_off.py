@@ -7,7 +7,6 @@ from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app, find_process, processes, usable_release
 from diegod.models.errors import Reason
 from diegod.specs.apps.definitions import one_off_task
-from diegod.specs.apps.memory import set_memory
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.world import RandomIds
 
@@ -31,6 +30,8 @@ async def app_task(client: "Client", name: str, command: list[str], process: str
         like = reply.desired_lrp.definition
     guid = f"{name}-run-{RandomIds().new_id()[:8]}"
     task = one_off_task(release, command, guid=guid, like=like)
+    memory = await process_memory(client, release)
     if like is None and not any(each.memory_mb for each in release.config.processes[:1]):
-        set_memory(task, *await process_memory(client, release))
+        memory.apply(task)
+    memory.apply_quota(task)
     return task

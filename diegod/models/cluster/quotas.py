@@ -87,7 +87,8 @@ def memory_limit_error(domain: str, quota: DomainQuota, needs: PlacementNeeds) -
         return ""
     return (
         f"domain {domain} has a memory quota, so a container's limit must equal its reservation: "
-        "remove container.memory_limit_mb (--memory-limit), and set memory_mb (-m)"
+        "remove container.memory_limit_mb (--memory-limit), and set memory_mb (-m). For an app, "
+        "push again, or run diegod app scale with -m"
     )
 
 

@@ -164,9 +164,10 @@ def _base(
     if lrp.HasField("definition"):
         definition.CopyFrom(lrp.definition)
         definition.instances = lrp.instances
+        memory.apply_quota(definition)
     else:
         definition.process_guid = lrp_name(release.app, process.type)
-        set_memory(definition, *memory)
+        memory.apply(definition)
         if process.type == WEB:
             definition.update.min_healthy_ms = _WEB_MIN_HEALTHY_MS
     for name in ("environment_variables", "secrets", "sidecars"):
@@ -196,7 +197,7 @@ def _set_sizes(
         if now == old:
             continue
         if name == "memory_mb":
-            set_memory(definition, *(memory if now is None else AppMemory(now, now)))
+            (memory if now is None else AppMemory(now, now)).apply(definition)
         elif now is not None:
             setattr(definition, name, now)
         elif name not in ("instances", "stop_timeout_ms"):

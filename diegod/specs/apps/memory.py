@@ -20,13 +20,22 @@ _OOM_SCORE_ADJ = -700
 class AppMemory(NamedTuple):
     reserved_mb: int = APP_MEMORY_MB
     limit_mb: int = APP_MEMORY_MB
+    has_quota: bool = False
+
+    def apply(self, definition: Definition) -> None:
+        set_memory(definition, self.reserved_mb, self.limit_mb)
+
+    def apply_quota(self, definition: Definition) -> None:
+        """A quota that was set after the first push would reject the reduced reservation."""
+        if self.has_quota and has_reduced_reservation(definition):
+            self.apply(definition)
 
 
 def default_memory(builder: str, largest_cell_mb: int, *, has_quota: bool) -> AppMemory:
     """A domain with a memory quota must reserve the complete limit."""
     if has_quota:
         size_mb = APP_MEMORY_MB if largest_cell_mb >= 2 * APP_MEMORY_MB else APP_MEMORY_MB // 2
-        return AppMemory(size_mb, size_mb)
+        return AppMemory(size_mb, size_mb, has_quota=True)
     if builder == "static":
         return AppMemory(_STATIC_SITE_MB)
     sizes = (mb for cell_mb, mb in _RESERVED_MB_BELOW.items() if largest_cell_mb < cell_mb)

@@ -142,6 +142,12 @@ def test_only_a_new_process_is_fitted_to_the_cells(builder, cell_mb, has_quota, 
     assert sizes(updated(web_of(new), new, new, memory=memory)) == (512, 0)
 
 
+def test_a_later_quota_restores_the_complete_reservation():
+    web = web_of(release(), memory=default_memory("static", 8000, has_quota=False))
+    memory = default_memory("static", 8000, has_quota=True)
+    assert updated(web, release(), release(), memory=memory) == web_of(release())
+
+
 def test_a_specified_size_replaces_the_reservation_and_the_limit():
     memory, sized = default_memory("python", 640, has_quota=False), release(web={"memory_mb": 600})
     web = web_of(release(), memory=memory)
