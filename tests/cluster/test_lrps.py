@@ -316,6 +316,8 @@ def idle_bbs(terminal: Terminal) -> Iterator[Terminal]:
 def test_every_fault_of_a_spec_is_told_at_once_and_nothing_is_stored(idle_bbs: Terminal) -> None:
     file = idle_bbs.home / "web.yaml"
     file.write_text(FAULTY)
+    listing = ("user", "credentials", "--list")
+    until("the client's certificate is recorded", lambda: "current" in idle_bbs.run(*listing).out)
     before = idle_bbs.run("bbs", "status", "-o", "json").record["revision"]
     done = idle_bbs.run("lrp", "apply", str(file))
     assert (done.status, done.out) == (2, "")

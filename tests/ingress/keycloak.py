@@ -29,7 +29,7 @@ def running_keycloak(directory: Path, port: int) -> Iterator[str]:
     archive = _CACHE / f"keycloak-quarkus-dist-{_VERSION}.tar.gz"
     if not archive.exists():
         artifact = f"-Dartifact=org.keycloak:keycloak-quarkus-dist:{_VERSION}:tar.gz"
-        copy = ["mvn", "-qB", "dependency:copy", artifact, f"-DoutputDirectory={_CACHE}"]
+        copy = ["mvn", "-q", "-B", "dependency:copy", artifact, f"-DoutputDirectory={_CACHE}"]
         subprocess.run(copy, cwd=directory, check=True)
     subprocess.run(["tar", "xf", archive, "--strip-components=1"], cwd=directory, check=True)
     environ = os.environ | {

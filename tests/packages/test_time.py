@@ -82,8 +82,13 @@ def start_with_wrong_clock(site, days):
 
 def test_a_cluster_whose_clock_was_a_year_ahead_is_repaired(site):
     m1, m2 = start_with_wrong_clock(site, 365), site.boot("m2", 2)
+    m2.run("base64 -d | tar x", input=m1.run("tar c .config/diegod | base64").stdout)
     assert "--reset-time" in m1.run("diegod machine renew").stderr
     wait_for_output(m1, "diegod status", "--reset-time")
+    site.allow_ssh(m2, m1)  # m2 is also the laptop
+    assert "diegod machine init" in m2.run("diegod lrp ls", check=False).stderr
+    init = "diegod machine init root@10.0.0.1 --name prod && diegod lrp ls"
+    m2.run(init)
     join(m1, m2, "cell", "router")
     run_task(m1, on="m2")
     instance = m1.run("diegod exec db/0 -- cut -d' ' -f22 /proc/1/stat").stdout
@@ -101,6 +106,7 @@ def test_a_cluster_whose_clock_was_a_year_ahead_is_repaired(site):
     m1.run("diegod user add ci --role reader")
     m1.run("DIEGOD_CREDENTIALS=$(diegod user credentials ci --ttl 1h) diegod lrp ls")
     assert table_sizes(m1)
+    assert "user revoke --user root" in m2.run(f"diegod context rm prod; {init}").stderr
     assert "not ahead" in m1.run("diegod machine renew --reset-time", check=False).stderr
 
 
