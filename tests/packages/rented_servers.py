@@ -67,7 +67,7 @@ def use_rust_tools(host: SystemdHost) -> None:
     """Replace sudo with sudo-rs, and coreutils with uutils, as Ubuntu 26.04 does. For Debian 13."""
     # Cloud images have tzdata. Its own script fails with the `date` of Debian 13's uutils.
     install_packages(host, DEBIAN_13, "tzdata", "sudo-rs", "rust-coreutils")
-    host.run("cp /usr/bin/env /usr/local/bin")  # `host.run` needs it; the units use /usr/bin/env
+    host.run("cp /usr/bin/env /usr/local/bin")  # `host.run` needs it
     host.run("ln -sf /usr/lib/cargo/bin/coreutils/* /usr/lib/cargo/bin/sudo /usr/bin")
     assert "sudo-rs" in host.run("sudo --version 2>&1").stdout
     assert "GNU" not in host.run("mv --version").stdout

@@ -1,6 +1,5 @@
 """Installs, enables and starts this machine's systemd units, if systemd is running."""
 
-import re
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -47,7 +46,7 @@ def start(roles: Sequence[str]) -> list[str]:
         if not ((_PACKAGED / name).exists() or (_OWN / name).exists()):
             unit = (_SHIPPED / name).read_text("utf-8")
             program = Path(sys.prefix) / "bin/diegod"
-            (_OWN / name).write_text(re.sub("/usr/bin/env diegod", str(program), unit))
+            (_OWN / name).write_text(unit.replace("ExecStart=diegod", f"ExecStart={program}"))
     _systemctl(["daemon-reload"], names[0])
     _systemctl(["enable", "--now", *names], names[0])
     return names
