@@ -106,7 +106,7 @@ def test_a_cluster_whose_clock_was_a_year_ahead_is_repaired(site):
     m1.run("diegod user add ci --role reader")
     m1.run("DIEGOD_CREDENTIALS=$(diegod user credentials ci --ttl 1h) diegod lrp ls")
     assert table_sizes(m1)
-    assert "user revoke --user root" in m2.run(f"diegod context rm prod; {init}").stderr
+    assert "user revoke --user" in m2.run(f"diegod context rm prod; {init}").stderr
     assert "not ahead" in m1.run("diegod machine renew --reset-time", check=False).stderr
 
 
@@ -125,6 +125,11 @@ def test_a_cluster_whose_clock_was_behind_is_repaired_and_revokes_a_lost_laptop(
     for command in ("lrp ls", "lrp rm db --yes", "context renew"):
         assert "was revoked" in m1.run(f"diegod --context lost {command}", check=False).stderr
     m2.run("diegod exec db/0 -- true")
+    site.allow_ssh(m2, m1)
+    m2.run(init := "diegod machine init root@10.0.0.1 --name prod")
+    assert "of ann still have" in m1.run("diegod user revoke --user root").stderr
+    assert "was revoked" in m2.run("diegod lrp ls", check=False).stderr
+    m2.run(init)
 
     set_clock(site, 400)
     renewed = m1.run("diegod machine renew").stderr

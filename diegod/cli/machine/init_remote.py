@@ -147,12 +147,10 @@ async def init_machine(
         await machine.start_units()
         if known is None:
             session.say(
-                "the certificates of other computers remain valid. If you have lost one, run: "
-                f"diegod user revoke --user {local_user_name(session.environ)}"
+                "the certificates of other computers remain valid. If you have lost one, find its "
+                "user with diegod user credentials --list, and run: diegod user revoke --user NAME"
             )
-    context = await _context_of(
-        machine, name, address, known, session.environ, session.clock.wall()
-    )
+    context = await _context_of(session, machine, name, address, known)
     if address not in context.addresses:  # the CA has shown that this is the same cluster
         context = replace(context, addresses=(address, *context.addresses))
     contexts = read_contexts(contexts_file(session.environ))
@@ -191,24 +189,22 @@ def _name_in_use(name: str) -> CliError:
 
 
 async def _context_of(
+    session: Session,
     machine: MachineInstaller,
     name: str,
     address: str,
     known: ClusterContext | None,
-    environ: Mapping[str, str],
-    now: float,
 ) -> ClusterContext:
     """The directory is named after the CA, so the keys of an earlier cluster are not replaced."""
-    from diegod.security.credentials import RoleTlsFiles, is_usable
     from diegod.security.trust import has_any_of
 
+    environ = session.environ
     encoded = await machine.values("cannot read the cluster's CA", "show_ca")
     ca = base64.b64decode(encoded["ca.crt"]).decode()
     if known is not None:
-        tls = known.tls
-        if not has_any_of(tls.ca_cert, ca.encode()):
+        if not has_any_of(known.tls.ca_cert, ca.encode()):
             raise _name_in_use(name)
-        if is_usable(RoleTlsFiles(Role.USER, tls.ca_cert, tls.client_cert, tls.client_key), now):
+        if await _is_accepted(replace(session, context=name), known.tls):
             return known
     failure = "cannot get a certificate from the cluster. Read `journalctl -u diegod-control` there"
     encoded |= await machine.values(failure, "issue_certificate", local_user_name(environ))
@@ -217,7 +213,23 @@ async def _context_of(
     )
     for file in ("ca.crt", "user.crt", "user.key"):
         replace_file(directory / file, base64.b64decode(encoded[file]).decode(), sudo_user(environ))
-    return ClusterContext((address,), TlsFiles.of_user(directory), cluster=name)
+    tls = TlsFiles.of_user(directory)
+    return replace(known, tls=tls) if known else ClusterContext((address,), tls, cluster=name)
+
+
+async def _is_accepted(session: Session, tls: TlsFiles) -> bool:
+    """Return False if the certificate is invalid or revoked. `_apply` reports other errors."""
+    from diegod.security.credentials import RoleTlsFiles, is_usable
+
+    files = RoleTlsFiles(Role.USER, tls.ca_cert, tls.client_cert, tls.client_key)
+    if not is_usable(files, session.clock.wall()):
+        return False
+    async with session.client() as client:
+        try:
+            await client.machines.endpoints()
+        except DomainError as error:
+            return error.reason is not Reason.UNAUTHENTICATED
+    return True
 
 
 async def _apply(

@@ -73,7 +73,10 @@ async def credentials(
         ),
     ] = None,
     list_them: Annotated[
-        bool, typer.Option("--list", help="List credentials and user certificates instead.")
+        bool,
+        typer.Option(
+            "--list", help="List credentials instead. A table also shows user certificates."
+        ),
     ] = False,
 ) -> None:
     """Create or list credentials for CI pipelines.
@@ -90,8 +93,10 @@ async def credentials(
     if list_them:
         if ttl or description or domain or addresses or ca_dir:
             raise CliError("--list cannot be combined with the options of a new credential", USAGE)
+        # A script that revokes each listed credential must not revoke certificates.
+        is_table = session.output in (Output.TABLE, Output.WIDE)
         async with session.client() as client:
-            records = await client.credentials.list(name, with_certificates=True)
+            records = await client.credentials.list(name, with_certificates=is_table)
         print_rows(session, _view(session), records)
         return
     if not name:
@@ -187,11 +192,16 @@ async def revoke(
 async def _revoke_all(session: Session, user: str) -> None:
     async with session.client() as client:
         await client.credentials.revoke_all(user, "diegod user revoke")
-        records = await client.credentials.list(user, with_certificates=True)
+        listed = await client.credentials.list(with_certificates=True)
+        has_users = bool(await client.users.list())
+    records = [each for each in listed if each.user == user]
+    others = sorted({each.user for each in listed if each.state == Credential.VALID} - {user})
     exception = ", except yours" if any(each.is_current for each in records) else ""
     session.say(f"revoked all certificates and credentials of {user}{exception}")
     if all(each.kind == Credential.UNLISTED_CERTIFICATES for each in records):
         session.say(f"warning: the cluster has not seen a certificate of {user}. Check the name")
+    if others and not has_users:
+        session.say(f"the certificates of {', '.join(others)} still have full access")
     print_rows(session, _view(session), records)
 
 
