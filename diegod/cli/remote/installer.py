@@ -6,7 +6,6 @@ The steps that run on the machine are in `installer.sh`.
 import re
 import tempfile
 from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
 from importlib.resources import files
 from pathlib import Path
 from typing import Any
@@ -204,10 +203,13 @@ class MachineInstaller:
 
     async def reboot(self) -> None:
         """The shutdown may close the connection or kill the command. `boot_state` is the proof."""
-        output = None
-        with suppress(CliError):
+        try:
             output = await self.shell.run(self._script, "reboot_machine")
-        if output and 0 < output.status < _SIGNALLED:
+        except CliError as error:
+            if "is_rebooting" in _variables("\n".join(error.details)):
+                return
+            raise
+        if 0 < output.status < _SIGNALLED:
             raise CliError(f"{self.shell.node_id}: cannot reboot", FAILED, output.last_lines)
 
     async def remove_copy(self) -> None:

@@ -256,6 +256,8 @@ boot_state() {
 
 reboot_machine() {
     lock
+    printf '\nis_rebooting=1\n'
+    sleep 1 # the client must receive that line before the connection closes
     systemctl reboot
 }
 

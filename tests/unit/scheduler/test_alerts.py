@@ -100,6 +100,18 @@ def test_certificate_expiry_alert_resolves_only_after_a_complete_router_report()
     play(scenario, cell_poll_s=CHECK_S)
 
 
+def test_a_pending_reboot_sends_no_alert() -> None:
+    box = Mailbox()
+
+    async def scenario(cluster: Cluster) -> None:
+        alarm = Alarm(kind="reboot", about="cell/m2", is_warning=True, is_host_fault=True)
+        box.members = [MemberReport("bbs-1", [alarm])]
+        cluster.start(alerts=box.watch)
+        await cluster.stays(lambda: not box.sent, 300)
+
+    play(scenario, cell_poll_s=CHECK_S)
+
+
 def test_new_brain_does_not_repeat_notifications() -> None:
     box = Mailbox()
 

@@ -1,3 +1,5 @@
+"""Detection of a pending reboot on Debian and Ubuntu."""
+
 import os
 import time
 
