@@ -36,7 +36,9 @@ class MemberDialer:
         self._relays: dict[str, str] = {}  # by the address of a leader
         self._probes: dict[str, asyncio.Task[None]] = {}
 
-    async def call(self, address: str, method: Method, request: Any, timeout_s: float) -> Any:
+    async def call(
+        self, address: str, method: Method, request: Any, timeout_s: float, caller: str = ""
+    ) -> Any:
         time = asyncio.get_running_loop().time
         deadline = time() + timeout_s
         path = await self.path_to(address, method)

@@ -11,7 +11,9 @@ from diegod.rpc.methods import Method
 
 
 class Dialer(Protocol):
-    async def call(self, address: str, method: Method, request: Any, timeout_s: float) -> Any:
+    async def call(
+        self, address: str, method: Method, request: Any, timeout_s: float, caller: str = ""
+    ) -> Any:
         """One request, one reply."""
 
     def stream(

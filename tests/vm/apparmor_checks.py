@@ -10,10 +10,11 @@ import sys
 import tempfile
 from pathlib import Path
 
-from diegod.contracts.backend import BackendError, ContainerOptions
-from diegod.testing.backend_bench import Bench, output
 from diegod_runc import doctor
 from diegod_runc.backend import RuncBackend
+
+from diegod.contracts.backend import BackendError, ContainerOptions
+from diegod.testing.backend_bench import Bench, output
 
 #: Like Ubuntu's profile for Mosquitto, it attaches by path, and denies the image's configuration.
 _HOST_PROFILE = "profile mosquitto /tmp/mosquitto/cat flags=(attach_disconnected) { /**/cat mr, }"
