@@ -134,7 +134,6 @@ def test_an_update_with_which_the_cell_does_not_start_is_rolled_back(site, lapto
 
 
 def test_a_new_machine_gets_the_plugin_and_an_upgrade_rebuilds_it(site, laptop, m1):
-    laptop.run("rm -r diegod-box")
     laptop.run(f"diegod plugin new strategy own; {INSTALL} diegod-own --machine m1", timeout_s=600)
     assert "ready" in m1.run("cd /; runuser -u diegod diegod plugin show own").stdout
     m2 = boot_rented(site, "m2", 2, DEBIAN_13)
@@ -143,7 +142,7 @@ def test_a_new_machine_gets_the_plugin_and_an_upgrade_rebuilds_it(site, laptop, 
     add = f"diegod machine add root@{m2.address}"
     m1.run(f"truncate --size +1 {STORE}/sources/diegod-box/*")
     assert "m1: its copy has been modified" in error_of(laptop, add)
-    m1.run(f"truncate --size -1 {STORE}/sources/diegod-box/*")
+    laptop.run(f"{INSTALL} diegod-box; rm -r diegod-box")
     laptop.run(add, timeout_s=600)
     assert installed(laptop) == [
         ("m1", "diegod-box", True),
@@ -154,7 +153,10 @@ def test_a_new_machine_gets_the_plugin_and_an_upgrade_rebuilds_it(site, laptop, 
     # After a release upgrade, the package for Python 3.13 finds the plugins of Python 3.11.
     wheel(site, "native", version="2", python="cp313")
     m1.run(f"cp -a {STORE} /mnt/shared/store")
-    m2.run(f"rm -r {STORE}; cp -a /mnt/shared/store {STORE}; dpkg-reconfigure diegod")
+    m2.run(f"rm -r {STORE}; cp -a /mnt/shared/store {STORE}")
+    failed = m2.run("PIP_FIND_LINKS=/nowhere dpkg-reconfigure diegod").stdout
+    assert "diegod-plugins: the plugins were not rebuilt" in failed
+    assert "diegod-plugins" not in m2.run("dpkg-reconfigure diegod").stdout
     assert m2.run(f"cd {STORE}/current/wheels; ls native*").stdout.startswith("native-1-cp313")
     assert "ready" in m2.run("diegod plugin show box").stdout
 

@@ -17,6 +17,7 @@ from diegod.cli.remote.settings import setting_rows
 from diegod.cli.remote.shell import MachineShell
 from diegod.cli.remote.source import pack_source
 from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
+from diegod.models.hints.printable import one_line
 from diegod.node.setup.units import units_of
 from diegod.world import SystemClock
 
@@ -122,7 +123,7 @@ class MachineInstaller:
         try:
             await self._provide_package(packages)
             self._say(f"{name}: installing diegod and its programs")
-            await self.step("apt cannot install diegod and its programs", "install_new")
+            await self._install("apt cannot install diegod and its programs", "install_new")
         except CliError:
             await self.remove_copy()
             raise
@@ -181,7 +182,7 @@ class MachineInstaller:
 
     async def install_upgrade(self) -> None:
         failure = "the installation failed. Read `journalctl -u 'diegod-*'` on that machine"
-        await self.step(failure, "install_upgrade")
+        await self._install(failure, "install_upgrade")
 
     async def running_units(self) -> dict[str, str]:
         """Return the active units, each with an ID that changes when it restarts."""
@@ -221,6 +222,10 @@ class MachineInstaller:
     async def _settings(self) -> dict[str, Any]:
         output = await self.step("cannot read its diegod settings as root", "show_settings")
         return {row["key"]: row["value"] for row in setting_rows(output)}
+
+    async def _install(self, failure: str, step: str) -> None:
+        for line in re.findall(r"(?m)^plugin_error=(.+)", await self.step(failure, step)):
+            self._say(f"warning: {self.shell.node_id}: {one_line(line)}")
 
     async def _provide_package(self, packages: Sequence[Path]) -> str:
         """Copy or build the package, and return its version."""

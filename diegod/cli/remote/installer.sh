@@ -38,6 +38,12 @@ apt_install() {
     run_apt apt-get install -q -y -o Dpkg::Use-Pty=0 "$@"
 }
 
+# postinst succeeds even if it cannot rebuild the plugins, and marks the lines of that error.
+report_plugins() {
+    echo
+    sed -n 's/^diegod-plugins: /plugin_error=/p' "$dir/log" | tail -n 20
+}
+
 is_installed() {
     [ "$(dpkg-query --show --showformat='${db:Status-Status}' "$1" 2>/dev/null)" = installed ]
 }
@@ -174,6 +180,7 @@ install_new() {
     # shellcheck disable=SC2086 # it is a list
     install_missing $programs
     apt_install --no-remove --no-install-recommends "$package"
+    report_plugins
 }
 
 # For `diegod plugin install`.
@@ -187,6 +194,7 @@ install_pip() {
 install_upgrade() {
     lock
     apt_install --no-remove "$package"
+    report_plugins
 }
 
 # Prints is_set_up=1 instead if the machine is already in a cluster.

@@ -13,8 +13,8 @@ from diegod.cli.remote.installer import MachineInstaller
 from diegod.cli.remote.inventory import machines_of
 from diegod.cli.remote.shell import MachineShell
 from diegod.cli.remote.ssh_flags import SshFlags
-from diegod.cli.terminal.errors import FAILED, CliError
-from diegod.models.settings.keys import PLUGIN
+from diegod.cli.terminal.errors import FAILED, NO_ANSWER, CliError
+from diegod.models.settings.keys import PLUGIN, SSH
 from diegod.views.cluster_health import read_health
 
 if TYPE_CHECKING:
@@ -62,10 +62,11 @@ async def copy_plugins(
     digests, target = await cluster_plugins(client), machine.shell.destination
     if not digests or any(await machine.identity()):
         return
-    flags = SshFlags(ssh=ssh)
+    user = target.removeprefix("ssh://").rpartition("@")[0]  # where the cluster remembers none
     cluster = (await client.version()).cluster_name
     others = [
-        flags.shell(each, cluster) for each in machines_of(await read_health(client)).values()
+        SshFlags(user="" if each.ssh else user, ssh=ssh).shell(each, cluster)
+        for each in machines_of(await read_health(client)).values()
     ]
     with tempfile.TemporaryDirectory(prefix="diegod-") as scratch:
         archives = {name: Path(scratch, str(number)) for number, name in enumerate(digests)}
@@ -82,14 +83,18 @@ async def _download(shells: Iterable[MachineShell], name: str, digest: str) -> b
         try:
             reply = await call_store(shell, "source", name, digest)
         except CliError as error:
-            problems.append(error.message)
+            fix = f"diegod config set {SSH}{shell.node_id} USER@HOST"
+            unreachable = (
+                f"cannot connect to {shell.destination}. To use another destination: {fix}"
+            )
+            problems.append(unreachable if error.status == NO_ANSWER else error.message)
             continue
         with suppress(ValueError):
             content = base64.b64decode(str(reply.get("archive")))
             if hashlib.sha256(content).hexdigest() == digest:
                 return content
         problems.append(f"{shell.node_id}: its copy has been modified")
-    message = f"no machine has supplied the plugin {name}. Run `diegod plugin install` again"
+    message = f"no machine has supplied the plugin {name}. Fix that, or install the plugin again"
     raise CliError(f"{message}. {_without(name)}", FAILED, problems)
 
 

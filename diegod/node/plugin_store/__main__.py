@@ -53,7 +53,7 @@ def _rebuild() -> None:
             layout.switch_to(directory)
     except PluginStoreError as error:
         raise PluginStoreError(
-            f"{error}\ndiegod: the plugins were not rebuilt for this version, and may not load. "
+            f"{error}\nthe plugins were not rebuilt for this version, and may not load. "
             "Install compatible versions with: diegod plugin install"
         ) from None
 

@@ -47,6 +47,7 @@ def stage_installation(content: bytes) -> tuple[str, Path | None]:
     digest, active = hashlib.sha256(content).hexdigest(), read_set(CURRENT)
     for name, plugin in active.plugins.items():
         if plugin.digest == digest and not _is_outdated(active):
+            (SOURCES / name / digest).write_bytes(content)  # repairs a damaged copy
             return name, None
     directory = _new_directory()
     (archive := directory / digest).write_bytes(content)
