@@ -5,12 +5,7 @@ from pathlib import Path
 from diegod.config.schema import RouterSettings, Settings
 from diegod.haproxy.proxy import PROGRAM, Haproxy
 from diegod.models.network.host_port import host_of
-from diegod.router.floating.supervision import (
-    FloatingAddresses,
-    FloatingSettings,
-    pause_floating,
-    remove_floating,
-)
+from diegod.router.floating.supervision import FloatingAddresses, FloatingSettings, remove_floating
 from diegod.router.service import Router
 from diegod.rpc.node_alarms import NodeAlarms
 from diegod.v1.cluster_pb2 import Alarm
@@ -35,11 +30,6 @@ def add_floating_addresses(
     router.floating = FloatingAddresses(floating, router.tcp_ports)
     alarms.add_source(router.floating.alarms)
     alarms.add_source(lambda: map(_unserved_alarm, unserved))
-
-
-def pause_floating_addresses(router_dir: Path) -> None:
-    """Blocking."""
-    pause_floating(router_dir.absolute() / _DIRECTORY)
 
 
 def remove_floating_addresses(router_dir: Path) -> None:

@@ -21,11 +21,7 @@ from diegod.haproxy.proxy import PROGRAM, Haproxy
 from diegod.models.validation.network_node_rules import HOST_ADDRESSES_MAX
 from diegod.node.metrics.health import Ready, of_router
 from diegod.node.plugins import load_all_plugins
-from diegod.node.roles.floating import (
-    add_floating_addresses,
-    pause_floating_addresses,
-    remove_floating_addresses,
-)
+from diegod.node.roles.floating import add_floating_addresses, remove_floating_addresses
 from diegod.node.roles.host_faults import ProgramWatch, source_address
 from diegod.node.roles.mesh import feed_of, make_mesh
 from diegod.node.roles.pending_reboot import RebootWatch
@@ -116,22 +112,20 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
 
 
 async def _hand_over_at_shutdown(settings: Settings) -> None:
-    """Finish the requests in flight, and release the floating addresses while the network is up.
+    """Release the floating addresses while the network is up, and finish the requests in flight.
 
     keepalived and HAProxy outlive the router, so systemd would kill them only at the very end.
     """
     if not await is_shutting_down():
         return
     directory = router_folder(settings).absolute()
-    await asyncio.to_thread(pause_floating_addresses, directory)
-    await asyncio.sleep(_POLL_S)  # HAProxy accepts the connections that are in its backlog
+    await asyncio.to_thread(remove_floating_addresses, directory)
     proxy = Haproxy(directory / PROGRAM)
     await asyncio.to_thread(proxy.retire)
     for _ in range(round(_LAST_REQUESTS_S / _POLL_S)):
         if not await asyncio.to_thread(proxy.is_running):
-            break
+            return
         await asyncio.sleep(_POLL_S)
-    await asyncio.to_thread(remove_floating_addresses, directory)
 
 
 def _own_addresses(settings: Settings, source: str) -> list[str]:

@@ -55,7 +55,7 @@ class FloatingFirewall:
         rules = [
             "type filter hook prerouting priority -160",
             'iifname "lo" accept',
-            *([f"{to_router} accept"] if ports else []),
+            f"{to_router} accept",
             f"{to_address} tcp flags & (syn | ack) == syn drop",
             f"{to_address} meta l4proto udp drop",
         ]

@@ -143,15 +143,6 @@ class FloatingAddresses:
             await asyncio.sleep(_POLL_S)
 
 
-def pause_floating(directory: Path) -> None:
-    """Drop new connections to all addresses. TCP retries them at the next holder. Blocking."""
-    for each in directory.glob("*"):
-        try:
-            FloatingFirewall(each.name).limit_ports(())
-        except FloatingError as error:
-            _log.warning("floating_address.pause_failed", address=each.name, why=str(error))
-
-
 def remove_floating(directory: Path, retained: Collection[str] = ()) -> None:
     """Remove the processes, addresses and rules of all addresses except `retained`. Blocking."""
     for each in (each for each in directory.glob("*") if each.name not in retained):
