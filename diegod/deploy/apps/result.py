@@ -127,7 +127,18 @@ def _unusable(ingress: GetIngressReply, hostnames: list[str]) -> list[IngressCer
 
 
 def _is_ordering(ingress: GetIngressReply, hostnames: list[str]) -> bool:
-    return any(expects_certificate(ingress, each) for each in hostnames)
+    return any(
+        expects_certificate(ingress, each) or is_spreading(ingress, each) for each in hostnames
+    )
+
+
+def is_spreading(ingress: GetIngressReply, hostname: str) -> bool:
+    """Whether a running router has yet to load a certificate that another one has ordered."""
+    found = certificates_of(ingress, hostname)
+    serving = {name for each in found if each.fingerprint for name in each.router_ids}
+    waiting = {name for each in found if each.state == each.PENDING for name in each.router_ids}
+    reporting = {each.node_id for each in ingress.routers if each.is_reporting}
+    return bool(serving and reporting & waiting - serving)
 
 
 async def _redirect(app: LockedApp, guid: str, ingress: GetIngressReply) -> None:
