@@ -58,7 +58,7 @@ async def answer_query(session: Session) -> None:
 class JoinPaths:
     session: Session
     client: "Client"
-    shell: MachineShell
+    machine: MachineShell
     as_root: bool
     ssh: SshFlags
     token: str
@@ -68,7 +68,7 @@ class JoinPaths:
 
     async def check(self) -> PathReport:
         """Raises CliError. The report is empty if the machine has an earlier release."""
-        name, health = self.shell.node_id, await read_health(self.client)
+        name, health = self.machine.node_id, await read_health(self.client)
         query = self._query(health)
         report = await self._probe(query)
         public = (await self.client.machines.addresses()).public_hosts
@@ -106,19 +106,21 @@ class JoinPaths:
             (given := Path(scratch, "query")).write_text(
                 json.dumps([self.token, asdict(query)]), "utf-8"
             )
-            output = await self.shell.run("diegod machine probe", stdin=given, as_root=self.as_root)
+            output = await self.machine.run(
+                "diegod machine probe", stdin=given, as_root=self.as_root
+            )
         if output.status == USAGE:
             return PathReport()
         try:
             return PathReport(**json.loads(output.stdout.rpartition(_RESULT)[2].partition("\n")[0]))
         except (ValueError, TypeError):
-            message = f"{self.shell.node_id}: cannot test its connections to the cluster"
+            message = f"{self.machine.node_id}: cannot test its connections to the cluster"
             raise CliError(message, FAILED, output.last_lines) from None
 
     def _require_open(self, report: PathReport, earlier: Sequence[str] = ()) -> None:
-        if problems := [*path_problems(self.shell.node_id, report)]:
+        if problems := [*path_problems(self.machine.node_id, report)]:
             raise CliError(
-                f"{self.shell.node_id} has not joined. Allow these TCP connections in the "
+                f"{self.machine.node_id} has not joined. Allow these TCP connections in the "
                 "firewalls of the machines and of their provider, and run this command again",
                 FAILED,
                 [*earlier, *problems],
@@ -132,7 +134,7 @@ class JoinPaths:
             for name, each in machines.items()
             if public.get(each.host, each.host) != each.host
         }
-        what = f"{self.shell.node_id} is outside the private network of {named([*commands])}"
+        what = f"{self.machine.node_id} is outside the private network of {named([*commands])}"
         if len(machines) > 1:
             raise CliError(
                 f"{what}. Connect the two networks, or move the cluster to its public addresses "

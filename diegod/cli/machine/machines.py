@@ -111,7 +111,7 @@ async def add(
                 paths = JoinPaths(
                     session=session,
                     client=client,
-                    shell=machine.shell,
+                    machine=machine.shell,
                     as_root=is_packaged,
                     ssh=SshFlags(ssh=ssh),
                     token=token,

@@ -84,6 +84,7 @@ backups:
 open_lrps: []
 routed_lrps: 0
 failover:
+ssh_destinations: {}
 healthy: false
 problems:
 - source: bbs
@@ -184,6 +185,7 @@ network:
   cluster_format: 4
   routers:
   router_http_ports: []
+  reached_cell_ids: []
   findings:
   - about: network
     kind: vxlan_blocked
