@@ -14,6 +14,8 @@ from diegod.v1.record_pb2 import NetworkNode, PeerProblem
 _NAMED_MAX = 10
 #: Causes on the reporting cell's own machine.
 _OF_REPORTER = (PeerProblem.NO_TUNNEL, PeerProblem.SUBNET_CONFLICT)
+#: What cells report if a NAT translates only one direction between them.
+_LIKE_NAT = (PeerProblem.VXLAN_BLOCKED, PeerProblem.PUBLIC_ADDRESSES)
 _VAGUE = (PeerProblem.UNKNOWN, PeerProblem.NO_ANSWER)
 
 
@@ -31,6 +33,7 @@ class NetworkFinding:
 class _Machine:
     cell_ids: tuple[str, ...]
     host: str
+    own_addresses: tuple[str, ...] = ()  # empty: not known
 
     @property
     def name(self) -> str:
@@ -98,9 +101,11 @@ def named(names: Sequence[str]) -> str:
 def _machines(nodes: Iterable[NetworkNode]) -> dict[str, _Machine]:
     """Return each cell's machine. Cells with the same host are on one machine."""
     cells: dict[str, list[str]] = {}
+    own: dict[str, tuple[str, ...]] = {}
     for node in nodes:
+        own[node.host] = tuple(node.host_addresses)
         cells.setdefault(node.host, []).append(node.cell_id)
-    machines = [_Machine(tuple(sorted(ids)), host) for host, ids in cells.items()]
+    machines = [_Machine(tuple(sorted(ids)), host, own[host]) for host, ids in cells.items()]
     return {cell_id: machine for machine in machines for cell_id in machine.cell_ids}
 
 
@@ -140,6 +145,13 @@ def _finding(group: _Group, ports: Mapping[tuple[int, _Machine], int]) -> Networ
         who = f"large packets are lost between {_between(group)}"
     detail = f" ({problem.detail})" if problem.detail else ""
     fallback = ". Declared ports still work, through host ports" if problem.uses_host_ports else ""
+    if problem.cause in _LIKE_NAT and (outside := _outside_nat(group.machines)):
+        why = f"{outside.name} is recorded at {outside.host}, outside its NAT, unlike the others"
+        fix = (
+            f"if they share a private network, run on {outside.name}: diegod machine set-address "
+            "PRIVATE_ADDRESS. Otherwise set the public addresses of the others, with --nat"
+        )
+        fallback = ""  # host ports reject the translated source address
     is_known = problem.cause in PeerProblem.Cause.values()
     return NetworkFinding(
         "network",
@@ -149,6 +161,14 @@ def _finding(group: _Group, ports: Mapping[tuple[int, _Machine], int]) -> Networ
         fix,
         is_failure=not problem.uses_host_ports,
     )
+
+
+def _outside_nat(machines: Sequence[_Machine]) -> _Machine | None:
+    """Return a machine that lacks its recorded address, if another one has a private address."""
+    known = [each for each in machines if each.own_addresses and each.address == each.host]
+    if any(each.host in each.own_addresses and ip_address(each.host).is_private for each in known):
+        return next((each for each in known if each.host not in each.own_addresses), None)
+    return None
 
 
 def _between(group: _Group) -> str:

@@ -161,9 +161,12 @@ def test_a_cluster_of_release_0_4_is_upgraded_and_repaired(site, package, tmp_pa
     until("m2 leads", lambda: not m1.run("diegod bbs transfer m2", check=False).returncode, 60)
     assert laptop.run("diegod task run echo written").stdout == "written\n"
     assert "bbs remove" not in laptop.run("diegod upgrade check").stdout
+    cause = "m1 is recorded at 203.0.113.7, outside its NAT"
+    until("status names the cause", lambda: cause in laptop.run("diegod status").stdout, 60)
+    assert "still work" not in laptop.run("diegod status").stdout
 
     shutil.copy(package, laptop.path("/root/new.deb"))
-    hosts = "--user admin --host m2=203.0.113.8"
+    hosts = "--user admin --host m2=203.0.113.8 --ignore vxlan_blocked"
     print(laptop.run(f"diegod upgrade run new.deb --stable-s 5 {hosts}", timeout_s=900).stderr)
     follow(site, "docs/howto/upgrade.md", "### Servers behind NAT", on="laptop")
     assert addresses(laptop) == ["10.0.0.1:8889", "10.0.0.2:8889"]
