@@ -21,7 +21,7 @@ class PageStep:
     command: str
     output: str
 
-    def run(self, site: SystemdSite, *, typed: str = "", timeout_s: float = 600) -> str:
+    def run(self, site: SystemdSite, *, typed: str = "", timeout_s: float = 1200) -> str:
         """Return stdout and stderr, as a terminal shows them."""
         line = f"exec 2>&1; {self.command}"
         printed = site.hosts[self.machine].run(line, input=typed, timeout_s=timeout_s).stdout

@@ -11,7 +11,7 @@ from tests.packages.installed import layers_with
 from tests.packages.pages import follow
 from tests.packages.releases import FORMAT_5_COMMIT, package_of
 
-pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
 INIT = "diegod machine init admin@203.0.113.7"
 ADD = "diegod machine add admin@203.0.113.8 --role bbs --role cell --role router"

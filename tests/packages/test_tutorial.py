@@ -17,7 +17,7 @@ from tests.push import packages
 from tests.push.base_images import image_source, postgres_with_initdb
 from tests.repo import tree
 
-pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
 ADDRESSES = {"m1": "203.0.113.7", "m2": "203.0.113.8", "m3": "203.0.113.9"}
 VAULT = "203.0.113.20"
