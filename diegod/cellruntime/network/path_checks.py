@@ -19,6 +19,7 @@ from diegod.cellruntime.network.programs import NetworkError
 from diegod.cellruntime.services.dnsmasq import checksum_query
 from diegod.contracts.network import BridgeNetwork
 from diegod.models.cluster.probe_failures import ROUND_S, ProbeFailures
+from diegod.models.network.peer_problems import is_intended
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.record_pb2 import PeerProblem
 
@@ -27,8 +28,6 @@ _CONNECT_S = 1.0
 _FORWARDING, _DNS, _TUNNEL = "forwarding", "dns", "tunnel"
 _NO_NAMES = "its containers cannot resolve names"
 _IP_FORWARD = Path("/proc/sys/net/ipv4/ip_forward")
-#: With these causes, the settings ask for host ports.
-_CONFIGURED = (PeerProblem.PUBLIC_ADDRESSES, PeerProblem.MESH_MISMATCH, PeerProblem.SUBNET_CONFLICT)
 
 _log = structlog.get_logger(__name__)
 
@@ -80,7 +79,7 @@ class PathChecks:
         for number, bridge in enumerate(targets.bridges):
             await self._update_endpoints(number, bridge, is_wanted=bridge in targets.probed_bridges)
         await asyncio.gather(self._check_bridges(), self._check_peers(targets.peers))
-        broken = [p for p in targets.problems if not (p.uses_host_ports and p.cause in _CONFIGURED)]
+        broken = [p for p in targets.problems if not is_intended(p)]
         self._local.note(_TUNNEL, has_passed=not broken)
         if self._local.confirmed() or self._peers.confirmed():
             self._alarms = await asyncio.to_thread(lambda: [*self._diagnose(targets, broken)])

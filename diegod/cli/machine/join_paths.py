@@ -18,11 +18,12 @@ from diegod.cli.terminal.session import Session
 from diegod.config.schema import BbsSettings, BrainSettings, CellSettings
 from diegod.models.network.feed_rows import routed_subnets
 from diegod.models.network.host_port import translated
+from diegod.models.network.peer_problems import is_intended
 from diegod.node.setup.path_probe import PathQuery, PathReport, probe_paths
 from diegod.security.tokens import decode
 from diegod.status.health import ClusterHealth
 from diegod.status.peer_findings import named, peer_findings
-from diegod.v1.record_pb2 import Cell, NetworkNode, PeerProblem
+from diegod.v1.record_pb2 import Cell, NetworkNode
 from diegod.views.cluster_health import read_health
 
 if TYPE_CHECKING:
@@ -38,8 +39,6 @@ _PORTS = {
 _HOST_PORT, _HTTP_PORT = CellSettings.host_ports.first, 80
 _CELLS_MAX = 16
 _TUNNELS_S, _POLL_S = 40.0, 1.0
-#: With these causes, the settings choose host ports.
-_CONFIGURED = (PeerProblem.PUBLIC_ADDRESSES, PeerProblem.MESH_MISMATCH, PeerProblem.SUBNET_CONFLICT)
 _RESULT = "paths="
 
 
@@ -171,7 +170,7 @@ async def require_tunnels(session: Session, client: "Client", name: str) -> None
     while True:
         network = await client.network(name)
         own = [p for p in network.problems if p.cell_id == name and p.peer_cell_id in present]
-        chosen = [each for each in own if each.uses_host_ports and each.cause in _CONFIGURED]
+        chosen = [each for each in own if is_intended(each)]
         unrouted = {each.cell_id for each in network.nodes if not routed_subnets(each)}
         waiting = present - unrouted - {name, *network.reached_cell_ids}
         waiting -= {each.peer_cell_id for each in chosen}
