@@ -61,6 +61,6 @@ class Cloud:
         self.site.switch.run(f"nft add element ip cloud allowed '{{ {pair} }}'")
 
     def separate(self, *servers: SystemdHost) -> None:
-        """These servers no longer reach each other's private addresses."""
+        """Block the traffic between the private addresses of these servers."""
         for each in servers:
             self.site.switch.run(f"bridge link set dev {self.site.port_of[each.name]} isolated on")

@@ -94,7 +94,7 @@ async def remove(
     """Remove plugins from machines over SSH.
 
     Restarts the roles that have loaded them, one machine at a time. Fails if a machine's settings
-    still use one. Without --machine, new machines no longer get them.
+    still use one. Without --machine, new machines do not get them.
     """
     names, cause = sorted({*map(package_name, packages)}), "diegod plugin rm"
     async with (
