@@ -25,11 +25,13 @@ class Secrets:
         *,
         domain: str = "",
         removed_keys: Sequence[str] = (),
+        expected_version: int | None = None,
         cause: str = "",
     ) -> secret_pb2.SetSecretReply:
         """Store a new version of a secret, and return the result.
 
-        Keys that appear in neither `values` nor `removed_keys` keep their values.
+        Keys that appear in neither `values` nor `removed_keys` keep their values. From cluster
+        format 6, another version than `expected_version` is a conflict; 0 means a new secret.
         """
         request = secret_pb2.SetSecretRequest(
             request_id=self._ids.new_id(),
@@ -37,6 +39,7 @@ class Secrets:
             name=name,
             values=values,
             removed_keys=removed_keys,
+            expected_version=expected_version,
             cause=cause,
         )
         reply: secret_pb2.SetSecretReply = await self._call("Set", request)

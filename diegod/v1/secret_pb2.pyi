@@ -49,11 +49,14 @@ class SetSecretRequest(_message.Message):
     VALUES_FIELD_NUMBER: _builtins.int
     REMOVED_KEYS_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
+    EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     domain: _builtins.str
     """Empty: "default". Only workloads in the same domain can use the secret"""
     name: _builtins.str
     cause: _builtins.str
+    expected_version: _builtins.int
+    """Reject the request unless this is the current version. 0: the secret must be new. It needs cluster format 6"""
     @_builtins.property
     def values(self) -> _containers.ScalarMap[_builtins.str, _builtins.bytes]:
         """The values by key. Other keys are unchanged"""
@@ -69,12 +72,15 @@ class SetSecretRequest(_message.Message):
         values: _abc.Mapping[_builtins.str, _builtins.bytes] | None = ...,
         removed_keys: _abc.Iterable[_builtins.str] | None = ...,
         cause: _builtins.str = ...,
+        expected_version: _builtins.int | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "expected_version", b"expected_version"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "domain", b"domain", "name", b"name", "removed_keys", b"removed_keys", "request_id", b"request_id", "values", b"values"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "cause", b"cause", "domain", b"domain", "expected_version", b"expected_version", "name", b"name", "removed_keys", b"removed_keys", "request_id", b"request_id", "values", b"values"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
+    _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expected_version) -> _WhichOneofReturnType__expected_version | None: ...
 
 Global___SetSecretRequest: _TypeAlias = SetSecretRequest  # noqa: Y015
 

@@ -57,6 +57,8 @@ class SecretService:
             values=request.values,
             removed_keys=request.removed_keys,
         )
+        if request.HasField("expected_version"):
+            save.expected_version = request.expected_version
         restarting = await self._restarting(domain, request.name)
         save.process_guids.extend([*restarting][:_RESTARTED_AT_ONCE])
         outcome = await self._handle.write(caller, request, c.Command(save_secret=save))
