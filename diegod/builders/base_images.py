@@ -26,15 +26,15 @@ def plan_images(plan: BuildPlan, configured: Mapping[str, str], own: str = "") -
     build, run = plan.build_image, plan.run_image or plan.build_image
     names = dict(configured)
     if own:
-        is_for_build = _rootfs(build, own).rpartition("/")[2].partition(":")[0] == build.name
+        is_for_build = base_rootfs(build, own).rpartition("/")[2].partition(":")[0] == build.name
         names[build.name if is_for_build else run.name] = own
-    return _rootfs(build, names.get(build.name)), _rootfs(run, names.get(run.name))
+    return base_rootfs(build, names.get(build.name)), base_rootfs(run, names.get(run.name))
 
 
 def tool_images(plan: BuildPlan, configured: Mapping[str, str]) -> dict[str, str]:
     """Return the rootfs of each tool image, by its name. Raises BuildError."""
     return {
-        tool.name: _rootfs(
+        tool.name: base_rootfs(
             BaseImage(tool.name, tool.version),
             configured.get(tool.name, f"{tool.name}:{{version}}{tool.variant}"),
         )
@@ -42,7 +42,7 @@ def tool_images(plan: BuildPlan, configured: Mapping[str, str]) -> dict[str, str
     }
 
 
-def _rootfs(image: BaseImage, replacement: str | None) -> str:
+def base_rootfs(image: BaseImage, replacement: str | None) -> str:
     name = (replacement or f"{image.name}:{{version}}").replace("{version}", image.version)
     rootfs = f"docker://{name.removeprefix('docker://')}"
     if registry_image(rootfs) is None:

@@ -10,6 +10,7 @@ from tempfile import TemporaryDirectory
 from tests.images import postgres
 from tests.images.packing import flags, pack, run
 from tests.push.cache import CACHE, run_once
+from tests.push.database_packages import BASE_IMAGE, debian_13
 from tests.push.image_parts import (
     INDEX_URL,
     LAYOUT,
@@ -22,7 +23,15 @@ from tests.push.image_parts import (
 from tests.push.language_images import IMAGES
 
 #: Every test cluster has these. `PushCluster.add_images` adds others.
-NAMES = ("python:3.13", "python:3.12", "node:24", "node:22", "nginx:stable", "postgres:15")
+NAMES = (
+    "python:3.13",
+    "python:3.12",
+    "node:24",
+    "node:22",
+    "nginx:stable",
+    "postgres:15",
+    BASE_IMAGE,
+)
 _POSTGRES_ENTRY = """
 chown postgres "$PGDATA"
 [ -e "$PGDATA/PG_VERSION" ] || gosu postgres sh -ec '
@@ -36,6 +45,8 @@ exec gosu postgres postgres
 def image_source(name: str) -> str:
     """Build an image if the cache lacks it, and return its name for skopeo."""
     name = name.removesuffix("-slim") if name.startswith("node:") else name
+    if name == BASE_IMAGE:
+        debian_13()  # the engines can need more packages than when the image was built
     run_once(_build_image, *name.split(":"))
     return f"oci:{LAYOUT}:{name.replace(':', '-')}"
 
@@ -58,6 +69,8 @@ def _build_image(name: str, version: str) -> None:
             return postgres.make(LAYOUT, tag, CACHE.parent / "packages", Path(scratch))
         if name == "nginx":
             system, config = debian_root("nginx", "nginx"), _add_nginx(root)
+        elif f"{name}:{version}" == BASE_IMAGE:
+            system, config = debian_13(), ["--config.cmd=bash"]
         elif name in ("python", "node"):
             system = debian_root("debian")
             config = (_add_python if name == "python" else _add_node)(root, version)

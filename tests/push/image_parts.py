@@ -56,16 +56,21 @@ def _create_prefix(name: str, *packages: str) -> None:
 
 
 def _bootstrap(name: str, *packages: str) -> None:
+    included = ",".join(("netbase", "tzdata", *packages))
+    bootstrap(CACHE / name, _RELEASE, "apt", f"--include={included}")
+
+
+def bootstrap(root: Path, release: str, index_directory: str, *options: str) -> None:
     if shutil.which("mmdebstrap") is None:
         print(run("sh", str(Path(__file__).parents[2] / "tools/apt.sh"), "mmdebstrap"))
-    root = CACHE / name
     shutil.rmtree(root, ignore_errors=True)
     mirror = run("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").split()[0]
     run(
-        *("mmdebstrap", "--variant=apt", f"--include={','.join(('netbase', 'tzdata', *packages))}"),
+        *("mmdebstrap", "--variant=apt", *options),
         *(f"--dpkgopt=path-exclude=/usr/{directory}/*" for directory in _UNUSED),
-        *(_RELEASE, str(root), mirror),
+        *(release, str(root), mirror),
     )
-    (root / "etc/apt/sources.list").write_text(f"deb [trusted=yes] {INDEX_URL}/apt ./\n")
+    source = f"deb [trusted=yes] {INDEX_URL}/{index_directory} ./\n"
+    (root / "etc/apt/sources.list").write_text(source)
     shutil.rmtree(root / "dev")
     (root / "dev").mkdir()

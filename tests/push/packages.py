@@ -79,6 +79,10 @@ def _download_debs(*names: str) -> None:
     directory.mkdir(parents=True, exist_ok=True)
     options = ("-qq", "-o", "APT::Sandbox::User=root", "-o", "Dir::State::status=/dev/null")
     subprocess.run(["apt-get", "download", *options, *names], cwd=directory, check=True)
+    write_apt_index(directory)
+
+
+def write_apt_index(directory: Path) -> None:
     entries = (
         f"{run('dpkg-deb', '--field', str(file))}Filename: ./{file.name}\n"
         f"Size: {file.stat().st_size}\nSHA256: {hashlib.sha256(file.read_bytes()).hexdigest()}\n"

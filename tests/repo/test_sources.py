@@ -44,6 +44,8 @@ CALLS = (
 )
 
 
+#: It replaces `diegod.world` in a database's container, which lacks that package.
+CONTAINER_SYSTEM = "diegod/database_tools/system.py"
 #: The modules that start a process without `world/programs.py`. It outlives the call, has the
 #: user's terminal, or is supervised with its own limits.
 STARTS_PROCESSES = {
@@ -53,6 +55,7 @@ STARTS_PROCESSES = {
     "diegod/cellruntime/images/tools.py",
     "diegod/cellruntime/volumes/offsite/freezer.py",
     "diegod/cli/dev.py",
+    CONTAINER_SYSTEM,
     "diegod/cli/upgrade/packages.py",
     "diegod/node/member_parts/dashboard.py",
     "diegod/node/plugin_store/activation.py",
@@ -108,6 +111,8 @@ def _does_nothing(handler: ast.ExceptHandler) -> bool:
 
 
 def _may(ban: Ban, name: str) -> bool:
+    if (ban.name, name) == ("time", CONTAINER_SYSTEM):
+        return True
     return bool(ban.allowed_in) and name.startswith(ban.allowed_in + "/")
 
 

@@ -42,7 +42,7 @@ install() {
     apt_get update || fail "apt-get update failed. Check that the cell can reach the package mirror"
     # shellcheck disable=SC2086  # one argument for each package
     apt_get install --no-install-recommends $packages ||
-        fail "apt cannot install the packages. Check that the names in Aptfile exist in $build_image"
+        fail "apt cannot install the packages. ${apt_hint:-Check that the names in Aptfile exist in $build_image}"
     apt_get autoclean >/dev/null
     find "$cache" -maxdepth 1 -name '*.tar' -delete
     changed_paths /tmp/diegod-before-apt >/tmp/diegod-changed

@@ -4,7 +4,6 @@ A stored origin of NAMED proves nothing: external volumes have it, and so do the
 earlier release created for bind mounts. Only the Compose file can declare a named volume deletable.
 """
 
-import asyncio
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -12,8 +11,9 @@ from typing import TYPE_CHECKING
 from diegod.deploy.caller import Caller
 from diegod.deploy.compose.deployed import DeployedProject
 from diegod.deploy.compose.selected_project import check_errors
+from diegod.deploy.documents import volumes
 from diegod.deploy.errors import DeployError
-from diegod.models.errors import DomainError, Reason
+from diegod.models.errors import Reason
 from diegod.specs.compose.declared_volumes import DeclaredVolumes, declared_volumes
 from diegod.specs.compose.model import ComposeModel
 from diegod.v1.record_pb2 import Volume
@@ -21,9 +21,6 @@ from diegod.v1.volume_pb2 import VolumeStatus
 
 if TYPE_CHECKING:
     from diegod.client import Client
-
-_POLL_S = 0.2
-_DELETION_TIMEOUT_S = 120.0
 
 
 @dataclass
@@ -79,28 +76,7 @@ def _reason_to_keep(status: VolumeStatus, declared: DeclaredVolumes) -> str:
 async def remove_volumes(
     caller: Caller, client: "Client", names: Sequence[str], cause: str
 ) -> None:
-    """Return when the cells have deleted the data, so that `up` can create the volumes again."""
-    problems, deleted = [], []
-    for name in names:
-        try:
-            await client.volumes.remove(name, cause=cause)
-            deleted.append(name)
-        except DomainError as error:
-            if error.reason is Reason.RESOURCE_CONFLICT:
-                problems.append(f"{error.message}. See diegod volume rm --help")
-            elif error.reason is not Reason.RESOURCE_NOT_FOUND:
-                raise
-    deadline = caller.clock.monotonic() + _DELETION_TIMEOUT_S
-    while deleted:
-        left = {each.volume.name for each in await client.volumes.list() if each.volume.removing}
-        for name in [each for each in deleted if each not in left]:
-            deleted.remove(name)
-            caller.note(f"volume {name} is deleted")
-        if deleted and caller.clock.monotonic() > deadline:
-            problems += [f"volume {name} is still being deleted" for name in deleted]
-            break
-        await asyncio.sleep(_POLL_S if deleted else 0)
-    if problems:
+    if problems := await volumes.remove_volumes(caller, client, names, cause):
         raise DeployError(
             Reason.RESOURCE_CONFLICT, "the services are removed, but not all volumes", problems
         )

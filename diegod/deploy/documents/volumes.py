@@ -1,5 +1,6 @@
 """Checks and stores the volumes of spec files and Compose projects."""
 
+import asyncio
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
@@ -8,6 +9,7 @@ from diegod.deploy.events import DocumentStored
 from diegod.deploy.lookup.replica_cells import replication_warning
 from diegod.deploy.waiting.volume_conversion import wait_for_conversion
 from diegod.models.definitions.features import REPLICATED_VOLUMES
+from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.replication.directories import is_replicated
 from diegod.models.replication.mounts import combination_problem
@@ -19,6 +21,9 @@ from diegod.v1.record_pb2 import Volume
 
 if TYPE_CHECKING:
     from diegod.client import Client
+
+_POLL_S = 0.2
+_DELETION_TIMEOUT_S = 120.0
 
 
 async def stored_volumes(client: "Client") -> dict[str, Volume]:
@@ -104,3 +109,30 @@ async def store_volume(caller: Caller, client: "Client", new: VolumeDefinition, 
     caller.report(DocumentStored(f"volume {new.name}: {result}", "volume", new.name, True))
     if warning := await replication_warning(client, volume):
         caller.warn(warning)
+
+
+async def remove_volumes(
+    caller: Caller, client: "Client", names: Sequence[str], cause: str
+) -> list[str]:
+    """Wait until the cells have deleted the data, which frees the names. Return the problems."""
+    problems, deleted = [], []
+    for name in names:
+        try:
+            await client.volumes.remove(name, cause=cause)
+            deleted.append(name)
+        except DomainError as error:
+            if error.reason is Reason.RESOURCE_CONFLICT:
+                problems.append(f"{error.message}. See diegod volume rm --help")
+            elif error.reason is not Reason.RESOURCE_NOT_FOUND:
+                raise
+    deadline = caller.clock.monotonic() + _DELETION_TIMEOUT_S
+    while deleted:
+        left = {each.volume.name for each in await client.volumes.list() if each.volume.removing}
+        for name in [each for each in deleted if each not in left]:
+            deleted.remove(name)
+            caller.note(f"volume {name} is deleted")
+        if deleted and caller.clock.monotonic() > deadline:
+            problems += [f"volume {name} is still being deleted" for name in deleted]
+            break
+        await asyncio.sleep(_POLL_S if deleted else 0)
+    return problems

@@ -1,0 +1,1 @@
+"""`diegod db …`: creates, binds, imports and restores databases."""

@@ -1,0 +1,12 @@
+"""Assembles `diegod db`. Importing each module registers its subcommands."""
+
+# The order is that of the help.
+# isort: off
+from diegod.cli.db import create as create
+from diegod.cli.db import ls as ls
+
+from diegod.cli.db import shell as shell
+
+from diegod.cli.db import update as update
+from diegod.cli.db import rm as rm
+from diegod.cli.db.group import app as app

@@ -1,0 +1,50 @@
+"""`diegod db create`: creates a database."""
+
+from typing import Annotated
+
+import typer
+
+from diegod.cli.db.group import NameArgument, app
+from diegod.cli.db.size_flags import DatabaseSizeFlags
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import verb
+
+
+@verb(app, "create", finds_names=True)
+async def create(
+    session: Session,
+    name: NameArgument,
+    sizes: DatabaseSizeFlags,
+    engine: Annotated[
+        str,
+        typer.Option(
+            "--engine",
+            metavar="NAME",
+            help="postgres, or valkey for queues and caches (default: postgres).",
+        ),
+    ] = "",
+    cell: Annotated[
+        str,
+        typer.Option("--cell", metavar="CELL", help="Cell that stores the data (default: any)."),
+    ] = "",
+) -> None:
+    """Create a database.
+
+    The cluster builds its image from Debian's packages. If the command is interrupted, run it
+    again. After `db rm`, it starts the database with its retained data.
+
+    Examples:
+        # PostgreSQL, with pgvector
+        diegod db create shop-db
+
+        # Valkey, which works with Redis clients
+        diegod db create shop-jobs --engine valkey
+    """
+    from diegod.deploy.databases.creation import DatabaseOptions, create_database
+
+    options = DatabaseOptions(
+        engine=engine, memory_mb=sizes.memory_mb, size_mb=sizes.size_mb, cell_id=cell
+    )
+    async with session.client() as client:
+        database = await create_database(session, client, name, options)
+    session.say(f"database {name} is ready. To use it: {database.command('push --db')}")

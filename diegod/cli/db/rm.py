@@ -1,0 +1,45 @@
+"""`diegod db rm`: removes a database."""
+
+from typing import Annotated
+
+import typer
+
+from diegod.cli.db.group import NameArgument, app
+from diegod.cli.terminal.asking import YesOption, is_agreed
+from diegod.cli.terminal.errors import FAILED
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import verb
+
+
+@verb(app, "rm", finds_names=True)
+async def rm(
+    session: Session,
+    name: NameArgument,
+    delete_data: Annotated[
+        bool,
+        typer.Option("--delete-data", help="Also delete its data, local backups and passwords."),
+    ] = False,
+    yes: YesOption = False,
+) -> int:
+    """Remove a database, and retain its data by default.
+
+    A database with bound apps is not removed. `db create` starts it again with its retained data.
+    With --delete-data, the command asks for confirmation on a terminal.
+    """
+    from diegod.deploy.databases.records import find_database
+    from diegod.deploy.databases.removal import remove_database
+
+    async with session.client() as client:
+        database = await find_database(client, name)
+        question = f"Permanently delete the data of {name} in domain {database.domain}?"
+        if delete_data and not is_agreed(question, yes=yes):
+            session.say("nothing was removed")
+            return FAILED
+        await remove_database(session, client, database, delete_data=delete_data)
+    if delete_data:
+        session.say(f"database {name} is removed, with its data")
+    else:
+        session.say(f"database {name} is removed. Its data remains")
+        session.say(f"To start it again: {database.command('db create')}")
+        session.say(f"To delete the data: {database.command('db rm', '--delete-data')}")
+    return 0

@@ -1,0 +1,29 @@
+"""`diegod db update`: changes a database's sizes, or installs its minor updates."""
+
+from diegod.cli.db.group import NameArgument, app
+from diegod.cli.db.size_flags import DatabaseSizeFlags
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import verb
+
+
+@verb(app, "update", finds_names=True)
+async def update(session: Session, name: NameArgument, sizes: DatabaseSizeFlags) -> None:
+    """Resize a database, or install its minor updates.
+
+    Without options, it installs Debian's newest packages of the same major version. A change
+    restarts the server, which closes its connections. For a new major version, export the data, and
+    import it into a new database.
+
+    Examples:
+        # Install security updates
+        diegod db update shop-db
+
+        # Give it more memory
+        diegod db update shop-db -m 2g
+    """
+    from diegod.deploy.databases.creation import DatabaseOptions
+    from diegod.deploy.databases.updates import update_database
+
+    options = DatabaseOptions(memory_mb=sizes.memory_mb, size_mb=sizes.size_mb)
+    async with session.client() as client:
+        await update_database(session, client, name, options)

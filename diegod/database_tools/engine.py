@@ -1,0 +1,36 @@
+"""The interface that the modules `postgres` and `valkey` implement."""
+
+from collections.abc import Mapping
+from importlib import import_module
+from typing import Any, Protocol, cast
+
+from diegod.database_tools.data_format import image_format
+
+
+class EngineModule(Protocol):
+    #: Closes the connections, saves the data and exits.
+    STOP_SIGNAL: int
+
+    def prepare(self) -> list[str]:
+        """Create the missing data files and the configuration. Return the server's command."""
+
+    def accepts_writes(self) -> bool: ...
+
+    def set_up(self, passwords: Mapping[str, str]) -> None:
+        """Give a started server exactly these roles, and start its background jobs."""
+
+    def add_role(self, role: str, password: str) -> None: ...
+
+    def remove_role(self, role: str) -> None:
+        """Also close its connections. The role need not exist."""
+
+    def measure(self) -> dict[str, Any]:
+        """Return fields of a `DatabaseReport`. Raises DatabaseToolError."""
+
+
+def engine_name() -> str:
+    return image_format().partition("-")[0]
+
+
+def load_engine() -> EngineModule:
+    return cast("EngineModule", import_module(f"diegod.database_tools.{engine_name()}"))

@@ -1,0 +1,29 @@
+"""The paths and names on which a database's container and its clients agree."""
+
+#: The volume's mount point.
+VOLUME = "/data"
+#: Names the engine, major version and distribution that wrote the volume's files.
+FORMAT_FILE = f"{VOLUME}/format"
+#: A `DatabaseReport` in JSON, in the volume's top directory.
+REPORT_NAME = "diegod-database.json"
+#: The same as `FORMAT_FILE`, for the programs of the image.
+IMAGE_FORMAT_FILE = "/etc/diegod-database-format"
+#: Has a file for each key of the database's secret, as of the container's start.
+SECRETS = "/run/secrets/database"
+#: Has the sockets and the generated configuration.
+RUNTIME = "/run/database"
+READY_FILE = f"{RUNTIME}/ready"
+#: The directory in PYTHONPATH that has this package.
+TOOLS = "/opt/diegod"
+
+#: The secret's key for a role's password is this prefix and the role's name.
+ROLE_KEY = "role."
+#: The role of `db shell` and `db import`, which has the permissions of a binding.
+CONSOLE_ROLE = "diegod"
+#: The system user of `db shell`, who can read neither the data files nor the secret.
+CONSOLE_USER = "nobody"
+#: The PostgreSQL role that owns all objects. It cannot log in; the other roles act as it.
+OWNER_ROLE = "owner"
+#: The database in the PostgreSQL server. The name is fixed, so a restore renames nothing.
+DATABASE = "app"
+PGDATA = f"{VOLUME}/postgres"

@@ -1,0 +1,96 @@
+"""Implements `engine.EngineModule` for PostgreSQL."""
+
+import shutil
+import signal
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from diegod.database_tools import system
+from diegod.database_tools.layout import DATABASE, OWNER_ROLE, PGDATA, RUNTIME, VOLUME
+from diegod.database_tools.postgres_settings import LOCALE, server_command, server_settings
+from diegod.database_tools.sql import identifier, literal, query
+
+STOP_SIGNAL = signal.SIGINT
+#: The comment of the roles that follow the secret. Roles that a user has created remain.
+_MANAGED = "'managed by diegod'"
+#: Rails and Prisma create further databases.
+_OWNER = rf"""
+select 'create role {OWNER_ROLE} createdb in role pg_read_all_stats, pg_signal_backend'
+    where not exists (select from pg_roles where rolname = '{OWNER_ROLE}') \gexec
+select 'create database {DATABASE} owner {OWNER_ROLE}'
+    where not exists (select from pg_database where datname = '{DATABASE}') \gexec
+"""
+
+
+def prepare() -> list[str]:
+    if not Path(PGDATA).exists():
+        _initialize()
+    # After a crash, another process of the new container can have the recorded pid.
+    Path(PGDATA, "postmaster.pid").unlink(missing_ok=True)
+    settings = server_settings(system.memory_limit_mb(), shutil.disk_usage(VOLUME).total >> 20)
+    return server_command(PGDATA, settings | _tls_settings())
+
+
+def _initialize() -> None:
+    new = f"{PGDATA}.new"
+    shutil.rmtree(new, ignore_errors=True)
+    system.run("initdb", "--data-checksums", f"--locale={LOCALE}", new, timeout_s=None)
+    system.rename(new, PGDATA)
+
+
+def _tls_settings() -> dict[str, str]:
+    """Go's lib/pq and apps from Heroku require TLS, but do not verify the certificate."""
+    key, certificate = f"{RUNTIME}/server.key", f"{RUNTIME}/server.crt"
+    system.run(
+        *("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"),
+        *("-noenc", "-days", "3650", "-subj", "/CN=database", "-keyout", key, "-out", certificate),
+    )
+    return {"ssl": "on", "ssl_key_file": key, "ssl_cert_file": certificate}
+
+
+def accepts_writes() -> bool:
+    """The status in the pid file is read first, because the server logs rejected connections."""
+    try:
+        is_ready = Path(PGDATA, "postmaster.pid").read_text("utf-8").split()[-1:] == ["ready"]
+        return is_ready and query("select pg_is_in_recovery()") == "f"
+    except (FileNotFoundError, system.DatabaseToolError):
+        return False
+
+
+def set_up(passwords: Mapping[str, str]) -> None:
+    query(_OWNER + "".join(_role_script(*each) for each in passwords.items()), timeout_s=None)
+    managed = f"select rolname from pg_roles where shobj_description(oid, 'pg_authid') = {_MANAGED}"
+    for role in set(query(f"{managed} and rolcanlogin").splitlines()) - set(passwords):
+        remove_role(role)
+
+
+def add_role(role: str, password: str) -> None:
+    query(_role_script(role, password))
+
+
+def _role_script(role: str, password: str) -> str:
+    name = identifier(role)
+    return rf"""
+        begin;
+        select {literal(f"create role {name} in role {OWNER_ROLE}")}
+            where not exists (select from pg_roles where rolname = {literal(role)}) \gexec
+        alter role {name} login password {literal(password)};
+        alter role {name} set role = {OWNER_ROLE};
+        comment on role {name} is {_MANAGED};
+        commit;
+    """
+
+
+def remove_role(role: str) -> None:
+    """The role is only disabled, because a grant or a policy in any database can name it."""
+    query(rf"""
+        select format('alter role %I nologin password null', rolname)
+            from pg_roles where rolname = {literal(role)} \gexec
+        select pg_terminate_backend(pid) from pg_stat_activity where usename = {literal(role)};
+    """)
+
+
+def measure() -> dict[str, Any]:
+    sizes = "select sum(pg_database_size(oid)) from pg_database where datdba <> 'postgres'::regrole"
+    return {"data_bytes": int(query(sizes) or 0)}

@@ -1,0 +1,81 @@
+"""The clock, processes and files of a database's container. It has the role of `diegod.world`."""
+
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import NoReturn
+
+now, monotonic, sleep = time.time, time.monotonic, time.sleep
+
+
+class DatabaseToolError(Exception):
+    """A failure whose message is for the user."""
+
+
+def run(*argv: str, given: str = "", timeout_s: float | None = 60) -> str:
+    """Return a program's output. Raises DatabaseToolError with its error output."""
+    try:
+        done = subprocess.run(
+            argv,
+            input=given,
+            capture_output=True,
+            errors="replace",
+            timeout=timeout_s,
+            check=False,
+        )
+    except subprocess.TimeoutExpired:
+        raise DatabaseToolError(f"{argv[0]} timed out after {timeout_s:g} s") from None
+    if done.returncode:
+        why = done.stderr.strip() or done.stdout.strip()
+        raise DatabaseToolError(why or f"{argv[0]} exited with status {done.returncode}")
+    return done.stdout
+
+
+def start(*argv: str) -> "subprocess.Popen[bytes]":
+    """Start a server, whose output goes to the container's log."""
+    return subprocess.Popen(argv, stdin=subprocess.DEVNULL)
+
+
+def log(text: str) -> None:
+    sys.stderr.write(f"{text}\n")
+
+
+def timestamp(seconds: float) -> str:
+    """Return the JSON form of a protobuf Timestamp."""
+    return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%S}Z"
+
+
+def write_file(path: str, text: str) -> None:
+    """Replace a file atomically and durably."""
+    with Path(f"{path}.new").open("w", encoding="utf-8") as file:
+        file.write(text)
+        file.flush()
+        os.fsync(file.fileno())
+    rename(f"{path}.new", path)
+
+
+def rename(source: str, target: str) -> None:
+    """Rename durably."""
+    Path(source).replace(target)
+    directory = os.open(Path(target).parent, os.O_RDONLY)
+    try:
+        os.fsync(directory)
+    finally:
+        os.close(directory)
+
+
+def memory_limit_mb() -> int:
+    return int(os.environ["DATABASE_MEMORY_MB"])
+
+
+def run_main(main: Callable[..., int | None]) -> NoReturn:
+    """Call a program's function with its arguments, and exit. New files are private."""
+    os.umask(0o077)
+    try:
+        sys.exit(main(*sys.argv[1:]))
+    except (DatabaseToolError, OSError) as error:
+        sys.exit(f"error: {error}")

@@ -1,0 +1,79 @@
+"""Implements `engine.EngineModule` for Valkey."""
+
+import signal
+from collections.abc import Mapping
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+
+from diegod.database_tools import system
+from diegod.database_tools.layout import CONSOLE_ROLE, RUNTIME, VOLUME
+from diegod.database_tools.roles import stored_passwords
+
+STOP_SIGNAL = signal.SIGTERM
+DIRECTORY = f"{VOLUME}/valkey"
+#: Queue libraries list their workers, and check the eviction policy.
+_APP_COMMANDS = "+@all -@admin +client|list +client|unblock +config|get"
+#: The memory of the supervisor and of an empty server.
+_OVERHEAD_MB = 24
+
+
+def max_memory_mb(limit_mb: int) -> int:
+    """Rewriting the append-only file copies each page that changes meanwhile."""
+    return (limit_mb - _OVERHEAD_MB) // 2
+
+
+def prepare() -> list[str]:
+    Path(DIRECTORY).mkdir(exist_ok=True)
+    lines = (
+        f"dir {DIRECTORY}",
+        "appendonly yes",
+        'save ""',
+        f"maxmemory {max_memory_mb(system.memory_limit_mb())}mb",
+        "maxmemory-policy noeviction",  # a queue must not lose jobs
+        "user default off",
+        *(f"user {_rule(*each)}" for each in stored_passwords().items()),
+    )
+    system.write_file(f"{RUNTIME}/valkey.conf", "\n".join(lines))
+    return ["valkey-server", f"{RUNTIME}/valkey.conf"]
+
+
+def _rule(role: str, password: str) -> str:
+    commands = "+@all" if role == CONSOLE_ROLE else _APP_COMMANDS
+    return f"{role} reset on #{sha256(password.encode()).hexdigest()} ~* &* {commands}"
+
+
+def _call(*words: str) -> str:
+    return system.run("valkey-cli", "-e", "--user", CONSOLE_ROLE, *words)
+
+
+def accepts_writes() -> bool:
+    try:
+        return _info()["loading"] == "0"
+    except system.DatabaseToolError:
+        return False
+
+
+def set_up(passwords: Mapping[str, str]) -> None:
+    """The configuration already has the roles."""
+
+
+def add_role(role: str, password: str) -> None:
+    _call("ACL", "SETUSER", *_rule(role, password).split())
+
+
+def remove_role(role: str) -> None:
+    _call("ACL", "DELUSER", role)
+
+
+def _info() -> dict[str, str]:
+    return dict(line.partition(":")[::2] for line in _call("INFO").splitlines())
+
+
+def measure() -> dict[str, Any]:
+    info = _info()
+    if {info["aof_last_write_status"], info["aof_last_bgrewrite_status"]} != {"ok"}:
+        raise system.DatabaseToolError("it cannot write its append-only file")
+    used, limit = int(info["used_memory"]), int(info["maxmemory"])
+    rejects_writes = limit and info["maxmemory_policy"] == "noeviction"
+    return {"data_bytes": used, "memory_percent": 100 * used // limit if rejects_writes else 0}

@@ -1,0 +1,139 @@
+"""Creates a database: its secret, its volume and its server. Each step can be repeated."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from diegod.deploy.caller import Caller
+from diegod.deploy.checks.capacity import image_cells
+from diegod.deploy.databases.images import engine_image
+from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.databases.server import server_memory_mb, start_server
+from diegod.deploy.errors import DeployError
+from diegod.deploy.lookup.workloads import caller_domain, or_none
+from diegod.models.definitions.field_formats import NewerFields
+from diegod.models.errors import DomainError, Reason
+from diegod.models.hints.printable import one_line
+from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
+from diegod.specs.databases.definitions import CONSOLE_KEY
+from diegod.specs.databases.engines import POSTGRES, DatabaseEngine, engine_named
+from diegod.specs.databases.names import NAME_RULE, is_valid_name, secret_name
+from diegod.world import RandomIds
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_CAUSE = "diegod db create"
+_NEEDED = NewerFields(6, "databases")
+
+
+@dataclass(frozen=True, kw_only=True)
+class DatabaseOptions:
+    """An empty value means the default, or no change."""
+
+    engine: str = ""
+    memory_mb: int = 0
+    size_mb: int = 0
+    cell_id: str = ""
+
+
+def new_password() -> str:
+    """Return 122 random bits, in a form that needs no quoting in a URL."""
+    return RandomIds().new_id()
+
+
+async def create_database(
+    caller: Caller, client: "Client", name: str, options: DatabaseOptions
+) -> StoredDatabase:
+    """Create it, finish an interrupted creation, or start a removed database with its data."""
+    found = await or_none(find_database(client, name))
+    engine = _chosen_engine(options.engine, found)
+    if found and found.lrp:
+        _check_unchanged(found, options)
+        caller.note(f"database {name} already exists")
+        return await start_server(caller, client, found)
+    cell_id = (found.cell_id if found else "") or options.cell_id
+    await check_new_server(client, name, cell_id)
+    memory_mb = await server_memory_mb(client, engine, options.memory_mb, cell_id)
+    if found and found.volume and found.volume.volume.folders:
+        caller.note(f"database {name} starts with its retained data")
+    image = await engine_image(caller, client, caller_domain(client), engine, cell_id)
+    database = await claim_database(client, name, engine, options)
+    return await start_server(caller, client, database, image, memory_mb)
+
+
+async def check_new_server(client: "Client", name: str, cell_id: str) -> None:
+    """Raise DeployError if the caller's domain cannot get a server with this name."""
+    if not is_valid_name(name):
+        why = f'"{one_line(name)}" is not a valid name for a database: {NAME_RULE}'
+        raise DeployError(Reason.INVALID_REQUEST, why)
+    if (await client.bbs_status()).cluster_format < _NEEDED.cluster_format:
+        raise DeployError(Reason.RESOURCE_CONFLICT, str(_NEEDED))
+    domain = caller_domain(client)
+    if other := await or_none(client.lrps.get(name, in_domain=domain)):
+        fix = "Wait until it is removed" if other.desired_lrp.removing else "Choose another name"
+        why = f"domain {domain} already has an app or LRP named {name}. {fix}"
+        raise DeployError(Reason.RESOURCE_CONFLICT, why)
+    cells = [each.cell.cell_id for each in image_cells(await client.cells.list())]
+    if not cells or cell_id not in ("", *cells):
+        raise DeployError(
+            Reason.NOT_PLACED,
+            f"no cell {cell_id and f'named {one_line(cell_id)} '}can run a database. That needs "
+            "the runc or docker backend, and no placement tags. See diegod cell ls",
+        )
+
+
+async def claim_database(
+    client: "Client",
+    name: str,
+    engine: DatabaseEngine,
+    options: DatabaseOptions,
+    values: Mapping[str, bytes] | None = None,
+) -> StoredDatabase:
+    """Create the secret, with these additional values, and the volume, unless they exist."""
+    domain, secret = caller_domain(client), secret_name(name)
+    initial = {engine.data_format: b"1", CONSOLE_KEY: new_password().encode(), **(values or {})}
+    try:
+        await client.secrets.set(secret, initial, domain=domain, expected_version=0, cause=_CAUSE)
+    except DomainError as error:
+        if error.reason is not Reason.RESOURCE_CONFLICT:
+            raise
+    found = await or_none(find_database(client, name))
+    if found is None or found.engine != engine:
+        why = f"the secret {secret} belongs to something else. Choose another name"
+        raise DeployError(Reason.RESOURCE_CONFLICT, why)
+    if found.volume is None or found.volume.volume.removing:
+        size_mb = options.size_mb or DEFAULT_VOLUME_MB
+        await client.volumes.create(
+            found.volume_name, size_mb, cell_id=options.cell_id, domain=domain, cause=_CAUSE
+        )
+    return await find_database(client, name)
+
+
+def _chosen_engine(text: str, found: StoredDatabase | None) -> DatabaseEngine:
+    if not text:
+        return found.engine if found else POSTGRES
+    if (engine := engine_named(text)) is None:
+        raise DeployError(
+            Reason.INVALID_REQUEST,
+            f'unknown engine "{one_line(text)}": use postgres or valkey. Run another engine or '
+            "version from its image, with diegod lrp run",
+        )
+    if found and found.engine.name != engine.name:
+        why = f"{found.name} is a {found.engine.title} database. Choose another name"
+        raise DeployError(Reason.RESOURCE_CONFLICT, why)
+    return found.engine if found else engine
+
+
+def _check_unchanged(found: StoredDatabase, options: DatabaseOptions) -> None:
+    size_mb = found.volume.volume.size_mb if found.volume else 0
+    for flag, given, present in (
+        ("-m", options.memory_mb, found.require_lrp().definition.memory_mb),
+        ("--size", options.size_mb, size_mb),
+        ("--cell", options.cell_id, found.cell_id),
+    ):
+        if given and given != present:
+            move = f"diegod volume move {found.volume_name} {given}"
+            fix = move if flag == "--cell" else found.command("db update", flag, str(given))
+            why = f"database {found.name} already exists, with {flag} {present}"
+            raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. To change that: {fix}")

@@ -1,0 +1,87 @@
+"""Builds the image of an engine, or reuses one that the domain has built in the last day."""
+
+from hashlib import sha256
+from typing import TYPE_CHECKING, NamedTuple
+
+from diegod.builders.base_images import configured_images
+from diegod.builders.database_image import image_task
+from diegod.contracts.builder import BuildError
+from diegod.deploy.caller import Caller
+from diegod.deploy.checks.capacity import fit_task, image_cells
+from diegod.deploy.databases.programs import await_task
+from diegod.deploy.errors import DeployError
+from diegod.deploy.events import StepStarted
+from diegod.deploy.waiting.pulls import pulls_reported
+from diegod.models.errors import Reason
+from diegod.specs.databases.definitions import PACKAGES_TAG, VERSION_TAG
+from diegod.specs.databases.engines import DatabaseEngine
+from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.record_pb2 import Task
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+class EngineImage(NamedTuple):
+    rootfs: str
+    version: str
+    packages: str  # a digest of their versions
+
+    @classmethod
+    def of(cls, server: LrpDefinition) -> "EngineImage":
+        tags = server.metric_tags
+        return cls(server.rootfs, tags.get(VERSION_TAG, ""), tags.get(PACKAGES_TAG, ""))
+
+
+async def engine_image(
+    caller: Caller,
+    client: "Client",
+    domain: str,
+    engine: DatabaseEngine,
+    cell_id: str = "",
+    *,
+    fresh: bool = False,
+) -> EngineImage:
+    """Return an image for the architecture of `cell_id`. `fresh`: reuse no finished build."""
+    try:
+        definition = image_task(domain, engine, configured_images(await client.settings.list()))
+    except BuildError as error:
+        raise DeployError(Reason.INVALID_REQUEST, str(error)) from None
+    recipe = sha256(definition.SerializeToString(deterministic=True)).hexdigest()[:8]
+    prefix = f"{engine.name}-image-{recipe}-"
+    cells = await client.cells.list()
+    architectures = {each.cell.cell_id: each.cell.arch for each in cells}
+    wanted = architectures.get(cell_id)
+    builds = [
+        each
+        for each in await client.tasks.list(domain=domain, without_elements=True)
+        if each.task_guid.startswith(prefix) and wanted in (None, architectures.get(each.cell_id))
+    ]
+    task = await _usable_build(client, builds, fresh=fresh)
+    if task is None:
+        definition.task_guid = prefix + client.tasks.new_guid()[-8:]
+        if wanted:
+            definition.placement.constraints.append(f"arch = {wanted}")
+            definition.placement.preferences.add(constraint=f"cell = {cell_id}")
+        await fit_task(client, image_cells(cells), "the build", definition)
+        task = (await client.tasks.desire(definition, "diegod db")).task
+    if not task.built_image:
+        what = f"{engine.title} {engine.major} from the packages of Debian {engine.debian}"
+        caller.report(StepStarted(f"Building an image of {what}"))
+        async with pulls_reported(caller, client, [task.definition.rootfs]):
+            await await_task(caller, client, task, "the build")
+    task = await client.tasks.get(task.task_guid)
+    version, packages = task.result.split()
+    return EngineImage(task.built_image, version, f"{recipe}-{packages[:16]}")
+
+
+async def _usable_build(client: "Client", builds: list[Task], *, fresh: bool) -> Task | None:
+    """Return the newest build that is in progress, or whose image a connected cell stores."""
+    found = await client.imported_images.overview()
+    cells = {each.cell_id for each in found.cells}
+    stored = {each.digest for each in found.images if cells.intersection(each.cell_ids)}
+    for task in sorted(builds, key=lambda each: -each.provenance.revision):
+        has_image = task.built_image.rpartition("@")[2] in stored
+        if task.state in (Task.PENDING, Task.RUNNING) or (has_image and not fresh):
+            return task
+    return None

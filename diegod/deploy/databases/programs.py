@@ -1,0 +1,76 @@
+"""Runs programs in a database's container, and in tasks."""
+
+import asyncio
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from diegod.deploy.apps.tasks import failure_text
+from diegod.deploy.caller import Caller
+from diegod.deploy.databases.records import StoredDatabase
+from diegod.deploy.errors import DeployError
+from diegod.deploy.waiting.task_follower import TaskFollower
+from diegod.models.errors import Reason
+from diegod.models.hints.printable import one_line
+from diegod.v1.record_pb2 import ActualLrp, Task
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_TAIL_BYTES = 8192
+_TAIL_LINES = 15
+
+
+async def running_server(client: "Client", database: StoredDatabase) -> ActualLrp:
+    """Raises DeployError."""
+    lrp = database.require_lrp()
+    for each in await client.lrps.instances(process_guid=lrp.process_guid):
+        if each.state == each.RUNNING and each.presence != each.SUSPECT and not each.stopping:
+            return each
+    fix = database.command("lrp start" if lrp.stopped else "explain")
+    raise DeployError(
+        Reason.RESOURCE_CONFLICT, f"database {database.name} is not running. Run: {fix}"
+    )
+
+
+async def run_in_server(
+    client: "Client", database: StoredDatabase, what: str, command: Sequence[str], given: str = ""
+) -> str:
+    """Return a command's output. `what` continues "cannot" in the DeployError.
+
+    Readers see the command, so pass passwords in `given`, its short standard input.
+    """
+    output, errors = bytearray(), bytearray()
+    async with client.exec(await running_server(client, database), command) as program:
+        await program.write_input(given.encode())
+        await program.end_input()
+        async for reply in program:
+            output += reply.output
+            errors += reply.errors
+    if program.end is None or program.end.exit_status:
+        lines = last_lines(errors + (program.end.failure.encode() if program.end else b""))
+        raise DeployError(Reason.FAILED, f"database {database.name}: cannot {what}", lines)
+    return output.decode(errors="replace")
+
+
+async def await_task(caller: Caller, client: "Client", task: Task, subject: str) -> Task:
+    """Return the successful task, or raise DeployError with the end of its output."""
+    tail = bytearray()
+
+    def write(stream: int, data: bytes) -> None:
+        tail[:] = (tail + data)[-_TAIL_BYTES:]
+
+    try:
+        await TaskFollower(caller, client, task.task_guid, write).follow()
+    except asyncio.CancelledError:
+        caller.note(f"{subject} continues. To finish, run the command again")
+        raise
+    task = await client.tasks.get(task.task_guid)
+    if task.failed:
+        why = failure_text(task, task.definition)
+        raise DeployError(Reason.FAILED, f"{subject} {why}", last_lines(tail))
+    return task
+
+
+def last_lines(output: bytes | bytearray) -> list[str]:
+    lines = output.decode(errors="replace").splitlines()
+    return [one_line(each.removeprefix("error: ")) for each in lines if each.strip()][-_TAIL_LINES:]

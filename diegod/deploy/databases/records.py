@@ -1,0 +1,104 @@
+"""Finds the records of databases. A database exists for as long as its secret does."""
+
+import asyncio
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from diegod.deploy.errors import DeployError
+from diegod.deploy.lookup.workloads import caller_domain
+from diegod.models.errors import Reason
+from diegod.models.hints.did_you_mean import closest
+from diegod.models.hints.printable import one_line
+from diegod.models.network.workload_names import name_of
+from diegod.models.validation.defaults import DEFAULT_DOMAIN
+from diegod.specs.databases.engines import ENGINES, DatabaseEngine
+from diegod.specs.databases.names import PREFIX, is_valid_name, volume_name
+from diegod.v1.record_pb2 import DesiredLrp
+from diegod.v1.secret_pb2 import Secret
+from diegod.v1.volume_pb2 import VolumeStatus
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+@dataclass(frozen=True)
+class StoredDatabase:
+    name: str
+    engine: DatabaseEngine
+    secret: Secret
+    volume: VolumeStatus | None = None
+    #: None after `db rm`, and before `db create` has finished. Lists omit its definition.
+    lrp: DesiredLrp | None = None
+
+    @property
+    def domain(self) -> str:
+        return self.secret.domain
+
+    @property
+    def volume_name(self) -> str:
+        return volume_name(self.domain, self.name)
+
+    @property
+    def cell_id(self) -> str:
+        """The cell that has its data, or "" if none is chosen yet."""
+        volume = (self.volume or VolumeStatus()).volume
+        return volume.folders[0].cell_id if volume.folders else volume.cell_id
+
+    def command(self, verb: str, *arguments: str) -> str:
+        """Return a command for a message, such as `diegod db show NAME` for the verb "db show"."""
+        domain = () if self.domain == DEFAULT_DOMAIN else ("-d", self.domain)
+        return " ".join(("diegod", verb, self.name, *arguments, *domain))
+
+    def require_lrp(self) -> DesiredLrp:
+        if self.lrp is None:
+            raise DeployError(
+                Reason.RESOURCE_CONFLICT,
+                f"database {self.name} has no server, because it was removed or is incomplete. "
+                f"To start it with its data: {self.command('db create')}",
+            )
+        return self.lrp
+
+
+def databases_of(
+    secrets: Iterable[Secret], volumes: Iterable[VolumeStatus], lrps: Iterable[DesiredLrp]
+) -> Iterator[StoredDatabase]:
+    stored = {(each.volume.domain, each.volume.name): each for each in volumes}
+    servers = {
+        (name_of(each), use.volume, each.domain): each
+        for each in lrps
+        for use in each.needs.volumes
+        if not each.removing
+    }
+    for secret in secrets:
+        name = secret.name.removeprefix(PREFIX)
+        engine = next((each for each in ENGINES if each.data_format in secret.keys), None)
+        if engine and name != secret.name and is_valid_name(name):
+            volume = volume_name(secret.domain, name)
+            lrp = servers.get((name, volume, secret.domain))
+            yield StoredDatabase(name, engine, secret, stored.get((secret.domain, volume)), lrp)
+
+
+async def list_databases(client: "Client", domain: str = "") -> list[StoredDatabase]:
+    """Without a domain, list all that the caller may see."""
+    secrets = [x for x in await client.secrets.list(domain=domain) if x.name.startswith(PREFIX)]
+    if not secrets:
+        return []
+    volumes, lrps = await asyncio.gather(client.volumes.list(), client.lrps.list(domain=domain))
+    return list(databases_of(secrets, volumes, lrps))
+
+
+async def find_database(client: "Client", name: str, domain: str = "") -> StoredDatabase:
+    """Return it with its server's definition. The default domain is the caller's."""
+    domain = domain or caller_domain(client)
+    known = {each.name: each for each in await list_databases(client, domain)}
+    if (found := known.get(name)) is None:
+        near = closest(name, known)
+        raise DeployError(
+            Reason.RESOURCE_NOT_FOUND,
+            f'database "{one_line(name)}" not found in domain {domain}. '
+            + (f"Did you mean {near}?" if near else "See diegod db ls"),
+        )
+    if found.lrp is None:
+        return found
+    return replace(found, lrp=(await client.lrps.get(found.lrp.process_guid)).desired_lrp)

@@ -1,0 +1,34 @@
+"""Removes a database. Its secret goes last, so an interrupted removal can be repeated."""
+
+from typing import TYPE_CHECKING
+
+from diegod.deploy.caller import Caller
+from diegod.deploy.databases.records import StoredDatabase
+from diegod.deploy.documents.volumes import remove_volumes
+from diegod.deploy.errors import DeployError
+from diegod.deploy.lookup.workloads import or_none
+from diegod.deploy.waiting.lrps import wait_until_gone
+from diegod.models.errors import Reason
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_CAUSE = "diegod db rm"
+
+
+async def remove_database(
+    caller: Caller, client: "Client", database: StoredDatabase, *, delete_data: bool
+) -> None:
+    """Without `delete_data`, the volume and the secret remain, for `create_database`."""
+    if database.lrp:
+        await client.lrps.remove(database.lrp.process_guid, _CAUSE)
+    found = await or_none(client.lrps.get(database.name, in_domain=database.domain))
+    if found and found.desired_lrp.removing:
+        await wait_until_gone(caller, client, found.desired_lrp, removed=True)
+    if not delete_data:
+        return
+    volumes = [database.volume_name] if database.volume else []
+    if problems := await remove_volumes(caller, client, volumes, _CAUSE):
+        why = f"the server of {database.name} is removed, but not its data"
+        raise DeployError(Reason.RESOURCE_CONFLICT, why, problems)
+    await client.secrets.remove(database.secret.name, domain=database.domain, cause=_CAUSE)

@@ -1,0 +1,83 @@
+"""Chooses the size of a database's server, stores its LRP, and waits until it accepts queries."""
+
+from typing import TYPE_CHECKING
+
+from diegod.deploy.caller import Caller
+from diegod.deploy.checks.capacity import (
+    FREE_CAPACITY,
+    accepts_workloads,
+    capacity_for,
+    image_cells,
+)
+from diegod.deploy.databases.images import EngineImage
+from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.documents.lrps import store
+from diegod.deploy.errors import DeployError
+from diegod.deploy.waiting.workloads import wait_for_workloads
+from diegod.models.errors import Reason
+from diegod.specs.databases.definitions import (
+    PACKAGES_TAG,
+    VERSION_TAG,
+    server_definition,
+    updated_server,
+)
+from diegod.specs.databases.engines import DatabaseEngine
+from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+#: A server with 1 GB offers less than this.
+_SMALL_CELL_MB = 1024
+
+
+async def server_memory_mb(
+    client: "Client", engine: DatabaseEngine, given_mb: int, cell_id: str, reserved_mb: int = 0
+) -> int:
+    """Return `given_mb` or the default. Raises DeployError if it does not fit.
+
+    `reserved_mb` is the memory that the server has now.
+    """
+    cells = [x for x in image_cells(await client.cells.list()) if cell_id in ("", x.cell.cell_id)]
+    is_small = all(each.cell.capacity.memory_mb < _SMALL_CELL_MB for each in cells)
+    memory_mb = given_mb or engine.memory_mb // (2 if is_small else 1)
+    if memory_mb < engine.memory_mb_min:
+        why = f"{engine.title} needs at least {engine.memory_mb_min} MB of memory. Raise -m"
+        raise DeployError(Reason.INVALID_REQUEST, why)
+    if available := [each for each in cells if accepts_workloads(each.cell)]:
+        cell, free = await capacity_for(client, available, TaskDefinition(memory_mb=memory_mb))
+        if memory_mb > free.memory_mb + reserved_mb:
+            raise DeployError(
+                Reason.NOT_PLACED,
+                f"the database needs {memory_mb} MB of memory (-m), but cell {cell.cell_id} has "
+                f"{free.memory_mb + reserved_mb} MB for it. {FREE_CAPACITY}",
+            )
+    return memory_mb
+
+
+async def start_server(
+    caller: Caller,
+    client: "Client",
+    database: StoredDatabase,
+    image: EngineImage | None = None,
+    memory_mb: int = 0,
+) -> StoredDatabase:
+    """Create or update the server. Without an image, only wait for the existing one."""
+    if image is None:
+        lrp = database.require_lrp()
+    else:
+        definition = _definition(database, image, memory_mb)
+        lrp = await store(caller, client, definition, at=None, cause="diegod db")
+    await wait_for_workloads(caller, client, [lrp])
+    return await find_database(client, database.name, database.domain)
+
+
+def _definition(database: StoredDatabase, image: EngineImage, memory_mb: int) -> LrpDefinition:
+    if database.lrp:
+        definition = updated_server(database.lrp.definition, image.rootfs, memory_mb)
+    else:
+        definition = server_definition(
+            database.domain, database.name, database.engine, image.rootfs, memory_mb
+        )
+    definition.metric_tags.update({VERSION_TAG: image.version, PACKAGES_TAG: image.packages})
+    return definition

@@ -1,0 +1,39 @@
+"""Changes a database's sizes, or installs the newest packages of its major version."""
+
+from typing import TYPE_CHECKING
+
+from diegod.deploy.caller import Caller
+from diegod.deploy.databases.creation import DatabaseOptions
+from diegod.deploy.databases.images import EngineImage, engine_image
+from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.databases.server import server_memory_mb, start_server
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+async def update_database(
+    caller: Caller, client: "Client", name: str, options: DatabaseOptions
+) -> StoredDatabase:
+    """Without options, install the newest packages. The server restarts only if it changes."""
+    database = await find_database(client, name)
+    server, engine = database.require_lrp().definition, database.engine
+    image, memory_mb = EngineImage.of(server), server.memory_mb
+    if options.memory_mb:
+        memory_mb = await server_memory_mb(
+            client, engine, options.memory_mb, database.cell_id, memory_mb
+        )
+    if options.size_mb:
+        await client.volumes.update(
+            database.volume_name, size_mb=options.size_mb, cause="diegod db update"
+        )
+    if options == DatabaseOptions():
+        newest = await engine_image(
+            caller, client, database.domain, engine, database.cell_id, fresh=True
+        )
+        if newest.packages == image.packages:
+            caller.note(f"{name} already has the newest packages of {engine.title} {image.version}")
+        else:
+            caller.note(f"{name} gets the newest packages of {engine.title} {newest.version}")
+            image = newest
+    return await start_server(caller, client, database, image, memory_mb)

@@ -1,0 +1,1 @@
+"""The definitions of which a database consists. Pure."""

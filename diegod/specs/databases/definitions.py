@@ -1,0 +1,84 @@
+"""The definitions of a database's server, and of the tasks that work on it."""
+
+from copy import deepcopy
+from importlib.resources import files
+
+from diegod.database_tools import layout
+from diegod.models.limits import DAY_MS, MINUTE_MS
+from diegod.models.network.workload_names import name_of
+from diegod.specs.databases.engines import VALKEY, DatabaseEngine
+from diegod.specs.databases.names import secret_name, volume_name
+from diegod.v1 import definition_pb2 as d
+
+#: Keys of the server's `metric_tags`: its version, and a digest of its packages' versions.
+VERSION_TAG = "diegod.database.version"
+PACKAGES_TAG = "diegod.database.packages"
+CONSOLE_KEY = layout.ROLE_KEY + layout.CONSOLE_ROLE
+
+
+def tool_command(module: str, *arguments: str) -> list[str]:
+    """Return the command that runs a program of `diegod.database_tools`."""
+    return ["python3", "-SP", "-m", f"diegod.database_tools.{module}", *arguments]
+
+
+def server_definition(
+    domain: str, name: str, engine: DatabaseEngine, rootfs: str, memory_mb: int
+) -> d.LrpDefinition:
+    """It declares no port, so only the containers of its domain can connect.
+
+    It has no liveness check and no start timeout, because killing a busy or recovering server
+    only prolongs the outage. Its report raises an alarm instead.
+    """
+    lrp = d.LrpDefinition(
+        process_guid=name,
+        instances=1,
+        start_timeout_ms=0,
+        stop_timeout_ms=2 * MINUTE_MS,
+        crash_policy=d.CrashPolicy(backoff_ms=5000, max_backoff_ms=MINUTE_MS, max_restarts=0),
+        update=d.UpdatePolicy(min_healthy_ms=500),
+    )
+    _run_tool(lrp, domain, rootfs, memory_mb, tool_command("serve", name))
+    lrp.volume_mounts.add(path=layout.VOLUME, volume=volume_name(domain, name))
+    lrp.secrets.add(name=secret_name(name), path=layout.SECRETS)
+    if engine.name == VALKEY.name:
+        lrp.secrets.add(
+            name=secret_name(name), key=CONSOLE_KEY, environment_variable="REDISCLI_AUTH"
+        )
+    is_ready = d.CommandCheck(path="test", args=["-e", layout.READY_FILE])
+    lrp.check_definition.startup_checks.add(command_check=is_ready, timeout_ms=10_000)
+    return lrp
+
+
+def updated_server(server: d.LrpDefinition, rootfs: str, memory_mb: int) -> d.LrpDefinition:
+    """Return it with this release's programs. Other changes by `lrp update` remain."""
+    lrp = deepcopy(server)
+    del lrp.volume_mounted_files[:]
+    _run_tool(lrp, lrp.domain, rootfs, memory_mb, tool_command("serve", name_of(lrp)))
+    others = (x for x in server.volume_mounted_files if not x.path.startswith(layout.TOOLS))
+    lrp.volume_mounted_files.extend(others)
+    return lrp
+
+
+def tool_task(domain: str, rootfs: str, memory_mb: int, command: list[str]) -> d.TaskDefinition:
+    """Return a task without a guid, a volume or a secret."""
+    task = d.TaskDefinition(retention_ms=DAY_MS)
+    _run_tool(task, domain, rootfs, memory_mb, command)
+    return task
+
+
+def _run_tool(
+    work: d.LrpDefinition | d.TaskDefinition,
+    domain: str,
+    rootfs: str,
+    memory_mb: int,
+    command: list[str],
+) -> None:
+    work.domain, work.rootfs, work.memory_mb = domain, rootfs, memory_mb
+    work.action.run.CopyFrom(d.RunAction(path=command[0], args=command[1:]))
+    work.environment_variables["DATABASE_MEMORY_MB"] = str(memory_mb)
+    work.container.drop_capabilities[:] = ["ALL"]
+    work.container.shm_mb = memory_mb // 2  # for parallel queries and index builds
+    for file in sorted(files("diegod.database_tools").iterdir(), key=lambda each: each.name):
+        if file.name.endswith(".py"):
+            path = f"{layout.TOOLS}/diegod/database_tools/{file.name}"
+            work.volume_mounted_files.add(path=path, content=file.read_text("utf-8"))

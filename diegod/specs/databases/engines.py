@@ -1,0 +1,65 @@
+"""The database engines. This interface is private."""
+
+from dataclasses import dataclass
+
+from diegod.database_tools.layout import CONSOLE_ROLE, DATABASE
+
+
+@dataclass(frozen=True, kw_only=True)
+class DatabaseEngine:
+    name: str
+    title: str
+    major: str
+    debian: str  # the release whose packages it uses
+    packages: tuple[str, ...]  # the first one is the server
+    port: int
+    variable: str  # has the URL in a bound app
+    console: tuple[str, ...]  # the command of `db shell`
+    memory_mb: int  # the default. It is halved on small servers
+    memory_mb_min: int
+
+    @property
+    def data_format(self) -> str:
+        """Files never move between data formats. This is also a key of the database's secret."""
+        return f"{self.name}-{self.major}-debian-{self.debian}"
+
+
+POSTGRES = DatabaseEngine(
+    name="postgres",
+    title="PostgreSQL",
+    major="17",
+    debian="13",
+    packages=(
+        "postgresql-17",
+        "postgresql-17-pgvector",
+        "pgbackrest",
+        "ca-certificates",
+        "python3",
+    ),
+    port=5432,
+    variable="DATABASE_URL",
+    console=("env", f"PGUSER={CONSOLE_ROLE}", f"PGDATABASE={DATABASE}", "psql"),
+    memory_mb=512,
+    memory_mb_min=128,
+)
+VALKEY = DatabaseEngine(
+    name="valkey",
+    title="Valkey",
+    major="8",
+    debian="13",
+    packages=("valkey-server", "python3"),
+    port=6379,
+    variable="REDIS_URL",
+    console=("valkey-cli", "-e", "--user", CONSOLE_ROLE),
+    memory_mb=192,
+    memory_mb_min=48,
+)
+#: A new database gets the first one with the requested name. Existing databases retain theirs, so
+#: add a new major version or distribution as another entry.
+ENGINES = (POSTGRES, VALKEY)
+_OTHER_NAMES = {"postgresql": "postgres", "pg": "postgres", "redis": "valkey"}
+
+
+def engine_named(text: str) -> DatabaseEngine | None:
+    name = _OTHER_NAMES.get(text.lower(), text.lower())
+    return next((each for each in ENGINES if each.name == name), None)

@@ -1,0 +1,1 @@
+"""Databases on a dev cluster, with the images that users get."""

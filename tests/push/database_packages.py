@@ -1,0 +1,30 @@
+"""A Debian 13 base image, and an apt index with the packages of the database engines."""
+
+import shutil
+from pathlib import Path
+
+from diegod.specs.databases.engines import ENGINES
+from tests.push.cache import CACHE, run_once
+from tests.push.image_parts import bootstrap
+from tests.push.packages import PACKAGES, write_apt_index
+
+BASE_IMAGE = "debian:13-slim"
+RELEASE = "trixie"
+
+
+def debian_13() -> Path:
+    """Return the image's files. Its apt uses the directory `RELEASE` of the package index."""
+    run_once(_download, *sorted({name for engine in ENGINES for name in engine.packages}))
+    return CACHE / RELEASE
+
+
+def _download(*packages: str) -> None:
+    index = PACKAGES / RELEASE
+    shutil.rmtree(index, ignore_errors=True)
+    (index / "partial").mkdir(parents=True)
+    download = (
+        "APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get install --yes --download-only "
+        f"-o APT::Sandbox::User=root -o Dir::Cache::archives='{index}' {' '.join(packages)}"
+    )
+    bootstrap(CACHE / RELEASE, RELEASE, RELEASE, f"--customize-hook={download}")
+    write_apt_index(index)
