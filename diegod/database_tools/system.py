@@ -5,6 +5,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import NoReturn
@@ -69,6 +70,11 @@ def rename(source: str, target: str) -> None:
 
 
 def memory_limit_mb() -> int:
+    """Return the container's limit, or its reservation if it has no limit."""
+    for name in ("memory.max", "memory/memory.limit_in_bytes"):
+        with suppress(OSError, ValueError):
+            if (limit := int(Path("/sys/fs/cgroup", name).read_text("utf-8"))) < 1 << 50:
+                return limit >> 20
     return int(os.environ["DATABASE_MEMORY_MB"])
 
 

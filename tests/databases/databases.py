@@ -1,5 +1,6 @@
 """A user's `diegod db` commands."""
 
+import re
 import shutil
 from dataclasses import dataclass
 
@@ -21,6 +22,22 @@ class Databases:
         """Return the rows, with | between their columns."""
         flags = ("-qAt", "-vON_ERROR_STOP=1")
         return self.run("shell", name, "--", *flags, given=script.encode()).out.strip()
+
+    def client_task(self, name, *flags):
+        """Return the start of a command that runs one of PostgreSQL's clients in a task."""
+        shown = self.cluster.run("lrp", "show", name, "-o", "json").out
+        image = re.search(r'"rootfs": "docker://(.*?)"', shown)[1]
+        return (
+            *("task", "run", "--image", image, "-e", f"PGHOST={name}", "-e", "PGUSER=diegod"),
+            *(
+                "-e",
+                "PGDATABASE=app",
+                "--secret",
+                f"db_{name}/role.diegod=PGPASSWORD",
+                *flags,
+                "--",
+            ),
+        )
 
     def remove_all(self):
         for app in self.cluster.run("app", "ls", "-o", "name").out.split():

@@ -1,0 +1,118 @@
+"""Creates, updates and removes servers, also concurrently and after interruptions."""
+
+import signal
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.cluster.terminal import ended
+from tests.cluster.waiting import until
+
+pytestmark = [pytest.mark.root, pytest.mark.cluster]
+
+
+def password(db, name):
+    return db.cluster.run("exec", name, "cat", "/run/secrets/database/role.diegod").out
+
+
+def test_concurrent_and_killed_creations_give_one_database(db):
+    killed = db.cluster.dev.terminal.start("db", "create", "shop")
+    try:
+        until("the secret exists", lambda: "db_shop" in db.cluster.run("secret", "ls").out, 600)
+    finally:
+        killed.send_signal(signal.SIGKILL)
+        ended(killed)
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda name: db.run("create", name), ["shop", "blog", "blog"]))
+    for name in ("shop", "blog"):
+        history = db.cluster.run("secret", "history", f"db_{name}", "-o", "json").records
+        assert ["role.diegod" in each["changed_keys"] for each in history].count(True) == 1
+    assert db.attempt("create", "shop", "-m", "1g").status == 4
+    assert db.attempt("create", "shop", "--engine", "valkey").status == 4
+
+
+def test_data_and_passwords_survive_updates_and_a_removal(db):
+    db.run("create", "shop", "-m", "256")
+    db.sql("shop", "create extension vector; create table t as select '[3,4]'::vector v")
+    first = password(db, "shop")
+    assert db.sql("shop", "show shared_buffers") == "64MB"
+    db.cluster.run("lrp", "update", "shop", "-m", "384", "-e", "NOTE=retained")
+    assert db.sql("shop", "show shared_buffers") == "96MB"
+    db.run("update", "shop", "-m", "1g", "--size", "5g")
+    assert db.sql("shop", "show shared_buffers") == "256MB"
+    assert db.cluster.run("exec", "shop", "printenv", "NOTE").out == "retained\n"
+
+    started = db.sql("shop", "select pg_postmaster_start_time()")
+    assert "already has the newest packages" in db.run("update", "shop").err
+    assert db.sql("shop", "select pg_postmaster_start_time()") == started
+
+    db.run("rm", "shop")
+    assert "diegod db create shop" in db.attempt("shell", "shop").err
+    db.run("create", "shop")
+    assert db.sql("shop", "select vector_norm(v) from t") == "5"
+    assert password(db, "shop") == first
+
+    db.run("rm", "shop", "--delete-data")
+    for kind in (["secret"], ["volume"], ["lrp"], ["task", "schedule"]):
+        assert "shop" not in db.cluster.run(*kind, "ls", "-o", "name").out
+
+
+def test_a_server_starts_only_alone_and_on_its_own_format(db):
+    db.run("create", "shop")
+    db.sql("shop", "create table t as select 1")
+
+    def logs(instance):
+        done = db.cluster.dev.run("logs", instance)
+        return done.out + done.err
+
+    db.cluster.run("lrp", "scale", "shop", "2")
+    until("the second one exits", lambda: "another instance is using" in logs("shop/1"), 120)
+    db.cluster.run("lrp", "scale", "shop", "1")
+    assert db.sql("shop", "table t") == "1"
+    db.cluster.run("exec", "shop/0", "sh", "-c", "echo postgres-17-debian-12 >/data/format")
+    db.cluster.run("lrp", "restart", "shop", "--detach")
+    until("it exits", lambda: "has the files of postgres-17-debian-12" in logs("shop/0"), 120)
+
+
+def test_only_its_domain_connects_and_the_shell_is_unprivileged(db):
+    db.run("create", "shop")
+    assert db.cluster.run(*db.client_task("shop"), "psql", "-Atc", "select 1").out == "1\n"
+    address = db.cluster.run("exec", "shop", "printenv", "CF_INSTANCE_INTERNAL_IP").out.strip()
+    probe = ("--rm", "--", "nc", "-w", "3", address, "5432")
+    db.cluster.run("task", "run", *probe)
+    assert db.cluster.dev.run("task", "run", "-d", "other", *probe).status == 1
+    assert db.cluster.run("exec", "shop", "printenv", "CF_INSTANCE_PORTS").out == "[]\n"
+    for command in ("copy (select) to program 'true'", r"\! ls /data", r"\connect app postgres"):
+        done = db.attempt("shell", "shop", "--", "-c", command)
+        assert "ermission denied" in done.err or "authentication failed" in done.err, done.shown
+
+
+def test_valkey_retains_its_keys_and_rejects_writes_before_it_is_killed(db):
+    db.run("create", "jobs", "--engine", "redis", "-m", "64")
+    db.run("shell", "jobs", "--", "set", "first", "job")
+    fill = "".join(f"setrange key{number} 1000000 x\n" for number in range(80))
+    done = db.attempt("shell", "jobs", given=fill.encode())
+    assert "OOM command not allowed" in done.out + done.err
+    db.run("update", "jobs", "-m", "128")
+    assert db.run("shell", "jobs", "--", "getset", "first", "done").out == "job\n"
+    anonymous = ("env", "-u", "REDISCLI_AUTH", "valkey-cli", "get", "first")
+    assert "NOAUTH" in db.cluster.run("exec", "jobs", *anonymous).out
+
+
+@pytest.mark.parametrize(
+    ("arguments", "status", "text"),
+    [
+        ("create Shop_DB", 2, "lowercase letters"),
+        ("create shop --engine mysql", 2, "postgres or valkey"),
+        ("create shop -m 32", 2, "at least 128 MB"),
+        ("create shop -m 900g", 6, "MB of memory"),
+        ("create shop --cell nowhere", 6, "named nowhere"),
+        ("create index -d packages", 4, "already has an app or LRP"),
+        ("update shop", 3, "not found"),
+        ("rm shop", 3, "not found"),
+    ],
+)
+def test_bad_input_stores_nothing(db, arguments, status, text):
+    done = db.attempt(*arguments.split())
+    assert (done.status, text in done.err) == (status, True), done.shown
+    assert not db.run("ls").out
