@@ -18,6 +18,7 @@ _MANAGED = "'managed by diegod'"
 _OWNER = rf"""
 select 'create role {OWNER_ROLE} createdb in role pg_read_all_stats, pg_signal_backend'
     where not exists (select from pg_roles where rolname = '{OWNER_ROLE}') \gexec
+grant set on parameter session_replication_role to {OWNER_ROLE};
 select 'create database {DATABASE} owner {OWNER_ROLE}'
     where not exists (select from pg_database where datname = '{DATABASE}') \gexec
 """

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import NoReturn
+from typing import IO, NoReturn
 
 now, monotonic, sleep = time.time, time.monotonic, time.sleep
 
@@ -39,6 +39,12 @@ def run(*argv: str, given: str = "", timeout_s: float | None = 60) -> str:
 def start(*argv: str) -> "subprocess.Popen[bytes]":
     """Start a server, whose output goes to the container's log."""
     return subprocess.Popen(argv, stdin=subprocess.DEVNULL)
+
+
+def start_piped(*argv: str, errors: IO[bytes] | None = None) -> "subprocess.Popen[bytes]":
+    """Start a process with pipes. Its error output goes to `errors`, or else to its output."""
+    pipe, stderr = subprocess.PIPE, errors or subprocess.STDOUT
+    return subprocess.Popen(argv, stdin=pipe, stdout=pipe, stderr=stderr, start_new_session=True)
 
 
 def log(text: str) -> None:

@@ -6,6 +6,7 @@ from diegod.cli.db import create as create
 from diegod.cli.db import ls as ls
 
 from diegod.cli.db import shell as shell
+from diegod.cli.db import dumps as dumps
 
 from diegod.cli.db import update as update
 from diegod.cli.db import rm as rm

@@ -129,6 +129,7 @@ class Session(Caller):
         ):
             self.invocation.progress.remember(event.name, event.text)
         else:
+            self.meter.show("")
             self.say(event.text)
 
     def _hides(self, event: events.InternalStep | events.InstanceProgress) -> bool:

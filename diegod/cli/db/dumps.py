@@ -1,0 +1,87 @@
+"""`diegod db import` and `diegod db export`: load and save dumps."""
+
+import io
+import re
+import sys
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from diegod.cli.db.group import NameArgument, app
+from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import verb
+
+
+@verb(app, "import", finds_names=True)
+async def import_(
+    session: Session,
+    name: NameArgument,
+    file: Annotated[str, typer.Argument(metavar="FILE", help="The dump, or - for standard input.")],
+    new_name: Annotated[
+        str,
+        typer.Option(
+            "--as", metavar="NEW", help="Import into a new database with the sizes of NAME."
+        ),
+    ] = "",
+    only: Annotated[
+        str,
+        typer.Option(
+            "--only",
+            metavar="DATABASE",
+            help="Database to import from pg_dumpall's output (default: the one with tables).",
+        ),
+    ] = "",
+) -> None:
+    """Load a PostgreSQL dump into an empty database.
+
+    It accepts plain, custom and tar dumps, which can be compressed. It skips and reports owners,
+    privileges and unavailable extensions. A failed import changes nothing.
+
+    Examples:
+        # Import a backup from Heroku
+        diegod db import shop-db latest.dump
+
+        # If shop-db already has tables
+        diegod db import shop-db backup.sql.gz --as shop-db-2
+    """
+    from diegod.deploy.databases.importing import import_dump
+
+    if file == "-" and sys.stdin.isatty():
+        raise CliError("standard input is a terminal. Specify a file, or use a pipe", USAGE)
+    if url := re.match(r"(https?|postgres(?:ql)?)://", file):
+        source = "curl -fL" if url[1].startswith("http") else "pg_dump -Fc"
+        raise CliError(f"FILE cannot be a URL. Run: {source} URL | diegod db import NAME -", USAGE)
+    dump = io.FileIO(0, closefd=False) if file == "-" else Path(file)
+    async with session.client() as client:
+        result = await import_dump(session, client, name, dump, new_name=new_name, only=only)
+    session.say(f"imported {result.tables} table{'s' * (result.tables != 1)} into {result.name}")
+
+
+@verb(app, "export", finds_names=True)
+async def export(
+    session: Session,
+    name: NameArgument,
+    file: Annotated[
+        str,
+        typer.Argument(metavar="[FILE]", help="A new file, or - for standard output."),
+    ] = "-",
+) -> None:
+    """Save a consistent dump of a database.
+
+    PostgreSQL is saved in pg_dump's custom format, and Valkey as an RDB file. The file is private,
+    appears only when it is complete, and never replaces another file.
+
+    Examples:
+        # Save a dump that db import and pg_restore can read
+        diegod db export shop-db shop.dump
+    """
+    from diegod.deploy.databases.exporting import export_dump
+
+    if file == "-" and sys.stdout.isatty():
+        raise CliError("a dump is binary. Specify a file, or redirect standard output", USAGE)
+    async with session.client() as client:
+        await export_dump(session, client, name, sys.stdout.buffer if file == "-" else Path(file))
+    if file != "-":
+        session.say(f"exported {name} to {file}")

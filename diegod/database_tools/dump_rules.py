@@ -1,0 +1,244 @@
+"""Adapts the SQL of another server to an owner who is no superuser. Pure.
+
+The rules see only top-level statements, never COPY data or the inside of a function. Each line
+retains its number, so psql's errors refer to the user's file.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+
+from diegod.database_tools.dump_parser import PartKind, ScriptParser, ScriptPart, truncated_error
+from diegod.database_tools.system import DatabaseToolError
+
+#: Starts the server's message about an optional statement that has failed.
+SKIPPED_MARK = "diegod-skipped: "
+_NAME = r'(?:(?:"[^"]*")+|[\w$\x80-\xff]+(?![\w$\x80-\xff]))'
+_DEFINE = "(?:CREATE|ALTER|DROP|COMMENT ON)"
+
+
+def _pattern(text: str) -> re.Pattern[bytes]:
+    return re.compile(text.replace(" ", r"\s+").encode(), re.I | re.S)
+
+
+#: By their description in the report. Those without one are irrelevant for a new database.
+_SKIPPED = {
+    "owners": _pattern(
+        rf"""ALTER (?:"[^"]*"|\([^()]*\)|(?!\sRENAME\s)[^"',(])*?\sOWNER TO {_NAME}\s*;\Z"""
+        r"|(RE)?SET (SESSION AUTHORIZATION|ROLE)\b"
+    ),
+    "privileges": _pattern(r"(GRANT|REVOKE|ALTER DEFAULT PRIVILEGES|SECURITY LABEL)\b"),
+    "roles": _pattern(rf"{_DEFINE} (ROLE|GROUP|USER(?! MAPPING\b))\b"),
+    "event triggers": _pattern(rf"{_DEFINE} EVENT TRIGGER\b"),
+    "replication": _pattern(rf"{_DEFINE} (PUBLICATION|SUBSCRIPTION)\b"),
+    "tablespaces": _pattern(rf"{_DEFINE} TABLESPACE\b|SET default_tablespace = (?!'')"),
+    "": _pattern(
+        rf"{_DEFINE} DATABASE\b|COMMENT ON EXTENSION\b|UPDATE pg_catalog\.pg_database\b"
+        r"|CREATE (OR REPLACE )?(TRUSTED )?(PROCEDURAL )?LANGUAGE \W?plpgsql\b"
+        r"|SELECT \* FROM pg_catalog\.pg_restore_\w+_stats\("
+    ),
+}
+#: These store no rows, and can need a missing role, extension or setting. The match is reported.
+_OPTIONAL = _pattern(
+    rf"{_DEFINE} (POLICY {_NAME} ON|SERVER|USER MAPPING FOR|FOREIGN (TABLE|DATA WRAPPER))"
+    rf" (ONLY )?{_NAME}(\.{_NAME})?"
+    r"|SET (?!session_replication_role|client_encoding|standard_conforming|search_path)"
+    r"\w+(?=\s*=| TO\b)"
+    # Supabase's own objects, and references to them
+    r'|CREATE (OR REPLACE )?FUNCTION "?realtime"?\."?list_changes\b"?'
+    rf"|ALTER TABLE ONLY \S+ ADD CONSTRAINT {_NAME}"
+    r'(?= FOREIGN KEY \([^()]*\) REFERENCES "?auth"?\."?users\b)'
+)
+#: pg_dump --clean starts with these.
+_CLEANING = _pattern(
+    rf"DROP\b|ALTER (FOREIGN )?TABLE (IF EXISTS )?(ONLY )?{_NAME}(\.{_NAME})?"
+    rf" (ALTER COLUMN {_NAME} )?DROP\b|SELECT pg_catalog\.lo_unlink\("
+    r"|CREATE OR REPLACE VIEW \S+ AS SELECT NULL::"
+)
+#: The image lacks these extensions. A dump has rows for their own schemas or tables.
+_EXTENSION_OBJECTS = {
+    "supabase_vault": "vault",
+    "pgsodium": "pgsodium",
+    "pg_graphql": "graphql",
+    "pg_cron": "cron",
+    "postgis": "public.spatial_ref_sys",
+}
+#: Heroku and Supabase have these schemas in the server's search path.
+_EXTENSION_SCHEMAS = ("heroku_ext", "extensions")
+_TARGET = _pattern(
+    rf"(?:{_DEFINE} (?:OR REPLACE )?SCHEMA (?:IF NOT EXISTS )?(?P<schema>{_NAME}))"
+    rf"|(?:{_DEFINE} (?:\w+ ){{1,6}}?|COPY |INSERT INTO |SELECT pg_catalog\.setval\(')"
+    rf"(?P<parent>{_NAME})\.(?P<name>{_NAME})"
+)
+_EXTENSION = _pattern(rf"CREATE EXTENSION (?:IF NOT EXISTS )?({_NAME})(?:.*?\sSCHEMA ({_NAME}))?")
+_SCHEMA = _pattern(rf"CREATE SCHEMA (?:IF NOT EXISTS )?({_NAME})(?: AUTHORIZATION {_NAME})?\s*;")
+_DATABASE_SETTING = _pattern(rf"ALTER DATABASE ({_NAME}) (SET ({_NAME}).*)")
+_ALL_TRIGGERS = _pattern(r"(ALTER TABLE [^']*\s(?:DIS|EN)ABLE TRIGGER )ALL;\Z")
+_TABLE = _pattern(r"CREATE (UNLOGGED )?TABLE\b")
+_TRANSACTION = _pattern(r"(BEGIN|START)\b|(?:COMMIT|END|ROLLBACK|ABORT)(?: \w+)?\s*;")
+_ENCODING = _pattern(r"SET client_encoding\b")
+_CONNECT = _pattern(r"""\\c(?:onnect)? (?:-reuse-previous=on "dbname='(.*)'"|("[^"]*"|[^\s;]+))""")
+_IGNORED_COMMAND = _pattern(
+    r"\\((un)?restrict|encoding SQL_ASCII|q?echo|timing|pset|(un)?set (ON_ERROR_STOP|ECHO|QUIET))\b"
+)
+_ENCODING_COMMAND = _pattern(r"\\encoding '?([\w-]+)")
+_BOUNDARY = _pattern(r"-- PostgreSQL database (?:cluster )?dump( complete)?\s*\Z")
+
+
+class DumpAdapter:
+    """Adapts one dump to the database `target`. `only` selects a database of pg_dumpall."""
+
+    def __init__(self, target: str, only: str = "", *, is_utf8: bool = False) -> None:
+        self.skipped: Counter[str] = Counter()
+        self.has_header = False
+        self._target, self._only, self._is_utf8 = target.encode(), only, is_utf8
+        self._database = ""
+        self._databases: set[str] = set()
+        self._database_with_tables: str | None = None
+        self._skipped_objects = {"_heroku"}
+        self._open_dumps = self._transaction_line = 0
+        self._has_statements = self._has_created = self._has_search_path = False
+
+    def adapt(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
+        """Raises DatabaseToolError, for a truncated dump only at its end."""
+        statement = b""
+        for part in ScriptParser(chunks):
+            if part.kind is PartKind.STATEMENT:
+                text = statement = self._statement(part)
+            elif part.kind is PartKind.DATA:
+                text = part.text if statement else b""
+            elif part.kind is PartKind.COMMAND:
+                text = self._command(part)
+            else:
+                text = part.text
+                if boundary := _BOUNDARY.match(text):
+                    self.has_header = True
+                    self._open_dumps += -1 if boundary[1] else 1
+            if text is not part.text:
+                text += b"\n" * (part.text.count(b"\n") - text.count(b"\n"))
+            yield text
+        self._check_complete()
+
+    def _check_complete(self) -> None:
+        if self._open_dumps > 0:
+            raise truncated_error('it lacks pg_dump\'s last comment, "dump complete"')
+        if self._transaction_line:
+            raise truncated_error(f"the transaction at line {self._transaction_line} has no COMMIT")
+        if not self._has_statements:
+            raise truncated_error("it has no statements")
+        if self._only and self._only not in self._databases:
+            names = ", ".join(sorted(self._databases - {"template1"}))
+            fix = f"It has: {names}" if names else "Omit --only"
+            raise DatabaseToolError(f"the dump has no database named {self._only}. {fix}")
+
+    def _command(self, part: ScriptPart) -> bytes:
+        if found := _CONNECT.match(part.text):
+            if (name := _unquoted(found[1] or found[2] or b"")) != "-":
+                self._database = name
+                self._databases.add(name)
+        elif not _IGNORED_COMMAND.match(part.text):
+            if found := _ENCODING_COMMAND.match(part.text):
+                return b"" if self._is_utf8 else b"SET client_encoding = '%b';" % found[1]
+            raise DatabaseToolError(
+                f"line {part.line}: the psql command {_unquoted(part.text.split()[0][:20])} is not "
+                "supported. Remove it, or create the dump with pg_dump"
+            )
+        return b""
+
+    def _is_selected(self, database: str) -> bool:
+        return database == self._only if self._only else database != "template1"
+
+    def _statement(self, part: ScriptPart) -> bytes:
+        text, self._has_statements = part.text, True
+        if found := _DATABASE_SETTING.match(text):
+            return self._database_setting(found)
+        if (reason := self._skip_reason(text)) is not None:
+            self.skipped.update([reason] if reason else [])
+            return b""
+        if not self._has_created and _CLEANING.match(text):
+            return _optional(text)
+        self._has_created |= text[:6].upper() == b"CREATE"
+        if _TABLE.match(text):
+            self._check_single_database()
+        elif found := _TRANSACTION.match(text):
+            self._transaction_line = part.line if found[1] else 0
+        return self._rewritten(text)
+
+    def _skip_reason(self, text: bytes) -> str | None:
+        for reason, pattern in _SKIPPED.items():
+            if pattern.match(text):
+                return reason
+        if not self._is_selected(self._database):
+            return f"tables of the database {self._database}" if _TABLE.match(text) else ""
+        if found := _TARGET.match(text):
+            schema = _unquoted(found["schema"] or found["parent"])
+            for name in (schema, f"{schema}.{_unquoted(found['name'] or b'')}"):
+                if name in self._skipped_objects:
+                    return f"the content of {name}"
+        return "" if self._is_utf8 and _ENCODING.match(text) else None
+
+    def _rewritten(self, text: bytes) -> bytes:
+        if found := _EXTENSION.match(text):
+            return self._extension(text, found[1], found[2] or b"")
+        if found := _SCHEMA.match(text):
+            return b"CREATE SCHEMA IF NOT EXISTS %b;" % found[1]
+        if found := _ALL_TRIGGERS.match(text):
+            return found[1] + b"USER;"
+        if found := _OPTIONAL.match(text):
+            return _optional(text, found[0])
+        return text
+
+    def _check_single_database(self) -> None:
+        if self._database_with_tables not in (None, self._database):
+            raise DatabaseToolError(
+                f"the dump has tables in several databases, including {self._database_with_tables} "
+                f"and {self._database}. Select one, for example with --only {self._database}"
+            )
+        self._database_with_tables = self._database
+
+    def _database_setting(self, found: re.Match[bytes]) -> bytes:
+        database, setting = _unquoted(found[1]), _unquoted(found[3]).lower()
+        is_other = self._database_with_tables not in (None, "", database)
+        if is_other or not self._is_selected(database):
+            return b""
+        # The source is often made read-only for its last dump.
+        if setting in ("default_transaction_read_only", "role", "tablespace"):
+            self.skipped[f"the setting {setting}"] += 1
+            return b""
+        self._has_search_path |= setting == "search_path"
+        statement = b"ALTER DATABASE %b %b" % (self._target, found[2])
+        return _optional(statement, b"the setting " + found[3])
+
+    def _extension(self, text: bytes, name: bytes, schema: bytes) -> bytes:
+        if objects := _EXTENSION_OBJECTS.get(_unquoted(name)):
+            self._skipped_objects.add(objects)
+        if schema and not _unquoted(schema).startswith("pg_"):
+            text = b"CREATE SCHEMA IF NOT EXISTS %b; %b" % (schema, text)
+        text = _optional(text, b"the extension " + name)
+        if _unquoted(schema) in _EXTENSION_SCHEMAS and not self._has_search_path:
+            self._has_search_path = True
+            path = b'"$user", public, ' + schema
+            text += b"ALTER DATABASE %b SET search_path = %b;" % (self._target, path)
+        return text
+
+
+def _unquoted(name: bytes) -> str:
+    return name.strip(b'"').decode(errors="replace")
+
+
+def _optional(statement: bytes, subject: bytes = b"") -> bytes:
+    """Tolerate a missing object, feature or permission. With a subject, the server reports it."""
+    message = _dollar_quoted(SKIPPED_MARK.encode() + b" ".join(subject.split()))
+    handler = b"RAISE INFO '%%: %%', %b, SQLERRM" % message if subject else b"NULL"
+    block = (
+        b"BEGIN EXECUTE %b; EXCEPTION WHEN syntax_error_or_access_rule_violation OR "
+        b"feature_not_supported OR invalid_schema_name OR invalid_parameter_value THEN %b; END"
+    )
+    return b"DO %b;" % _dollar_quoted(block % (_dollar_quoted(statement), handler))
+
+
+def _dollar_quoted(text: bytes) -> bytes:
+    tag = b"$q"
+    while tag in text:
+        tag += b"q"
+    return b"%b$%b%b$" % (tag, text, tag)

@@ -1,0 +1,102 @@
+"""Exports a database: PostgreSQL in pg_dump's custom format, and Valkey as an RDB file."""
+
+import asyncio
+import os
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
+from pathlib import Path
+from typing import TYPE_CHECKING, BinaryIO
+
+from diegod.database_tools.import_dump import REPLACED, STAGING
+from diegod.database_tools.layout import DATABASE
+from diegod.deploy.caller import Caller
+from diegod.deploy.databases.programs import last_lines, run_in_server, running_server
+from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.errors import DeployError
+from diegod.deploy.events import UploadProgress
+from diegod.models.errors import Reason
+from diegod.models.hints.printable import one_line
+from diegod.models.quantities import amount
+from diegod.specs.databases.engines import POSTGRES
+from diegod.world.atomic_files import sync_folder
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+#: Only the superuser can read all rows of a table with forced row-level security.
+_PG_DUMP = ("pg_dump", "-Upostgres", "-Fc")
+_LIST = ("psql", "-XAt", "-Upostgres", "-cselect datname from pg_database where not datistemplate")
+
+
+async def export_dump(caller: Caller, client: "Client", name: str, target: Path | BinaryIO) -> None:
+    """Write the dump to a new file, or to a buffered stream."""
+    database = await find_database(client, name)
+    try:
+        with _new_file(target) if isinstance(target, Path) else nullcontext(target) as file:
+            await _download(caller, client, database, file)
+    except BrokenPipeError:
+        raise
+    except OSError as error:
+        place = one_line(str(target)) if isinstance(target, Path) else "the dump"
+        raise DeployError(Reason.FAILED, f"cannot write {place}: {error.strerror}") from None
+
+
+async def _download(
+    caller: Caller, client: "Client", database: StoredDatabase, file: BinaryIO
+) -> None:
+    command = [*database.engine.console, "--rdb", "-"]
+    if database.engine.name == POSTGRES.name:
+        command = [*_PG_DUMP, DATABASE]
+        await _warn_of_other_databases(caller, client, database)
+    size, errors = 0, bytearray()
+    try:
+        async with client.exec(await running_server(client, database), command) as program:
+            await program.end_input()
+            async for reply in program:
+                errors += reply.errors
+                size += await asyncio.to_thread(file.write, reply.output)
+                caller.report(UploadProgress(f"{amount(size)} received", size))
+    finally:
+        caller.report(UploadProgress("", is_over=True))
+    if program.end is None or program.end.exit_status:
+        lines = last_lines(errors + (program.end.failure.encode() if program.end else b""))
+        raise DeployError(Reason.FAILED, f"the export of {database.name} failed", lines)
+    await asyncio.to_thread(file.flush)
+
+
+async def _warn_of_other_databases(
+    caller: Caller, client: "Client", database: StoredDatabase
+) -> None:
+    names = await run_in_server(client, database, "list its databases", _LIST)
+    if others := sorted({*names.splitlines()} - {"postgres", DATABASE, STAGING, REPLACED}):
+        caller.warn(
+            f"warning: the export contains only the database {DATABASE}, but the server also has "
+            f"{one_line(', '.join(others))}. To export one of them: "
+            f"{database.command('exec')} -- {' '.join(_PG_DUMP)} DATABASE > FILE"
+        )
+
+
+@contextmanager
+def _new_file(path: Path) -> Iterator[BinaryIO]:
+    """Yield a private file that gets its name only if the block succeeds."""
+    _require_unused(path)
+    descriptor, temporary = tempfile.mkstemp(".partial", f".{path.name[:50]}.", path.parent)
+    try:
+        with open(descriptor, "wb") as file:
+            yield file
+            os.fsync(descriptor)
+        try:
+            os.link(temporary, path)
+        except OSError:  # the name is in use by now, or the file system has no hard links
+            _require_unused(path)
+            Path(temporary).rename(path)
+    finally:
+        Path(temporary).unlink(missing_ok=True)
+    sync_folder(path.parent)
+
+
+def _require_unused(path: Path) -> None:
+    if os.path.lexists(path):
+        why = f"{one_line(str(path))} already exists. Specify a new file, or - for standard output"
+        raise DeployError(Reason.RESOURCE_CONFLICT, why)

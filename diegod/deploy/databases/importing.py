@@ -1,0 +1,226 @@
+"""Imports a dump. It is untrusted, so psql runs in a task that has only the owner's permissions."""
+
+import asyncio
+import json
+import shlex
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import count
+from pathlib import Path
+from typing import TYPE_CHECKING, BinaryIO
+
+from diegod.database_tools.import_dump import HAS_TABLES, LOAD_FAILED, RESULT_FILE
+from diegod.database_tools.layout import CONSOLE_ROLE
+from diegod.deploy.apps.tasks import failure_text
+from diegod.deploy.caller import Caller
+from diegod.deploy.checks.capacity import fit_task, image_cells
+from diegod.deploy.databases.creation import DatabaseOptions, create_database
+from diegod.deploy.databases.dump_upload import DumpUpload, open_dump
+from diegod.deploy.databases.programs import last_lines, running_server
+from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
+from diegod.deploy.databases.removal import remove_database
+from diegod.deploy.errors import DeployError
+from diegod.deploy.events import UploadProgress
+from diegod.deploy.lookup.workloads import or_none
+from diegod.deploy.waiting.task_follower import TaskFollower, cancel_all
+from diegod.models.errors import DomainError, Reason
+from diegod.models.hints.printable import one_line
+from diegod.models.limits import MINUTE_MS
+from diegod.specs.databases.definitions import CONSOLE_KEY, tool_command, tool_task
+from diegod.specs.databases.engines import POSTGRES
+from diegod.v1.definition_pb2 import TaskDefinition
+from diegod.v1.record_pb2 import Task
+from diegod.v1.stream_pb2 import LogChunk
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_CAUSE = "diegod db import"
+_MEMORY_MB = 256
+_DISK_MB = 64
+#: A task that fails early also breaks the upload. Its own error is awaited for this long.
+_RESULT_TIMEOUT_S = 15
+
+
+@dataclass(frozen=True)
+class ImportResult:
+    """A finished import."""
+
+    name: str  # of the database that has the data
+    tables: int
+    skipped: dict[str, int]  # the number of skipped statements, by topic
+    warnings: tuple[str, ...]  # such as a skipped extension
+
+
+async def import_dump(
+    caller: Caller,
+    client: "Client",
+    name: str,
+    source: Path | BinaryIO,
+    *,
+    new_name: str = "",
+    only: str = "",
+) -> ImportResult:
+    """Import into `name`, or into `new_name`, which is created with the same sizes if necessary.
+
+    `only` selects a database in the output of pg_dumpall.
+    """
+    original = database = _require_postgres(await find_database(client, name))
+    async with open_dump(source) as upload:
+        is_new = False
+        if new_name:
+            database, is_new = await _find_or_create(caller, client, original, new_name)
+        run = _ImportRun(caller, client, upload)
+        task = await run.finish(await _import_task(client, database, only))
+    if not task.failed:
+        result = ImportResult(database.name, warnings=(*run.warnings,), **json.loads(task.result))
+        if counts := ", ".join(f"{topic} ({n})" for topic, n in result.skipped.items()):
+            caller.note(f"skipped the statements for: {one_line(counts)}")
+        if new_name:
+            caller.note(f"To switch an app to it: {_switch_command(database)}")
+        return result
+    if task.exit_status == HAS_TABLES:
+        arguments = [str(source) if isinstance(source, Path) else "-"]
+        raise await _has_tables_error(client, database, arguments + ["--only", only] * bool(only))
+    why = f"the import into {database.name} {failure_text(task, task.definition)}"
+    if task.exit_status == LOAD_FAILED:
+        why = f"the import into {database.name} failed, and changed nothing"
+        if is_new:
+            try:
+                await remove_database(caller, client, database, delete_data=True)
+            except DomainError as error:
+                caller.warn(f"the empty database {database.name} remains: {error.message}")
+    raise DeployError(Reason.FAILED, why, last_lines(run.errors))
+
+
+def _require_postgres(database: StoredDatabase) -> StoredDatabase:
+    if database.engine.name != POSTGRES.name:
+        raise DeployError(
+            Reason.INVALID_REQUEST,
+            f"{database.name} is a {database.engine.title} database, and db import supports only "
+            f"PostgreSQL. To run a file of commands: {database.command('db shell')} < FILE",
+        )
+    return database
+
+
+async def _find_or_create(
+    caller: Caller, client: "Client", original: StoredDatabase, name: str
+) -> tuple[StoredDatabase, bool]:
+    """Return the running database, and whether this call has created it."""
+    found = await or_none(find_database(client, name))
+    if found and (volume := _require_postgres(found).volume) and volume.volume.folders:
+        found.require_lrp()  # an import must not start a removed database
+    options = DatabaseOptions()
+    if not (found and found.lrp):
+        options = DatabaseOptions(
+            memory_mb=original.lrp.definition.memory_mb if original.lrp else 0,
+            size_mb=original.volume.volume.size_mb if original.volume else 0,
+        )
+    try:
+        return await create_database(caller, client, name, options), found is None
+    except DeployError as error:
+        if error.reason is not Reason.NOT_PLACED:
+            raise
+        create = replace(original, name=name).command("db create", "-m", "SIZE")
+        fix = f"To use less memory, first run: {create}"
+        raise DeployError(error.reason, f"{error.message}. {fix}", error.details) from None
+
+
+async def _import_task(client: "Client", database: StoredDatabase, only: str) -> TaskDefinition:
+    """It prefers the server's cell, which has the image."""
+    cell_id = (await running_server(client, database)).cell_id
+    server = database.require_lrp().definition
+    command = tool_command("import_dump", *filter(None, [only]))
+    task = tool_task(database.domain, server.rootfs, _MEMORY_MB, command)
+    task.task_guid = f"{database.name}-import-{client.tasks.new_guid()[-8:]}"
+    task.standard_input, task.result_file, task.disk_mb = True, RESULT_FILE, _DISK_MB
+    task.start_deadline_ms, task.stop_timeout_ms = 15 * MINUTE_MS, MINUTE_MS
+    task.environment_variables.update(
+        {"PGHOST": database.name, "PGUSER": CONSOLE_ROLE, "PGCONNECT_TIMEOUT": "30"}
+    )
+    task.secrets.add(name=database.secret.name, key=CONSOLE_KEY, environment_variable="PGPASSWORD")
+    cells = await client.cells.list()
+    arch = next(each.cell.arch for each in cells if each.cell.cell_id == cell_id)
+    task.placement.constraints.append(f"arch = {arch}")
+    task.placement.preferences.add(constraint=f"cell = {cell_id}")
+    await fit_task(client, image_cells(x for x in cells if x.cell.arch == arch), "the import", task)
+    return task
+
+
+def _switch_command(database: StoredDatabase) -> str:
+    return database.command("db bind", "APP")
+
+
+async def _has_tables_error(
+    client: "Client", database: StoredDatabase, arguments: list[str]
+) -> DeployError:
+    used = {each.name for each in await list_databases(client, database.domain)}
+    new = next(name for n in count(2) if (name := f"{database.name}-{n}") not in used)
+    again = database.command("db import", one_line(shlex.join(arguments)), "--as", new)
+    return DeployError(
+        Reason.RESOURCE_CONFLICT,
+        f"database {database.name} already has tables, for example from an app's migrations, so "
+        f"nothing was imported. To import into a new database, and switch the app to it: {again} "
+        f"&& {_switch_command(replace(database, name=new))}",
+    )
+
+
+class _ImportRun:
+    """Runs the task, sends it the dump, and collects its output."""
+
+    def __init__(self, caller: Caller, client: "Client", upload: DumpUpload) -> None:
+        self._caller, self._client, self._upload = caller, client, upload
+        self._started: asyncio.Queue[Task] = asyncio.Queue()
+        self._line = b""
+        self.warnings: list[str] = []
+        self.errors = bytearray()
+
+    async def finish(self, definition: TaskDefinition) -> Task:
+        tasks = self._client.tasks
+        guid = (await tasks.desire(definition, _CAUSE)).task.task_guid
+        follower = TaskFollower(self._caller, self._client, guid, self._write)
+        following = asyncio.create_task(follower.follow(self._started.put_nowait))
+        sending = asyncio.create_task(self._send())
+        try:
+            await asyncio.wait((following, sending), return_when=asyncio.FIRST_COMPLETED)
+            if sending.done() and (error := sending.exception()):
+                if not isinstance(error, DeployError):
+                    await asyncio.wait((following,), timeout=_RESULT_TIMEOUT_S)
+                if not following.done():
+                    raise error
+            await following
+        except BaseException:
+            with suppress(DomainError):  # the cell also stops a task that has lost its client
+                await asyncio.create_task(tasks.cancel(guid, _CAUSE))
+            raise
+        finally:
+            await cancel_all(following, sending)
+            self._caller.report(UploadProgress("", is_over=True))
+        task = await tasks.get(guid)
+        with suppress(DomainError):  # it also expires
+            await tasks.delete(guid, _CAUSE)
+        return task
+
+    async def _send(self) -> None:
+        async with self._client.attach(await self._started.get()) as program:
+
+            async def receive() -> None:
+                async for _ in program:
+                    pass
+
+            receiving = asyncio.create_task(receive())
+            writing = asyncio.create_task(self._upload.send(self._caller, program))
+            try:
+                await asyncio.gather(receiving, writing)
+            finally:
+                await cancel_all(receiving, writing)
+
+    def _write(self, stream: int, data: bytes) -> None:
+        if stream == LogChunk.STDERR:
+            self.errors += data
+        if stream != LogChunk.STDOUT:
+            return
+        *lines, self._line = (self._line + data).split(b"\n")
+        for line in lines:
+            self.warnings.append(one_line(line.decode(errors="replace")))
+            self._caller.warn(f"warning: {self.warnings[-1]}")
