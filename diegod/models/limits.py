@@ -85,6 +85,7 @@ RELEASE_DESCRIPTION_BYTES_MAX = 1024  # the description of a release; longer one
 APP_EXPIRY_MS_MAX = 3650 * DAY_MS  # `push --expires`
 APP_PROCESS_TYPES_MAX = 32  # process types of an app
 APP_SCHEDULES_MAX = 64  # schedules of an app
+DATABASE_BINDINGS_MAX = 48  # apps that are bound to one database
 DATABASE_NAME_BYTES_MAX = 48  # the name of a database
 APP_SCHEDULE_NAME_BYTES_MAX = 40  # the name of an app's schedule
 APP_SCHEDULE_COMMAND_BYTES_MAX = 4 * KIB  # the command of an app's schedule

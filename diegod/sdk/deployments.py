@@ -121,6 +121,7 @@ class Deployments:
         name: str = "",
         env: Mapping[str, str] | None = None,
         secrets: Mapping[str, str] | None = None,
+        databases: Sequence[str] = (),
         routes: Sequence[str] = (),
         volumes: Mapping[str, str] | None = None,
         instances: int | None = None,
@@ -155,7 +156,11 @@ class Deployments:
                 why = f"the manifest has several applications. Specify one as `name`: {names}"
                 raise DeployError(Reason.INVALID_REQUEST, why)
             options = PushOptions(
-                flags=config, unset=unset, expires_in_ms=expires_in_ms, allow_5xx=allow_5xx
+                flags=config,
+                unset=unset,
+                databases=[databases] if isinstance(databases, str) else databases,
+                expires_in_ms=expires_in_ms,
+                allow_5xx=allow_5xx,
             )
             return await push_app(caller, caller.connected, target, options)
 

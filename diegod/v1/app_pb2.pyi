@@ -184,6 +184,7 @@ class AppConfig(_message.Message):
     REMOVED_PROCESSES_FIELD_NUMBER: _builtins.int
     MANIFEST_FIELD_NUMBER: _builtins.int
     REMOVED_ROUTES_FIELD_NUMBER: _builtins.int
+    DATABASE_VARIABLES_FIELD_NUMBER: _builtins.int
     release_command: _builtins.str
     """A shell command that runs once before the rollout. Empty: none"""
     no_route: _builtins.bool
@@ -234,6 +235,10 @@ class AppConfig(_message.Message):
     def removed_routes(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.HttpRoute]:
         """Set by the cluster: the protection that a removed route regains when it returns"""
 
+    @_builtins.property
+    def database_variables(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The variables that the app's framework needs from a binding, in addition to DATABASE_URL"""
+
     def __init__(
         self,
         *,
@@ -252,10 +257,11 @@ class AppConfig(_message.Message):
         removed_processes: _abc.Iterable[Global___RemovedProcess] | None = ...,
         manifest: Global___AppConfig | None = ...,
         removed_routes: _abc.Iterable[_definition_pb2.HttpRoute] | None = ...,
+        database_variables: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "manifest", b"manifest", "routes", b"routes"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "environment_variables", b"environment_variables", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "processes", b"processes", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "database_variables", b"database_variables", "environment_variables", b"environment_variables", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "processes", b"processes", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

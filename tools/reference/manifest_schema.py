@@ -70,7 +70,8 @@ _APPLICATION = {
     "processes": _list(_mapping({"type": _ref("text"), **_PROCESS}, "type")),
     "sidecars": _list(_ref("sidecar")),
     "schedules": _list(_ref("schedule")),
-    **_keys("ignored", "services", "declared-services", "stack", "metadata", "lifecycle"),
+    "services": _list(_ref("service"), "string"),
+    **_keys("ignored", "declared-services", "stack", "metadata", "lifecycle"),
     **_keys("ignored", "features", "cnb-credentials"),
 }
 _OPTIONS = {
@@ -91,6 +92,7 @@ _ROUTE = {
     "protocol": _choice("http1", "http2", "tcp"),
     "options": _ref("options"),
 }
+_SERVICE = _keys("text", "name", "as") | _keys("ignored", "binding_name", "parameters")
 _SIDECAR = _keys("text", "name", "command") | {"process_types": _ref("texts")}
 _SCHEDULE = _keys("text", "name", "cron", "command")
 _AUTOSCALE = {
@@ -118,6 +120,7 @@ SCHEMA: Schema = {
         "options": _mapping(_OPTIONS),
         "route": _mapping(_ROUTE, "route", type=["object", "string"]),
         "schedule": _mapping(_SCHEDULE | {"time-zone": _ref("text")}, *_SCHEDULE),
+        "service": _mapping(_SERVICE, "name", type=["object", "string"]),
         "sidecar": _mapping(_SIDECAR | {"memory": _ref("ignored")}, *_SIDECAR),
         "volumes": {"type": ["array", "string"], "items": _ref("volume")},
         "volume": _scalar("[^:/]+:/[^:]*(:r[ow])?")

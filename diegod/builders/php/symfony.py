@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from diegod.builders.app_source import AppSource, readable_text
 from diegod.builders.php.project import requires_package
-from diegod.builders.storage_advice import container_path, is_in_volume, storage_note
+from diegod.builders.storage_advice import BIND_ADVICE, container_path, is_in_volume, storage_note
 from diegod.contracts.builder import Source
 
 SYMFONY = "symfony/framework-bundle"
@@ -45,8 +45,8 @@ def symfony_advice(app: AppSource) -> Iterator[str]:
             yield storage_note(app, "Symfony stores its SQLite database", _STORAGE, move)
     elif "DATABASE_URL" not in given and re.search(r"[@/](127\.0\.0\.1|localhost)[:/]", url):
         yield (
-            "DATABASE_URL in .env is for local development. Pass the database's URL with "
-            "--secret NAME/KEY=DATABASE_URL."
+            f"DATABASE_URL in .env is for local development. {BIND_ADVICE} For another server, "
+            "pass its URL with --secret NAME/KEY=DATABASE_URL."
         )
 
 

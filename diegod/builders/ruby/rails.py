@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any
 
 from diegod.builders.app_source import (
@@ -15,12 +16,14 @@ from diegod.builders.app_source import (
 from diegod.builders.ruby.database_config import DATABASE_CONFIG, production_databases, url_variable
 from diegod.builders.ruby.gemfile import Gemfile, read_gemfile
 from diegod.builders.storage_advice import (
+    BIND_ADVICE,
     container_path,
     directory_advice,
     is_in_volume,
     storage_note,
 )
 from diegod.contracts.builder import Source
+from diegod.specs.databases.credentials import RAILS
 
 #: The scheme of DATABASE_URL for each driver of a database server.
 _SCHEMES = {"pg": "postgres", "mysql2": "mysql2", "trilogy": "trilogy"}
@@ -63,6 +66,24 @@ def rails_advice(app: AppSource) -> Iterator[str]:
     elif server_scheme(gemfile):
         yield from _address_advice(app, files)
     yield from _process_advice(app)
+
+
+def rails_variables(app: AppSource) -> list[str]:
+    """Return the variables of Rails 8's other databases, unless they are configured elsewhere."""
+    variables = {name: x for name, x in app.variables.items() if name not in RAILS.values()}
+    bound = replace(app, variables={**variables, "DATABASE_URL": ""})
+    return [
+        RAILS[name]
+        for name, settings in production_databases(app).items()
+        if name in RAILS
+        and settings.get("adapter", "postgresql") == "postgresql"
+        and not _has_address(bound, settings)
+    ]
+
+
+def _bind_advice(app: AppSource) -> str:
+    can_bind = read_gemfile(app).has("pg") and "DATABASE_URL" not in app.variables
+    return f" {BIND_ADVICE}" if can_bind else ""
 
 
 def _url(app: AppSource, database: str) -> str | None:
@@ -118,7 +139,10 @@ def _missing_config_advice(app: AppSource, gemfile: Gemfile) -> Iterator[str]:
     if "database.yml" in gemfile.text:
         yield f"{cause}, but the Gemfile reads it. To upload it, {upload}"
     elif gemfile.has("sqlite3", *_SCHEMES) and "DATABASE_URL" not in app.variables:
-        yield f"{cause}, so Rails needs DATABASE_URL. Set that variable, or {upload}"
+        yield (
+            f"{cause}, so Rails needs DATABASE_URL. Set that variable, or {upload}"
+            + _bind_advice(app)
+        )
 
 
 def _address_advice(app: AppSource, files: dict[str, str]) -> Iterator[str]:
@@ -131,7 +155,7 @@ def _address_advice(app: AppSource, files: dict[str, str]) -> Iterator[str]:
         yield (
             f"Rails needs a URL for each production database in {DATABASE_CONFIG}, and each must "
             f"name a different database. Set {', '.join(missing)}, as in "
-            f"--secret NAME/KEY={missing[0]}."
+            f"--secret NAME/KEY={missing[0]}.{_bind_advice(app)}"
         )
 
 

@@ -83,7 +83,7 @@ async def env(
         diegod app env shop LOG_LEVEL=debug --unset OLD_FLAG
 
         # Set a variable from a secret
-        diegod app env shop --secret db/url=DATABASE_URL
+        diegod app env shop --secret mail/key=MAIL_KEY
     """
     name, assignments = _split(words or [])
     given = AppConfig(

@@ -22,7 +22,7 @@ from diegod.models.hints.units import number_for
 app = single()
 
 
-@verb(app, "push", finds_names=True, common="--name -d -e --secret -v --route -n -m --dry-run")
+@verb(app, "push", finds_names=True, common="--name -d --db -e --secret -v --route -n -m --dry-run")
 async def push(
     session: Session,
     directory: Annotated[
@@ -42,6 +42,15 @@ async def push(
         ),
     ] = "",
     domain: WorkDomainOption = None,
+    databases: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--db",
+            metavar="NAME[=ENV]",
+            help="Bind a database of `diegod db create` (repeatable). Its URL is in DATABASE_URL, "
+            "REDIS_URL, or ENV.",
+        ),
+    ] = None,
     config_flags: ConfigFlags,
     no_cache: Annotated[
         bool, typer.Option("--no-cache", help="Empty the app's dependency cache before the build.")
@@ -73,25 +82,28 @@ async def push(
     the previous release continues to serve.
 
     Python, Node.js, Go, Java, Ruby, PHP, Rust, static sites and Dockerfiles are detected. Later
-    pushes retain the builder, variables, secrets, volumes, sizes, routes and build settings.
+    pushes retain the builder, variables, secrets, databases, volumes, sizes, routes and build
+    settings.
 
     Examples:
         # Deploy the current directory
         diegod push
 
         # Deploy with a database, a host name and two instances
-        diegod push -d shop --secret db/url=DATABASE_URL --route shop.example.com -n 2
+        diegod push -d shop --db shop-db --route shop.example.com -n 2
 
         # Deploy a preview that is removed after three days
         diegod push --name pr-42 --expires 3d
     """
     # --help does not need the builders.
+    from diegod.deploy.apps.database_requests import requested_bindings
     from diegod.deploy.apps.dry_run import plan_push
     from diegod.deploy.apps.pushing import PushOptions, push_app
 
     options = PushOptions(
         flags=config_flags.config(session),
         unset=config_flags.unset or (),
+        databases=databases or (),
         expires_in_ms=_expiry_ms(expires, name),
         no_cache=no_cache,
         with_release_command=not no_release_command,
@@ -105,7 +117,11 @@ async def push(
         raise CliError("-v applies to one application. Select it with --name", USAGE)
     if dry_run:
         for target in targets:
-            print_plan(session, plan_push(target, options.flags, options.unset))
+            is_preview = target.is_renamed or bool(options.expires_in_ms)
+            bindings = requested_bindings(
+                session, options.databases, target.services, is_preview=is_preview
+            )
+            print_plan(session, plan_push(target, options.flags, options.unset, bindings))
         return
     async with session.client() as client:
         for target in targets:

@@ -50,4 +50,5 @@ def _plan_fields(plan: "PushPlan") -> Iterator[tuple[str, str]]:
         yield "upload", f"{plan.files} file{'s' * (plan.files > 1)} ({amount(plan.size_bytes)})"
     for name, command in plan.processes.items():
         yield "process", f"{name}: {command or 'the command of the image'}"
+    yield "databases", " ".join(plan.databases)
     yield from (("note", note) for note in plan.notes)

@@ -13,10 +13,11 @@ from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.naming import app_name
-from diegod.deploy.lookup.apps import find_app, processes
+from diegod.deploy.lookup.apps import find_app, processes, usable_release
 from diegod.deploy.texts import instances_text
 from diegod.deploy.waiting.lrps import wait_until_gone
 from diegod.models.errors import DomainError, Reason
+from diegod.specs.apps.bindings import app_bindings
 from diegod.specs.json_form import json_form
 from diegod.v1.record_pb2 import App
 from diegod.views.tables import RecordView
@@ -36,12 +37,15 @@ async def rm(
 ) -> int:
     """Remove an app with its releases, processes and schedules.
 
-    Volumes and secrets are not removed. Asks for confirmation on a terminal.
+    Volumes, secrets and databases are not removed, but the app's database roles are disabled. Asks
+    for confirmation on a terminal.
 
     Examples:
         # Remove a preview from a pipeline
         diegod app rm pr-42 --yes --force
     """
+    from diegod.deploy.databases.app_roles import revoke_unused  # slow to import
+
     async with session.client() as client:
         found = await find_app(client, app_name(name))
         name, domain = found.app.name, found.app.domain
@@ -60,9 +64,14 @@ async def rm(
         session.say(f"app {name} is removed")
         if volumes := sorted({use.volume for lrp in found.lrps for use in lrp.needs.volumes}):
             session.say(f"its volumes remain: {', '.join(volumes)}. See diegod volume rm")
+        if databases := app_bindings(usable_release(found).config, name):
+            session.say(f"its databases remain: {', '.join(databases)}. See diegod db rm")
+        if databases and detach:
+            session.say(f"to disable its role after it has stopped: diegod db unbind NAME {name}")
         if not detach:
             waits = (wait_until_gone(session, client, lrp, removed=True) for lrp in found.lrps)
             await asyncio.gather(*waits)
+            await revoke_unused(session, client, domain, name)
     if session.output not in (Output.TABLE, Output.WIDE):
         print_row(session, _VIEW, found.app)
     return 0

@@ -7,10 +7,11 @@ from diegod.cli.terminal.render import print_fields, print_json, print_rows, pri
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.naming import app_name
-from diegod.deploy.lookup.apps import find_app, process_type, processes
+from diegod.deploy.lookup.apps import find_app, process_type, processes, usable_release
 from diegod.deploy.texts import instances_in_order, task_result
 from diegod.models.lifecycle.autoscaling import policy_text
 from diegod.models.quantities import amount_mb
+from diegod.specs.apps.bindings import app_bindings, bound_database
 from diegod.specs.json_form import json_form
 from diegod.v1.app_pb2 import AppConfig, GetAppReply
 from diegod.v1.record_pb2 import DesiredLrp, Task
@@ -45,6 +46,7 @@ async def show(session: Session, name: AppArgument = "") -> None:
             "instances": [json_form(each) for each in instances],
             "tasks": [json_form(each) for each in found.tasks],
             "schedules": [json_form(each) for each in found.schedules],
+            "databases": app_bindings(usable_release(found).config, found.app.name),
         }
         (print_json if session.output is Output.JSON else print_yaml)(form)
     else:
@@ -73,7 +75,10 @@ def _fields(summary: AppSummary, found: GetAppReply) -> Iterator[tuple[str, str]
     yield "builder", release.builder
     yield "release command", config.release_command
     yield "variables", " ".join(sorted(config.environment_variables))
-    yield "secrets", " ".join(each.environment_variable or each.path for each in config.secrets)
+    secrets = (each for each in config.secrets if not bound_database(each, found.app.name))
+    yield "secrets", " ".join(each.environment_variable or each.path for each in secrets)
+    for name, variables in app_bindings(usable_release(found).config, found.app.name).items():
+        yield "database", f"{name}  {' '.join(variables)}"
     volumes = (use.volume for lrp in summary.processes.values() for use in lrp.needs.volumes)
     yield "volumes", " ".join(dict.fromkeys(volumes))
     yield "expires", summary.expiry

@@ -5,6 +5,7 @@
 from diegod.cli.db import create as create
 from diegod.cli.db import ls as ls
 
+from diegod.cli.db import bind as bind
 from diegod.cli.db import shell as shell
 from diegod.cli.db import dumps as dumps
 

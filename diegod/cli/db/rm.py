@@ -27,10 +27,11 @@ async def rm(
     With --delete-data, the command asks for confirmation on a terminal.
     """
     from diegod.deploy.databases.records import find_database
-    from diegod.deploy.databases.removal import remove_database
+    from diegod.deploy.databases.removal import check_unbound, remove_database
 
     async with session.client() as client:
         database = await find_database(client, name)
+        await check_unbound(client, database)
         question = f"Permanently delete the data of {name} in domain {database.domain}?"
         if delete_data and not is_agreed(question, yes=yes):
             session.say("nothing was removed")

@@ -11,6 +11,7 @@ from diegod.deploy.apps.result import DeployedApp, finish_deployment
 from diegod.deploy.apps.rollout import store_lrp, wait_for_lrps
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.definitions import admitted
+from diegod.deploy.databases.app_roles import roles_for
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app, find_process, process_type
 from diegod.deploy.texts import instances_text
@@ -18,6 +19,7 @@ from diegod.models.errors import Reason
 from diegod.models.lifecycle.autoscaling import policy_text
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.field_rules import shortened
+from diegod.specs.apps.bindings import add_framework_variables, retain_bindings
 from diegod.specs.apps.config import (
     changed_variables,
     merge_environment,
@@ -53,6 +55,7 @@ async def roll_back(caller: Caller, client: "Client", name: str, number: int | N
         release.rollback_of = target.number
         retain_instances(release.config, current.config)
         retain_settings(release.config, current.config)
+        retain_bindings(release.config, current.config, name)
         locked.step(f"Restoring release {target.number} ({target.description})")
         if changed := changed_variables(current.config, release.config):
             locked.detail(f"This also changes {', '.join(changed)}")
@@ -79,12 +82,15 @@ async def change_variables(
         for note in unset_variables(release.config, unset):
             caller.note(f"note: {note}")
         merge_environment(release.config, given)
+        for note in add_framework_variables(release.config, name):
+            caller.note(f"note: {note}")
         if not (changed := changed_variables(current.config, release.config)):
             caller.note(f"{locked.name}: no change")
             return None
         release.description = f"env {shortened(', '.join(changed))}"
         deployment = Deployment(locked, release, locked.config)
-        await deployment.deploy(with_release_command=with_release_command, allow_5xx=allow_5xx)
+        async with roles_for(locked, release.config):
+            await deployment.deploy(with_release_command=with_release_command, allow_5xx=allow_5xx)
         return await finish_deployment(locked)
 
 

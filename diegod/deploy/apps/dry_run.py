@@ -10,7 +10,9 @@ from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.validation.release_rules import config_problems
+from diegod.specs.apps.bindings import NO_BROKER, BindingRequest, has_variable
 from diegod.specs.apps.config import commands_of
+from diegod.specs.databases.engines import POSTGRES
 from diegod.v1.app_pb2 import AppConfig
 
 
@@ -28,11 +30,24 @@ class PushPlan:
     files: int
     size_bytes: int
     notes: Sequence[str]
+    databases: Sequence[str]
 
 
-def plan_push(target: PushTarget, flags: AppConfig, unset: Sequence[str]) -> PushPlan:
+def plan_push(
+    target: PushTarget,
+    flags: AppConfig,
+    unset: Sequence[str],
+    bindings: Sequence[BindingRequest] = (),
+) -> PushPlan:
     """Raises DeployError if a push would stop before the upload."""
+    # The engines are unknown here. The builder's notes assume that one database is PostgreSQL.
+    assumed = [x for x in bindings if x.variable in ("", POSTGRES.variable)][:1]
     prepared = prepare_push(target, None, flags, unset)
+    if assumed and not has_variable(prepared.config, POSTGRES.variable):
+        prepared = prepare_push(target, None, flags, unset, bindings=assumed)
+    notes = [*prepared.notes]
+    if services := ", ".join(each.database for each in bindings if each.place):
+        notes.append(f"Of the services ({services}), only databases are bound: {NO_BROKER}.")
     if problems := [str(each) for each in config_problems("config", prepared.config)]:
         raise DeployError(Reason.INVALID_REQUEST, "the app cannot be deployed", problems)
     plan, source = prepared.plan, prepared.source
@@ -46,7 +61,8 @@ def plan_push(target: PushTarget, flags: AppConfig, unset: Sequence[str]) -> Pus
         processes=commands_of(prepared.config),
         files=len(source.paths()) if source else 0,
         size_bytes=source.size if source else 0,
-        notes=list(prepared.notes),
+        notes=notes,
+        databases=[*dict.fromkeys(each.database for each in bindings)],
     )
 
 

@@ -6,6 +6,7 @@ from functools import partial
 from pathlib import Path
 
 from diegod.builders.app_source import AppSource
+from diegod.builders.database_variables import JAVA_VARIABLES, database_variables
 from diegod.builders.detection import FIRST_BUILDERS
 from diegod.builders.dockerfile.advice import dockerfile_advice
 from diegod.builders.selection import choose_builder
@@ -19,6 +20,7 @@ from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.invisible_characters import in_one_line
+from diegod.specs.apps.bindings import BindingRequest, apply_requests
 from diegod.specs.apps.config import (
     AUTO,
     IMAGE_COMMAND,
@@ -51,6 +53,7 @@ def prepare_push(
     flags: AppConfig,
     unset: Sequence[str],
     present: AppConfig | None = None,
+    bindings: Sequence[BindingRequest] = (),
 ) -> PreparedPush:
     """`current` is the app's release. Raises DeployError.
 
@@ -59,7 +62,7 @@ def prepare_push(
     previous = current.config if current else None
     try:
         if not target.image:
-            return _from_source(target, current, flags, unset, present or AppConfig())
+            return _from_source(target, current, flags, unset, present or AppConfig(), bindings)
         merged = merge_config(
             previous=previous,
             detected=IMAGE_COMMAND,
@@ -67,7 +70,9 @@ def prepare_push(
             flags=flags,
             unset=unset,
         )
-        return PreparedPush(merged.config, merged.notes, "push of an image")
+        merged.config.database_variables.extend(JAVA_VARIABLES)
+        notes = [*merged.notes, *apply_requests(merged.config, target.name, bindings)]
+        return PreparedPush(merged.config, notes, "push of an image")
     except (SourceError, BuildError, ProcfileError, AppConfigError) as error:
         *details, message = str(error).split("\n")
         raise DeployError(Reason.INVALID_REQUEST, message, details) from None
@@ -79,6 +84,7 @@ def _from_source(
     flags: AppConfig,
     unset: Sequence[str],
     present: AppConfig,
+    bindings: Sequence[BindingRequest],
 ) -> PreparedPush:
     directory, previous = target.directory, current.config if current else None
     procfile = _procfile(directory)
@@ -106,6 +112,8 @@ def _from_source(
     notes = checkout_notes(source, is_new_app=is_new_app)
     notes += (*source.notes, *omitted_access_rules(source), *_misnamed_procfiles(directory))
     specified.MergeFrom(present)
+    specified.database_variables.extend(database_variables(_app_source(source, specified, target)))
+    apply_requests(specified, target.name, bindings)
     app = _app_source(source, specified, target)
     if builder == DOCKERFILE_BUILDER:
         advice = dockerfile_advice(app, specified.build.environment_variables, source.may_contain)
@@ -124,6 +132,8 @@ def _from_source(
         if kept not in ("", builder):
             notes.append(f"The builder changes from {kept} to {builder}.")
     merged = merge(detected=plan.processes if plan else IMAGE_COMMAND)
+    merged.config.database_variables.extend(specified.database_variables)
+    notes += apply_requests(merged.config, target.name, bindings)
     if plan is not None and plan.output_directory == ".":
         add_profile_scripts(merged.config, source.paths())
     notes += (*procfile.notes, *merged.notes, *schedule_notes(app, directory, specified))

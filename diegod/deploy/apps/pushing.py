@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 
 from diegod.client import Client
 from diegod.deploy.apps.building import build_app, wait_for_second_copy
+from diegod.deploy.apps.database_requests import existing_databases, requested_bindings
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.apps.preflight import check_cells_run_images
@@ -15,11 +16,13 @@ from diegod.deploy.apps.result import DeployedApp, finish_deployment
 from diegod.deploy.apps.source_identity import other_project, source_ids
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.caller import Caller
+from diegod.deploy.databases.app_roles import roles_for
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import usable_release
 from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.models.definitions.image_reference import from_flag
 from diegod.models.errors import Reason
+from diegod.specs.apps.bindings import BindingRequest, app_bindings
 from diegod.specs.apps.config import commands_of, process_of
 from diegod.specs.apps.procfile import RELEASE, WEB
 from diegod.specs.apps.profile_scripts import profile_prefix
@@ -33,6 +36,7 @@ _UNBUILT = "docker://unbuilt"
 class PushOptions:
     flags: AppConfig = field(default_factory=AppConfig)
     unset: Sequence[str] = ()
+    databases: Sequence[str] = ()  # NAME or NAME=VARIABLE
     expires_in_ms: int | None = None  # None: unchanged. 0: never
     no_cache: bool = False
     with_release_command: bool = True
@@ -47,12 +51,15 @@ async def push_app(
     async def prepare(base: Release | None) -> PreparedPush:
         is_variable = base is not None and WEB in base.config.environment_variables
         unset = [each for each in options.unset if each != WEB or is_variable]
-        return await asyncio.to_thread(prepare_push, target, base, options.flags, unset, present)
+        return await asyncio.to_thread(
+            prepare_push, target, base, options.flags, unset, present, bindings
+        )
 
     # The directory is read before the lock, so that a directory without an app creates none.
     found = await or_none(client.apps.get(target.name, domain=caller_domain(client)))
     current = usable_release(found) if found and usable_release(found).app else None
     present = await _present_settings(client, found or GetAppReply())
+    bindings = await _bindings(caller, client, target, options, found or GetAppReply())
     prepared = await prepare(current)
     await check_cells_run_images(client)
     ids = await asyncio.to_thread(source_ids, prepared.source.directory) if prepared.source else []
@@ -65,11 +72,22 @@ async def push_app(
         if app.current is None:  # a preview expires even if its push fails
             await _set_expiry(app, options)
         _describe(app, target, prepared)
-        await _build_and_deploy(app, target, prepared, options, ids)
+        async with roles_for(app, prepared.config):
+            await _build_and_deploy(app, target, prepared, options, ids)
         await _set_expiry(app, options)
         if prepared.source is not None:
             await wait_for_second_copy(app, app.require_release().image)
         return await finish_deployment(app)
+
+
+async def _bindings(
+    caller: Caller, client: Client, target: PushTarget, options: PushOptions, found: GetAppReply
+) -> list[BindingRequest]:
+    given = options.expires_in_ms
+    expires = found.app.HasField("expires_at") if given is None else given > 0
+    is_preview = target.is_renamed or expires
+    requests = requested_bindings(caller, options.databases, target.services, is_preview=is_preview)
+    return await existing_databases(caller, client, requests)
 
 
 async def _present_settings(client: Client, found: GetAppReply) -> AppConfig:
@@ -157,5 +175,7 @@ def _describe(app: LockedApp, target: PushTarget, prepared: PreparedPush) -> Non
             app.detail(f"{name}{origin}: {command or 'the command of the image'}")
     for each in prepared.config.schedules:
         app.detail(f"schedule {each.name} ({each.cron}): {each.command}")
+    for name, variables in app_bindings(prepared.config, app.name).items():
+        app.detail(f"database {name}: {', '.join(variables)}")
     for note in prepared.notes:
         app.detail(f"note: {note}")

@@ -63,6 +63,7 @@ class Deployment:
         await create_volumes(self.app, self.release.config, definitions, present)
         if not self.app.has_settings:
             self.release.config.ClearField("manifest")  # the BBS would not redact its variables
+            self.release.config.ClearField("database_variables")
         elif not allow_5xx and self.app.current is not None:
             await self._require_working_page(definitions[0], present.get(self.app.name))
         self.release = await self.app.lock.add_release(self.release, replace_settings=True)

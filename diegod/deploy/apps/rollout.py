@@ -49,7 +49,7 @@ async def roll_out(
     """
     if app.current is None and app.lock.draft_release and app.lock.draft_release.image:
         for lrp in (each for each in before.values() if each.stopped):  # of a failed first push
-            await _remove(app, lrp)
+            await remove_lrp(app, lrp)
         before = {name: lrp for name, lrp in before.items() if not lrp.stopped}
     app.is_changing = True
     attempted: list[str] = []
@@ -75,7 +75,7 @@ async def roll_out(
         if not (
             app.lock.app.HasField("rollout") and process_of(app.config, process_type(before[name]))
         ):
-            await _remove(app, before[name])
+            await remove_lrp(app, before[name])
 
 
 async def store_lrp(app: LockedApp, definition: LrpDefinition) -> DesiredLrp:
@@ -179,7 +179,7 @@ async def _restore(app: LockedApp, names: Sequence[str], before: Mapping[str, De
             elif name in names and app.current is None and app.has_settings:
                 await control_lrp(app, lrp, ControlLrpRequest.STOP)  # its logs remain available
             elif name in names:
-                await _remove(app, lrp)
+                await remove_lrp(app, lrp)
         await wait_for_lrps(app, restored)
     except DomainError as error:
         app.detail(f"warning: {error.message}")
@@ -202,5 +202,5 @@ async def _restore_lrp(app: LockedApp, lrp: DesiredLrp, old: DesiredLrp) -> Desi
     return await store_lrp(app, definition)
 
 
-async def _remove(app: LockedApp, lrp: DesiredLrp) -> None:
+async def remove_lrp(app: LockedApp, lrp: DesiredLrp) -> None:
     await app.client.lrps.remove(lrp.process_guid, app.cause, app_lock_token=app.lock.token)

@@ -11,6 +11,7 @@ from diegod.deploy.apps.naming import directory_app_name, valid_app_name
 from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError
 from diegod.models.errors import Reason
+from diegod.specs.apps.bindings import BindingRequest
 from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.declared_settings import all_mounts
 from diegod.specs.apps.manifest_preview import adapt_to_preview
@@ -29,6 +30,8 @@ class PushTarget:
     buildpacks: tuple[str, ...] = ()
     is_named: bool = True  # False: the name is that of the directory
     private_files: tuple[Path, ...] = ()  # those of --manifest and --vars-file
+    services: tuple[BindingRequest, ...] = ()
+    is_renamed: bool = False  # --name is not the name in the manifest
 
 
 def push_targets(
@@ -88,4 +91,13 @@ def _target(caller: Caller, entry: "ManifestApp", name: str, directory: Path) ->
         except AppConfigError as error:
             raise DeployError(Reason.INVALID_REQUEST, str(error)) from None
     is_named = bool(name or entry.name)
-    return PushTarget(chosen, directory, config, entry.image, entry.buildpacks, is_named)
+    return PushTarget(
+        chosen,
+        directory,
+        config,
+        entry.image,
+        entry.buildpacks,
+        is_named,
+        services=entry.services,
+        is_renamed=name not in ("", entry.name),
+    )

@@ -3,6 +3,8 @@
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
+from diegod.deploy.databases.app_roles import remove_credentials
+from diegod.deploy.databases.bound_apps import bound_apps
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.documents.volumes import remove_volumes
 from diegod.deploy.errors import DeployError
@@ -16,10 +18,22 @@ if TYPE_CHECKING:
 _CAUSE = "diegod db rm"
 
 
+async def check_unbound(client: "Client", database: StoredDatabase) -> None:
+    """Raise DeployError with the names of the bound apps."""
+    if apps := await bound_apps(client, database):
+        raise DeployError(
+            Reason.RESOURCE_CONFLICT,
+            f"database {database.name} is bound to {', '.join(apps)}. Remove or unbind each app "
+            f"first: {database.command('db unbind', apps[0])}",
+        )
+
+
 async def remove_database(
     caller: Caller, client: "Client", database: StoredDatabase, *, delete_data: bool
 ) -> None:
     """Without `delete_data`, the volume and the secret remain, for `create_database`."""
+    await check_unbound(client, database)
+    await remove_credentials(client, database)
     if database.lrp:
         await client.lrps.remove(database.lrp.process_guid, _CAUSE)
     found = await or_none(client.lrps.get(database.name, in_domain=database.domain))

@@ -120,8 +120,8 @@ def commands_of(config: AppConfig) -> dict[str, str]:
 
 def merge_environment(into: AppConfig | BuildConfig, layer: AppConfig | BuildConfig) -> None:
     """A variable replaces a secret that sets the same variable, and the reverse."""
-    replaced = {*layer.environment_variables, *map(_target, layer.secrets)}
-    secrets = [each for each in into.secrets if _target(each) not in replaced]
+    replaced = {*layer.environment_variables, *map(secret_target, layer.secrets)}
+    secrets = [each for each in into.secrets if secret_target(each) not in replaced]
     del into.secrets[:]
     into.secrets.extend([*secrets, *layer.secrets])
     for secret in layer.secrets:
@@ -133,7 +133,7 @@ def unset_variables(config: AppConfig, names: Sequence[str]) -> list[str]:
     """Remove variables and secrets from the app and its builds, and return notes."""
     known = {*_values(config), *_values(config.build)}
     for scope in (config, config.build):
-        secrets = [each for each in scope.secrets if _target(each) not in names]
+        secrets = [each for each in scope.secrets if secret_target(each) not in names]
         del scope.secrets[:]
         scope.secrets.extend(secrets)
         for name in names:
@@ -158,11 +158,11 @@ def retain_instances(config: AppConfig, current: AppConfig) -> None:
 
 
 def _values(config: AppConfig | BuildConfig) -> dict[str, str | tuple[str, str]]:
-    secrets = {_target(each): (each.name, each.key) for each in config.secrets}
+    secrets = {secret_target(each): (each.name, each.key) for each in config.secrets}
     return {**config.environment_variables, **secrets}
 
 
-def _target(secret: SecretReference) -> str:
+def secret_target(secret: SecretReference) -> str:
     return secret.environment_variable or secret.path
 
 

@@ -6,9 +6,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from diegod.models import limits
+from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.network.route_option_text import duration_text
 from diegod.models.validation.defaults import DEFAULT_DISK_MB, value_of
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
+from diegod.specs.apps.bindings import DEFAULT_VARIABLES, app_bindings, bound_database, is_implied
 from diegod.specs.apps.config import commands_of, process_of
 from diegod.specs.apps.export_inputs import Placeholders, RunningApp, plain_form
 from diegod.specs.apps.export_omissions import omissions
@@ -19,6 +21,7 @@ from diegod.specs.apps.memory import has_reduced_reservation
 from diegod.specs.apps.process_checks import check_definition
 from diegod.specs.apps.procfile import RELEASE, WEB
 from diegod.specs.apps.profile_scripts import profile_prefix
+from diegod.specs.databases.credentials import URL_KEY, binding_secret
 from diegod.specs.yaml_nodes import dump
 from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildConfig
 from diegod.v1.definition_pb2 import Check, LrpDefinition, UpdatePolicy, VolumeMount
@@ -36,11 +39,14 @@ class ExportedManifest:
 def export_manifest(app: RunningApp) -> ExportedManifest:
     release, config, placeholders = app.release, app.release.config, Placeholders()
     commands, environment, shared = _commands(app), _shared_environment(app), _shared_mounts(app)
+    services = [*_services(environment, release.app)]
+    remove_where(environment.secrets, lambda each: is_implied(each, config, release.app))
     entry = {
         "name": release.app,
         "docker": None if release.builder else {"image": release.image.removeprefix("docker://")},
         "buildpacks": [*config.manifest.build.buildpacks],
         **_environment(environment, placeholders, ""),
+        "services": services,
         "build": _build(config.build, placeholders),
         "release-command": commands.get(RELEASE),
         "volumes": _volumes(app, shared),
@@ -66,8 +72,16 @@ def export_manifest(app: RunningApp) -> ExportedManifest:
         )
     routes = app.definitions.get(WEB, LrpDefinition()).routes.http or config.route_options
     secrets = {each.name for each in (*environment.secrets, *config.build.secrets)}
+    secrets -= {binding_secret(name, release.app) for name in app_bindings(config, release.app)}
     secrets |= {each.basic_auth_secret for each in routes if each.basic_auth_secret}
     return ExportedManifest(document, [*placeholders.values], sorted(secrets), notes)
+
+
+def _services(environment: AppConfig, app: str) -> Iterator[str | dict[str, str]]:
+    for each in environment.secrets:
+        name, variable = bound_database(each, app), each.environment_variable
+        if name and variable and each.key == URL_KEY:
+            yield name if variable in DEFAULT_VARIABLES else {"name": name, "as": variable}
 
 
 def _commands(app: RunningApp) -> dict[str, str]:

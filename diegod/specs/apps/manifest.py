@@ -9,10 +9,12 @@ from dataclasses import dataclass, field, replace
 from diegod.models import limits
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.models.validation import field_rules as rules
+from diegod.specs.apps.bindings import BindingRequest
 from diegod.specs.apps.manifest_keys import ManifestKeys
 from diegod.specs.apps.manifest_processes import read_processes
 from diegod.specs.apps.manifest_reading import part_of
 from diegod.specs.apps.manifest_routes import read_routes
+from diegod.specs.apps.manifest_services import read_services
 from diegod.specs.apps.manifest_settings import read_build, read_environment, read_schedules
 from diegod.specs.apps.manifest_values import command, mappings
 from diegod.specs.apps.manifest_volumes import read_volumes
@@ -55,10 +57,6 @@ _IGNORED = {
     "declared-services": "there is no service broker: remove the key",
     "cnb-credentials": "store registry passwords with `diegod registry login`",
 }
-_SERVICES = (
-    "there is no service broker, and VCAP_SERVICES is not set. Run the service with "
-    "`diegod lrp run`, and pass its address with `diegod app env`"
-)
 
 
 @dataclass(frozen=True)
@@ -69,6 +67,7 @@ class ManifestApp:
     image: str = ""  # an image to run instead of a build
     random_route: bool = False
     buildpacks: tuple[str, ...] = ()  # the builder or the language of each one that is recognized
+    services: tuple[BindingRequest, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -180,6 +179,7 @@ def _application(keys: ManifestKeys) -> ManifestApp:
         image=_image(keys),
         random_route=bool(keys.read("random-route", values.truth)),
         buildpacks=buildpacks,
+        services=read_services(keys),
     )
     if app.random_route:
         why = "an app without routes gets its default host name, not a random one"
@@ -187,7 +187,6 @@ def _application(keys: ManifestKeys) -> ManifestApp:
     if not app.image and app.path.lower().endswith(".zip"):
         why = "a zip archive cannot be pushed: unpack it, and specify the directory"
         keys.note("path", Conversion.REFUSED, why)
-    keys.note("services", Conversion.LEFT_OUT, _SERVICES, breaking=True)
     for key, why in _IGNORED.items():
         keys.note(key, Conversion.LEFT_OUT, why)
     keys.finish()

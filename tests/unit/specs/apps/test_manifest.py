@@ -64,7 +64,9 @@ def test_an_invalid_key_is_rejected_with_its_line(key):
 @pytest.mark.parametrize(
     ("key", "conversion", "is_breaking"),
     [
-        ("services: [db]", Conversion.LEFT_OUT, True),
+        ("services: [db]", Conversion.TAKEN, False),
+        ("services: [db, My Queue]", Conversion.LEFT_OUT, True),
+        ("services: [((unset))]", Conversion.LEFT_OUT, True),
         ("services: []", Conversion.TAKEN, False),
         ("stack: ((unset))", Conversion.LEFT_OUT, False),
         ("memroy: 1G", Conversion.LEFT_OUT, False),

@@ -1,0 +1,59 @@
+"""Decides which databases a push binds: those of --db, and those of the manifest's `services`."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from diegod.deploy.caller import Caller
+from diegod.deploy.databases.records import find_database, list_databases
+from diegod.deploy.errors import DeployError
+from diegod.deploy.lookup.workloads import caller_domain
+from diegod.models.errors import Reason
+from diegod.models.hints.printable import one_line
+from diegod.models.validation.field_rules import environment_name
+from diegod.specs.apps.bindings import NO_BROKER, BindingRequest
+from diegod.specs.databases.names import is_valid_name
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+def requested_bindings(
+    caller: Caller, given: Iterable[str], services: Sequence[BindingRequest], *, is_preview: bool
+) -> list[BindingRequest]:
+    """Each of `given` is NAME or NAME=VARIABLE. Raises DeployError."""
+    requests = [*map(_parse, given)]
+    if not is_preview:
+        return [*requests, *services]
+    if skipped := sorted({x.database for x in services} - {x.database for x in requests}):
+        caller.note(
+            f"note: the manifest's services ({', '.join(skipped)}) are not bound, because the app "
+            "expires or the manifest does not name it. To bind a database, use --db NAME"
+        )
+    return requests
+
+
+def _parse(text: str) -> BindingRequest:
+    name, equals, variable = text.partition("=")
+    if not is_valid_name(name):  # the message omits it, because a URL has a password
+        why = "--db requires NAME or NAME=VARIABLE, with a name from diegod db ls"
+        raise DeployError(Reason.INVALID_REQUEST, why)
+    for problem in environment_name(f"--db {name}", variable) if equals else ():
+        raise DeployError(Reason.INVALID_REQUEST, one_line(str(problem)))
+    return BindingRequest(name, variable)
+
+
+async def existing_databases(
+    caller: Caller, client: "Client", requests: Sequence[BindingRequest]
+) -> list[BindingRequest]:
+    """Return the requests with their engines. A missing database of --db is a DeployError."""
+    domain, found = caller_domain(client), []
+    known = {x.name: x for x in await list_databases(client, domain)} if requests else {}
+    for each in requests:
+        if each.place and each.database not in known:
+            why = f"{each.database} is not a database of domain {domain}; {NO_BROKER}"
+            caller.warn(f"warning: {each.place}: services: {why}")
+        else:
+            database = known.get(each.database) or await find_database(client, each.database)
+            found.append(replace(each, engine=database.engine))
+    return found

@@ -1,0 +1,153 @@
+"""Bindings of apps that use psycopg, SQLAlchemy, redis-py and RQ, with no options."""
+
+import json
+
+import pytest
+
+from tests.cluster.waiting import until
+from tests.push.packages import add_pypi
+
+pytestmark = pytest.mark.timeout(1800)
+
+REQUIREMENTS = ("psycopg[binary]", "psycopg2-binary", "sqlalchemy", "rq")
+WEB = """
+import http.server, json, os
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(json.dumps(dict(os.environ)).encode())
+
+
+http.server.HTTPServer(("", 8080), Handler).serve_forever()
+"""
+MIGRATE = """
+import os, psycopg
+
+with psycopg.connect(os.environ["DATABASE_URL"]) as connection:
+    connection.execute("create table if not exists runs (role text)")
+    connection.execute("insert into runs (role) values (session_user)")
+"""
+CLIENTS = """
+import os, redis, rq, sqlalchemy
+
+with sqlalchemy.create_engine(os.environ["DATABASE_URL"]).begin() as connection:
+    connection.exec_driver_sql("alter table runs add column note text")
+queue = rq.Queue(connection=redis.from_url(os.environ["REDIS_URL"]))
+job = queue.enqueue("math.factorial", 5)
+rq.Worker([queue], connection=queue.connection).work(burst=True)
+print("result", job.return_value(), queue.connection.acl_whoami())
+"""
+
+
+def write_app(cluster, name, services):
+    add_pypi(*REQUIREMENTS)
+    entry = {"name": name, "memory": "128M", "services": services}
+    files = {
+        "web.py": WEB,
+        "migrate.py": MIGRATE,
+        "clients.py": CLIENTS,
+        "requirements.txt": "\n".join(REQUIREMENTS),
+        "Procfile": "web: python web.py\nrelease: python migrate.py\n",
+        "manifest.yml": json.dumps({"applications": [entry]}),
+    }
+    cluster.write(name, files)
+
+
+def reuse_image(cluster, name, services, **keys):
+    """Write a manifest with the image of shop, so that a push needs no build."""
+    image = shown(cluster, "shop")["release"]["image"].removeprefix("docker://")
+    entry = {"name": name, "memory": "128M", "services": services, "docker": {"image": image}}
+    entry |= {"command": "python web.py", **keys}
+    cluster.write(name, {"manifest.yml": json.dumps({"applications": [entry]})})
+
+
+def shown(cluster, app):
+    return json.loads(cluster.run("app", "show", app, "-o", "json").out)
+
+
+def url(cluster, app, variable="DATABASE_URL"):
+    return cluster.request(app).json.get(variable)
+
+
+def roles(db, name):
+    query = "select rolname from pg_roles where rolcanlogin and rolname like 'app%' order by 1"
+    return db.sql(name, query).split()
+
+
+def test_a_binding_survives_pushes_rollbacks_and_failures(cluster, db):
+    for name in ("one", "two"):
+        db.run("create", name, "-m", "128")
+    write_app(cluster, "shop", ["one", "mail"])
+    assert "Did you mean one?" in cluster.try_push("shop", "--db", "onee").err
+    assert "manifest.yml:1: services: mail is not a database" in cluster.push("shop")
+    first = url(cluster, "shop")
+    assert first.endswith("@one:5432/app")
+    assert db.sql("one", "select role from runs") == "app_shop"
+    assert shown(cluster, "shop")["databases"] == {"one": ["DATABASE_URL"]}
+    assert "already bound" in db.run("bind", "one", "shop").err
+    assert "is bound to shop" in db.attempt("rm", "one", "--delete-data").err
+
+    assert "--replace" in db.attempt("bind", "two", "shop").err
+    db.sql("two", "create table runs (other int)")
+    assert "release command" in db.attempt("bind", "two", "shop", "--replace").err
+    assert (url(cluster, "shop"), roles(db, "one"), roles(db, "two")) == (first, ["app_shop"], [])
+    db.sql("two", "drop table runs")
+    db.run("bind", "two", "shop", "--replace")
+    second = url(cluster, "shop")
+    assert second.endswith("@two:5432/app")
+    assert (roles(db, "one"), roles(db, "two")) == ([], ["app_shop"])
+    cluster.run("app", "rollback", "shop")
+    assert url(cluster, "shop") == second
+
+    reuse_image(cluster, "shop", ["one"])
+    cluster.run("lrp", "stop", "two")
+    assert "one is not bound" in cluster.push("shop")
+    assert url(cluster, "shop") == second
+    db.run("bind", "one", "shop", "--as", "OLD_URL")
+    assert url(cluster, "shop", "OLD_URL").endswith("@one:5432/app")
+    exported = cluster.run("app", "manifest", "shop", "-o", "json")
+    [entry] = json.loads(exported.out)["applications"]
+    assert entry["services"] == ["two", {"name": "one", "as": "OLD_URL"}]
+    assert "secrets" not in exported.out + exported.err
+
+    db.run("unbind", "two", "shop")
+    cluster.run("app", "rollback", "shop")
+    assert url(cluster, "shop") is None
+    cluster.run("lrp", "start", "two")
+    assert roles(db, "two") == []
+    cluster.run("app", "rm", "shop", "--detach")
+    db.run("rm", "one")
+    assert "binding" not in cluster.run("secret", "ls").out
+
+
+def test_apps_share_a_database_but_a_preview_does_not(cluster, db):
+    db.run("create", "one", "-m", "128")
+    db.run("create", "jobs", "--engine", "valkey")
+    write_app(cluster, "shop", [])
+    assert "DATABASE_URL" in cluster.try_push("shop").err
+    db.run("bind", "one", "shop")  # it completes the failed first push
+    schedule = {"name": "log", "cron": "* * * * *", "command": "python migrate.py"}
+    reuse_image(cluster, "postgres", [], schedules=[schedule])
+    cluster.push("postgres", "--db", "one", "--db", "jobs")
+    done = cluster.run("app", "run", "postgres", "--", "python", "clients.py")
+    assert "result 120 app_postgres" in done.out
+    privileged = "rolsuper or rolcreaterole or rolreplication or rolbypassrls"
+    assert db.sql("one", f"select rolname from pg_roles where {privileged}") == "postgres"
+
+    reuse_image(cluster, "shop", ["one"])
+    assert "are not bound" in cluster.push("shop", "--name", "pr-1", "--expires", "1h")
+    assert url(cluster, "pr-1") is None
+    cluster.push("shop", "--name", "pr-1", "--expires", "5s", "--db", "one")
+    until("the expiry", lambda: "pr-1" not in cluster.run("lrp", "ls").out, 120)
+    until("the schedule", lambda: "app_postgres" in db.sql("one", "table runs"), 120)
+
+    reuse_image(cluster, "broken", ["one"], command="false")
+    assert "Nothing was deployed" in cluster.try_push("broken").err
+    assert roles(db, "one") == ["app_broken", "app_postgres", "app_shop"]
+    db.run("unbind", "one", "broken")
+    cluster.run("app", "rm", "postgres")
+    assert roles(db, "one") == ["app_shop"]
+    assert "app_postgres" not in db.run("shell", "jobs", "--", "acl", "users").out
