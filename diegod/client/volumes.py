@@ -120,15 +120,19 @@ class Volumes:
         return reply.volume
 
     async def list(
-        self, *, with_moves: bool = False, with_lag: bool = False
+        self, *, with_moves: bool = False, with_lag: bool = False, with_databases: bool = False
     ) -> list[volume_pb2.VolumeStatus]:
         """Return all volumes and the workloads that use them, from one revision.
 
         With `with_moves`, include the copy progress of volumes that are being moved. With
-        `with_lag`, include the lag of replicas.
+        `with_lag`, include the lag of replicas. With `with_databases`, include the state of
+        database servers.
         """
         reply: volume_pb2.ListVolumesReply = await self._call(
-            "List", volume_pb2.ListVolumesRequest(with_moves=with_moves, with_lag=with_lag)
+            "List",
+            volume_pb2.ListVolumesRequest(
+                with_moves=with_moves, with_lag=with_lag, with_databases=with_databases
+            ),
         )
         return list(reply.volumes)
 

@@ -162,7 +162,7 @@ class Member:
     @property
     def alarms(self) -> list[str]:
         """What an operator should know of this member: one sentence each."""
-        return [each.what for each in self.own_alarms if not each.is_host_fault]
+        return [each.what for each in self.own_alarms if not (each.is_host_fault or each.domain)]
 
     @property
     def own_alarms(self) -> list[Alarm]:

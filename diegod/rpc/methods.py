@@ -14,6 +14,7 @@ from diegod.internal.v1 import (
     blob_pb2,
     command_pb2,
     dashboard_pb2,
+    database_status_pb2,
     member_probe_pb2,
     raft_pb2,
     ring_pb2,
@@ -335,6 +336,12 @@ _ROWS: Iterable[Method] = (
         "diegod.internal.v1.VolumeReplicaService/GetLag",
         volume_replication_pb2.GetReplicaLagRequest, volume_replication_pb2.GetReplicaLagReply,
         MEMBERS, 5.0, repeatable=True, served_by="cell",
+    ),
+    Method(
+        "diegod.internal.v1.DatabaseStatusService/List",
+        database_status_pb2.ListDatabaseStatusesRequest,
+        database_status_pb2.ListDatabaseStatusesReply, MEMBERS, 5.0, repeatable=True,
+        served_by="cell",
     ),
     Method(
         "diegod.internal.v1.VolumeCopyService/Read", volume_copy_pb2.ReadVolumeRequest,

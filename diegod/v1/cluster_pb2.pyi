@@ -218,6 +218,7 @@ class Alarm(_message.Message):
     PEER_FIELD_NUMBER: _builtins.int
     IS_SUMMARY_FIELD_NUMBER: _builtins.int
     PROCESS_GUID_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
     kind: _builtins.str
     """Such as backup, certificate, clock, disk, firewall, isolation, log or store"""
     about: _builtins.str
@@ -240,6 +241,8 @@ class Alarm(_message.Message):
     """For alerts and metrics, and not in `alarms`. GetNetwork or IngressService has the details"""
     process_guid: _builtins.str
     """For the kind unsaved_data: the affected LRP"""
+    domain: _builtins.str
+    """For an alarm about a database: its domain. Users of other domains do not get the alarm"""
     def __init__(
         self,
         *,
@@ -254,10 +257,11 @@ class Alarm(_message.Message):
         peer: _builtins.str = ...,
         is_summary: _builtins.bool = ...,
         process_guid: _builtins.str = ...,
+        domain: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["about", b"about", "command", b"command", "fix", b"fix", "is_host_fault", b"is_host_fault", "is_summary", b"is_summary", "is_warning", b"is_warning", "kind", b"kind", "node_id", b"node_id", "peer", b"peer", "process_guid", b"process_guid", "what", b"what"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["about", b"about", "command", b"command", "domain", b"domain", "fix", b"fix", "is_host_fault", b"is_host_fault", "is_summary", b"is_summary", "is_warning", b"is_warning", "kind", b"kind", "node_id", b"node_id", "peer", b"peer", "process_guid", b"process_guid", "what", b"what"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

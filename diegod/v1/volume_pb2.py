@@ -22,12 +22,14 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from diegod.v1 import cluster_pb2 as diegod_dot_v1_dot_cluster__pb2
+from diegod.v1 import database_pb2 as diegod_dot_v1_dot_database__pb2
 from diegod.v1 import options_pb2 as diegod_dot_v1_dot_options__pb2
 from diegod.v1 import record_pb2 as diegod_dot_v1_dot_record__pb2
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x64iegod/v1/volume.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/options.proto\x1a\x16\x64iegod/v1/record.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf5\x02\n\x13\x43reateVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\x0f\n\x07size_mb\x18\x04 \x01(\r\x12\x0f\n\x07\x63\x65ll_id\x18\x05 \x01(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\x12\x0e\n\x06\x64river\x18\x07 \x01(\t\x12O\n\x0e\x64river_options\x18\x08 \x03(\x0b\x32\x31.diegod.v1.CreateVolumeRequest.DriverOptionsEntryB\x04\x88\xe7\x18\x01\x12(\n\x06origin\x18\t \x01(\x0e\x32\x18.diegod.v1.Volume.Origin\x12\x13\n\x0bplaced_with\x18\n \x01(\t\x12\x10\n\x08replicas\x18\x0b \x01(\r\x12\x13\n\x0bmax_loss_ms\x18\x0c \x01(\x04\x1a\x34\n\x12\x44riverOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"6\n\x11\x43reateVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"I\n\x12ListVolumesRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\x12\x12\n\nwith_moves\x18\x02 \x01(\x08\x12\x10\n\x08with_lag\x18\x03 \x01(\x08\"N\n\x10ListVolumesReply\x12(\n\x07volumes\x18\x01 \x03(\x0b\x32\x17.diegod.v1.VolumeStatus\x12\x10\n\x08revision\x18\x02 \x01(\x04\"[\n\x13RemoveVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0b\x61\x63\x63\x65pt_loss\x18\x03 \x01(\x08\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"%\n\x11RemoveVolumeReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"|\n\x11MoveVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0f\n\x07\x63\x65ll_id\x18\x04 \x01(\t\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\x12\x16\n\x0estop_instances\x18\x06 \x01(\x08\"4\n\x0fMoveVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"[\n\x19GiveUpVolumeFolderRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"<\n\x17GiveUpVolumeFolderReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"\x7f\n\x14RecoverVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\'\n\x06refill\x18\x04 \x01(\x0b\x32\x17.diegod.v1.VolumeRefill\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\"7\n\x12RecoverVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"~\n\x13UpdateVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0f\n\x07size_mb\x18\x03 \x01(\r\x12\x10\n\x08replicas\x18\x04 \x01(\r\x12\x13\n\x0bmax_loss_ms\x18\x05 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\"6\n\x11UpdateVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"j\n\x17\x41\x63\x63\x65ptVolumeLossRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0f\n\x07loss_ms\x18\x04 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\":\n\x15\x41\x63\x63\x65ptVolumeLossReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"U\n\x16\x44iscardSetAsideRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"9\n\x14\x44iscardSetAsideReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"7\n\x18ListVolumeBackupsRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05index\x18\x02 \x01(\r\"B\n\x16ListVolumeBackupsReply\x12(\n\x07\x62\x61\x63kups\x18\x01 \x03(\x0b\x32\x17.diegod.v1.VolumeBackup\"\xbd\x01\n\x0cVolumeBackup\x12\n\n\x02id\x18\x01 \x01(\t\x12,\n\x08taken_at\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\x12\n\ngeneration\x18\x04 \x01(\t\x12\x12\n\nconsistent\x18\x05 \x01(\x08\x12\x0f\n\x07\x65ntries\x18\x06 \x01(\x04\x12\x12\n\nfile_bytes\x18\x07 \x01(\x04\x12\x12\n\nhole_bytes\x18\x08 \x01(\x04\"\xb2\x03\n\x0cVolumeStatus\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\x12\x0c\n\x04lrps\x18\x02 \x03(\t\x12\r\n\x05tasks\x18\x03 \x03(\t\x12\x14\n\x0c\x61\x62sent_cells\x18\x04 \x03(\t\x12\x42\n\x0e\x63\x65ll_addresses\x18\x05 \x03(\x0b\x32*.diegod.v1.VolumeStatus.CellAddressesEntry\x12,\n\x05moves\x18\x06 \x03(\x0b\x32\x1d.diegod.v1.VolumeMoveProgress\x12%\n\x0crefill_tasks\x18\x07 \x03(\x0b\x32\x0f.diegod.v1.Task\x12\x1e\n\x16has_offsite_repository\x18\x08 \x01(\x08\x12\x13\n\x0b\x64ue_indexes\x18\t \x03(\r\x12\x15\n\rmissing_cells\x18\n \x03(\t\x12\x31\n\x0breplication\x18\x0b \x03(\x0b\x32\x1c.diegod.v1.ReplicationStatus\x1a\x34\n\x12\x43\x65llAddressesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"j\n\x11ReplicationStatus\x12\r\n\x05index\x18\x01 \x01(\r\x12\x0c\n\x04path\x18\x02 \x01(\t\x12\'\n\x08replicas\x18\x03 \x03(\x0b\x32\x15.diegod.v1.ReplicaLag\x12\x0f\n\x07used_mb\x18\x04 \x01(\x04\"U\n\nReplicaLag\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x13\n\x06lag_ms\x18\x02 \x01(\x04H\x00\x88\x01\x01\x12\x16\n\x0ereceived_bytes\x18\x03 \x01(\x04\x42\t\n\x07_lag_ms\"L\n\x12VolumeMoveProgress\x12\r\n\x05index\x18\x01 \x01(\r\x12\x12\n\nbytes_done\x18\x02 \x01(\x04\x12\x13\n\x0b\x62ytes_total\x18\x03 \x01(\x04\x32\x8e\x06\n\rVolumeService\x12\x46\n\x06\x43reate\x12\x1e.diegod.v1.CreateVolumeRequest\x1a\x1c.diegod.v1.CreateVolumeReply\x12\x42\n\x04List\x12\x1d.diegod.v1.ListVolumesRequest\x1a\x1b.diegod.v1.ListVolumesReply\x12\x46\n\x06Remove\x12\x1e.diegod.v1.RemoveVolumeRequest\x1a\x1c.diegod.v1.RemoveVolumeReply\x12@\n\x04Move\x12\x1c.diegod.v1.MoveVolumeRequest\x1a\x1a.diegod.v1.MoveVolumeReply\x12X\n\x0cGiveUpFolder\x12$.diegod.v1.GiveUpVolumeFolderRequest\x1a\".diegod.v1.GiveUpVolumeFolderReply\x12I\n\x07Recover\x12\x1f.diegod.v1.RecoverVolumeRequest\x1a\x1d.diegod.v1.RecoverVolumeReply\x12W\n\x0bListBackups\x12#.diegod.v1.ListVolumeBackupsRequest\x1a!.diegod.v1.ListVolumeBackupsReply0\x01\x12\x46\n\x06Update\x12\x1e.diegod.v1.UpdateVolumeRequest\x1a\x1c.diegod.v1.UpdateVolumeReply\x12R\n\nAcceptLoss\x12\".diegod.v1.AcceptVolumeLossRequest\x1a .diegod.v1.AcceptVolumeLossReply\x12M\n\x07\x44iscard\x12!.diegod.v1.DiscardSetAsideRequest\x1a\x1f.diegod.v1.DiscardSetAsideReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x64iegod/v1/volume.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/cluster.proto\x1a\x18\x64iegod/v1/database.proto\x1a\x17\x64iegod/v1/options.proto\x1a\x16\x64iegod/v1/record.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf5\x02\n\x13\x43reateVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\x0f\n\x07size_mb\x18\x04 \x01(\r\x12\x0f\n\x07\x63\x65ll_id\x18\x05 \x01(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\x12\x0e\n\x06\x64river\x18\x07 \x01(\t\x12O\n\x0e\x64river_options\x18\x08 \x03(\x0b\x32\x31.diegod.v1.CreateVolumeRequest.DriverOptionsEntryB\x04\x88\xe7\x18\x01\x12(\n\x06origin\x18\t \x01(\x0e\x32\x18.diegod.v1.Volume.Origin\x12\x13\n\x0bplaced_with\x18\n \x01(\t\x12\x10\n\x08replicas\x18\x0b \x01(\r\x12\x13\n\x0bmax_loss_ms\x18\x0c \x01(\x04\x1a\x34\n\x12\x44riverOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"6\n\x11\x43reateVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"a\n\x12ListVolumesRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\x12\x12\n\nwith_moves\x18\x02 \x01(\x08\x12\x10\n\x08with_lag\x18\x03 \x01(\x08\x12\x16\n\x0ewith_databases\x18\x04 \x01(\x08\"N\n\x10ListVolumesReply\x12(\n\x07volumes\x18\x01 \x03(\x0b\x32\x17.diegod.v1.VolumeStatus\x12\x10\n\x08revision\x18\x02 \x01(\x04\"[\n\x13RemoveVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0b\x61\x63\x63\x65pt_loss\x18\x03 \x01(\x08\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"%\n\x11RemoveVolumeReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"|\n\x11MoveVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0f\n\x07\x63\x65ll_id\x18\x04 \x01(\t\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\x12\x16\n\x0estop_instances\x18\x06 \x01(\x08\"4\n\x0fMoveVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"[\n\x19GiveUpVolumeFolderRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"<\n\x17GiveUpVolumeFolderReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"\x7f\n\x14RecoverVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\'\n\x06refill\x18\x04 \x01(\x0b\x32\x17.diegod.v1.VolumeRefill\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\"7\n\x12RecoverVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"~\n\x13UpdateVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0f\n\x07size_mb\x18\x03 \x01(\r\x12\x10\n\x08replicas\x18\x04 \x01(\r\x12\x13\n\x0bmax_loss_ms\x18\x05 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\"6\n\x11UpdateVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"j\n\x17\x41\x63\x63\x65ptVolumeLossRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0f\n\x07loss_ms\x18\x04 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\":\n\x15\x41\x63\x63\x65ptVolumeLossReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"U\n\x16\x44iscardSetAsideRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"9\n\x14\x44iscardSetAsideReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"7\n\x18ListVolumeBackupsRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05index\x18\x02 \x01(\r\"B\n\x16ListVolumeBackupsReply\x12(\n\x07\x62\x61\x63kups\x18\x01 \x03(\x0b\x32\x17.diegod.v1.VolumeBackup\"\xbd\x01\n\x0cVolumeBackup\x12\n\n\x02id\x18\x01 \x01(\t\x12,\n\x08taken_at\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\x12\n\ngeneration\x18\x04 \x01(\t\x12\x12\n\nconsistent\x18\x05 \x01(\x08\x12\x0f\n\x07\x65ntries\x18\x06 \x01(\x04\x12\x12\n\nfile_bytes\x18\x07 \x01(\x04\x12\x12\n\nhole_bytes\x18\x08 \x01(\x04\"\xfa\x03\n\x0cVolumeStatus\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\x12\x0c\n\x04lrps\x18\x02 \x03(\t\x12\r\n\x05tasks\x18\x03 \x03(\t\x12\x14\n\x0c\x61\x62sent_cells\x18\x04 \x03(\t\x12\x42\n\x0e\x63\x65ll_addresses\x18\x05 \x03(\x0b\x32*.diegod.v1.VolumeStatus.CellAddressesEntry\x12,\n\x05moves\x18\x06 \x03(\x0b\x32\x1d.diegod.v1.VolumeMoveProgress\x12%\n\x0crefill_tasks\x18\x07 \x03(\x0b\x32\x0f.diegod.v1.Task\x12\x1e\n\x16has_offsite_repository\x18\x08 \x01(\x08\x12\x13\n\x0b\x64ue_indexes\x18\t \x03(\r\x12\x15\n\rmissing_cells\x18\n \x03(\t\x12\x31\n\x0breplication\x18\x0b \x03(\x0b\x32\x1c.diegod.v1.ReplicationStatus\x12+\n\x08\x64\x61tabase\x18\x0c \x01(\x0b\x32\x19.diegod.v1.DatabaseStatus\x12\x19\n\x11\x62\x61\x63ked_up_indexes\x18\r \x03(\r\x1a\x34\n\x12\x43\x65llAddressesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"]\n\x0e\x44\x61tabaseStatus\x12)\n\x06report\x18\x01 \x01(\x0b\x32\x19.diegod.v1.DatabaseReport\x12 \n\x06\x61larms\x18\x02 \x03(\x0b\x32\x10.diegod.v1.Alarm\"j\n\x11ReplicationStatus\x12\r\n\x05index\x18\x01 \x01(\r\x12\x0c\n\x04path\x18\x02 \x01(\t\x12\'\n\x08replicas\x18\x03 \x03(\x0b\x32\x15.diegod.v1.ReplicaLag\x12\x0f\n\x07used_mb\x18\x04 \x01(\x04\"U\n\nReplicaLag\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x13\n\x06lag_ms\x18\x02 \x01(\x04H\x00\x88\x01\x01\x12\x16\n\x0ereceived_bytes\x18\x03 \x01(\x04\x42\t\n\x07_lag_ms\"L\n\x12VolumeMoveProgress\x12\r\n\x05index\x18\x01 \x01(\r\x12\x12\n\nbytes_done\x18\x02 \x01(\x04\x12\x13\n\x0b\x62ytes_total\x18\x03 \x01(\x04\x32\x8e\x06\n\rVolumeService\x12\x46\n\x06\x43reate\x12\x1e.diegod.v1.CreateVolumeRequest\x1a\x1c.diegod.v1.CreateVolumeReply\x12\x42\n\x04List\x12\x1d.diegod.v1.ListVolumesRequest\x1a\x1b.diegod.v1.ListVolumesReply\x12\x46\n\x06Remove\x12\x1e.diegod.v1.RemoveVolumeRequest\x1a\x1c.diegod.v1.RemoveVolumeReply\x12@\n\x04Move\x12\x1c.diegod.v1.MoveVolumeRequest\x1a\x1a.diegod.v1.MoveVolumeReply\x12X\n\x0cGiveUpFolder\x12$.diegod.v1.GiveUpVolumeFolderRequest\x1a\".diegod.v1.GiveUpVolumeFolderReply\x12I\n\x07Recover\x12\x1f.diegod.v1.RecoverVolumeRequest\x1a\x1d.diegod.v1.RecoverVolumeReply\x12W\n\x0bListBackups\x12#.diegod.v1.ListVolumeBackupsRequest\x1a!.diegod.v1.ListVolumeBackupsReply0\x01\x12\x46\n\x06Update\x12\x1e.diegod.v1.UpdateVolumeRequest\x1a\x1c.diegod.v1.UpdateVolumeReply\x12R\n\nAcceptLoss\x12\".diegod.v1.AcceptVolumeLossRequest\x1a .diegod.v1.AcceptVolumeLossReply\x12M\n\x07\x44iscard\x12!.diegod.v1.DiscardSetAsideRequest\x1a\x1f.diegod.v1.DiscardSetAsideReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -41,60 +43,62 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CREATEVOLUMEREQUEST'].fields_by_name['driver_options']._serialized_options = b'\210\347\030\001'
   _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._loaded_options = None
   _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_options = b'8\001'
-  _globals['_CREATEVOLUMEREQUEST']._serialized_start=120
-  _globals['_CREATEVOLUMEREQUEST']._serialized_end=493
-  _globals['_CREATEVOLUMEREQUEST_DRIVEROPTIONSENTRY']._serialized_start=441
-  _globals['_CREATEVOLUMEREQUEST_DRIVEROPTIONSENTRY']._serialized_end=493
-  _globals['_CREATEVOLUMEREPLY']._serialized_start=495
-  _globals['_CREATEVOLUMEREPLY']._serialized_end=549
-  _globals['_LISTVOLUMESREQUEST']._serialized_start=551
-  _globals['_LISTVOLUMESREQUEST']._serialized_end=624
-  _globals['_LISTVOLUMESREPLY']._serialized_start=626
-  _globals['_LISTVOLUMESREPLY']._serialized_end=704
-  _globals['_REMOVEVOLUMEREQUEST']._serialized_start=706
-  _globals['_REMOVEVOLUMEREQUEST']._serialized_end=797
-  _globals['_REMOVEVOLUMEREPLY']._serialized_start=799
-  _globals['_REMOVEVOLUMEREPLY']._serialized_end=836
-  _globals['_MOVEVOLUMEREQUEST']._serialized_start=838
-  _globals['_MOVEVOLUMEREQUEST']._serialized_end=962
-  _globals['_MOVEVOLUMEREPLY']._serialized_start=964
-  _globals['_MOVEVOLUMEREPLY']._serialized_end=1016
-  _globals['_GIVEUPVOLUMEFOLDERREQUEST']._serialized_start=1018
-  _globals['_GIVEUPVOLUMEFOLDERREQUEST']._serialized_end=1109
-  _globals['_GIVEUPVOLUMEFOLDERREPLY']._serialized_start=1111
-  _globals['_GIVEUPVOLUMEFOLDERREPLY']._serialized_end=1171
-  _globals['_RECOVERVOLUMEREQUEST']._serialized_start=1173
-  _globals['_RECOVERVOLUMEREQUEST']._serialized_end=1300
-  _globals['_RECOVERVOLUMEREPLY']._serialized_start=1302
-  _globals['_RECOVERVOLUMEREPLY']._serialized_end=1357
-  _globals['_UPDATEVOLUMEREQUEST']._serialized_start=1359
-  _globals['_UPDATEVOLUMEREQUEST']._serialized_end=1485
-  _globals['_UPDATEVOLUMEREPLY']._serialized_start=1487
-  _globals['_UPDATEVOLUMEREPLY']._serialized_end=1541
-  _globals['_ACCEPTVOLUMELOSSREQUEST']._serialized_start=1543
-  _globals['_ACCEPTVOLUMELOSSREQUEST']._serialized_end=1649
-  _globals['_ACCEPTVOLUMELOSSREPLY']._serialized_start=1651
-  _globals['_ACCEPTVOLUMELOSSREPLY']._serialized_end=1709
-  _globals['_DISCARDSETASIDEREQUEST']._serialized_start=1711
-  _globals['_DISCARDSETASIDEREQUEST']._serialized_end=1796
-  _globals['_DISCARDSETASIDEREPLY']._serialized_start=1798
-  _globals['_DISCARDSETASIDEREPLY']._serialized_end=1855
-  _globals['_LISTVOLUMEBACKUPSREQUEST']._serialized_start=1857
-  _globals['_LISTVOLUMEBACKUPSREQUEST']._serialized_end=1912
-  _globals['_LISTVOLUMEBACKUPSREPLY']._serialized_start=1914
-  _globals['_LISTVOLUMEBACKUPSREPLY']._serialized_end=1980
-  _globals['_VOLUMEBACKUP']._serialized_start=1983
-  _globals['_VOLUMEBACKUP']._serialized_end=2172
-  _globals['_VOLUMESTATUS']._serialized_start=2175
-  _globals['_VOLUMESTATUS']._serialized_end=2609
-  _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_start=2557
-  _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_end=2609
-  _globals['_REPLICATIONSTATUS']._serialized_start=2611
-  _globals['_REPLICATIONSTATUS']._serialized_end=2717
-  _globals['_REPLICALAG']._serialized_start=2719
-  _globals['_REPLICALAG']._serialized_end=2804
-  _globals['_VOLUMEMOVEPROGRESS']._serialized_start=2806
-  _globals['_VOLUMEMOVEPROGRESS']._serialized_end=2882
-  _globals['_VOLUMESERVICE']._serialized_start=2885
-  _globals['_VOLUMESERVICE']._serialized_end=3667
+  _globals['_CREATEVOLUMEREQUEST']._serialized_start=171
+  _globals['_CREATEVOLUMEREQUEST']._serialized_end=544
+  _globals['_CREATEVOLUMEREQUEST_DRIVEROPTIONSENTRY']._serialized_start=492
+  _globals['_CREATEVOLUMEREQUEST_DRIVEROPTIONSENTRY']._serialized_end=544
+  _globals['_CREATEVOLUMEREPLY']._serialized_start=546
+  _globals['_CREATEVOLUMEREPLY']._serialized_end=600
+  _globals['_LISTVOLUMESREQUEST']._serialized_start=602
+  _globals['_LISTVOLUMESREQUEST']._serialized_end=699
+  _globals['_LISTVOLUMESREPLY']._serialized_start=701
+  _globals['_LISTVOLUMESREPLY']._serialized_end=779
+  _globals['_REMOVEVOLUMEREQUEST']._serialized_start=781
+  _globals['_REMOVEVOLUMEREQUEST']._serialized_end=872
+  _globals['_REMOVEVOLUMEREPLY']._serialized_start=874
+  _globals['_REMOVEVOLUMEREPLY']._serialized_end=911
+  _globals['_MOVEVOLUMEREQUEST']._serialized_start=913
+  _globals['_MOVEVOLUMEREQUEST']._serialized_end=1037
+  _globals['_MOVEVOLUMEREPLY']._serialized_start=1039
+  _globals['_MOVEVOLUMEREPLY']._serialized_end=1091
+  _globals['_GIVEUPVOLUMEFOLDERREQUEST']._serialized_start=1093
+  _globals['_GIVEUPVOLUMEFOLDERREQUEST']._serialized_end=1184
+  _globals['_GIVEUPVOLUMEFOLDERREPLY']._serialized_start=1186
+  _globals['_GIVEUPVOLUMEFOLDERREPLY']._serialized_end=1246
+  _globals['_RECOVERVOLUMEREQUEST']._serialized_start=1248
+  _globals['_RECOVERVOLUMEREQUEST']._serialized_end=1375
+  _globals['_RECOVERVOLUMEREPLY']._serialized_start=1377
+  _globals['_RECOVERVOLUMEREPLY']._serialized_end=1432
+  _globals['_UPDATEVOLUMEREQUEST']._serialized_start=1434
+  _globals['_UPDATEVOLUMEREQUEST']._serialized_end=1560
+  _globals['_UPDATEVOLUMEREPLY']._serialized_start=1562
+  _globals['_UPDATEVOLUMEREPLY']._serialized_end=1616
+  _globals['_ACCEPTVOLUMELOSSREQUEST']._serialized_start=1618
+  _globals['_ACCEPTVOLUMELOSSREQUEST']._serialized_end=1724
+  _globals['_ACCEPTVOLUMELOSSREPLY']._serialized_start=1726
+  _globals['_ACCEPTVOLUMELOSSREPLY']._serialized_end=1784
+  _globals['_DISCARDSETASIDEREQUEST']._serialized_start=1786
+  _globals['_DISCARDSETASIDEREQUEST']._serialized_end=1871
+  _globals['_DISCARDSETASIDEREPLY']._serialized_start=1873
+  _globals['_DISCARDSETASIDEREPLY']._serialized_end=1930
+  _globals['_LISTVOLUMEBACKUPSREQUEST']._serialized_start=1932
+  _globals['_LISTVOLUMEBACKUPSREQUEST']._serialized_end=1987
+  _globals['_LISTVOLUMEBACKUPSREPLY']._serialized_start=1989
+  _globals['_LISTVOLUMEBACKUPSREPLY']._serialized_end=2055
+  _globals['_VOLUMEBACKUP']._serialized_start=2058
+  _globals['_VOLUMEBACKUP']._serialized_end=2247
+  _globals['_VOLUMESTATUS']._serialized_start=2250
+  _globals['_VOLUMESTATUS']._serialized_end=2756
+  _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_start=2704
+  _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_end=2756
+  _globals['_DATABASESTATUS']._serialized_start=2758
+  _globals['_DATABASESTATUS']._serialized_end=2851
+  _globals['_REPLICATIONSTATUS']._serialized_start=2853
+  _globals['_REPLICATIONSTATUS']._serialized_end=2959
+  _globals['_REPLICALAG']._serialized_start=2961
+  _globals['_REPLICALAG']._serialized_end=3046
+  _globals['_VOLUMEMOVEPROGRESS']._serialized_start=3048
+  _globals['_VOLUMEMOVEPROGRESS']._serialized_end=3124
+  _globals['_VOLUMESERVICE']._serialized_start=3127
+  _globals['_VOLUMESERVICE']._serialized_end=3909
 # @@protoc_insertion_point(module_scope)

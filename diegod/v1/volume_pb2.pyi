@@ -4,6 +4,8 @@ isort:skip_file
 """
 
 from collections import abc as _abc
+from diegod.v1 import cluster_pb2 as _cluster_pb2
+from diegod.v1 import database_pb2 as _database_pb2
 from diegod.v1 import record_pb2 as _record_pb2
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
@@ -128,21 +130,25 @@ class ListVolumesRequest(_message.Message):
     STALE_FIELD_NUMBER: _builtins.int
     WITH_MOVES_FIELD_NUMBER: _builtins.int
     WITH_LAG_FIELD_NUMBER: _builtins.int
+    WITH_DATABASES_FIELD_NUMBER: _builtins.int
     stale: _builtins.bool
     with_moves: _builtins.bool
     """Fill in VolumeStatus.moves, which needs a call to each cell that is copying"""
     with_lag: _builtins.bool
     """Fill in VolumeStatus.replication, which needs a call to each cell with a primary"""
+    with_databases: _builtins.bool
+    """Fill in VolumeStatus.database, which needs a call to each cell with a database"""
     def __init__(
         self,
         *,
         stale: _builtins.bool = ...,
         with_moves: _builtins.bool = ...,
         with_lag: _builtins.bool = ...,
+        with_databases: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["stale", b"stale", "with_lag", b"with_lag", "with_moves", b"with_moves"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["stale", b"stale", "with_databases", b"with_databases", "with_lag", b"with_lag", "with_moves", b"with_moves"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -654,6 +660,8 @@ class VolumeStatus(_message.Message):
     DUE_INDEXES_FIELD_NUMBER: _builtins.int
     MISSING_CELLS_FIELD_NUMBER: _builtins.int
     REPLICATION_FIELD_NUMBER: _builtins.int
+    DATABASE_FIELD_NUMBER: _builtins.int
+    BACKED_UP_INDEXES_FIELD_NUMBER: _builtins.int
     has_offsite_repository: _builtins.bool
     """Off-site backups are set up, and they include volumes of its driver"""
     @_builtins.property
@@ -694,6 +702,14 @@ class VolumeStatus(_message.Message):
     def replication(self) -> _containers.RepeatedCompositeFieldContainer[Global___ReplicationStatus]:
         """Only if `with_lag` was set. Omits primaries that did not respond"""
 
+    @_builtins.property
+    def database(self) -> Global___DatabaseStatus:
+        """Only if `with_databases` was set, and the cell of a database's server responded"""
+
+    @_builtins.property
+    def backed_up_indexes(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """The directories whose newest backup is crash-consistent, not known to be damaged, and in the current repository. Empty if that is on the leader's disk"""
+
     def __init__(
         self,
         *,
@@ -708,14 +724,44 @@ class VolumeStatus(_message.Message):
         due_indexes: _abc.Iterable[_builtins.int] | None = ...,
         missing_cells: _abc.Iterable[_builtins.str] | None = ...,
         replication: _abc.Iterable[Global___ReplicationStatus] | None = ...,
+        database: Global___DatabaseStatus | None = ...,
+        backed_up_indexes: _abc.Iterable[_builtins.int] | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["database", b"database", "volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent_cells", b"absent_cells", "cell_addresses", b"cell_addresses", "due_indexes", b"due_indexes", "has_offsite_repository", b"has_offsite_repository", "lrps", b"lrps", "missing_cells", b"missing_cells", "moves", b"moves", "refill_tasks", b"refill_tasks", "replication", b"replication", "tasks", b"tasks", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent_cells", b"absent_cells", "backed_up_indexes", b"backed_up_indexes", "cell_addresses", b"cell_addresses", "database", b"database", "due_indexes", b"due_indexes", "has_offsite_repository", b"has_offsite_repository", "lrps", b"lrps", "missing_cells", b"missing_cells", "moves", b"moves", "refill_tasks", b"refill_tasks", "replication", b"replication", "tasks", b"tasks", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___VolumeStatus: _TypeAlias = VolumeStatus  # noqa: Y015
+
+@_typing.final
+class DatabaseStatus(_message.Message):
+    """The state of the server from `diegod db create` that uses a volume."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REPORT_FIELD_NUMBER: _builtins.int
+    ALARMS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def report(self) -> _database_pb2.DatabaseReport:
+        """Unset: the server is starting, or its report is stale or invalid"""
+
+    @_builtins.property
+    def alarms(self) -> _containers.RepeatedCompositeFieldContainer[_cluster_pb2.Alarm]: ...
+    def __init__(
+        self,
+        *,
+        report: _database_pb2.DatabaseReport | None = ...,
+        alarms: _abc.Iterable[_cluster_pb2.Alarm] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["report", b"report"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["alarms", b"alarms", "report", b"report"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DatabaseStatus: _TypeAlias = DatabaseStatus  # noqa: Y015
 
 @_typing.final
 class ReplicationStatus(_message.Message):

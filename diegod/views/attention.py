@@ -20,6 +20,7 @@ from diegod.views.records import since
 
 SHOWN_MAX = 5
 _NETWORK_NOTES_MAX = 10
+_DATABASE_ALARMS_MAX = 10
 
 
 @dataclass(frozen=True)
@@ -77,8 +78,12 @@ def told(reply: GetStatusReply, now: float) -> Iterator[Concern]:
     for each in reply.notices:
         yield Concern(each.cell_id, f"{each.what} ({since(each.at, now)} ago)")
     warnings = {alarm_text(each) for each in reply.bbs.known_alarms if not is_problem(each)}
+    omitted = [alarm_text(x) for x in reply.bbs.known_alarms if x.domain][_DATABASE_ALARMS_MAX:]
     for alarm in reply.bbs.alarms:
-        yield Concern("warning" if alarm in warnings else "alarm", alarm)
+        if alarm not in omitted:
+            yield Concern("warning" if alarm in warnings else "alarm", alarm)
+    if omitted:
+        yield Concern("warning", f"{len(omitted)} more about databases.", "diegod db ls")
     if reply.loopback_lrps:
         what = f"{listed(reply.loopback_lrps)}: the app listens only on 127.0.0.1."
         fix = "Configure it to listen on 0.0.0.0."

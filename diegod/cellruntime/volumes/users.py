@@ -13,6 +13,7 @@ from diegod.cellruntime.core.machine import CellMachine
 from diegod.cellruntime.core.work import Definition
 from diegod.cellruntime.volumes.offsite.freezer import PauseError, control_file, frozen
 from diegod.contracts.backend import BackendError, ContainerBackend
+from diegod.v1.record_pb2 import ActualLrp
 
 #: The name of a volume, and the index of one of its directories.
 DirectoryKey = tuple[str, int]
@@ -72,6 +73,12 @@ class DirectoryUsers:
             if isinstance(each.key, InstanceKey)
             if each.definition and each.definition.volume_mounts
         }
+
+    def active_row(self, handle: str) -> ActualLrp | None:
+        """Return the record of an instance, unless it is being stopped."""
+        container = self._machine.containers[handle]
+        is_active = not (container.is_stopping or container.is_away)
+        return container.row if is_active and isinstance(container.row, ActualLrp) else None
 
     async def pid_of(self, handle: str) -> int:
         """Raises BackendError if the container has no process."""

@@ -5,6 +5,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.db.group import NameArgument, app
+from diegod.cli.db.output import print_result
 from diegod.cli.db.size_flags import DatabaseSizeFlags
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
@@ -47,4 +48,5 @@ async def create(
     )
     async with session.client() as client:
         database = await create_database(session, client, name, options)
+        await print_result(session, client, name)
     session.say(f"database {name} is ready. To use it: {database.command('push --db')}")

@@ -1,22 +1,38 @@
-"""`diegod db ls`: lists databases."""
+"""`diegod db ls` and `db show`: print the state of databases."""
 
-from diegod.cli.db.group import app
-from diegod.cli.terminal.render import print_rows
-from diegod.cli.terminal.session import Session
+from diegod.cli.db.group import NameArgument, app
+from diegod.cli.terminal.render import print_fields, print_row, print_rows
+from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import DomainOption, verb
-from diegod.deploy.databases.records import StoredDatabase, list_databases
-from diegod.views.tables import Column, RecordView
-
-_VIEW: RecordView[StoredDatabase] = RecordView(
-    columns=[Column("DATABASE", lambda row: row.name), Column("DOMAIN", lambda row: row.domain)],
-    name=lambda row: row.name,
-    form=lambda row: {"name": row.name, "domain": row.domain},
-    nothing="no databases",
-)
 
 
 @verb(app, "ls", aliases=["list"])
 async def ls(session: Session, domain: DomainOption = None) -> None:
-    """List databases."""
+    """List databases.
+
+    The list includes removed databases whose data is retained.
+    """
+    from diegod.deploy.databases.inspection import list_summaries
+    from diegod.views.databases import database_view
+
     async with session.client() as client:
-        print_rows(session, _VIEW, await list_databases(client, session.domain(domain)))
+        rows = await list_summaries(client, session.domain(domain))
+    print_rows(session, database_view(session.clock.wall()), rows)
+
+
+@verb(app, "show", finds_names=True)
+async def show(session: Session, name: NameArgument) -> None:
+    """Show a database, and what could be restored now.
+
+    It also shows the database's alarms, its bound apps, and what would survive the loss of its
+    machine. The server checks itself every 30 s. A value without a current check is "unknown".
+    """
+    from diegod.deploy.databases.inspection import show_database
+    from diegod.views.databases import database_fields, database_view
+
+    async with session.client() as client:
+        summary = await show_database(client, name)
+    if session.output in (Output.TABLE, Output.WIDE):
+        print_fields(database_fields(summary, session.clock.wall()))
+    else:
+        print_row(session, database_view(session.clock.wall()), summary)

@@ -1,6 +1,7 @@
 """`diegod db update`: changes a database's sizes, or installs its minor updates."""
 
 from diegod.cli.db.group import NameArgument, app
+from diegod.cli.db.output import print_result
 from diegod.cli.db.size_flags import DatabaseSizeFlags
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
@@ -27,3 +28,4 @@ async def update(session: Session, name: NameArgument, sizes: DatabaseSizeFlags)
     options = DatabaseOptions(memory_mb=sizes.memory_mb, size_mb=sizes.size_mb)
     async with session.client() as client:
         await update_database(session, client, name, options)
+        await print_result(session, client, name)

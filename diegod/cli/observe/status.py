@@ -13,6 +13,8 @@ from diegod.cli.terminal.errors import FAILED, NO_ANSWER, CliError
 from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.deploy.databases.records import list_databases
+from diegod.deploy.databases.summary import DatabaseSummary, summary_of
 from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.errors import DomainError
 from diegod.specs.json_form import json_form
@@ -37,6 +39,7 @@ from diegod.views.attention import (
     verdict_concerns,
 )
 from diegod.views.cluster_health import read_health
+from diegod.views.databases import status_fields
 from diegod.views.explain_text import together
 from diegod.views.ingress_texts import certificate_text
 from diegod.views.records import since
@@ -46,6 +49,18 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 app = single()
+
+_DATABASE_FORMAT = 6
+#: The keys of `db show -o json` that `status -o json` has for each database.
+_DATABASE_KEYS = (
+    "name",
+    "domain",
+    "state",
+    "restorable",
+    "trial_at",
+    "trial_error",
+    "volume_backup_at",
+)
 
 
 @verb(app, "status")
@@ -66,8 +81,8 @@ async def status(
     """Show a summary of the cluster's health.
 
     Shows the BBS leader, the active brain, the number of cells, tasks and instances in each state,
-    LRPs with too few instances, operations on hold, machines that cannot reach each other, and
-    alarms. Start here to troubleshoot a cluster.
+    LRPs with too few instances, operations on hold, machines that cannot reach each other,
+    databases, and alarms. Start here to troubleshoot a cluster.
 
     The cluster is healthy if its members, brain, cells, routers and network work. A failing
     workload does not make it unhealthy.
@@ -91,6 +106,7 @@ async def status(
         is_read = session.output in (Output.TABLE, Output.WIDE)
         crowded = await _crowded(client) if is_read and reply.brain_id else []
         volumes = await _replicated_volumes(client, health.cells)
+        databases = await _databases(client) if reply.bbs.cluster_format >= _DATABASE_FORMAT else []
     if not is_read:
         of_network = {**json_form(health.network), "findings": [_form(each) for each in findings]}
         view: RecordView[GetStatusReply] = RecordView(
@@ -105,6 +121,7 @@ async def status(
                 "replicated_volumes": [
                     {"name": each.volume.name, "lag_ms": highest_lag_ms(each)} for each in volumes
                 ],
+                "databases": databases and [*map(_database_form, databases)],
             },
         )
         print_row(session, view, reply)
@@ -116,6 +133,9 @@ async def status(
         concerns += network_concerns(findings)
         concerns += ingress_concerns(ingress, now)
         fields = [*_fields(reply, now), *summary_fields(volumes, reply)]
+        if databases is None:
+            fields.append(("databases", "unknown: they could not be read"))
+        fields += status_fields(databases or (), now, SHOWN_MAX)
         fields += _ingress_fields(ingress, now, session.output)
         print_fields([*fields, *((each.about, each.line) for each in concerns)])
         if reply.short_lrps:
@@ -170,6 +190,18 @@ async def _replicated_volumes(client: "Client", cells: Sequence[Cell]) -> list[V
     except DomainError:
         return []
     return [each for each in statuses if each.volume.replicas > 1 and not each.volume.removing]
+
+
+async def _databases(client: "Client") -> list[DatabaseSummary] | None:
+    """Their alarms are in the status, so the verdict does not depend on these calls."""
+    try:
+        return [*map(summary_of, await list_databases(client, with_reports=True))]
+    except DomainError:
+        return None
+
+
+def _database_form(summary: DatabaseSummary) -> dict[str, object]:
+    return {key: value for key, value in summary.form().items() if key in _DATABASE_KEYS}
 
 
 def _fields(reply: GetStatusReply, now: float) -> Iterator[tuple[str, str]]:

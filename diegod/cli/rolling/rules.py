@@ -47,7 +47,11 @@ def is_needed_for_api(bbs: GetBbsStatusReply, node_id: str) -> bool:
 def obstacles(
     health: ClusterHealth, before: GetStatusReply, ignored: Collection[str]
 ) -> list[UpgradeObstacle]:
-    """`before` is the status from before the last machine was upgraded."""
+    """`before` is the status from before the last machine was upgraded.
+
+    One domain's database must not block the upgrade of the cluster.
+    """
+    ignored = {*ignored, *(each.kind for each in health.status.bbs.known_alarms if each.domain)}
     found = [UpgradeObstacle(each.kind, each.line) for each in health.problems]
     found += _lost_instances(health.status, before)
     return [each for each in found if each.kind not in ignored]

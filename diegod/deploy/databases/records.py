@@ -79,19 +79,26 @@ def databases_of(
             yield StoredDatabase(name, engine, secret, stored.get((secret.domain, volume)), lrp)
 
 
-async def list_databases(client: "Client", domain: str = "") -> list[StoredDatabase]:
-    """Without a domain, list all that the caller may see."""
+async def list_databases(
+    client: "Client", domain: str = "", *, with_reports: bool = False
+) -> list[StoredDatabase]:
+    """Without a domain, list all that the caller may see. `with_reports` queries their cells."""
     secrets = [x for x in await client.secrets.list(domain=domain) if x.name.startswith(PREFIX)]
     if not secrets:
         return []
-    volumes, lrps = await asyncio.gather(client.volumes.list(), client.lrps.list(domain=domain))
+    volumes, lrps = await asyncio.gather(
+        client.volumes.list(with_databases=with_reports), client.lrps.list(domain=domain)
+    )
     return list(databases_of(secrets, volumes, lrps))
 
 
-async def find_database(client: "Client", name: str, domain: str = "") -> StoredDatabase:
+async def find_database(
+    client: "Client", name: str, domain: str = "", *, with_reports: bool = False
+) -> StoredDatabase:
     """Return it with its server's definition. The default domain is the caller's."""
     domain = domain or caller_domain(client)
-    known = {each.name: each for each in await list_databases(client, domain)}
+    listed = await list_databases(client, domain, with_reports=with_reports)
+    known = {each.name: each for each in listed}
     if (found := known.get(name)) is None:
         near = closest(name, known)
         raise DeployError(

@@ -4,6 +4,8 @@ from diegod.v1.cluster_pb2 import Alarm
 
 #: A pending reboot is routine, so it appears in the status but causes no alert.
 REBOOT_KIND = "reboot"
+#: The `about` of this alert is "DOMAIN/NAME KIND".
+DATABASE_ALERT = "DiegodDatabaseAtRisk"
 
 
 def fix_text(fix: str, command: str, node_id: str) -> str:

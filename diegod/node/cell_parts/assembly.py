@@ -30,6 +30,7 @@ from diegod.cellruntime.parts import AgentHost, CellParts
 from diegod.cellruntime.process_backend.processes import boot_id
 from diegod.cellruntime.records.store import FileRecords
 from diegod.cellruntime.volumes.copies import VolumeCopies
+from diegod.cellruntime.volumes.database_watch import DatabaseWatch
 from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.cellruntime.volumes.replication.service import VolumeReplicaService
 from diegod.cellruntime.volumes.unsaved_data import UnsavedData
@@ -176,6 +177,7 @@ class AssembledCell:
         self._replication = make_replication(
             settings, self.data, agent, volumes, records, self.dialer, clock, self.ids
         )
+        self._databases = DatabaseWatch(agent.directory_users, volumes, records, clock)
         services = (
             self.sessions,
             UsageService(cell_id, agent, clock),
@@ -188,6 +190,7 @@ class AssembledCell:
             CellPingService(self._described, clock, self.services.reached_cells),
             self._backups,
             VolumeReplicaService(self._replication),
+            self._databases,
         )
         handlers = {name: call for each in services for name, call in each.handlers().items()}
         self.server.add(served_by("cell"), handlers)
@@ -212,6 +215,7 @@ class AssembledCell:
         self._unsaved = UnsavedData(self.agent.directory_users, self._images.held_by)
         for source in (self._replication, self._volumes, self._image_copies, self._unsaved):
             alarms.add_source(source.alarms)
+        alarms.add_source(self._databases.alarms)
 
     def _check_disk(self) -> str:
         reserve_for_start(self.data, self.settings.cell.min_free_disk_mb)
@@ -235,6 +239,7 @@ class AssembledCell:
             *(self._image_copies.keep, self._volume_copies.keep, uploads.keep),
             *(self._cleaner.keep_watching, self._traffic.keep, self._builds.keep_cleaning),
             *(self._backups.keep, self._refills.keep, self._unsaved.keep_checking),
+            self._databases.keep_reading,
         ]
 
     async def close(self) -> None:

@@ -75,6 +75,11 @@ def of_member(
                 sum(each.kind == "backup_damaged" for each in member.own_alarms),
                 "alarms about damaged backups and failed rehearsals",
             ),
+            Figure(
+                "database_alarms",
+                sum(bool(each.domain) for each in member.own_alarms),
+                "alarms about the databases of `diegod db`",
+            ),
             Figure("bbs_alarms", len(member.alarms), "alarms of this member in `diegod status`"),
             Figure(
                 "bbs_unapplied_entries",

@@ -136,6 +136,14 @@ groups:
           summary: "volume {{ $labels.volume }} lacks {{ $value }} of its copies"
           runbook: diegod alerts show DiegodVolumeTooFewCopies
 
+      - alert: DiegodDatabaseAtRisk
+        expr: max(diegod_database_alarms) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A database has an alarm; run diegod status to see the fix
+          runbook: diegod alerts show DiegodDatabaseAtRisk
+
       - alert: DiegodVolumeAtRisk
         expr: max by (job) (diegod_volumes_at_risk) > 0
         for: 1m

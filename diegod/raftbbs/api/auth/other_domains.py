@@ -12,6 +12,7 @@ from typing import Any
 from google.protobuf.message import Message
 
 from diegod.config.cluster_keys import is_file_key
+from diegod.models.cluster.alarms import DATABASE_ALERT, alarm_text
 from diegod.models.definitions.image_owners import visible_names
 from diegod.models.definitions.image_reference import registry_image
 from diegod.models.settings.keys import BASE_IMAGE, DASHBOARD_HOST
@@ -123,6 +124,8 @@ _ENVELOPES: Mapping[type[Message], tuple[str, ...]] = {
     cell_pb2.ListCellsReply: ("cells",),
     cell_pb2.GetCellReply: ("cell",),
     cluster_pb2.GetNetworkReply: (),
+    cluster_pb2.GetStatusReply: (),
+    cluster_pb2.GetBbsStatusReply: (),
     ingress_pb2.GetIngressReply: (),
     imported_image_pb2.ListImportedImagesReply: (),
     imported_image_pb2.KeepImageReply: (),
@@ -146,11 +149,26 @@ def hide(reply: Any, domains: Collection[str], state: StateView) -> None:
         _hide_cached(reply.in_use, domains, state)
     elif isinstance(reply, cluster_pb2.GetNetworkReply):
         _hide_network(reply, domains)
+    elif isinstance(reply, cluster_pb2.GetStatusReply):
+        _hide_alarms(reply.bbs, domains)
+    elif isinstance(reply, cluster_pb2.GetBbsStatusReply):
+        _hide_alarms(reply, domains)
     elif isinstance(reply, ingress_pb2.GetIngressReply):
         hide_ingress(reply, domains, state)
     for field in _ENVELOPES.get(type(reply), ()):
         for record in _messages(reply, field):
             _hide_record(record, domains, state)
+
+
+def _hide_alarms(reply: cluster_pb2.GetBbsStatusReply, domains: Collection[str]) -> None:
+    visible = {"", *domains}
+    hidden = {alarm_text(each) for each in reply.known_alarms if each.domain not in visible}
+    reply.alarms[:] = [each for each in reply.alarms if each not in hidden]
+    _keep(reply.known_alarms, [each for each in reply.known_alarms if each.domain in visible])
+
+
+def _is_visible_alert(alert: r.Alert, domains: Collection[str]) -> bool:
+    return alert.name != DATABASE_ALERT or alert.about.rpartition("/")[0] in domains
 
 
 def _hide_network(reply: cluster_pb2.GetNetworkReply, domains: Collection[str]) -> None:
@@ -172,6 +190,8 @@ def _hide_record(record: Any, domains: Collection[str], state: StateView) -> Non
         return  # it belongs to no domain, and the handler has redacted credentials
     if isinstance(row, r.Cell):
         _keep(row.pulls, [each for each in row.pulls if _is_own_pull(each, domains, state)])
+    if isinstance(row, r.Lock):
+        _keep(row.alerts, [each for each in row.alerts if _is_visible_alert(each, domains)])
     if isinstance(row, r.Cell | r.Lock | r.NetworkNode):
         _cut(row)
     elif row is None or (row.domain or DEFAULT_DOMAIN) not in domains:

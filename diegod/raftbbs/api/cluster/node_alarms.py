@@ -40,9 +40,12 @@ class NodeAlarmService:
         if not self._member.leadership.leads:
             raise self._member.not_leader()
         clone = _printable(request.clone_name)[:NAME_BYTES_MAX]
-        alarms = [_bounded(caller, each) for each in islice(request.alarms, ALARMS_PER_NODE_MAX)]
+        of_host = (_bounded(caller, each) for each in request.alarms if not each.domain)
+        alarms = [*islice(of_host, ALARMS_PER_NODE_MAX)]
         for each in alarms:
             each.node_id = clone or caller.id
+        of_databases = (_of_database(caller, each) for each in request.alarms if each.domain)
+        alarms += islice(of_databases, ALARMS_MAX)
         self._reports[str(caller), bool(clone)] = (self._monotonic() + REPORT_TTL_S, alarms)
         return ring.ReportAlarmsReply()
 
@@ -55,7 +58,8 @@ class NodeAlarmService:
         with self._handle.state() as state:
             blocking |= {host_of(cell.address) for cell in map(state.cell, blocking) if cell}
         found = [each for each in found if not each.peer or each.peer not in blocking]
-        return sorted(found, key=lambda each: each.is_warning or each.is_summary)[:ALARMS_MAX]
+        found.sort(key=lambda each: (bool(each.domain), each.is_warning or each.is_summary))
+        return found[:ALARMS_MAX]
 
 
 def _bounded(caller: Principal, alarm: Alarm) -> Alarm:
@@ -72,6 +76,14 @@ def _bounded(caller: Principal, alarm: Alarm) -> Alarm:
         is_warning=alarm.is_warning,
         is_host_fault=True,
     )
+
+
+def _of_database(caller: Principal, alarm: Alarm) -> Alarm:
+    """It is no fault of the host, and its command runs on any client."""
+    bounded = _bounded(caller, alarm)
+    bounded.domain, bounded.about = _printable(alarm.domain), _printable(alarm.about)
+    bounded.is_host_fault = False
+    return bounded
 
 
 def _printable(text: str) -> str:

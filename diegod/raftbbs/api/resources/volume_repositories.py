@@ -113,11 +113,14 @@ def add_backup_plan(state: StateView, statuses: Iterable[api.VolumeStatus], now:
     destination = destination_id(stored.destination)
     for status in statuses if stored.destination.address else ():
         status.has_offsite_repository = not status.volume.driver
-        if stored.is_scheduled and status.has_offsite_repository:
-            damaged = repository_state(stored, status.volume.domain).damaged_ids
-            for folder in status.volume.folders:
-                if due_at(folder, destination, policy, damaged) <= now:
-                    status.due_indexes.append(folder.index)
+        damaged = repository_state(stored, status.volume.domain).damaged_ids
+        for folder in status.volume.folders if status.has_offsite_repository else ():
+            if stored.is_scheduled and due_at(folder, destination, policy, damaged) <= now:
+                status.due_indexes.append(folder.index)
+            backup = folder.backup
+            is_offsite = backup.destination_id == destination and not stored.state.is_on_member_disk
+            if is_offsite and not (backup.inconsistency or backup.snapshot_id in damaged):
+                status.backed_up_indexes.append(folder.index)
 
 
 def _has_had_backups(state: StateView, stored: StoredBackups, domain: str) -> bool:

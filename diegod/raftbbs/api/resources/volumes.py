@@ -19,6 +19,7 @@ from diegod.raftbbs.api.resources.replica_admission import (
     admit_update,
 )
 from diegod.raftbbs.api.resources.volume_backups import stop_backups
+from diegod.raftbbs.api.resources.volume_databases import add_databases
 from diegod.raftbbs.api.resources.volume_drivers import remover, settle_driver
 from diegod.raftbbs.api.resources.volume_lag import add_lag
 from diegod.raftbbs.api.resources.volume_moves import add_progress
@@ -106,6 +107,8 @@ class VolumeService:
                 add_progress(self._handle, self._dialer, found if request.with_moves else ()),
                 add_lag(self._handle, self._dialer, found if request.with_lag else ()),
             )
+        if self._dialer is not None and request.with_databases:
+            await add_databases(self._handle, self._dialer, found)
         return api.ListVolumesReply(volumes=found, revision=revision)
 
     async def remove(

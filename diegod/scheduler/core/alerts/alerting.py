@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from diegod.models.cluster.alarms import REBOOT_KIND, alarm_text
+from diegod.models.cluster.alarms import DATABASE_ALERT, REBOOT_KIND, alarm_text
 from diegod.models.network.certificate_states import ALARMING
 from diegod.models.timestamps import NS_PER_S, seconds, stamp
 from diegod.scheduler.core.alerts.problems import (
@@ -130,6 +130,8 @@ def _short_text(alarm: Alarm) -> str:
 
 
 def _key_of(alarm: Alarm, member_id: str) -> AlertKey:
+    if alarm.domain:
+        return AlertKey(DATABASE_ALERT, f"{alarm.about} {alarm.kind}")
     if alarm.is_host_fault and alarm.kind == "disk":
         return AlertKey("DiegodCellDiskFull", alarm.node_id)
     if alarm.is_host_fault:

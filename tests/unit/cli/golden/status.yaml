@@ -202,3 +202,4 @@ ingress:
   earlier_router_ids: []
   floating_addresses: []
 replicated_volumes: []
+databases: []

@@ -55,6 +55,9 @@ CASES = {
         20,
     ),
     "DiegodHostFault": Case({"diegod_host_alarms": "1x9"}, {"diegod_host_alarms": "0x9"}, 2),
+    "DiegodDatabaseAtRisk": Case(
+        {"diegod_database_alarms": "1x9"}, {"diegod_database_alarms": "0x9"}, 2
+    ),
     "DiegodVolumeAtRisk": Case(
         {"diegod_volumes_at_risk": "1x9"}, {"diegod_volumes_at_risk": "0 0 1 0"}, 2
     ),

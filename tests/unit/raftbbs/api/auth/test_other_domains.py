@@ -6,11 +6,13 @@ import pytest
 from google.protobuf.descriptor import FieldDescriptor
 
 from diegod.internal.v1 import command_pb2 as c
+from diegod.models.cluster.alarms import DATABASE_ALERT
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.auth import other_domains, permissions
 from diegod.rpc.methods import METHODS
 from diegod.v1 import definition_pb2 as d
 from diegod.v1 import record_pb2 as r
+from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
 from diegod.v1.user_pb2 import User
 from tests.unit.raftbbs.api.teams import ADMIN, BLOG, BOTH, SHOP, service, two_teams
@@ -20,6 +22,7 @@ MARK = "hush"
 LISTS = [
     *("TaskService/List", "TaskScheduleService/List", "LrpService/List", "VolumeService/List"),
     *("DomainService/List", "SecretService/List", "CellService/List"),
+    *("ClusterService/GetStatus", "ClusterService/GetBbsStatus"),
 ]
 
 
@@ -50,7 +53,12 @@ async def teams(tmp_path):
         pull = r.ImagePull(image=f"https://example.com/{MARK}.tar", work_guid="job")
         await teams.bbs.done(C1, report_pulls=c.ReportPulls(pulls=[pull]))
         await teams.bbs.with_brain()
-        await teams.bbs.done(BRAIN, tell_alerts=c.TellAlerts(alerts=[r.Alert(name="A", what=MARK)]))
+        alerts = [
+            r.Alert(name="A", what=MARK),
+            r.Alert(name=DATABASE_ALERT, about=f"shop/{MARK} x"),
+        ]
+        await teams.bbs.done(BRAIN, tell_alerts=c.TellAlerts(alerts=alerts))
+        teams.bbs.member.alarm_sources.append(lambda: [Alarm(domain="shop", what=MARK)])
         yield teams
 
 

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from diegod.cli.rolling.rules import obstacles
 from diegod.internal.v1.command_pb2 import RegisterCell, RegisterRouter
 from diegod.internal.v1.ring_pb2 import PingCellReply, ReportAlarmsRequest
 from diegod.models.cluster.probe_failures import FAILURES_TO_CONFIRM
@@ -19,6 +20,7 @@ from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.status.health import ClusterHealth
 from diegod.v1.cluster_pb2 import Alarm, GetStatusRequest
 from diegod.v1.record_pb2 import Cell
+from diegod.views.attention import told
 from diegod.world import SystemClock
 from tests.unit.raftbbs.bbs import ANN, C1, C2, running
 from tests.unit.rpc.scripted_dialer import ScriptedDialer, unavailable
@@ -56,6 +58,22 @@ async def test_an_alarm_reaches_status_and_alerts_and_expires(bbs):
     assert alerts == {("DiegodHostFault", "cell/c1 forwarding"): line}
     clock.now += REPORT_TTL_S
     assert (await health_of(bbs)).is_healthy
+
+
+async def test_database_alarms_displace_no_host_alarm_and_block_no_upgrade(bbs):
+    many = [
+        Alarm(kind="database_gap", domain="shop", about=f"shop/db{n}", what=str(n))
+        for n in range(150)
+    ]
+    request = ReportAlarmsRequest(alarms=[*many, FORWARDING])
+    await NodeAlarmService(bbs.handle, float).report(request, C1)
+    health = await health_of(bbs)
+    assert [each.kind for each in obstacles(health, health.status, ())] == ["forwarding"]
+    assert len([*told(health.status, 0)]) == 12
+    assert bbs.member.alarms == []
+    reports = [MemberReport("m1", health.status.bbs.known_alarms)]
+    alerts = find_problems(ClusterSnapshot(), 0, reports)
+    assert ("DiegodDatabaseAtRisk", "shop/db7 database_gap") in alerts
 
 
 async def test_a_warning_is_shown_as_plain_text_of_its_sender(bbs):

@@ -1,0 +1,162 @@
+"""The state of a database, as the CLI, the SDK and the dashboard show it. Pure."""
+
+from collections.abc import Iterable
+from dataclasses import asdict, dataclass, replace
+from datetime import UTC, datetime
+from enum import StrEnum
+from typing import Any
+
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from diegod.deploy.databases.records import StoredDatabase
+from diegod.specs.databases.definitions import VERSION_TAG
+from diegod.status.replicas import IsPresent
+from diegod.status.volume_alarms import ready_replicas
+from diegod.v1.database_pb2 import DatabaseReport
+from diegod.v1.record_pb2 import DesiredLrp, VolumeFolder
+from diegod.v1.volume_pb2 import VolumeStatus
+
+
+class DatabaseState(StrEnum):
+    """The state of a database's server."""
+
+    RUNNING = "running"  # it answered a query at `checked_at`
+    FAILING = "failing"  # it does not answer, or cannot store writes
+    UNKNOWN = "unknown"  # its cell is missing, or has no current report
+    PENDING = "pending"  # it waits for its cell to accept it
+    STARTING = "starting"
+    CRASHED = "crashed"
+    STOPPED = "stopped"
+    REMOVED = "removed"  # it has no server, and its data is retained
+    INCOMPLETE = "incomplete"  # its creation or deletion has not finished
+
+
+@dataclass(frozen=True)
+class RestorablePeriod:
+    """A period for which a database's repository has a base backup and all later writes."""
+
+    start: datetime
+    end: datetime
+
+
+@dataclass(frozen=True)
+class DatabaseAlarm:
+    """A problem of a database, with its fix."""
+
+    kind: str  # for scripts, such as database_archive
+    what: str
+    fix: str
+    command: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class DatabaseSummary:
+    """A database's state. None means that a value is unknown, or does not exist."""
+
+    name: str
+    domain: str
+    engine: str  # postgres or valkey
+    version: str  # only the major version if it has no server
+    state: DatabaseState
+    host: str  # for the containers of its domain
+    port: int
+    cell_id: str
+    memory_mb: int | None
+    volume: str
+    apps: tuple[str, ...]  # the bound apps
+    alarms: tuple[DatabaseAlarm, ...]
+    volume_backup_at: datetime | None  # its newest usable off-site backup
+    has_offsite_repository: bool  # the cluster's off-site backups are set up
+    replica_cell_ids: tuple[str, ...]  # the other cells that have a current copy
+    checked_at: datetime | None = None  # when the server measured the following values
+    data_bytes: int | None = None
+    disk_free_bytes: int | None = None
+    disk_total_bytes: int | None = None
+    repository: str | None = None  # empty: it is in the volume
+    restorable: tuple[RestorablePeriod, ...] | None = None  # unknown while its archive fails
+    archived_until: datetime | None = None  # as of the last successful check of the repository
+    base_backup_at: datetime | None = None
+    trial_at: datetime | None = None  # when the last trial restore finished
+    trial_error: str = ""
+
+    def form(self) -> dict[str, Any]:
+        """Return the output of `db show -o json`: every field, with times in RFC 3339."""
+        return asdict(self, dict_factory=lambda items: {k: _json_value(v) for k, v in items})
+
+
+def _json_value(value: object) -> object:
+    if isinstance(value, datetime):
+        return f"{value:%Y-%m-%dT%H:%M:%S}Z"
+    if isinstance(value, DatabaseState):
+        return value.value
+    return list(value) if isinstance(value, tuple) else value
+
+
+def summary_of(
+    database: StoredDatabase, apps: Iterable[str] = (), is_present: IsPresent = lambda _: False
+) -> DatabaseSummary:
+    """`database` must have been read `with_reports`. Only replicas on present cells are listed."""
+    status, lrp = database.volume or VolumeStatus(), database.lrp or DesiredLrp()
+    directory = next(iter(status.volume.folders), VolumeFolder())
+    alarms = status.database.alarms if database.lrp and not lrp.stopped else ()
+    summary = DatabaseSummary(
+        name=database.name,
+        domain=database.domain,
+        engine=database.engine.name,
+        version=lrp.definition.metric_tags.get(VERSION_TAG) or database.engine.major,
+        state=_state(database.lrp, status),
+        host=f"{database.name}.internal",
+        port=database.engine.port,
+        cell_id=database.cell_id,
+        memory_mb=lrp.definition.memory_mb or lrp.needs.resources.memory_mb or None,
+        volume=status.volume.name,
+        apps=tuple(sorted(apps)),
+        alarms=tuple(DatabaseAlarm(x.kind, x.what, x.fix, x.command) for x in alarms),
+        volume_backup_at=_time(directory.backup.taken_at) if status.backed_up_indexes else None,
+        has_offsite_repository=status.has_offsite_repository,
+        replica_cell_ids=tuple(ready_replicas(directory, is_present)),
+    )
+    has_report = summary.state in (DatabaseState.RUNNING, DatabaseState.FAILING)
+    return _with_report(summary, status.database.report) if has_report else summary
+
+
+def _state(lrp: DesiredLrp | None, status: VolumeStatus) -> DatabaseState:
+    if lrp is None:
+        has_data = status.volume.folders and not status.volume.removing
+        return DatabaseState.REMOVED if has_data else DatabaseState.INCOMPLETE
+    counts, has_report = lrp.counts, status.database.HasField("report")
+    is_missing = any(each.cell_id in status.missing_cells for each in status.volume.folders)
+    states = (
+        (lrp.stopped or not lrp.instances, DatabaseState.STOPPED),
+        (status.database.report.server_error, DatabaseState.FAILING),
+        (has_report, DatabaseState.RUNNING),
+        (is_missing or counts.running or counts.suspect, DatabaseState.UNKNOWN),
+        (counts.crashed, DatabaseState.CRASHED),
+        (counts.claimed, DatabaseState.STARTING),
+    )
+    return next((state for applies, state in states if applies), DatabaseState.PENDING)
+
+
+def _with_report(summary: DatabaseSummary, report: DatabaseReport) -> DatabaseSummary:
+    recovery, has_recovery = report.recovery, report.HasField("recovery")
+    periods = (
+        RestorablePeriod(each.start.ToDatetime(UTC), each.end.ToDatetime(UTC))
+        for each in recovery.windows
+    )
+    return replace(
+        summary,
+        checked_at=_time(report.checked_at),
+        data_bytes=None if report.server_error else report.data_bytes,
+        disk_free_bytes=report.disk_free_bytes,
+        disk_total_bytes=report.disk_total_bytes,
+        repository=recovery.repository if has_recovery else None,
+        restorable=tuple(periods) if has_recovery and not recovery.archive_error else None,
+        archived_until=_time(recovery.windows[-1].end) if recovery.windows else None,
+        base_backup_at=_time(recovery.last_backup_at),
+        trial_at=_time(recovery.trial_at),
+        trial_error=recovery.trial_error,
+    )
+
+
+def _time(at: Timestamp) -> datetime | None:
+    return at.ToDatetime(UTC) if at.seconds else None

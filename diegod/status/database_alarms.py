@@ -1,0 +1,131 @@
+"""Derives a database's alarms from the report of its server.
+
+Commands are built only from the cluster's records, because a container writes the report.
+"""
+
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass
+from enum import StrEnum
+
+from diegod.models.quantities import age, amount
+from diegod.models.timestamps import seconds
+from diegod.v1.cluster_pb2 import Alarm
+from diegod.v1.database_pb2 import DatabaseReport, RecoveryReport
+from diegod.v1.volume_pb2 import DatabaseStatus
+
+#: A server reports every 30 s, and its queries time out after 60 s.
+STALE_AFTER_S = 180.0
+SLOW_START_S = 900.0
+#: The trial restore runs weekly.
+TRIAL_OVERDUE_S = 9 * 86_400.0
+_MEMORY_PERCENT_MAX = 80
+_GB = 1 << 30
+
+
+class DatabaseAlarmKind(StrEnum):
+    """The values of `Alarm.kind`. Scripts depend on them."""
+
+    SERVER = "database_server"
+    REPORT = "database_report"
+    DISK = "database_disk"
+    MEMORY = "database_memory"
+    ARCHIVE = "database_archive"
+    GAP = "database_gap"
+    BACKUP = "database_backup"
+    TRIAL = "database_trial"
+
+
+#: New writes could not be recovered, so these change the health verdict.
+_PROBLEMS = (DatabaseAlarmKind.ARCHIVE, DatabaseAlarmKind.GAP)
+
+
+@dataclass(frozen=True)
+class DatabaseServer:
+    """A server that is starting or running."""
+
+    name: str
+    domain: str
+    volume: str
+    memory_mb: int
+    is_ready: bool
+
+    def command(self, verb: str, *arguments: str) -> str:
+        return shlex.join(("diegod", *verb.split(), self.name, "-d", self.domain, *arguments))
+
+
+def database_status(
+    server: DatabaseServer, report: DatabaseReport, watched_s: float, now: float
+) -> DatabaseStatus:
+    """`watched_s` is how long the cell has known the container.
+
+    A stale report retains its alarms, because nothing shows that their causes are gone.
+    """
+    is_current = server.is_ready and abs(now - seconds(report.checked_at)) <= STALE_AFTER_S
+    alarms, logs = [*_of_disk(server, report)], server.command("logs")
+    if server.is_ready:
+        alarms += _of_server(server, report)
+        alarms += _of_recovery(server, report.recovery, now) if report.HasField("recovery") else ()
+        if not is_current and watched_s > STALE_AFTER_S:
+            what = "has stopped reporting, so its state and its backups are unknown"
+            fix = "check its logs and its disk, then restart it"
+            restart = server.command("lrp restart")
+            alarms.append(Alarm(kind=DatabaseAlarmKind.REPORT, what=what, fix=fix, command=restart))
+    elif watched_s > SLOW_START_S:
+        what = f"has been starting for {age(watched_s)}"
+        fix = "check whether it is still recovering"
+        alarms.append(Alarm(kind=DatabaseAlarmKind.SERVER, what=what, fix=fix, command=logs))
+    for each in alarms:
+        each.domain, each.about = server.domain, f"{server.domain}/{server.name}"
+        each.what = f"database {each.about} {each.what}"
+        each.is_warning = each.kind not in _PROBLEMS
+    return DatabaseStatus(report=report if is_current else None, alarms=alarms)
+
+
+def _of_disk(server: DatabaseServer, report: DatabaseReport) -> Iterator[Alarm]:
+    free, total = report.disk_free_bytes, report.disk_total_bytes
+    if free < min(max(total // 10, 2 * _GB), total // 3, 20 * _GB):
+        yield Alarm(
+            kind=DatabaseAlarmKind.DISK,
+            what=f"has {amount(free)} of {amount(total)} free on its disk. A full disk stops it",
+            fix="free or add disk space on its cell, or move it with "
+            f"`diegod volume move {server.volume} CELL`",
+        )
+
+
+def _of_server(server: DatabaseServer, report: DatabaseReport) -> Iterator[Alarm]:
+    if report.server_error:
+        yield Alarm(
+            kind=DatabaseAlarmKind.SERVER,
+            what=f"does not work: {report.server_error}",
+            fix="check its logs, remove the cause, then restart it",
+            command=server.command("lrp restart"),
+        )
+    if report.memory_percent >= _MEMORY_PERCENT_MAX:
+        yield Alarm(
+            kind=DatabaseAlarmKind.MEMORY,
+            what=f"uses {report.memory_percent}% of its data limit, and rejects writes at 100%",
+            fix="delete keys, or give it more memory",
+            command=server.command("db update", "-m", str(2 * server.memory_mb)),
+        )
+
+
+def _of_recovery(server: DatabaseServer, recovery: RecoveryReport, now: float) -> Iterator[Alarm]:
+    logs = server.command("logs")
+    repair = "repair its repository"
+    if recovery.archive_error:
+        what = f"cannot archive its writes: {recovery.archive_error}"
+        yield Alarm(kind=DatabaseAlarmKind.ARCHIVE, what=what, fix=repair, command=logs)
+    if recovery.has_open_gap:
+        what = "has a gap in its archive, so its newest writes cannot be restored"
+        yield Alarm(kind=DatabaseAlarmKind.GAP, what=what, fix=repair, command=logs)
+    if recovery.backup_error:
+        what = f"could not take a base backup: {recovery.backup_error}"
+        yield Alarm(kind=DatabaseAlarmKind.BACKUP, what=what, fix=repair, command=logs)
+    last = max(seconds(recovery.trial_at), seconds(recovery.created_at))
+    if recovery.trial_error:
+        what = f"failed its trial restore: {recovery.trial_error}"
+        yield Alarm(kind=DatabaseAlarmKind.TRIAL, what=what, fix=repair, command=logs)
+    elif last and now - last > TRIAL_OVERDUE_S:
+        what = f"has had no trial restore for {age(now - last)}"
+        yield Alarm(kind=DatabaseAlarmKind.TRIAL, what=what, fix=repair, command=logs)

@@ -1,0 +1,174 @@
+"""Describes databases for `db ls`, `db show`, `status` and the dashboard. Pure."""
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+
+from diegod.deploy.databases.summary import DatabaseState, DatabaseSummary
+from diegod.models.cluster.alarms import fix_text
+from diegod.models.quantities import age, amount, amount_mb
+from diegod.models.validation.defaults import DEFAULT_DOMAIN
+from diegod.specs.databases.engines import ENGINES, POSTGRES
+from diegod.views.tables import Column, RecordView
+
+_TITLES = {each.name: each.title for each in ENGINES}
+_UNKNOWN = "unknown"
+#: An explanation, and the verb of the command that follows it.
+_STATE_HINTS = {
+    DatabaseState.UNKNOWN: (
+        ": its cell is missing, runs an earlier release, or has no current report. See",
+        "explain",
+    ),
+    DatabaseState.PENDING: (". See", "explain"),
+    DatabaseState.CRASHED: (". See", "logs"),
+    DatabaseState.STOPPED: (". To start it:", "lrp start"),
+    DatabaseState.REMOVED: (", and its data is retained. To start it:", "db create"),
+    DatabaseState.INCOMPLETE: (
+        ". Repeat the interrupted command, or delete it:",
+        "db rm --delete-data",
+    ),
+}
+_NEED_NO_ATTENTION = (DatabaseState.RUNNING, DatabaseState.STOPPED, DatabaseState.REMOVED)
+
+
+def database_view(now: float) -> RecordView[DatabaseSummary]:
+    return RecordView(
+        columns=[
+            Column("DATABASE", lambda row: row.name),
+            Column("DOMAIN", lambda row: row.domain),
+            Column("ENGINE", engine_text),
+            Column("STATE", state_text),
+            Column("SIZE", lambda row: amount(row.data_bytes)),
+            Column("RESTORABLE", lambda row: restorable_text(row, now)),
+            Column("APPS", lambda row: ",".join(row.apps)),
+            Column("CELL", lambda row: row.cell_id, wide=True),
+            Column("MEMORY", _memory_text, wide=True),
+            Column("FREE DISK", lambda row: amount(row.disk_free_bytes), wide=True),
+        ],
+        name=lambda row: row.name,
+        form=DatabaseSummary.form,
+        nothing="no databases. To create one: diegod db create NAME",
+    )
+
+
+def database_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str]]:
+    yield "database", row.name
+    yield "domain", row.domain
+    yield "engine", engine_text(row)
+    yield "state", row.state + state_hint(row, now)
+    for each in row.alarms:
+        yield "alarm", f"{each.what}. {fix_text(each.fix, each.command, '')}"
+    yield "apps", ", ".join(row.apps) or "none"
+    yield "cell", row.cell_id
+    yield "volume", row.volume
+    yield from server_fields(row)
+    yield from recovery_fields(row, now)
+
+
+def server_fields(row: DatabaseSummary) -> Iterator[tuple[str, str]]:
+    yield "address", f"{row.host}:{row.port}"
+    yield "memory", _memory_text(row)
+    yield "size", amount(row.data_bytes) or _UNKNOWN
+    free = amount(row.disk_free_bytes)
+    yield "free disk", f"{free} of {amount(row.disk_total_bytes)}" if free else _UNKNOWN
+
+
+def recovery_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str]]:
+    for each in row.restorable or ():
+        yield "restorable", f"{_moment(each.start)} to {_moment(each.end)} ({_ago(each.end, now)})"
+    if not row.restorable:
+        yield "restorable", restorable_text(row, now)
+    if row.repository is not None:
+        yield "repository", row.repository or "in its volume"
+        yield "base backup", _ago(row.base_backup_at, now) if row.base_backup_at else ""
+        yield "last trial", _trial_text(row, now)
+    if row.state is not DatabaseState.INCOMPLETE:
+        for text in [*_surviving_copies(row, now)] or [_without_copy(row)]:
+            yield "if its machine is lost", text
+
+
+def status_fields(
+    rows: Sequence[DatabaseSummary], now: float, shown_max: int
+) -> Iterator[tuple[str, str]]:
+    """The databases that need attention come first."""
+    ordered = sorted(rows, key=lambda row: not needs_attention(row))
+    for row in ordered[:shown_max]:
+        name = row.name if row.domain == DEFAULT_DOMAIN else f"{row.domain}/{row.name}"
+        trial = "" if row.repository is None else f"; {_trial_text(row, now)}"
+        restorable = f"restorable: {restorable_text(row, now)}"
+        yield "database", f"{name}: {state_text(row)}; {restorable}{trial}"
+    if len(rows) > shown_max:
+        yield "database", f"{len(rows) - shown_max} more. diegod db ls"
+
+
+def needs_attention(row: DatabaseSummary) -> bool:
+    return bool(row.alarms) or row.state not in _NEED_NO_ATTENTION
+
+
+def engine_text(row: DatabaseSummary) -> str:
+    return f"{_TITLES[row.engine]} {row.version}"
+
+
+def state_text(row: DatabaseSummary) -> str:
+    if row.state is DatabaseState.REMOVED:
+        return "removed, data retained"
+    count = len(row.alarms)
+    return f"{row.state}, {count} alarm{'' if count == 1 else 's'}" if count else str(row.state)
+
+
+def state_hint(row: DatabaseSummary, now: float) -> str:
+    """Return the text that continues the name of the state."""
+    if row.state in _STATE_HINTS:
+        text, verb = _STATE_HINTS[row.state]
+        domain = "" if row.domain == DEFAULT_DOMAIN else f" -d {row.domain}"
+        return f"{text} diegod {verb} {row.name}{domain}"
+    return f" (checked {_ago(row.checked_at, now)})" if row.checked_at else ""
+
+
+def restorable_text(row: DatabaseSummary, now: float) -> str:
+    if row.engine != POSTGRES.name:
+        at = row.volume_backup_at
+        return f"volume backup of {_ago(at, now)}" if at else "no off-site backup"
+    if row.restorable is None and row.archived_until:
+        return f"{_UNKNOWN}, last archived {_ago(row.archived_until, now)}"
+    if not row.restorable:
+        return _UNKNOWN if row.restorable is None else "nothing yet"
+    gaps = ", with gaps" if row.restorable[1:] else ""
+    return f"{_ago(row.restorable[0].start, now)} to {_ago(row.restorable[-1].end, now)}{gaps}"
+
+
+def _trial_text(row: DatabaseSummary, now: float) -> str:
+    when = f" {_ago(row.trial_at, now)}" if row.trial_at else ""
+    if row.trial_error:
+        return f"trial restore failed{when}"
+    return f"trial restore passed{when}" if when else "no trial restore yet"
+
+
+def _surviving_copies(row: DatabaseSummary, now: float) -> Iterator[str]:
+    if row.replica_cell_ids:
+        yield f"its volume has a replica on {', '.join(row.replica_cell_ids)}"
+    if row.repository and row.restorable:
+        yield f"its own repository has the writes until {_ago(row.restorable[-1].end, now)}"
+    if row.volume_backup_at:
+        yield f"the off-site volume backup has the data of {_ago(row.volume_backup_at, now)}"
+
+
+def _without_copy(row: DatabaseSummary) -> str:
+    fix = "diegod backup setup REPOSITORY"
+    if row.has_offsite_repository:
+        fix = "diegod backup now, then diegod backup status"
+    if row.engine == POSTGRES.name and row.repository != "" and row.restorable is None:
+        return f"unknown: no repository was checked, and it has no off-site backup. Run {fix}"
+    return f"nothing survives: it has no off-site backup. Run {fix}"
+
+
+def _memory_text(row: DatabaseSummary) -> str:
+    return amount_mb(row.memory_mb) if row.memory_mb else ""
+
+
+def _moment(at: datetime) -> str:
+    """`db restore --to` accepts this form."""
+    return f"{at:%Y-%m-%dT%H:%M:%S}Z"
+
+
+def _ago(at: datetime, now: float) -> str:
+    return f"{age(now - at.timestamp())} ago"

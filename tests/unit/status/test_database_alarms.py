@@ -1,0 +1,128 @@
+"""A database's report becomes alarms, and a summary that claims only what was checked."""
+
+import json
+import shlex
+from dataclasses import replace
+
+import pytest
+
+from diegod.deploy.databases.records import StoredDatabase
+from diegod.deploy.databases.summary import summary_of
+from diegod.specs.databases.engines import POSTGRES
+from diegod.status.database_alarms import DatabaseServer, database_status
+from diegod.v1.database_pb2 import DatabaseReport
+from diegod.v1.record_pb2 import DesiredLrp
+from diegod.v1.secret_pb2 import Secret
+from diegod.v1.volume_pb2 import VolumeStatus
+from diegod.views.databases import database_fields, status_fields
+
+NOW, DAY_S, GB = 1_800_000_000, 86_400, 1 << 30
+SERVER = DatabaseServer("db", "shop", "db_db_shop", 256, is_ready=True)
+LOST = "if its machine is lost"
+
+
+def ago(seconds):
+    return {"seconds": NOW - seconds}
+
+
+def status_of(server=SERVER, watched_s=600, **fields):
+    report = DatabaseReport(checked_at=ago(5), disk_free_bytes=9 * GB, disk_total_bytes=20 * GB)
+    report.recovery.windows.add(start=ago(DAY_S), end=ago(20))
+    report.MergeFrom(DatabaseReport(**fields))
+    return database_status(server, report, watched_s, NOW)
+
+
+def stored(status=None, **lrp):
+    directory = {"cell_id": "c1", "backup": {"taken_at": ago(7200)}}
+    volume = VolumeStatus(volume={"name": SERVER.volume, "folders": [directory]}, database=status)
+    server = DesiredLrp(**{"instances": 1, "counts": {"running": 1}, **lrp})
+    return StoredDatabase("db", POSTGRES, Secret(domain="shop"), volume, server)
+
+
+def shown(database):
+    return dict(database_fields(summary_of(database), NOW))
+
+
+@pytest.mark.parametrize(
+    ("fields", "kind"),
+    [
+        ({}, ""),
+        ({"server_error": "evil"}, "server"),
+        ({"checked_at": ago(200)}, "report"),
+        ({"checked_at": ago(-DAY_S)}, "report"),
+        ({"checked_at": ago(200), "watched_s": 5}, ""),
+        ({"server": replace(SERVER, is_ready=False), "server_error": "old"}, ""),
+        ({"server": replace(SERVER, is_ready=False), "watched_s": 1000}, "server"),
+        ({"disk_free_bytes": 2 * GB - 1}, "disk"),
+        ({"disk_free_bytes": GB // 2, "disk_total_bytes": GB}, ""),
+        ({"disk_free_bytes": 50 * GB, "disk_total_bytes": 1000 * GB}, ""),
+        ({"memory_percent": 79}, ""),
+        ({"memory_percent": 80, "name": "evil"}, "memory"),
+        ({"recovery": {"archive_error": "evil", "repository": "evil"}}, "archive"),
+        ({"recovery": {"has_open_gap": True}}, "gap"),
+        ({"recovery": {"backup_error": "evil"}}, "backup"),
+        ({"recovery": {"trial_error": "evil"}}, "trial"),
+        ({"recovery": {"created_at": ago(10 * DAY_S)}}, "trial"),
+        ({"recovery": {"created_at": ago(99 * DAY_S), "trial_at": ago(8 * DAY_S)}}, ""),
+    ],
+)
+def test_each_fault_has_one_alarm_with_a_fix(fields, kind):
+    alarms = status_of(**fields).alarms
+    assert [each.kind for each in alarms] == ([f"database_{kind}"] if kind else [])
+    for each in alarms:
+        assert (each.domain, each.about) == ("shop", "shop/db")
+        assert each.fix
+        assert "evil" not in each.fix + each.command
+
+
+def test_a_command_quotes_the_domain():
+    (alarm,) = status_of(replace(SERVER, domain="a;b c"), memory_percent=90).alarms
+    assert shlex.split(alarm.command)[-4:] == ["-d", "a;b c", "-m", "512"]
+
+
+@pytest.mark.parametrize(
+    ("database", "state"),
+    [
+        (stored(), "unknown"),
+        (stored(status_of(checked_at=ago(200))), "unknown"),
+        (stored(status_of(recovery={"archive_error": "unreadable"})), "running"),
+        (stored(counts={"crashed": 1}), "crashed"),
+        (stored(status_of(), stopped=True), "stopped"),
+        (replace(stored(status_of()), lrp=None), "removed"),
+        (replace(stored(), lrp=None, volume=None), "incomplete"),
+    ],
+)
+def test_nothing_is_restorable_without_a_current_check(database, state):
+    assert (summary_of(database).state, summary_of(database).restorable) == (state, None)
+    assert shown(database)["restorable"].startswith("unknown")
+
+
+def test_show_names_the_copy_that_survives_the_machine():
+    database = stored(status_of())
+    assert shown(database)["last trial"] == "no trial restore yet"
+    assert shown(database)[LOST].startswith("nothing survives")
+    assert "diegod backup setup" in shown(database)[LOST]
+    assert shown(stored())[LOST].startswith("unknown")
+    assert "until 20s ago" in shown(stored(status_of(recovery={"repository": "s3:x"})))[LOST]
+    database.volume.backed_up_indexes.append(0)
+    assert "volume backup has the data of 2h ago" in shown(database)[LOST]
+
+
+def test_the_json_form_is_stable():
+    form = summary_of(stored(status_of(memory_percent=90)), ["web"]).form()
+    assert json.loads(json.dumps(form)) == form
+    assert " ".join(form) == (
+        "name domain engine version state host port cell_id memory_mb volume apps alarms "
+        "volume_backup_at has_offsite_repository replica_cell_ids checked_at data_bytes "
+        "disk_free_bytes disk_total_bytes repository restorable archived_until base_backup_at "
+        "trial_at trial_error"
+    )
+    assert form["restorable"] == [{"start": "2027-01-14T08:00:00Z", "end": "2027-01-15T07:59:40Z"}]
+    assert list(form["alarms"][0]) == ["kind", "what", "fix", "command"]
+
+
+def test_status_lists_few_databases_with_the_failing_first():
+    rows = [summary_of(stored(status_of(server_error=each))) for each in [""] * 50 + ["down"]]
+    lines = [text for _, text in status_fields(rows, NOW, 5)]
+    assert lines[0].startswith("shop/db: failing, 1 alarm")
+    assert lines[5:] == ["46 more. diegod db ls"]
