@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from diegod.deploy.databases.bound_apps import bound_apps
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
 from diegod.deploy.databases.summary import DatabaseSummary, summary_of
 from diegod.deploy.lookup.replica_cells import read_presence
@@ -27,7 +28,10 @@ async def list_summaries(client: "Client", domain: str = "") -> list[DatabaseSum
 async def summarize(client: "Client", databases: Sequence[StoredDatabase]) -> list[DatabaseSummary]:
     """The databases must have been read `with_reports`."""
     is_present = await read_presence(client, [each.volume for each in databases if each.volume])
-    return [summary_of(await _with_definition(client, each), (), is_present) for each in databases]
+    return [
+        summary_of(await _with_definition(client, each), await bound_apps(client, each), is_present)
+        for each in databases
+    ]
 
 
 async def _with_definition(client: "Client", database: StoredDatabase) -> StoredDatabase:

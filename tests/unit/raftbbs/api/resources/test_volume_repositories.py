@@ -58,6 +58,8 @@ async def test_volumes_without_a_current_backup_are_due_and_not_covered(bbs):
             name=cell.id, folder_id="f", backup={"attempted_at": at, **state}
         )
         await bbs.done(cell, report_volume_backup=report)
+    listed = await VolumeService(bbs.handle).list(ListVolumesRequest(), ANN)
+    assert [each.volume.name for each in listed.volumes if each.backed_up_indexes] == ["c1"]
     await bbs.done(
         ANN, create_volume=c.CreateVolume(volume=Volume(name="n", domain="d", driver="nfs"))
     )
