@@ -27,3 +27,16 @@ OWNER_ROLE = "owner"
 #: The database in the PostgreSQL server. The name is fixed, so a restore renames nothing.
 DATABASE = "app"
 PGDATA = f"{VOLUME}/postgres"
+
+#: The secret's keys for an own repository: its settings in JSON, the database's directory in it,
+#: and the encryption key.
+REPOSITORY_KEY = "repository"
+REPOSITORY_DIRECTORY_KEY = "repository.directory"
+REPOSITORY_CIPHER_KEY = "repository.cipher"
+#: The secret has this key until `db restore` has filled the volume.
+RESTORING_KEY = "restoring"
+#: The mount point of the source's volume in a restore.
+SOURCE_VOLUME = "/source"
+#: The mount point of a trial restore's temporary directory.
+TRIAL_DIRECTORY = "/var/lib/database"
+RESULT_FILE = f"{RUNTIME}/result"

@@ -6,9 +6,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from diegod.database_tools import system
+from diegod.database_tools import archiving, pgbackrest, system, wal_queue
 from diegod.database_tools.layout import DATABASE, OWNER_ROLE, PGDATA, RUNTIME, VOLUME
 from diegod.database_tools.postgres_settings import LOCALE, server_command, server_settings
+from diegod.database_tools.roll_forward import roll_forward
 from diegod.database_tools.sql import identifier, literal, query
 
 STOP_SIGNAL = signal.SIGINT
@@ -25,12 +26,15 @@ select 'create database {DATABASE} owner {OWNER_ROLE}'
 
 
 def prepare() -> list[str]:
+    pgbackrest.configure(PGDATA)
+    roll_forward()
+    wal_queue.update_limit()
     if not Path(PGDATA).exists():
         _initialize()
     # After a crash, another process of the new container can have the recorded pid.
     Path(PGDATA, "postmaster.pid").unlink(missing_ok=True)
     settings = server_settings(system.memory_limit_mb(), shutil.disk_usage(VOLUME).total >> 20)
-    return server_command(PGDATA, settings | _tls_settings())
+    return server_command(PGDATA, settings | _tls_settings() | wal_queue.SETTINGS)
 
 
 def _initialize() -> None:
@@ -64,6 +68,7 @@ def set_up(passwords: Mapping[str, str]) -> None:
     managed = f"select rolname from pg_roles where shobj_description(oid, 'pg_authid') = {_MANAGED}"
     for role in set(query(f"{managed} and rolcanlogin").splitlines()) - set(passwords):
         remove_role(role)
+    archiving.Archiver().start()
 
 
 def add_role(role: str, password: str) -> None:
@@ -94,4 +99,4 @@ def remove_role(role: str) -> None:
 
 def measure() -> dict[str, Any]:
     sizes = "select sum(pg_database_size(oid)) from pg_database where datdba <> 'postgres'::regrole"
-    return {"data_bytes": int(query(sizes) or 0)}
+    return {"data_bytes": int(query(sizes) or 0), "recovery": archiving.measure()}

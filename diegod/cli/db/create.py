@@ -6,6 +6,7 @@ import typer
 
 from diegod.cli.db.group import NameArgument, app
 from diegod.cli.db.output import print_result
+from diegod.cli.db.repository_flags import DatabaseRepositoryFlags
 from diegod.cli.db.size_flags import DatabaseSizeFlags
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
@@ -16,6 +17,7 @@ async def create(
     session: Session,
     name: NameArgument,
     sizes: DatabaseSizeFlags,
+    repository: DatabaseRepositoryFlags,
     engine: Annotated[
         str,
         typer.Option(
@@ -44,7 +46,11 @@ async def create(
     from diegod.deploy.databases.creation import DatabaseOptions, create_database
 
     options = DatabaseOptions(
-        engine=engine, memory_mb=sizes.memory_mb, size_mb=sizes.size_mb, cell_id=cell
+        engine=engine,
+        memory_mb=sizes.memory_mb,
+        size_mb=sizes.size_mb,
+        cell_id=cell,
+        repository=repository.repository(session.environ),
     )
     async with session.client() as client:
         database = await create_database(session, client, name, options)

@@ -2,13 +2,19 @@
 
 from diegod.cli.db.group import NameArgument, app
 from diegod.cli.db.output import print_result
+from diegod.cli.db.repository_flags import DatabaseRepositoryFlags
 from diegod.cli.db.size_flags import DatabaseSizeFlags
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 
 
 @verb(app, "update", finds_names=True)
-async def update(session: Session, name: NameArgument, sizes: DatabaseSizeFlags) -> None:
+async def update(
+    session: Session,
+    name: NameArgument,
+    sizes: DatabaseSizeFlags,
+    repository: DatabaseRepositoryFlags,
+) -> None:
     """Resize a database, or install its minor updates.
 
     Without options, it installs Debian's newest packages of the same major version. A change
@@ -25,7 +31,11 @@ async def update(session: Session, name: NameArgument, sizes: DatabaseSizeFlags)
     from diegod.deploy.databases.creation import DatabaseOptions
     from diegod.deploy.databases.updates import update_database
 
-    options = DatabaseOptions(memory_mb=sizes.memory_mb, size_mb=sizes.size_mb)
+    options = DatabaseOptions(
+        memory_mb=sizes.memory_mb,
+        size_mb=sizes.size_mb,
+        repository=repository.repository(session.environ),
+    )
     async with session.client() as client:
         await update_database(session, client, name, options)
         await print_result(session, client, name)

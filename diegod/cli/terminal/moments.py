@@ -1,10 +1,13 @@
-"""Parses the value of --since: a duration before now, or a timestamp."""
+"""Parses a moment: a duration before now, or a timestamp."""
 
-from datetime import datetime
+import re
+from datetime import UTC, datetime
 
 from diegod.cli.terminal.durations import duration_in_ms
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models.hints.printable import one_line
+
+_UNIT = re.compile(r"(?<=\d) ?(?:(s)ec(?:ond)?|(m)in(?:ute)?|(h)(?:ou)?r|(d)ay)s?\b")
 
 
 def since_s(text: str, now: float) -> float:
@@ -16,3 +19,22 @@ def since_s(text: str, now: float) -> float:
     except (ValueError, OverflowError, OSError):
         hint = "Use a duration such as 30m, 12h or 7d, or a timestamp such as 2026-12-24T08:00"
         raise CliError(f"--since: {one_line(text)} is not a valid time. {hint}", USAGE) from None
+
+
+def parse_moment(flag: str, text: str, now: float) -> datetime:
+    """Also accept "10 minutes ago", and reject a local time that is not exactly one moment."""
+    words = " ".join(text.lower().split())
+    duration = re.sub("^an? ", "1 ", words).removesuffix(" ago")
+    duration = _UNIT.sub(lambda unit: "".join(unit.groups("")), duration)
+    ago_ms = duration_in_ms(re.sub(r"(?<=[a-z]) | (?=[a-z])", "", duration))
+    try:
+        if ago_ms is not None or words == "now":
+            return datetime.fromtimestamp(max(0, now - (ago_ms or 0) / 1000), UTC)
+        stamp = re.sub(r" (?=[+-]\d)", "", re.sub(" ?(utc|gmt)$", "z", words))
+        moment = datetime.fromisoformat(stamp.upper())
+        if moment.timestamp() == moment.replace(fold=1).timestamp():
+            return moment.astimezone()
+        hint = "The clocks changed at that time, so add its UTC offset, such as +01:00"
+    except (ValueError, OverflowError, OSError):
+        hint = 'Use a form such as "10 minutes ago", 2026-12-24T08:00 or "2026-12-24 08:00:05+01"'
+    raise CliError(f'{flag}: "{one_line(text)}" is not a valid time. {hint}', USAGE)

@@ -1,13 +1,19 @@
 """Creates a database: its secret, its volume and its server. Each step can be repeated."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from diegod.database_tools.layout import REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import image_cells
 from diegod.deploy.databases.images import engine_image
 from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.databases.repositories import (
+    check_repository,
+    store_repository,
+    validate_repository,
+)
 from diegod.deploy.databases.server import server_memory_mb, start_server
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain, or_none
@@ -18,6 +24,8 @@ from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.databases.definitions import CONSOLE_KEY
 from diegod.specs.databases.engines import POSTGRES, DatabaseEngine, engine_named
 from diegod.specs.databases.names import NAME_RULE, is_valid_name, secret_name
+from diegod.specs.databases.repositories import LOCAL
+from diegod.v1.backup_pb2 import BackupDestination
 from diegod.world import RandomIds
 
 if TYPE_CHECKING:
@@ -35,6 +43,8 @@ class DatabaseOptions:
     memory_mb: int = 0
     size_mb: int = 0
     cell_id: str = ""
+    #: S3, SFTP, or the address "local".
+    repository: BackupDestination | None = field(default=None, repr=False)
 
 
 def new_password() -> str:
@@ -48,9 +58,19 @@ async def create_database(
     """Create it, finish an interrupted creation, or start a removed database with its data."""
     found = await or_none(find_database(client, name))
     engine = _chosen_engine(options.engine, found)
+    validate_repository(engine, options.repository)
+    if found and RESTORING_KEY in found.secret.keys:
+        fix = f"Run diegod db restore again, or: {found.command('db rm', '--delete-data')}"
+        raise DeployError(Reason.RESOURCE_CONFLICT, f"{name} is an unfinished restore. {fix}")
     if found and found.lrp:
         _check_unchanged(found, options)
         caller.note(f"database {name} already exists")
+        if options.repository:
+            fix = found.command("db update", "--repository", options.repository.address)
+            why = f"the repository of {name} was not changed. To change it: {fix}"
+            if (options.repository.address == LOCAL) == (REPOSITORY_KEY in found.secret.keys):
+                raise DeployError(Reason.RESOURCE_CONFLICT, why)
+            caller.warn(why)
         return await start_server(caller, client, found)
     cell_id = (found.cell_id if found else "") or options.cell_id
     await check_new_server(client, name, cell_id)
@@ -58,7 +78,9 @@ async def create_database(
     if found and found.volume and found.volume.volume.folders:
         caller.note(f"database {name} starts with its retained data")
     image = await engine_image(caller, client, caller_domain(client), engine, cell_id)
+    await check_repository(caller, client, options.repository, image.rootfs, cell_id)
     database = await claim_database(client, name, engine, options)
+    database = await store_repository(caller, client, database, options.repository)
     return await start_server(caller, client, database, image, memory_mb)
 
 

@@ -9,7 +9,7 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.errors import DeployError
 from diegod.deploy.waiting.task_follower import TaskFollower
-from diegod.models.errors import Reason
+from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.v1.record_pb2 import ActualLrp, Task
 
@@ -52,7 +52,9 @@ async def run_in_server(
     return output.decode(errors="replace")
 
 
-async def await_task(caller: Caller, client: "Client", task: Task, subject: str) -> Task:
+async def await_task(
+    caller: Caller, client: "Client", task: Task, subject: str, *, continues: bool = True
+) -> Task:
     """Return the successful task, or raise DeployError with the end of its output."""
     tail = bytearray()
 
@@ -62,13 +64,24 @@ async def await_task(caller: Caller, client: "Client", task: Task, subject: str)
     try:
         await TaskFollower(caller, client, task.task_guid, write).follow()
     except asyncio.CancelledError:
-        caller.note(f"{subject} continues. To finish, run the command again")
+        if continues:
+            caller.note(f"{subject} continues. To finish, run the command again")
         raise
     task = await client.tasks.get(task.task_guid)
     if task.failed:
         why = failure_text(task, task.definition)
         raise DeployError(Reason.FAILED, f"{subject} {why}", last_lines(tail))
     return task
+
+
+async def discard_task(client: "Client", guid: str) -> None:
+    """Cancel and delete a task, if it exists."""
+    for step in (client.tasks.cancel, client.tasks.delete):
+        try:
+            await step(guid, "diegod db")
+        except DomainError as error:
+            if error.reason not in (Reason.RESOURCE_NOT_FOUND, Reason.INVALID_STATE_TRANSITION):
+                raise
 
 
 def last_lines(output: bytes | bytearray) -> list[str]:

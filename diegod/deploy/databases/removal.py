@@ -6,6 +6,7 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.databases.app_roles import remove_credentials
 from diegod.deploy.databases.bound_apps import bound_apps
 from diegod.deploy.databases.records import StoredDatabase
+from diegod.deploy.databases.trials import remove_restores
 from diegod.deploy.documents.volumes import remove_volumes
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none
@@ -34,6 +35,7 @@ async def remove_database(
     """Without `delete_data`, the volume and the secret remain, for `create_database`."""
     await check_unbound(client, database)
     await remove_credentials(client, database)
+    await remove_restores(client, database)
     if database.lrp:
         await client.lrps.remove(database.lrp.process_guid, _CAUSE)
     found = await or_none(client.lrps.get(database.name, in_domain=database.domain))

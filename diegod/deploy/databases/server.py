@@ -11,6 +11,7 @@ from diegod.deploy.checks.capacity import (
 )
 from diegod.deploy.databases.images import EngineImage
 from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.databases.trials import schedule_trial
 from diegod.deploy.documents.lrps import store
 from diegod.deploy.errors import DeployError
 from diegod.deploy.waiting.workloads import wait_for_workloads
@@ -65,9 +66,11 @@ async def start_server(
     """Create or update the server. Without an image, only wait for the existing one."""
     if image is None:
         lrp = database.require_lrp()
+        definition = lrp.definition
     else:
         definition = _definition(database, image, memory_mb)
         lrp = await store(caller, client, definition, at=None, cause="diegod db")
+    await schedule_trial(client, database, definition)
     await wait_for_workloads(caller, client, [lrp])
     return await find_database(client, database.name, database.domain)
 

@@ -6,6 +6,11 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.databases.creation import DatabaseOptions
 from diegod.deploy.databases.images import EngineImage, engine_image
 from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.databases.repositories import (
+    check_repository,
+    store_repository,
+    validate_repository,
+)
 from diegod.deploy.databases.server import server_memory_mb, start_server
 
 if TYPE_CHECKING:
@@ -23,6 +28,8 @@ async def update_database(
         memory_mb = await server_memory_mb(
             client, engine, options.memory_mb, database.cell_id, memory_mb
         )
+    validate_repository(engine, options.repository)
+    await check_repository(caller, client, options.repository, image.rootfs, database.cell_id)
     if options.size_mb:
         await client.volumes.update(
             database.volume_name, size_mb=options.size_mb, cause="diegod db update"
@@ -36,4 +43,9 @@ async def update_database(
         else:
             caller.note(f"{name} gets the newest packages of {engine.title} {newest.version}")
             image = newest
+    if options.repository:
+        database = await store_repository(caller, client, database, options.repository)
+        # The server reads its secret at its start, and a changed variable restarts it.
+        variables = database.require_lrp().definition.environment_variables
+        variables["DATABASE_SECRET_VERSION"] = str(database.secret.version)
     return await start_server(caller, client, database, image, memory_mb)

@@ -1,0 +1,65 @@
+"""`diegod db restore`: restores a moment of a database as a new database."""
+
+from typing import Annotated
+
+import typer
+
+from diegod.cli.db.group import NameArgument, app
+from diegod.cli.db.output import print_result
+from diegod.cli.db.repository_flags import DatabaseRepositoryFlags
+from diegod.cli.db.size_flags import DatabaseSizeFlags
+from diegod.cli.terminal.moments import parse_moment
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import verb
+
+
+@verb(app, "restore", finds_names=True)
+async def restore(
+    session: Session,
+    name: NameArgument,
+    new_name: Annotated[str, typer.Option("--as", metavar="NEW", help="Name of the new database.")],
+    sizes: DatabaseSizeFlags,
+    repository: DatabaseRepositoryFlags,
+    to: Annotated[
+        str | None,
+        typer.Option(
+            "--to",
+            metavar="TIME",
+            help='Moment to restore, such as "10 minutes ago" or "2026-12-24 08:00:05+01". Without '
+            "a zone, it is this machine's local time (default: the newest state).",
+        ),
+    ] = None,
+    cell: Annotated[
+        str,
+        typer.Option(
+            "--cell", metavar="CELL", help="Cell of the new database (default: that of NAME)."
+        ),
+    ] = "",
+) -> None:
+    """Restore an earlier moment as a new database.
+
+    It works for PostgreSQL, and does not change the original. `db show` lists the moments that can
+    be restored. The sizes and --repository apply to the new database.
+
+    Examples:
+        # Undo a mistaken DELETE
+        diegod db restore shop-db --to "10 minutes ago" --as shop-db-2
+
+        # Copy the present state
+        diegod db restore shop-db --as shop-db-test
+    """
+    from diegod.deploy.databases.creation import DatabaseOptions
+    from diegod.deploy.databases.restores import moment_text, restore_database
+
+    moment = None if to is None else parse_moment("--to", to, session.clock.wall())
+    options = DatabaseOptions(
+        memory_mb=sizes.memory_mb,
+        size_mb=sizes.size_mb,
+        cell_id=cell,
+        repository=repository.repository(session.environ),
+    )
+    async with session.client() as client:
+        new, restored = await restore_database(session, client, name, new_name, moment, options)
+        await print_result(session, client, new_name)
+    session.say(f"database {new_name} has the data of {name} as of {moment_text(restored)}")
+    session.say(f"To switch an app to it: {new.command('db bind', 'APP', '--replace')}")

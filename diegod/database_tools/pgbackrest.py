@@ -1,0 +1,164 @@
+"""Configures pgBackRest from the database's secret, and reads its repository.
+
+As a program, it checks that the repository can be written and read.
+"""
+
+import json
+import re
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+from diegod.database_tools import layout, system
+from diegod.database_tools.archive import (
+    DIRECTORY_SEGMENTS,
+    RETENTION_DAYS,
+    ArchiveContents,
+    BaseBackup,
+    segment_of,
+)
+from diegod.database_tools.layout import RUNTIME, SECRETS, VOLUME
+from diegod.database_tools.system import DatabaseToolError
+
+#: The local repository's directory in the volume.
+LOCAL_NAME = "repository"
+_CONFIGURATION = f"{RUNTIME}/pgbackrest.conf"
+COMMAND = ("pgbackrest", f"--config={_CONFIGURATION}", "--stanza=db")
+_MARKS = "marks.json"
+#: The status code of `info` for a repository that it cannot read.
+_UNREADABLE = 99
+_SETTINGS = f"""
+lock-path={RUNTIME}/pgbackrest
+spool-path={RUNTIME}/pgbackrest
+log-level-file=off
+log-level-console=off
+log-level-stderr=error
+log-timestamp=n
+neutral-umask=n
+io-timeout=15
+archive-timeout=600
+buffer-size=256KiB
+compress-type=zst
+compress-level=1
+start-fast=y
+resume=n
+repo1-bundle=y
+repo1-block=y
+repo1-retention-full-type=time
+repo1-retention-full={RETENTION_DAYS}
+repo1-retention-history=0
+[db]
+pg1-socket-path={RUNTIME}
+pg1-user=postgres
+"""
+
+
+def _secret(key: str) -> str:
+    file = Path(SECRETS, key)
+    return file.read_text("utf-8") if file.exists() else ""
+
+
+def _own_settings() -> Any:
+    return json.loads(_secret(layout.REPOSITORY_KEY) or "{}")
+
+
+def own_address() -> str:
+    """Return "" for the local repository."""
+    own = _own_settings()
+    return f"{own['address']}/{_secret(layout.REPOSITORY_DIRECTORY_KEY)}" if own else ""
+
+
+def configure(directory: str, volume: str = VOLUME, *, local: bool = False) -> None:
+    """`directory` has the data files. `local` selects the volume's repository in any case."""
+    options = {"path": f"{volume}/{LOCAL_NAME}"}
+    if not local and (own := _own_settings()):
+        options = own["options"]
+        options["path"] = str(Path(options["path"], _secret(layout.REPOSITORY_DIRECTORY_KEY)))
+        options["cipher-type"] = "aes-256-cbc"
+        options["cipher-pass"] = _secret(layout.REPOSITORY_CIPHER_KEY)
+        for option, text in own["files"].items():
+            options[option] = f"{RUNTIME}/{option}"
+            system.write_file(options[option], f"{text.strip()}\n")
+    lines = "\n".join(f"repo1-{name}={value}" for name, value in options.items())
+    system.write_file(_CONFIGURATION, f"[global]\n{lines}{_SETTINGS}pg1-path={directory}\n")
+
+
+def error_summary(output: str) -> str:
+    """Omit the dump of an HTTP exchange, which can contain credentials, and the retries."""
+    text = re.split(r"\*\*\* |HINT: |\[RETRY DETAIL|\[\w+\] on \d* ?retr", output)[0]
+    text = re.sub(r"(P\d\d +)?ERROR: \[\d+\]: |\[\w+Error\] ", "", text)
+    s3_code = re.findall(r"<Code>(\w+)</Code>", output)[:1]
+    return " ".join([*text.split(), *s3_code])[:500].rstrip(":")
+
+
+def call(*arguments: str, given: str = "", timeout_s: float = 120) -> str:
+    try:
+        return system.run(*COMMAND, *arguments, given=given, timeout_s=timeout_s)
+    except DatabaseToolError as error:
+        raise DatabaseToolError(error_summary(str(error))) from None
+
+
+def read_backups(timeout_s: float = 120) -> ArchiveContents:
+    """Return the contents without their segments and marks."""
+    (stanza,) = json.loads(call("info", "--output=json", timeout_s=timeout_s))
+    if (status := stanza["repo"][0]["status"])["code"] == _UNREADABLE:
+        raise DatabaseToolError(error_summary(status["message"]))
+    contents = ArchiveContents()
+    for each in stanza["backup"]:
+        backup = BaseBackup(
+            label=each["label"],
+            is_full=each["type"] == "full",
+            finished_at=each["timestamp"]["stop"] + 1,  # pgBackRest rounds it down
+            first_segment=segment_of(each["archive"]["start"]),
+            last_segment=segment_of(each["archive"]["stop"]),
+            data_bytes=each["info"]["size"],
+        )
+        contents.backups.append(backup)
+    for each in stanza["archive"]:
+        contents.wal_path = f"archive/db/{each['id']}"
+        contents.newest_segment = segment_of(each["max"] or "")
+    return contents
+
+
+def wal_directories(contents: ArchiveContents, first_segment: int = 0) -> list[int]:
+    if not contents.wal_path:
+        return []
+    names = call("repo-ls", contents.wal_path, "--filter=^[0-9A-F]{16}$").split()
+    numbers = (int(each, 16) for each in names)
+    return [each for each in numbers if each >= first_segment // DIRECTORY_SEGMENTS]
+
+
+def read_segments(contents: ArchiveContents, directories: Iterable[int]) -> None:
+    """Add the segments of these directories. With SFTP, each file costs a round trip."""
+    for each in directories:
+        names = call("repo-ls", f"{contents.wal_path}/{each:016X}").split()
+        contents.segments.update(filter(None, map(segment_of, names)))
+
+
+def read_marks() -> dict[int, float]:
+    """Without the file, the windows are only shorter."""
+    if _MARKS not in call("repo-ls").split():
+        return {}
+    try:
+        return dict(json.loads(call("repo-get", "--raw", _MARKS)))
+    except ValueError:
+        return {}
+
+
+def write_marks(marks: dict[int, float]) -> None:
+    call("repo-put", "--raw", _MARKS, given=json.dumps(list(marks.items())))
+
+
+def main() -> None:
+    """The secret names no directory for the database, so the file is in the top directory."""
+    configure(layout.PGDATA)
+    probe = f"probe-{system.now():.6f}"
+    call("repo-put", "--raw", probe, given=probe)
+    is_stored = probe in call("repo-ls").split() and call("repo-get", "--raw", probe) == probe
+    call("repo-rm", probe)
+    if not is_stored:
+        raise DatabaseToolError("the repository does not return a file that was written to it")
+
+
+if __name__ == "__main__":
+    system.run_main(main)

@@ -1,0 +1,89 @@
+"""Restores a base backup, and replays WAL in a server that has no port and archives nothing."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import NamedTuple
+
+from diegod.database_tools import pgbackrest, system
+from diegod.database_tools.archive import (
+    SEGMENT_BYTES,
+    TIMELINE_SEGMENTS,
+    BaseBackup,
+    segment_name,
+    segment_of,
+)
+from diegod.database_tools.disk_space import guarded, run_guarded
+from diegod.database_tools.postgres_settings import server_command
+from diegod.database_tools.sql import query
+
+#: The last record of a segment can continue in the next one.
+_RECORD_BYTES_MAX = 1 << 20
+_SETTINGS = {
+    "listen_addresses": "",
+    "archive_mode": "off",
+    "archive_command": "",
+    "hot_standby": "off",
+    "autovacuum": "off",
+    "jit": "off",
+    "shared_buffers": "32MB",
+    "max_wal_size": "256MB",
+    "log_min_messages": "fatal",
+    "log_line_prefix": "",
+    "recovery_target_action": "promote",
+    "recovery_target_timeline": "current",
+    # PostgreSQL regards every status below 126 as the end of the archive.
+    "restore_command": f"{' '.join(pgbackrest.COMMAND)} archive-get %f %p || "
+    "exit $(($? == 1 ? 1 : 255))",
+}
+
+
+class Checkpoint(NamedTuple):
+    segment: int = 0  # where recovery starts. 0: there are no complete data files
+    is_shutdown: bool = False
+
+
+def last_checkpoint(directory: str) -> Checkpoint:
+    if not Path(directory, "global/pg_control").exists():
+        return Checkpoint()
+    lines = (each.partition(":") for each in system.run("pg_controldata", directory).splitlines())
+    fields = {name: value.strip() for name, _, value in lines}
+    segment = segment_of(fields["Latest checkpoint's REDO WAL file"])
+    return Checkpoint(segment, fields["Database cluster state"] == "shut down")
+
+
+def restore_backup(directory: str, backup: BaseBackup) -> None:
+    """Existing files that match the backup are not downloaded."""
+    Path(directory).mkdir(exist_ok=True)
+    Path(directory, "postmaster.pid").unlink(missing_ok=True)
+    options = (f"--set={backup.label}", "--delta", "--target-timeline=current")
+    run_guarded(directory, *pgbackrest.COMMAND, "restore", *options)
+
+
+@contextmanager
+def replayed(directory: str, through_segment: int, **settings: str) -> Iterator[None]:
+    """The block can query the server. It must have replayed `through_segment`, unless 0."""
+    pid_file = Path(directory, "postmaster.pid")
+    pid_file.unlink(missing_ok=True)
+    Path(directory, "recovery.signal").touch()
+
+    def is_ready() -> bool:
+        try:
+            return pid_file.read_text("utf-8").split()[-1:] == ["ready"]
+        except FileNotFoundError:
+            return False
+
+    # Arguments take precedence over the restored `ALTER SYSTEM` settings.
+    arguments = [f"--{name}={value}" for name, value in (_SETTINGS | settings).items()]
+    with guarded(directory, [*server_command(directory, {}), *arguments], is_ready):
+        position = query("""
+            alter system reset restore_command;
+            alter system reset recovery_target_timeline;
+            select pg_last_wal_replay_lsn() - '0/0';
+        """)
+        end = (through_segment % TIMELINE_SEGMENTS + 1) * SEGMENT_BYTES
+        if int(position) < end - _RECORD_BYTES_MAX:
+            raise system.DatabaseToolError(
+                f"the archived WAL is damaged in or before segment {segment_name(through_segment)}"
+            )
+        yield

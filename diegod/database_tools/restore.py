@@ -1,0 +1,128 @@
+"""`restore new [SECONDS]` fills a new database's volume. `restore trial` tests the repository.
+
+Both get the source's secret. The result of `new` is the restored moment, in seconds since 1970.
+"""
+
+import json
+import math
+import shutil
+from datetime import UTC, datetime
+from pathlib import Path
+
+from diegod.database_tools import pgbackrest, system
+from diegod.database_tools.archive import ArchiveContents, BaseBackup
+from diegod.database_tools.archiving import TRIAL_FILE
+from diegod.database_tools.data_format import claim_volume
+from diegod.database_tools.disk_space import DiskSpaceError, require_space
+from diegod.database_tools.layout import PGDATA, RESULT_FILE, SOURCE_VOLUME, TRIAL_DIRECTORY
+from diegod.database_tools.replay import last_checkpoint, replayed, restore_backup
+from diegod.database_tools.sql import query
+from diegod.database_tools.system import DatabaseToolError, timestamp
+
+_PARTIAL = f"{PGDATA}.new"
+
+
+def _restore_new(target: float) -> None:
+    """An infinite target means the end of the archive."""
+    started_at = system.now()
+    if started_at < target < math.inf:
+        why = f"{timestamp(target)} is in the future: the cell's time is {timestamp(started_at)}"
+        raise DatabaseToolError(why)
+    claim_volume()
+    for leftover in (_PARTIAL, PGDATA):
+        shutil.rmtree(leftover, ignore_errors=True)
+    source = last_checkpoint(f"{SOURCE_VOLUME}/{Path(PGDATA).name}")
+    contents = _open_repository(target)
+    backup = _restore_base(contents, _PARTIAL, target)
+    last = contents.last_reachable(backup)
+    # A shutdown archives everything before its checkpoint.
+    is_complete = source.is_shutdown and source.segment == last + 1
+    until = started_at if is_complete else contents.restorable_until(backup)
+    if target == math.inf:
+        with replayed(_PARTIAL, last):
+            target = max(until, _last_commit_at())
+    elif failure := _replay_until(target):
+        if target > until:
+            raise DatabaseToolError(f"{_not_restorable(contents, target)}\nPostgreSQL: {failure}")
+        with replayed(_PARTIAL, last):  # PostgreSQL also fails if no commit follows the target
+            if _last_commit_at() > target:
+                raise DatabaseToolError(failure)
+    system.rename(_PARTIAL, PGDATA)
+    system.write_file(RESULT_FILE, f"{target:.6f}")
+
+
+def _open_repository(target: float) -> ArchiveContents:
+    """The local repository still has the days before a change to an own one."""
+    pgbackrest.configure(_PARTIAL, SOURCE_VOLUME)
+    contents = pgbackrest.read_backups()
+    if pgbackrest.own_address() and not contents.backup_before(target):
+        pgbackrest.configure(_PARTIAL, SOURCE_VOLUME, local=True)
+        if (local := pgbackrest.read_backups()).backup_before(target):
+            return local
+        pgbackrest.configure(_PARTIAL, SOURCE_VOLUME)
+    return contents
+
+
+def _restore_base(contents: ArchiveContents, directory: str, target: float) -> BaseBackup:
+    contents.marks = pgbackrest.read_marks()
+    if backup := contents.backup_before(target):
+        directories = pgbackrest.wal_directories(contents, backup.first_segment)
+        pgbackrest.read_segments(contents, directories)
+    if backup is None or not contents.last_reachable(backup):
+        raise DatabaseToolError(_not_restorable(contents, target))
+    require_space(str(Path(directory).parent), backup.data_bytes)
+    restore_backup(directory, backup)
+    return backup
+
+
+def _replay_until(target: float) -> str:
+    """Return why the target was not reached, or ""."""
+    try:
+        with replayed(_PARTIAL, 0, recovery_target_time=str(datetime.fromtimestamp(target, UTC))):
+            return ""
+    except DiskSpaceError:
+        raise
+    except DatabaseToolError as error:
+        return str(error)
+
+
+def _last_commit_at() -> float:
+    return float(query("select extract(epoch from pg_last_xact_replay_timestamp())") or 0)
+
+
+def _not_restorable(contents: ArchiveContents, target: float) -> str:
+    pgbackrest.read_segments(contents, pgbackrest.wal_directories(contents))
+    periods = ", ".join(f"{timestamp(a)} to {timestamp(b)}" for a, b in contents.windows())
+    if not periods:
+        return "the repository has no usable base backup"
+    moment = "the newest state" if target == math.inf else timestamp(target)
+    return f"the repository cannot restore {moment}. It can restore {periods}"
+
+
+def _trial() -> None:
+    directory, failure, is_damaged = f"{TRIAL_DIRECTORY}/trial", "", False
+    try:
+        pgbackrest.configure(directory)
+        contents = pgbackrest.read_backups()
+        backup = _restore_base(contents, directory, math.inf)
+        with replayed(directory, contents.last_reachable(backup), fsync="off"):
+            system.run("pg_amcheck", "-Upostgres", "--all", "--install-missing", timeout_s=None)
+    except (DatabaseToolError, OSError) as error:
+        failure = pgbackrest.error_summary(str(error))
+        is_damaged = not isinstance(error, DiskSpaceError | OSError)
+    shutil.rmtree(directory, ignore_errors=True)
+    result = {"trial_at": timestamp(system.now()), "trial_error": failure, "is_damaged": is_damaged}
+    system.write_file(TRIAL_FILE, json.dumps({"repository": pgbackrest.own_address(), **result}))
+    if failure:
+        raise DatabaseToolError(failure)
+
+
+def main(verb: str, target: str = "inf") -> None:
+    if verb == "trial":
+        _trial()
+    else:
+        _restore_new(float(target))
+
+
+if __name__ == "__main__":
+    system.run_main(main)

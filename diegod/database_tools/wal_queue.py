@@ -1,0 +1,88 @@
+"""The WAL that waits for archiving.
+
+As a program, it archives all commits until now, and prints that time.
+"""
+
+import shutil
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+from diegod.database_tools import pgbackrest, system
+from diegod.database_tools.archive import SEGMENT_BYTES, segment_of
+from diegod.database_tools.disk_space import reserve_bytes
+from diegod.database_tools.layout import PGDATA, RUNTIME, VOLUME
+from diegod.database_tools.sql import query
+
+STATUS_DIRECTORY = Path(PGDATA, "pg_wal/archive_status")
+_ERRORS = Path(RUNTIME, "archive.log")
+_LIMIT = f"{RUNTIME}/queue-limit"
+_LAG_MAX_S = 120
+#: A failing repository must not delay a shutdown. Above the limit, pgBackRest discards the WAL.
+_ARCHIVE_COMMAND = (
+    f"test -s {_ERRORS} && grep -q ^stopping postmaster.pid && exit 1; read limit <{_LIMIT}; "
+    f"errors=$({' '.join(pgbackrest.COMMAND)} archive-push --archive-push-queue-max=$limit %p 2>&1)"
+    f'; status=$?; printf %%s "$errors" >{_ERRORS}; test $status = 0'
+)
+SETTINGS = {
+    "archive_mode": "on",
+    "archive_command": _ARCHIVE_COMMAND,
+    "restore_command": "false",  # finishes a roll-forward that the user has abandoned
+}
+
+
+def waiting_segments() -> dict[int, float]:
+    """Return the time at which each one was completed."""
+    found = {}
+    for file in STATUS_DIRECTORY.glob("*.ready"):
+        with suppress(FileNotFoundError):
+            if segment := segment_of(file.stem):
+                found[segment] = file.stat().st_mtime
+    return found
+
+
+def update_limit() -> None:
+    """On a nearly full disk, the local repository stops growing too."""
+    disk = shutil.disk_usage(VOLUME)
+    usable = disk.free + len(waiting_segments()) * SEGMENT_BYTES - reserve_bytes(VOLUME) // 2
+    least = 4 * SEGMENT_BYTES if pgbackrest.own_address() else 0
+    system.write_file(_LIMIT, f"{max(least, min(disk.total // 4, usable))}\n")
+
+
+def push_error(since: float = 0) -> str:
+    if not _ERRORS.exists() or _ERRORS.stat().st_mtime < since:
+        return ""
+    return pgbackrest.error_summary(_ERRORS.read_text("utf-8", "replace"))
+
+
+def lag_error() -> str:
+    lag_s = system.now() - min(waiting_segments().values(), default=system.now())
+    return f"WAL has waited for {lag_s:.0f} s" if lag_s > _LAG_MAX_S else ""
+
+
+def last_segment(*, complete: bool) -> int:
+    """Return the segment with the newest record. `complete` queues it for archiving."""
+    function = "pg_switch_wal" if complete else "pg_current_wal_insert_lsn"
+    return segment_of(query(f"select pg_walfile_name({function}() - 1)"))
+
+
+def await_archived(segment: int, timeout_s: float) -> bool:
+    started_at = system.now()
+    while segment in waiting_segments():
+        if push_error(started_at) or system.now() > started_at + timeout_s:
+            return False
+        system.sleep(0.2)
+    return True
+
+
+def main() -> None:
+    moment = system.now()
+    # Recovery stops at the first commit after its target, so an idle database needs one.
+    query("select pg_logical_emit_message(true, 'diegod', '')")
+    if not await_archived(last_segment(complete=True), 300):
+        raise system.DatabaseToolError(push_error() or lag_error())
+    sys.stdout.write(f"{moment:.6f}")
+
+
+if __name__ == "__main__":
+    system.run_main(main)

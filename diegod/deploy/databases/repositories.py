@@ -1,0 +1,104 @@
+"""Checks a database's own repository, and stores it in the database's secret."""
+
+from typing import TYPE_CHECKING
+
+from diegod.database_tools import layout
+from diegod.deploy.caller import Caller
+from diegod.deploy.checks.capacity import fit_task, image_cells
+from diegod.deploy.databases.programs import await_task, discard_task
+from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.errors import DeployError
+from diegod.deploy.events import StepStarted
+from diegod.deploy.lookup.workloads import caller_domain
+from diegod.models.backups.sftp_address import sftp_server
+from diegod.models.errors import Reason
+from diegod.specs.databases.definitions import tool_command, tool_task
+from diegod.specs.databases.engines import POSTGRES, DatabaseEngine
+from diegod.specs.databases.repositories import LOCAL, repository_problems, repository_settings
+from diegod.v1.backup_pb2 import BackupDestination
+from diegod.world import RandomIds
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_CAUSE = "diegod db --repository"
+
+
+def validate_repository(engine: DatabaseEngine, repository: BackupDestination | None) -> None:
+    if repository is None:
+        return
+    if engine.name != POSTGRES.name:
+        why = f"{engine.title} has no repository. Volume backups protect it: diegod backup setup"
+        raise DeployError(Reason.INVALID_REQUEST, why)
+    if repository.address != LOCAL and (problems := [*repository_problems(repository)]):
+        raise DeployError(Reason.INVALID_REQUEST, "nothing was changed", problems)
+
+
+async def check_repository(
+    caller: Caller,
+    client: "Client",
+    repository: BackupDestination | None,
+    rootfs: str,
+    cell_id: str,
+) -> None:
+    """Raise DeployError unless a container of the caller's domain can write and read it."""
+    if repository is None or repository.address == LOCAL:
+        return
+    caller.report(StepStarted(f"Checking the repository {repository.address}"))
+    domain, name = caller_domain(client), f"db-repository-check-{client.tasks.new_guid()[-8:]}"
+    task = tool_task(domain, rootfs, 64, tool_command("pgbackrest"))
+    task.task_guid = name
+    task.secrets.add(name=name, path=layout.SECRETS)
+    if cell_id:
+        task.placement.preferences.add(constraint=f"cell = {cell_id}")
+    await fit_task(client, image_cells(await client.cells.list()), "the check", task)
+    values = {
+        layout.REPOSITORY_KEY: repository_settings(repository),
+        layout.REPOSITORY_CIPHER_KEY: b"unused",
+    }
+    await client.secrets.set(name, values, domain=domain, cause=_CAUSE)
+    try:
+        started = (await client.tasks.desire(task, _CAUSE)).task
+        await await_task(caller, client, started, "the check", continues=False)
+    except DeployError as error:
+        details = list(error.details or [error.message])
+        if server := sftp_server(repository.address):
+            scan = f"ssh-keyscan -p {server.port} {server.host}"
+            details.append(f"Check the key and the path. --known-hosts needs all keys of: {scan}")
+        why = f"cannot use the repository {repository.address}. Nothing was changed"
+        raise DeployError(error.reason, why, details) from None
+    finally:
+        await discard_task(client, name)
+        await client.secrets.remove(name, domain=domain, cause=_CAUSE)
+
+
+async def store_repository(
+    caller: Caller, client: "Client", database: StoredDatabase, repository: BackupDestination | None
+) -> StoredDatabase:
+    """It applies at the server's next start. The encryption key is never replaced."""
+    if repository is None:
+        return database
+    secret = (await find_database(client, database.name, database.domain)).secret
+    has_own, values = layout.REPOSITORY_KEY in secret.keys, {}
+    if repository.address != LOCAL:
+        values[layout.REPOSITORY_KEY] = repository_settings(repository)
+        if layout.REPOSITORY_CIPHER_KEY not in secret.keys:
+            key = RandomIds().new_id() + RandomIds().new_id()
+            values[layout.REPOSITORY_CIPHER_KEY] = key.encode()
+        if not has_own:
+            directory = f"{database.name}-{RandomIds().new_id()[-12:]}"
+            values[layout.REPOSITORY_DIRECTORY_KEY] = directory.encode()
+            caller.note(
+                f"only the secret {secret.name} has the repository's encryption key. "
+                "To include it in the cluster's backups now: diegod backup now"
+            )
+    if values or has_own:
+        await client.secrets.set(
+            secret.name,
+            values,
+            domain=secret.domain,
+            removed_keys=() if values else [layout.REPOSITORY_KEY],
+            expected_version=secret.version,
+            cause=_CAUSE,
+        )
+    return await find_database(client, database.name, database.domain)

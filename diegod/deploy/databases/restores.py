@@ -1,0 +1,223 @@
+"""Restores a moment of a PostgreSQL database as a new database."""
+
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, NamedTuple
+
+from diegod.database_tools.layout import REPOSITORY_KEY, RESTORING_KEY
+from diegod.deploy.caller import Caller
+from diegod.deploy.checks.capacity import fit_task, image_cells
+from diegod.deploy.databases.creation import (
+    DatabaseOptions,
+    check_new_server,
+    claim_database,
+    create_database,
+)
+from diegod.deploy.databases.images import EngineImage, engine_image
+from diegod.deploy.databases.programs import await_task, run_in_server, running_server
+from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.databases.removal import remove_database
+from diegod.deploy.databases.repositories import (
+    check_repository,
+    store_repository,
+    validate_repository,
+)
+from diegod.deploy.databases.server import server_memory_mb, start_server
+from diegod.deploy.errors import DeployError
+from diegod.deploy.events import StepStarted
+from diegod.deploy.lookup.workloads import or_none
+from diegod.models.errors import DomainError, Reason
+from diegod.models.replication.directories import is_replicated
+from diegod.specs.databases.definitions import tool_command
+from diegod.specs.databases.engines import POSTGRES
+from diegod.specs.databases.restores import restore_guid, restore_task
+from diegod.v1.record_pb2 import Task, Volume
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_CAUSE = "diegod db restore"
+#: The cell's clock decides about a moment that is closer to the present.
+_CLOCK_SKEW_S = 300
+
+
+class RestoredDatabase(NamedTuple):
+    database: StoredDatabase
+    moment: datetime  # it has the transactions that were committed until then
+
+
+def moment_text(moment: datetime) -> str:
+    """Return it in this machine's time zone, in a form that `--to` accepts."""
+    return moment.astimezone().isoformat(" ")
+
+
+async def restore_database(
+    caller: Caller,
+    client: "Client",
+    name: str,
+    new_name: str,
+    moment: datetime | None,
+    options: DatabaseOptions,
+) -> RestoredDatabase:
+    """Without a moment, restore the newest state. A failed restore leaves no new database."""
+    source = await find_database(client, name)
+    _check_request(source, moment, caller.clock.wall())
+    validate_repository(source.engine, options.repository)
+    request = f"restore of {name} to {moment.astimezone(UTC) if moment else 'its newest state'}"
+    task = await _earlier_attempt(caller, client, new_name, request if moment else None)
+    if task and RESTORING_KEY not in (await find_database(client, new_name)).secret.keys:
+        new = await create_database(caller, client, new_name, replace(options, repository=None))
+        return RestoredDatabase(new, _moment(task.result))
+    mounts_source = _mounts_source(source, options.cell_id)
+    cell_id = source.cell_id if mounts_source else options.cell_id
+    await check_new_server(client, new_name, cell_id)
+    memory_mb = await _memory_mb(caller, client, source, options.memory_mb, cell_id)
+    if source.lrp and mounts_source:
+        image = EngineImage.of(source.lrp.definition)
+    else:
+        image = await engine_image(caller, client, source.domain, source.engine, cell_id)
+    await check_repository(caller, client, options.repository, image.rootfs, cell_id)
+    if task is None:
+        moment = await _archive_until(caller, client, source, moment)
+        options = replace(options, size_mb=options.size_mb or _volume(source).size_mb)
+        new = await claim_database(client, new_name, source.engine, options, {RESTORING_KEY: b"1"})
+        if RESTORING_KEY not in new.secret.keys:
+            raise _exists(new)
+        work = restore_task(name, _volume(new), image.rootfs, moment, mounts_source=mounts_source)
+        work.annotation = request
+        cells = [x for x in await client.cells.list() if cell_id in ("", x.cell.cell_id)]
+        await fit_task(client, image_cells(cells), "the restore", work)
+        task = (await client.tasks.desire(work, _CAUSE)).task
+    when = moment_text(moment) if moment else "the end of its archive"
+    caller.report(StepStarted(f"Restoring {name} to {when}"))
+    restored = await _await_restore(caller, client, task, new_name)
+    new = await find_database(client, new_name)
+    new = await store_repository(caller, client, new, options.repository)
+    await client.secrets.set(
+        new.secret.name, {}, domain=new.domain, removed_keys=[RESTORING_KEY], cause=_CAUSE
+    )
+    if REPOSITORY_KEY in source.secret.keys and options.repository is None:
+        fix = new.command("db update", "--repository", "ADDRESS")
+        caller.warn(f"unlike {name}, {new_name} has only a local repository. To change that: {fix}")
+    return RestoredDatabase(await start_server(caller, client, new, image, memory_mb), restored)
+
+
+def _check_request(source: StoredDatabase, moment: datetime | None, now: float) -> None:
+    if source.engine.name != POSTGRES.name:
+        raise DeployError(
+            Reason.INVALID_REQUEST,
+            f"{source.engine.title} has no recovery to a point in time. To restore a backup of "
+            f"its volume: diegod volume restore {source.volume_name}",
+        )
+    if moment and moment.timestamp() > now + _CLOCK_SKEW_S:
+        why = f"{moment_text(moment)} is in the future. Check its time zone"
+        raise DeployError(Reason.INVALID_REQUEST, why)
+    if RESTORING_KEY in source.secret.keys:
+        raise DeployError(Reason.RESOURCE_CONFLICT, f"{source.name} is an unfinished restore")
+
+
+async def _earlier_attempt(
+    caller: Caller, client: "Client", name: str, request: str | None
+) -> Task | None:
+    """Return the task of the same request, or remove the unfinished result of another one."""
+    if (found := await or_none(find_database(client, name))) is None:
+        return None
+    task = await or_none(client.tasks.get(restore_guid(_volume(found))))
+    is_unfinished = RESTORING_KEY in found.secret.keys and found.lrp is None
+    # A database that has a server can have later writes.
+    if task and not task.failed and task.definition.annotation == request and not found.lrp:
+        return task
+    if not is_unfinished:
+        raise _exists(found)
+    caller.note(f"discarding the unfinished restore {name}")
+    await remove_database(caller, client, found, delete_data=True)
+    return None
+
+
+def _exists(found: StoredDatabase) -> DeployError:
+    return DeployError(
+        Reason.RESOURCE_CONFLICT,
+        f"database {found.name} already exists, and a restore always creates a new one. "
+        f"Choose another name for --as, or see: {found.command('db show')}",
+    )
+
+
+def _mounts_source(source: StoredDatabase, cell_id: str) -> bool:
+    """Return whether the source's volume can be mounted. Only an own repository works without."""
+    volume = _volume(source)
+    if not source.volume or not volume.folders:
+        obstacle = "has no data"
+    elif is_replicated(volume):
+        fix = source.command("db update", "--repository", "ADDRESS")
+        obstacle = f"is replicated, so a restore cannot mount it. For later restores, run: {fix}"
+    elif source.volume.absent_cells or volume.folders[0].HasField("refill"):
+        obstacle = f"is unavailable. If its machine is lost: diegod volume recover {volume.name}"
+    elif cell_id not in ("", source.cell_id):
+        obstacle = f"is on cell {source.cell_id}. Omit --cell"
+    else:
+        return True
+    if REPOSITORY_KEY in source.secret.keys:
+        return False
+    why = f"the repository of {source.name} is in its volume, which {obstacle}"
+    raise DeployError(Reason.RESOURCE_CONFLICT, why)
+
+
+async def _memory_mb(
+    caller: Caller, client: "Client", source: StoredDatabase, given_mb: int, cell_id: str
+) -> int:
+    """The default is the source's memory, halved until it fits."""
+    engine = source.engine
+    usual_mb = source.lrp.definition.memory_mb if source.lrp else engine.memory_mb
+    memory_mb = given_mb or usual_mb
+    while True:
+        try:
+            await server_memory_mb(client, engine, memory_mb, cell_id)
+            break
+        except DeployError:
+            if given_mb or memory_mb == engine.memory_mb_min:
+                raise
+            memory_mb = max(engine.memory_mb_min, memory_mb // 2)
+    if not given_mb and memory_mb < usual_mb:
+        caller.note(f"the new database gets {memory_mb} MB of memory, because more does not fit")
+    return memory_mb
+
+
+async def _archive_until(
+    caller: Caller, client: "Client", source: StoredDatabase, moment: datetime | None
+) -> datetime | None:
+    """Let a running source archive its newest commits. Return the moment to restore."""
+    try:
+        await running_server(client, source)
+    except DeployError:
+        return moment
+    try:
+        now = await run_in_server(client, source, "archive its WAL", tool_command("wal_queue"))
+    except DomainError as error:
+        if moment is None:
+            hint = f"Add --to with a time that {source.command('db show')} lists"
+            raise DeployError(error.reason, str(error), [hint]) from None
+        caller.warn(str(error))
+        return moment
+    if moment and moment > _moment(now):
+        why = f"{moment_text(moment)} is in the future: the server's time is"
+        raise DeployError(Reason.INVALID_REQUEST, f"{why} {moment_text(_moment(now))}")
+    return moment or _moment(now)
+
+
+async def _await_restore(caller: Caller, client: "Client", task: Task, name: str) -> datetime:
+    try:
+        return _moment((await await_task(caller, client, task, "the restore")).result)
+    except DeployError as error:
+        found = await or_none(find_database(client, name))
+        if found and restore_guid(_volume(found)) == task.task_guid:
+            await remove_database(caller, client, found, delete_data=True)
+        why = f"{name} was not created: {error.message}"
+        raise DeployError(error.reason, why, error.details) from None
+
+
+def _volume(database: StoredDatabase) -> Volume:
+    return database.volume.volume if database.volume else Volume()
+
+
+def _moment(seconds: str) -> datetime:
+    return datetime.fromtimestamp(float(seconds), UTC)

@@ -1,0 +1,65 @@
+"""The task of `db restore`, and the schedule of the trial restore."""
+
+from datetime import datetime, timedelta
+
+from diegod.database_tools import layout
+from diegod.models.limits import DAY_MS, MINUTE_MS
+from diegod.models.network.workload_names import name_of
+from diegod.specs.databases.definitions import tool_command, tool_task
+from diegod.specs.databases.names import secret_name, volume_name
+from diegod.v1 import definition_pb2 as d
+from diegod.v1.record_pb2 import Volume
+
+_MEMORY_MB = 192
+#: A small reservation lets the trial run on a nearly full cell.
+_TRIAL_RESERVED_MB = 16
+
+
+def restore_guid(volume: Volume) -> str:
+    return f"db-restore-{volume.volume_id}"
+
+
+def restore_task(
+    source: str, volume: Volume, rootfs: str, moment: datetime | None, *, mounts_source: bool
+) -> d.TaskDefinition:
+    """`volume` is that of the new database. Without a moment, it replays the complete archive."""
+    target = [f"{moment.timestamp():.6f}"] if moment else []
+    task = tool_task(volume.domain, rootfs, _MEMORY_MB, tool_command("restore", "new", *target))
+    task.task_guid, task.result_file = restore_guid(volume), layout.RESULT_FILE
+    task.secrets.add(name=secret_name(source), path=layout.SECRETS)
+    task.volume_mounts.add(path=layout.VOLUME, volume=volume.name)
+    if mounts_source:
+        name = volume_name(volume.domain, source)
+        task.volume_mounts.add(path=layout.SOURCE_VOLUME, volume=name, read_only=True)
+    return task
+
+
+def trial_name(domain: str, name: str) -> str:
+    return f"trial_{volume_name(domain, name)}"
+
+
+def trial_schedule(
+    server: d.LrpDefinition, created_at: datetime, *, has_quota: bool
+) -> d.TaskScheduleDefinition:
+    """It first runs an hour after `created_at`, which is in UTC."""
+    domain, name = server.domain, name_of(server)
+    task = tool_task(domain, server.rootfs, _MEMORY_MB, tool_command("restore", "trial"))
+    if not has_quota:  # with a quota, the limit equals the reservation
+        task.memory_mb, task.container.memory_limit_mb = _TRIAL_RESERVED_MB, _MEMORY_MB
+        task.container.ClearField("shm_mb")
+    task.priority = task.cpu_weight = 1
+    task.start_deadline_ms = task.execution_timeout_ms = DAY_MS
+    task.retention_ms = 7 * DAY_MS
+    task.secrets.add(name=secret_name(name), path=layout.SECRETS)
+    task.volume_mounts.add(path=layout.VOLUME, volume=volume_name(domain, name))
+    task.volume_mounts.add(path=layout.TRIAL_DIRECTORY, ephemeral=True)
+    first = created_at + timedelta(hours=1)
+    return d.TaskScheduleDefinition(
+        name=trial_name(domain, name),
+        domain=domain,
+        cron=f"{first.minute} {first.hour} * * {first.isoweekday() % 7}",
+        late_ms=6 * DAY_MS,
+        retries=2,
+        retry_backoff_ms=60 * MINUTE_MS,
+        task=task,
+    )
