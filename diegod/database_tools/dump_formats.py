@@ -35,7 +35,7 @@ _FORMATS = {
 _REJECTED = {
     rb"\s*\Z": "is empty. Check the command that created it",
     rb"SQLite format 3|PRAGMA ": f"is from SQLite, {_CONVERT}",
-    rb"((--[^\n]*)?\r?\n)*(-- (MySQL|MariaDB|phpMyAdmin) (SQL )?[dD]ump|/\*M?!\d{5})": (
+    rb"((--[^\r\n]*)?\r?\n)*(-- (MySQL|MariaDB|phpMyAdmin) (SQL )?[dD]ump|/\*M?!\d{5})": (
         f"is from MySQL or MariaDB, {_CONVERT}"
     ),
     rb"(REDIS|VALKEY)\d{3}": "is an RDB file of Redis or Valkey, not a PostgreSQL dump",

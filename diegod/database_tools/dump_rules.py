@@ -63,6 +63,8 @@ _EXTENSION_OBJECTS = {
     "pg_cron": "cron",
     "postgis": "public.spatial_ref_sys",
 }
+#: `supabase db dump` has rows for these schemas, but does not create them. pg_dump does.
+_SUPABASE_SCHEMAS = {"auth", "storage", "supabase_functions"}
 #: Heroku and Supabase have these schemas in the server's search path.
 _EXTENSION_SCHEMAS = ("heroku_ext", "extensions")
 _TARGET = _pattern(
@@ -96,8 +98,10 @@ class DumpAdapter:
         self._databases: set[str] = set()
         self._database_with_tables: str | None = None
         self._skipped_objects = {"_heroku"}
+        self._schemas: set[str] = set()
+        self._settings: list[tuple[str, bytes]] = []
         self._open_dumps = self._transaction_line = 0
-        self._has_statements = self._has_created = self._has_search_path = False
+        self._has_statements = self._has_created = self._is_supabase = False
 
     def adapt(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
         """Raises DatabaseToolError, for a truncated dump only at its end."""
@@ -118,6 +122,9 @@ class DumpAdapter:
                 text += b"\n" * (part.text.count(b"\n") - text.count(b"\n"))
             yield text
         self._check_complete()
+        # The settings of pg_dumpall's databases precede the tables, which select the database.
+        source = self._only or self._database_with_tables or self._database
+        yield b"".join(text for database, text in self._settings if source in ("", database))
 
     def _check_complete(self) -> None:
         if self._open_dumps > 0:
@@ -151,7 +158,8 @@ class DumpAdapter:
     def _statement(self, part: ScriptPart) -> bytes:
         text, self._has_statements = part.text, True
         if found := _DATABASE_SETTING.match(text):
-            return self._database_setting(found)
+            self._note_setting(found)
+            return b""
         if (reason := self._skip_reason(text)) is not None:
             self.skipped.update([reason] if reason else [])
             return b""
@@ -172,6 +180,10 @@ class DumpAdapter:
             return f"tables of the database {self._database}" if _TABLE.match(text) else ""
         if found := _TARGET.match(text):
             schema = _unquoted(found["schema"] or found["parent"])
+            if found["schema"]:
+                self._schemas.add(schema)
+            if self._is_supabase and schema in _SUPABASE_SCHEMAS - self._schemas:
+                return f"the content of {schema}, which only pg_dump exports completely"
             for name in (schema, f"{schema}.{_unquoted(found['name'] or b'')}"):
                 if name in self._skipped_objects:
                     return f"the content of {name}"
@@ -196,27 +208,23 @@ class DumpAdapter:
             )
         self._database_with_tables = self._database
 
-    def _database_setting(self, found: re.Match[bytes]) -> bytes:
-        database, setting = _unquoted(found[1]), _unquoted(found[3]).lower()
-        is_other = self._database_with_tables not in (None, "", database)
-        if is_other or not self._is_selected(database):
-            return b""
+    def _note_setting(self, found: re.Match[bytes]) -> None:
+        name = _unquoted(found[3]).lower()
         # The source is often made read-only for its last dump.
-        if setting in ("default_transaction_read_only", "role", "tablespace"):
-            self.skipped[f"the setting {setting}"] += 1
-            return b""
-        self._has_search_path |= setting == "search_path"
-        statement = b"ALTER DATABASE %b %b" % (self._target, found[2])
-        return _optional(statement, b"the setting " + found[3])
+        if name in ("default_transaction_read_only", "role", "tablespace"):
+            self.skipped[f"the setting {name}"] += 1
+            return
+        text = b"ALTER DATABASE %b %b" % (self._target, found[2])
+        self._settings.append((_unquoted(found[1]), _optional(text, b"the setting " + found[3])))
 
     def _extension(self, text: bytes, name: bytes, schema: bytes) -> bytes:
+        self._is_supabase |= _unquoted(name) == "supabase_vault"
         if objects := _EXTENSION_OBJECTS.get(_unquoted(name)):
             self._skipped_objects.add(objects)
         if schema and not _unquoted(schema).startswith("pg_"):
             text = b"CREATE SCHEMA IF NOT EXISTS %b; %b" % (schema, text)
         text = _optional(text, b"the extension " + name)
-        if _unquoted(schema) in _EXTENSION_SCHEMAS and not self._has_search_path:
-            self._has_search_path = True
+        if _unquoted(schema) in _EXTENSION_SCHEMAS:
             path = b'"$user", public, ' + schema
             text += b"ALTER DATABASE %b SET search_path = %b;" % (self._target, path)
         return text
@@ -232,7 +240,8 @@ def _optional(statement: bytes, subject: bytes = b"") -> bytes:
     handler = b"RAISE INFO '%%: %%', %b, SQLERRM" % message if subject else b"NULL"
     block = (
         b"BEGIN EXECUTE %b; EXCEPTION WHEN syntax_error_or_access_rule_violation OR "
-        b"feature_not_supported OR invalid_schema_name OR invalid_parameter_value THEN %b; END"
+        b"feature_not_supported OR invalid_schema_name OR invalid_parameter_value OR "
+        b"dependent_objects_still_exist THEN %b; END"
     )
     return b"DO %b;" % _dollar_quoted(block % (_dollar_quoted(statement), handler))
 

@@ -1,7 +1,12 @@
 """`db import` and `db export` on real servers."""
 
 import gzip
+import subprocess
+from contextlib import contextmanager
 from pathlib import Path
+
+from tests.cluster.terminal import ended
+from tests.cluster.waiting import until
 
 DUMPS = Path(__file__).with_name("dumps")
 HEROKU = DUMPS / "heroku.sql"
@@ -68,3 +73,82 @@ def test_a_dump_from_heroku_is_imported_exported_and_imported_again(db, tmp_path
     assert db.run("ls", "-o", "name").out.split() == ["shop"]
     db.run("import", "shop", str(file), "--as", "shop-2")
     assert db.sql("shop-2", CONTENT) == EXPECTED
+
+
+def test_the_formats_of_pg_dump_pg_dumpall_and_supabase_are_imported(db):
+    db.run("create", "shop", "-m", "128")
+    db.sql("shop", "create table t as select E'a;\\n\\\\.\\r\\n''b' as x; create database empty")
+    expected = db.sql("shop", "select md5(x) from t")
+    for command in (
+        "pg_dumpall --clean | gzip",  # Coolify
+        "cd /tmp; pg_dump -Fc -xO -f export app; tar cz export",  # Dokku
+        "pg_dump -Ft app",
+        "pg_dump -Z zstd --clean --inserts --quote-all-identifiers app",
+        "pg_dump -Z lz4 --create --clean --if-exists --use-set-session-authorization app",
+    ):
+        dump = db.cluster.run("exec", "shop", "--", "sh", "-ec", command).stdout
+        db.sql("shop", "drop table t")
+        db.run("import", "shop", "-", given=dump)
+        assert db.sql("shop", "select md5(x) from t") == expected, command
+
+    db.sql("shop", "drop table t")
+    report = db.run("import", "shop", str(DUMPS / "supabase.sql")).err
+    for text in ("profiles_id_fkey", "content of auth", "cannot be verified"):
+        assert text in report
+    assert db.sql("shop", "select name, uuid_nil() <> id from profiles") == "original|t"
+
+
+@contextmanager
+def started(db, *arguments, given):
+    """Yield a command whose input remains open."""
+    with db.cluster.dev.terminal.start("db", *arguments, stdin=subprocess.PIPE) as process:
+        try:
+            process.stdin.write(given)
+            process.stdin.flush()
+            yield process
+        finally:
+            process.kill()
+
+
+def test_interrupted_and_concurrent_imports_lose_nothing(db):
+    def await_session(mark):
+        query = f"select 1 from pg_stat_activity where query like 'select ''{mark}%'"
+        until(mark, lambda: db.sql("shop", query), 60)
+
+    db.run("create", "shop", "-m", "128")
+    script = b"begin; create table imported (); commit; select 'loaded';" + b"\n" * 8192
+    with started(db, "import", "shop", "-", given=script):
+        await_session("loaded")
+    until("the killed client's cleanup", lambda: db.sql("shop", DATABASES) == "app", 60)
+    assert db.sql("shop", TABLES) == "0"
+
+    with started(db, "import", "shop", "-", given=script) as importing:
+        await_session("loaded")
+        db.sql("shop", "create table migrated as select 1")
+        assert "already has tables" in ended(importing).err
+    assert db.sql("shop", f"table migrated; drop table migrated; {DATABASES}") == "1\napp"
+
+    db.sql("shop", "create database diegod_import")  # as after a power failure
+    transaction = b"begin; create table uncommitted (); select 'connected';\n"
+    with (
+        started(db, "shell", "shop", given=transaction),
+        started(db, "import", "shop", "-", given=script) as first,
+    ):
+        await_session("connected")
+        await_session("loaded")
+        with started(db, "import", "shop", "-", given=script) as second:
+            assert any(b"another import" in line for line in second.stderr)
+            ended(first).succeeded()
+            assert "already has tables" in ended(second).err
+    tables = "select relname from pg_stat_user_tables"
+    assert db.sql("shop", f"{tables}; {DATABASES}") == "imported\napp"
+
+
+def test_valkey_is_exported_as_an_rdb_file(db):
+    db.run("create", "jobs", "--engine", "valkey")
+    db.run("shell", "jobs", "--", "set", "key", "value")
+    rdb = db.run("export", "jobs").stdout
+    check = ("sh", "-c", "cat >/tmp/x.rdb; valkey-check-rdb /tmp/x.rdb")
+    checked = db.cluster.dev.run("exec", "-i", "jobs", "--", *check, given=rdb).succeeded()
+    assert "1 keys read" in checked.out
+    assert "only PostgreSQL" in error_of(db, "import", "jobs", "-", given=rdb)

@@ -11,6 +11,7 @@ import typer
 from diegod.cli.db.group import NameArgument, app
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.signals import cancelled_by_sigterm
 from diegod.cli.terminal.verbs import verb
 
 
@@ -55,7 +56,8 @@ async def import_(
         raise CliError(f"FILE cannot be a URL. Run: {source} URL | diegod db import NAME -", USAGE)
     dump = io.FileIO(0, closefd=False) if file == "-" else Path(file)
     async with session.client() as client:
-        result = await import_dump(session, client, name, dump, new_name=new_name, only=only)
+        with cancelled_by_sigterm():
+            result = await import_dump(session, client, name, dump, new_name=new_name, only=only)
     session.say(f"imported {result.tables} table{'s' * (result.tables != 1)} into {result.name}")
 
 
@@ -81,7 +83,9 @@ async def export(
 
     if file == "-" and sys.stdout.isatty():
         raise CliError("a dump is binary. Specify a file, or redirect standard output", USAGE)
+    target = sys.stdout.buffer if file == "-" else Path(file)
     async with session.client() as client:
-        await export_dump(session, client, name, sys.stdout.buffer if file == "-" else Path(file))
+        with cancelled_by_sigterm():
+            await export_dump(session, client, name, target)
     if file != "-":
         session.say(f"exported {name} to {file}")

@@ -148,7 +148,7 @@ async def _import_task(client: "Client", database: StoredDatabase, only: str) ->
 
 
 def _switch_command(database: StoredDatabase) -> str:
-    return database.command("db bind", "APP")
+    return database.command("db bind", "APP", "--replace")
 
 
 async def _has_tables_error(

@@ -20,6 +20,9 @@ ALTER PUBLICATION "supabase_realtime" ADD TABLE ONLY "public"."profiles";
 RESET ALL;
 SET session_replication_role = replica;
 INSERT INTO "public"."profiles" ("name") VALUES ('original');
+COPY "auth"."users" ("id") FROM stdin;
+1
+\.
 COPY "vault"."secrets" ("id") FROM stdin;
 \.
 RESET ALL;
