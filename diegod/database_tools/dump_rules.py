@@ -75,7 +75,8 @@ _TARGET = _pattern(
 _EXTENSION = _pattern(rf"CREATE EXTENSION (?:IF NOT EXISTS )?({_NAME})(?:.*?\sSCHEMA ({_NAME}))?")
 _SCHEMA = _pattern(rf"CREATE SCHEMA (?:IF NOT EXISTS )?({_NAME})(?: AUTHORIZATION {_NAME})?\s*;")
 _DATABASE_SETTING = _pattern(rf"ALTER DATABASE ({_NAME}) (SET ({_NAME}).*)")
-_ALL_TRIGGERS = _pattern(r"(ALTER TABLE [^']*\s(?:DIS|EN)ABLE TRIGGER )ALL;\Z")
+#: From pg_dump --disable-triggers. It needs a superuser, because it includes the foreign keys.
+_ALL_TRIGGERS = _pattern(rf"ALTER TABLE {_NAME}(?:\.{_NAME})? (?:(DISABLE)|ENABLE) TRIGGER ALL;")
 _TABLE = _pattern(r"CREATE (UNLOGGED )?TABLE\b")
 _TRANSACTION = _pattern(r"(BEGIN|START)\b|(?:COMMIT|END|ROLLBACK|ABORT)(?: \w+)?\s*;")
 _ENCODING = _pattern(r"SET client_encoding\b")
@@ -128,7 +129,7 @@ class DumpAdapter:
 
     def _check_complete(self) -> None:
         if self._open_dumps > 0:
-            raise truncated_error('it lacks pg_dump\'s last comment, "dump complete"')
+            raise truncated_error('it lacks the line "-- PostgreSQL database dump complete"')
         if self._transaction_line:
             raise truncated_error(f"the transaction at line {self._transaction_line} has no COMMIT")
         if not self._has_statements:
@@ -195,7 +196,7 @@ class DumpAdapter:
         if found := _SCHEMA.match(text):
             return b"CREATE SCHEMA IF NOT EXISTS %b;" % found[1]
         if found := _ALL_TRIGGERS.match(text):
-            return found[1] + b"USER;"
+            return b"SET session_replication_role = %b;" % (b"replica" if found[1] else b"origin")
         if found := _OPTIONAL.match(text):
             return _optional(text, found[0])
         return text

@@ -8,7 +8,6 @@ import io
 import json
 import os
 import re
-import select
 import signal
 import sys
 from collections import deque
@@ -20,7 +19,13 @@ from pathlib import Path
 from diegod.database_tools import system
 from diegod.database_tools.dump_formats import sql_of
 from diegod.database_tools.dump_rules import SKIPPED_MARK, DumpAdapter
-from diegod.database_tools.layout import DATABASE, RUNTIME
+from diegod.database_tools.layout import (
+    DATABASE,
+    IMPORT_LOCK,
+    IMPORT_REPLACED,
+    IMPORT_STAGING,
+    RUNTIME,
+)
 from diegod.database_tools.pipes import (
     CHUNK_BYTES,
     ChunkReader,
@@ -35,12 +40,9 @@ from diegod.database_tools.system import DatabaseToolError
 HAS_TABLES, LOAD_FAILED = 3, 4
 #: Has the number of tables and the counts of skipped statements. Warnings go to standard output.
 RESULT_FILE = f"{RUNTIME}/import.json"
-STAGING, REPLACED = "diegod_import", "diegod_import_replaced"
 
-_ATTACH_TIMEOUT_S = 60
 #: The cell stops the task of a lost client after 15 s.
 _LOCK_TIMEOUT_S = 40
-_LOCK_KEY = int.from_bytes(b"diegod")
 _SWAP_ATTEMPTS = 3
 _ERROR_LINES_MAX = 8
 _OPTIONS = (
@@ -70,21 +72,21 @@ do $$ begin
         perform pg_sleep(0.01), pg_stat_clear_snapshot();
     end loop;
 end $$"""
-_DROP_LEFTOVERS = ";".join(f"drop database if exists {x} with (force)" for x in (STAGING, REPLACED))
+_DROP_LEFTOVERS = ";".join(
+    f"drop database if exists {x} with (force)" for x in (IMPORT_STAGING, IMPORT_REPLACED)
+)
 
 
 def main(only: str = "") -> int:
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     os.environ["PGOPTIONS"] = " ".join(f"-c{each}" for each in _OPTIONS)
-    if not select.select([0], [], [], _ATTACH_TIMEOUT_S)[0]:
-        raise DatabaseToolError("the client sent no dump")
     with closing(PsqlSession("postgres")) as control:
         _lock(control)
         control.query(_DROP_LEFTOVERS)
         if _count_tables(DATABASE):
             return HAS_TABLES
         try:
-            control.query(f"create database {STAGING}")
+            control.query(f"create database {IMPORT_STAGING}")
             try:
                 _fill_staging(only)
             except DatabaseToolError as error:
@@ -97,7 +99,7 @@ def main(only: str = "") -> int:
             try:
                 control.query(_DROP_LEFTOVERS)
             except DatabaseToolError as error:
-                _warn(f"a temporary database remains until the next import: {error}")
+                _warn(f"the server will remove a temporary database later: {error}")
 
 
 def _warn(text: str) -> None:
@@ -107,9 +109,9 @@ def _warn(text: str) -> None:
 
 def _lock(control: PsqlSession) -> None:
     for waited_s in range(_LOCK_TIMEOUT_S):
-        if control.query(f"select pg_try_advisory_lock({_LOCK_KEY})") == "t":
+        if control.query(f"select pg_try_advisory_lock({IMPORT_LOCK})") == "t":
             return
-        if not waited_s:
+        if waited_s == 1:
             _warn("waiting for another import into this database to finish")
         system.sleep(1)
     raise DatabaseToolError("another import into this database is in progress. See diegod task ls")
@@ -124,12 +126,12 @@ def _fill_staging(only: str) -> None:
     found, sql = sql_of(read_frames(0), _warn)
     # A database without tables can still have extensions, functions and settings.
     existing = pipe_through(iter(()), "pg_dump", "--create", DATABASE)
-    _load(DumpAdapter(STAGING).adapt(existing), "copying the existing objects: ")
-    adapter = DumpAdapter(STAGING, only, is_utf8=found == "utf-16")
+    _load(DumpAdapter(IMPORT_STAGING).adapt(existing), "copying the existing objects: ")
+    adapter = DumpAdapter(IMPORT_STAGING, only, is_utf8=found == "utf-16")
     _load(adapter.adapt(sql), "" if found == "archive" else r"line \1: ")
     if not adapter.has_header:
         _warn("the file lacks pg_dump's comments, so its completeness cannot be verified")
-    with closing(PsqlSession(STAGING)) as session:
+    with closing(PsqlSession(IMPORT_STAGING)) as session:
         tables = int(session.query(_TABLE_COUNT))
         try:
             session.query("analyze")
@@ -143,7 +145,7 @@ def _load(sql: Iterator[bytes], place: str) -> None:
     """Run a script. `place` starts an error message, with \\1 for the line number."""
     # The commit of the swap flushes all earlier commits. \restrict disables psql's commands.
     setup = ("-cset synchronous_commit = off", f"-c\\restrict {os.urandom(16).hex()}")
-    psql = ("psql", "-Xqw", "-vON_ERROR_STOP=1", "-o/dev/null", *setup, "-f-", STAGING)
+    psql = ("psql", "-Xqw", "-vON_ERROR_STOP=1", "-o/dev/null", *setup, "-f-", IMPORT_STAGING)
     output = io.BufferedReader(ChunkReader(pipe_through(sql, *psql, merges_errors=True)))
     errors: deque[str] = deque(maxlen=_ERROR_LINES_MAX)
     try:
@@ -181,11 +183,11 @@ def _swap() -> bool:
             with closing(PsqlSession(DATABASE)) as inspector:
                 if int(inspector.query(_TABLE_COUNT)):
                     return False
-                renamer.send(f"begin; alter database {DATABASE} rename to {REPLACED}")
+                renamer.send(f"begin; alter database {DATABASE} rename to {IMPORT_REPLACED}")
                 if int(inspector.query(f"{_DISCONNECT_CLIENTS}; {_TABLE_COUNT}")):
                     return False
             renamer.receive()
-            renamer.query(f"alter database {STAGING} rename to {DATABASE}")
+            renamer.query(f"alter database {IMPORT_STAGING} rename to {DATABASE}")
         except DatabaseToolError as error:
             raise _RenameError(f"cannot replace the empty database: {error}") from None
         signal.signal(signal.SIGTERM, signal.SIG_IGN)

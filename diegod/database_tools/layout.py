@@ -40,3 +40,7 @@ SOURCE_VOLUME = "/source"
 #: The mount point of a trial restore's temporary directory.
 TRIAL_DIRECTORY = "/var/lib/database"
 RESULT_FILE = f"{RUNTIME}/result"
+#: An import loads the first database, and renames the empty `DATABASE` to the second.
+IMPORT_STAGING, IMPORT_REPLACED = "diegod_import", "diegod_import_replaced"
+#: The advisory lock that an import holds, in the database `postgres`.
+IMPORT_LOCK = int.from_bytes(b"diegod")

@@ -7,7 +7,16 @@ from pathlib import Path
 from typing import Any
 
 from diegod.database_tools import archiving, pgbackrest, system, wal_queue
-from diegod.database_tools.layout import DATABASE, OWNER_ROLE, PGDATA, RUNTIME, VOLUME
+from diegod.database_tools.layout import (
+    DATABASE,
+    IMPORT_LOCK,
+    IMPORT_REPLACED,
+    IMPORT_STAGING,
+    OWNER_ROLE,
+    PGDATA,
+    RUNTIME,
+    VOLUME,
+)
 from diegod.database_tools.postgres_settings import LOCALE, server_command, server_settings
 from diegod.database_tools.roll_forward import roll_forward
 from diegod.database_tools.sql import identifier, literal, query
@@ -97,6 +106,19 @@ def remove_role(role: str) -> None:
     """)
 
 
+def _remove_abandoned_import() -> None:
+    """A killed import cannot free its disk space. An import in progress holds the lock."""
+    try:
+        query(rf"""
+            select format('drop database if exists %I with (force)', datname) from pg_database
+                where datname in ('{IMPORT_STAGING}', '{IMPORT_REPLACED}')
+                and (select pg_try_advisory_lock({IMPORT_LOCK})) \gexec
+        """)
+    except system.DatabaseToolError as error:
+        system.log(f"cannot remove the data of an interrupted import: {error}")
+
+
 def measure() -> dict[str, Any]:
+    _remove_abandoned_import()
     sizes = "select sum(pg_database_size(oid)) from pg_database where datdba <> 'postgres'::regrole"
     return {"data_bytes": int(query(sizes) or 0), "recovery": archiving.measure()}

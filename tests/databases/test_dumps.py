@@ -78,13 +78,15 @@ def test_a_dump_from_heroku_is_imported_exported_and_imported_again(db, tmp_path
 def test_the_formats_of_pg_dump_pg_dumpall_and_supabase_are_imported(db):
     db.run("create", "shop", "-m", "128")
     db.sql("shop", "create table t as select E'a;\\n\\\\.\\r\\n''b' as x; create database empty")
+    db.sql("shop", "alter table t add primary key (x), add foreign key (x) references t")
     expected = db.sql("shop", "select md5(x) from t")
     for command in (
         "pg_dumpall --clean | gzip",  # Coolify
-        "cd /tmp; pg_dump -Fc -xO -f export app; tar cz export",  # Dokku
+        "cd /tmp; pg_dump -Fc -Z zstd -xO -f export app; tar cz export",  # Dokku
         "pg_dump -Ft app",
-        "pg_dump -Z zstd --clean --inserts --quote-all-identifiers app",
-        "pg_dump -Z lz4 --create --clean --if-exists --use-set-session-authorization app",
+        "pg_dump --schema-only app; pg_dump --data-only --disable-triggers app",
+        "pg_dump --clean --inserts --quote-all-identifiers app",
+        "pg_dump --create --clean --if-exists --use-set-session-authorization app",
     ):
         dump = db.cluster.run("exec", "shop", "--", "sh", "-ec", command).stdout
         db.sql("shop", "drop table t")
@@ -119,7 +121,7 @@ def test_interrupted_and_concurrent_imports_lose_nothing(db):
     script = b"begin; create table imported (); commit; select 'loaded';" + b"\n" * 8192
     with started(db, "import", "shop", "-", given=script):
         await_session("loaded")
-    until("the killed client's cleanup", lambda: db.sql("shop", DATABASES) == "app", 60)
+    until("the killed client's cleanup", lambda: db.sql("shop", DATABASES) == "app", 90)
     assert db.sql("shop", TABLES) == "0"
 
     with started(db, "import", "shop", "-", given=script) as importing:

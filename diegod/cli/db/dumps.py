@@ -9,6 +9,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.db.group import NameArgument, app
+from diegod.cli.db.output import print_result
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
@@ -58,6 +59,7 @@ async def import_(
     async with session.client() as client:
         with cancelled_by_sigterm():
             result = await import_dump(session, client, name, dump, new_name=new_name, only=only)
+        await print_result(session, client, result.name)
     session.say(f"imported {result.tables} table{'s' * (result.tables != 1)} into {result.name}")
 
 

@@ -8,8 +8,7 @@ from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
-from diegod.database_tools.import_dump import REPLACED, STAGING
-from diegod.database_tools.layout import DATABASE
+from diegod.database_tools.layout import DATABASE, IMPORT_REPLACED, IMPORT_STAGING
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.programs import last_lines, run_in_server, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
@@ -69,7 +68,9 @@ async def _warn_of_other_databases(
     caller: Caller, client: "Client", database: StoredDatabase
 ) -> None:
     names = await run_in_server(client, database, "list its databases", _LIST)
-    if others := sorted({*names.splitlines()} - {"postgres", DATABASE, STAGING, REPLACED}):
+    if others := sorted(
+        {*names.splitlines()} - {"postgres", DATABASE, IMPORT_STAGING, IMPORT_REPLACED}
+    ):
         caller.warn(
             f"warning: the export contains only the database {DATABASE}, but the server also has "
             f"{one_line(', '.join(others))}. To export one of them: "

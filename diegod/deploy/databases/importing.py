@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
 from diegod.database_tools.import_dump import HAS_TABLES, LOAD_FAILED, RESULT_FILE
-from diegod.database_tools.layout import CONSOLE_ROLE
+from diegod.database_tools.layout import CONSOLE_ROLE, REPOSITORY_KEY
 from diegod.deploy.apps.tasks import failure_text
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task, image_cells
@@ -76,8 +76,13 @@ async def import_dump(
         result = ImportResult(database.name, warnings=(*run.warnings,), **json.loads(task.result))
         if counts := ", ".join(f"{topic} ({n})" for topic, n in result.skipped.items()):
             caller.note(f"skipped the statements for: {one_line(counts)}")
+        if REPOSITORY_KEY in {*original.secret.keys} - {*database.secret.keys}:
+            fix = database.command("db update", "--repository", "ADDRESS")
+            caller.warn(
+                f"warning: unlike {name}, {new_name} has only a local repository. Run: {fix}"
+            )
         if new_name:
-            caller.note(f"To switch an app to it: {_switch_command(database)}")
+            caller.note(f"To switch an app to {new_name}: {_switch_command(database)}")
         return result
     if task.exit_status == HAS_TABLES:
         arguments = [str(source) if isinstance(source, Path) else "-"]
