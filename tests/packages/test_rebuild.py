@@ -10,6 +10,7 @@ from tests.cluster.waiting import until
 from tests.packages import postgres
 from tests.packages.members import join, wait_for_output, wait_until_healthy
 from tests.packages.pages import follow
+from tests.packages.sftp_accounts import add_sftp_account
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
@@ -26,9 +27,7 @@ PUSH = "PYTHONPATH=/mnt/shared/plugins diegod push /mnt/shared/shop"
 def start_sftp_server(site, client):
     server = site.boot("vault", 9)
     site.allow_ssh(client, server)
-    key = client.run("ssh-keygen -q -t ed25519 -N '' -f backup-key; cat backup-key.pub").stdout
-    server.run("useradd -m -p '*' vault; install -d -o vault /srv/backups ~vault/.ssh")
-    server.run("cat > ~vault/.ssh/authorized_keys", input=key)
+    add_sftp_account(server, client)
 
 
 def push_app(site, host):

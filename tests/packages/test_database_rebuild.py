@@ -1,0 +1,70 @@
+"""After the loss of all machines, the manual's rebuild restores an app with its databases."""
+
+import time
+from contextlib import ExitStack
+
+import pytest
+
+from tests.cluster.waiting import until
+from tests.packages import app_sources
+from tests.packages.members import wait_for_output
+from tests.packages.pages import follow, steps
+from tests.packages.sftp_accounts import add_sftp_account
+from tests.packages.test_rebuild import PAGE, start_sftp_server, status
+
+pytestmark = [pytest.mark.root, pytest.mark.cluster]
+
+ADD_ORDER = "diegod db shell orders -- -c 'insert into orders default values'"
+
+
+def visit(host):
+    command = f"curl -fsm 20 -H 'Host: visits.example.com' {host.address}/count"
+    return host.run(command, check=False).stdout.strip()
+
+
+def deploy(site, m1):
+    m1.run("diegod init prod --host 10.0.0.1 --role bbs --role cell --role router")
+    start_sftp_server(site, m1)
+    add_sftp_account(site.hosts["vault"], m1, "archive", "/srv/archive", "archive-key")
+    app_sources.start_package_index(site, m1)
+    app_sources.write_files(m1)
+    for command in (
+        "db create own --repository sftp:archive@10.0.0.9:/srv/archive --ssh-key archive-key",
+        "db create orders -m 256",
+        "db create jobs --engine valkey",
+        "push visits --route visits.example.com --db own --db jobs -m 128",
+        "db shell orders -- -c 'create table orders (id serial)'",
+        "db shell jobs -- set job waiting",
+        "lrp rm index -d packages",
+    ):
+        m1.run(f"diegod {command}", timeout_s=900)
+
+
+def test_the_app_and_its_databases_return_without_a_registry_or_a_mirror(site, tmp_path):
+    m1 = site.boot("m1", 1)
+    with ExitStack() as stack:
+        app_sources.add_settings(m1, app_sources.start_registry(stack, site, tmp_path))
+        deploy(site, m1)
+    m1.run(ADD_ORDER)
+    moment = m1.run("diegod db shell orders -- -Atc 'select now()'").stdout.strip()
+    m1.run(ADD_ORDER)
+    assert visit(m1) == "1 visits"
+    follow(site, PAGE, "## Set up off-site backups")
+    saved = m1.run("cat prod.recovery").stdout
+    assert visit(m1) == "2 visits"
+    time.sleep(60)  # the promised limit for an own repository
+
+    site.wipe("m1")
+    n1 = site.boot("n1", 11)
+    n1.run("cat > prod.recovery", input=saved)
+    n1.run(steps(PAGE, "## Rebuild from nothing")[0].command, timeout_s=600)
+
+    assert until("the app is back", lambda: visit(n1), 600) == "3 visits"
+    wait_for_output(n1, "diegod db shell jobs -- get job", "waiting")
+    count = "-- -Atc \"select count(*) || ' orders' from orders\""
+    wait_for_output(n1, f"diegod db shell orders {count}", "2 orders")
+    n1.run(f"diegod db restore orders --to '{moment}' --as earlier", timeout_s=600)
+    assert n1.run(f"diegod db shell earlier {count}").stdout == "1 orders\n"
+    n1.run("diegod db restore own --as copy; diegod db bind copy visits --replace", timeout_s=600)
+    assert visit(n1) == "4 visits"
+    until("the cluster is healthy", lambda: status(n1)["healthy"], 120)
