@@ -9,6 +9,13 @@
 from diegod.client import ContextError, DomainError, Reason, SecurityError
 from diegod.deploy import events
 from diegod.deploy.apps.result import DeployedApp
+from diegod.deploy.databases.importing import ImportResult
+from diegod.deploy.databases.summary import (
+    DatabaseAlarm,
+    DatabaseState,
+    DatabaseSummary,
+    RestorablePeriod,
+)
 from diegod.deploy.errors import DeployError
 from diegod.sdk.blocking import SyncCluster, SyncProcess, SyncSandbox, connect
 from diegod.sdk.cluster import AsyncCluster, connect_async
@@ -32,12 +39,17 @@ __all__ = [
     "CommandFailedError",
     "CommandResult",
     "ContextError",
+    "DatabaseAlarm",
+    "DatabaseState",
+    "DatabaseSummary",
     "DeployError",
     "DeployedApp",
     "DeployedService",
     "DomainError",
+    "ImportResult",
     "NotStartedError",
     "Reason",
+    "RestorablePeriod",
     "SecurityError",
     "StoppedError",
     "SyncCluster",

@@ -163,6 +163,17 @@ class SyncCluster(_Blocking[AsyncCluster]):
     push = _blocking(AsyncCluster.push)
     rollback = _blocking(AsyncCluster.rollback)
     logs = _blocking(AsyncCluster.logs)
+    db_create = _blocking(AsyncCluster.db_create)
+    db_list = _blocking(AsyncCluster.db_list)
+    db_show = _blocking(AsyncCluster.db_show)
+    db_bind = _blocking(AsyncCluster.db_bind)
+    db_unbind = _blocking(AsyncCluster.db_unbind)
+    db_shell = _blocking(AsyncCluster.db_shell)
+    db_import = _blocking(AsyncCluster.db_import)
+    db_export = _blocking(AsyncCluster.db_export)
+    db_restore = _blocking(AsyncCluster.db_restore)
+    db_update = _blocking(AsyncCluster.db_update)
+    db_remove = _blocking(AsyncCluster.db_remove)
     close = _blocking(AsyncCluster.close)
 
     def __enter__(self) -> Self:

@@ -12,6 +12,7 @@ from diegod.deploy.lookup.selected_domain import FlaggedDomain
 from diegod.deploy.waiting.task_follower import cancel_all
 from diegod.models.definitions.field_formats import NewerFields
 from diegod.sdk.connection import OnEvent, ProgramCaller
+from diegod.sdk.databases import DatabaseMethods
 from diegod.sdk.definitions import (
     Command,
     ContainerSettings,
@@ -48,7 +49,7 @@ def connect_async(
     return AsyncCluster(client, on_event)
 
 
-class AsyncCluster(Deployments):
+class AsyncCluster(Deployments, DatabaseMethods):
     """At the end of its block, it waits for the jobs of `submit` and `map`, or cancels them after
     an exception."""
 

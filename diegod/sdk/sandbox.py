@@ -154,7 +154,7 @@ class AsyncSandbox:
         )
         async with self._explaining(output), program:
             feeding = asyncio.create_task(
-                program.signal(signal) if signal else _feed(program, stdin)
+                program.signal(signal) if signal else feed_input(program, stdin)
             )
             try:
                 async with limit:
@@ -256,7 +256,7 @@ class AsyncProcess:
         return self.sandbox._client.follow_detached(self.sandbox._task, self.id)
 
 
-async def _feed(program: RemoteProgram, stdin: bytes | str | IO[bytes]) -> None:
+async def feed_input(program: RemoteProgram, stdin: bytes | str | IO[bytes]) -> None:
     try:
         if isinstance(stdin, bytes | str):
             await program.write_input(stdin.encode() if isinstance(stdin, str) else stdin)

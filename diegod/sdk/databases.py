@@ -1,0 +1,162 @@
+"""The SDK's methods for databases. Each does what its `diegod db` command does."""
+
+import asyncio
+import os
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import BinaryIO, TypedDict, Unpack
+
+from diegod.database_tools.layout import CONSOLE_USER
+from diegod.deploy.databases.binding import bind_database, unbind_database
+from diegod.deploy.databases.creation import DatabaseOptions, create_database
+from diegod.deploy.databases.exporting import export_dump
+from diegod.deploy.databases.importing import ImportResult, import_dump
+from diegod.deploy.databases.inspection import list_summaries, show_database
+from diegod.deploy.databases.programs import running_server
+from diegod.deploy.databases.records import find_database
+from diegod.deploy.databases.removal import remove_database
+from diegod.deploy.databases.restores import restore_database
+from diegod.deploy.databases.summary import DatabaseSummary
+from diegod.deploy.databases.updates import update_database
+from diegod.deploy.lookup.workloads import caller_domain
+from diegod.deploy.waiting.task_follower import cancel_all
+from diegod.sdk.connection import ProgramCaller
+from diegod.sdk.definitions import megabytes
+from diegod.sdk.deployments import File
+from diegod.sdk.errors import CommandFailedError
+from diegod.sdk.results import CommandResult, OutputCollector
+from diegod.sdk.sandbox import feed_input
+from diegod.v1.backup_pb2 import BackupDestination
+
+_ERROR_CHARS = 500
+
+
+class DatabaseSettings(TypedDict, total=False):
+    memory: int | str
+    size: int | str  # of the volume
+    repository: BackupDestination  # S3 or SFTP, or the address "local"
+
+
+class DatabaseMethods:
+    """Each method raises `DomainError`."""
+
+    _caller: ProgramCaller
+
+    async def db_create(
+        self, name: str, *, engine: str = "", cell: str = "", **settings: Unpack[DatabaseSettings]
+    ) -> DatabaseSummary:
+        """Create a database unless it exists. `engine` is "postgres" by default, or "valkey"."""
+        options = _options(engine, cell, **settings)
+        await create_database(self._caller, self._caller.connected, name, options)
+        return await self.db_show(name)
+
+    async def db_list(self) -> list[DatabaseSummary]:
+        """Return the databases of the connection's domain."""
+        client = self._caller.connected
+        return await list_summaries(client, caller_domain(client))
+
+    async def db_show(self, name: str) -> DatabaseSummary:
+        """Return a database's state, and what could be restored."""
+        return await show_database(self._caller.connected, name)
+
+    async def db_bind(
+        self, name: str, app: str, *, variable: str = "", replace: bool = False
+    ) -> None:
+        """Give an app a role and a URL, in a new release. `replace` allows a variable in use."""
+        with self._caller.deploying() as caller:
+            await bind_database(
+                caller, caller.connected, name, app, variable=variable, replace=replace
+            )
+
+    async def db_unbind(self, name: str, app: str) -> None:
+        """Remove the URL from an app, in a new release, and disable its role."""
+        await unbind_database(self._caller, self._caller.connected, name, app)
+
+    async def db_shell(
+        self, name: str, *arguments: str, stdin: bytes | str | BinaryIO = b"", check: bool = False
+    ) -> CommandResult:
+        """Run psql or valkey-cli with these arguments."""
+        client, output = self._caller.connected, OutputCollector()
+        database = await find_database(client, name)
+        server = await running_server(client, database)
+        command = [*database.engine.console, *arguments]
+        async with client.exec(server, command, user=CONSOLE_USER) as program:
+            feeding = asyncio.create_task(feed_input(program, stdin))
+            try:
+                async for reply in program:
+                    output.add(reply.errors or reply.output, is_error=bool(reply.errors))
+                if feeding.done():
+                    feeding.result()  # its input could not be read
+            finally:
+                await cancel_all(feeding)
+        assert program.end is not None
+        output.add(program.end.failure.encode(), is_error=True)
+        result = output.result(program.end.exit_status, "")
+        if check and result.exit_status:
+            why = f"the client of {name} exited with status {result.exit_status}"
+            raise CommandFailedError(f"{why}: {result.stderr[-_ERROR_CHARS:].strip()}", result)
+        return result
+
+    async def db_import(
+        self, name: str, dump: File | BinaryIO, *, new_name: str = "", only: str = ""
+    ) -> ImportResult:
+        """Import a dump into a database without tables, or into the new database `new_name`."""
+        caller, source = self._caller, _path_or_stream(dump)
+        return await import_dump(
+            caller, caller.connected, name, source, new_name=new_name, only=only
+        )
+
+    async def db_export(self, name: str, dump: File | BinaryIO) -> None:
+        """Write a dump to a new file, or to a stream."""
+        await export_dump(self._caller, self._caller.connected, name, _path_or_stream(dump))
+
+    async def db_restore(
+        self,
+        name: str,
+        new_name: str,
+        *,
+        to: datetime | timedelta | None = None,
+        cell: str = "",
+        **settings: Unpack[DatabaseSettings],
+    ) -> DatabaseSummary:
+        """Restore a moment, a time ago, or by default the newest state, as a new database."""
+        caller, options = self._caller, _options("", cell, **settings)
+        if isinstance(to, timedelta):
+            to = datetime.fromtimestamp(caller.clock.wall(), UTC) - to
+        if to is not None and getattr(to, "tzinfo", None) is None:
+            raise ValueError("to must be a datetime with a time zone, or a timedelta")
+        await restore_database(caller, caller.connected, name, new_name, to, options)
+        return await self.db_show(new_name)
+
+    async def db_update(self, name: str, **settings: Unpack[DatabaseSettings]) -> DatabaseSummary:
+        """Change the settings. Without any, install the newest minor version."""
+        options = _options("", "", **settings)
+        await update_database(self._caller, self._caller.connected, name, options)
+        return await self.db_show(name)
+
+    async def db_remove(self, name: str, *, delete_data: bool = False) -> None:
+        """Remove a database that has no bound apps. Its data remains by default."""
+        client = self._caller.connected
+        database = await find_database(client, name)
+        await remove_database(self._caller, client, database, delete_data=delete_data)
+
+
+def _options(
+    engine: str,
+    cell_id: str,
+    /,
+    memory: int | str | None = None,
+    size: int | str | None = None,
+    repository: BackupDestination | None = None,
+) -> DatabaseOptions:
+    return DatabaseOptions(
+        engine=engine,
+        cell_id=cell_id,
+        memory_mb=0 if memory is None else megabytes("memory", memory),
+        size_mb=0 if size is None else megabytes("size", size),
+        repository=repository,
+    )
+
+
+def _path_or_stream(dump: File | BinaryIO) -> Path | BinaryIO:
+    return Path(dump) if isinstance(dump, str | os.PathLike) else dump

@@ -1,0 +1,48 @@
+"""A program uses each of the SDK's methods for databases."""
+
+import io
+from datetime import UTC, datetime
+
+import pytest
+
+import diegod.sdk
+
+pytestmark = [pytest.mark.root, pytest.mark.cluster]
+
+
+@pytest.fixture
+def sdk(db, monkeypatch):
+    for name, value in db.cluster.dev.terminal.environ.items():
+        monkeypatch.setenv(name, value)
+    with diegod.sdk.connect() as connected:
+        yield connected
+
+
+def test_from_creation_to_removal(db, sdk, tmp_path):
+    def sql(name, statement):
+        return sdk.db_shell(name, "-qAtc", statement, check=True).stdout
+
+    assert sdk.db_create("shop", memory="256m").memory_mb == 256
+    assert sdk.db_import("shop", io.BytesIO(b"create table t (n int);\n")).tables == 1
+    sdk.db_shell("shop", "-c", "copy t from stdin", stdin="1\n" * 1_000_000, check=True)
+    with pytest.raises(diegod.sdk.CommandFailedError, match="does not exist"):
+        sql("shop", "table missing")
+    sdk.db_export("shop", tmp_path / "shop.dump")
+    assert (tmp_path / "shop.dump").read_bytes().startswith(b"PGDMP")
+    sdk.push(db.cluster.write("sdk-site", {"index.html": "hello"}), databases=["shop"])
+
+    before = datetime.now(UTC)
+    sql("shop", "drop table t")
+    with pytest.raises(ValueError, match="time zone"):
+        sdk.db_restore("shop", "shop-2", to=before.replace(tzinfo=None))
+    sdk.db_restore("shop", "shop-2", to=before)
+    assert sql("shop-2", "select sum(n) from t") == "1000000\n"
+    sdk.db_bind("shop-2", "sdk-site", replace=True)
+    assert {each.name: each.apps for each in sdk.db_list()} == {"shop": (), "shop-2": ("sdk-site",)}
+
+    assert sdk.db_update("shop-2", memory=300).memory_mb == 300
+    with pytest.raises(diegod.sdk.DeployError, match="sdk-site"):
+        sdk.db_remove("shop-2")
+    sdk.db_unbind("shop-2", "sdk-site")
+    sdk.db_remove("shop-2")
+    assert sdk.db_show("shop-2").state is diegod.sdk.DatabaseState.REMOVED
