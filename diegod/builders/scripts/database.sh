@@ -32,7 +32,7 @@ if [ "$engine" = postgres ]; then
     mkdir -p "$root/usr/lib/locale"
     localedef --no-archive -i en_US -f UTF-8 "$root/usr/lib/locale/en_US.utf8"
     # Migrations create these extensions without a superuser, as on Heroku.
-    for extension in vector pg_stat_statements earthdistance bloom pgrowlocks pgstattuple; do
+    for extension in vector pg_stat_statements moddatetime bloom; do
         echo 'trusted = true' >>"$root/usr/share/postgresql/$major/extension/$extension.control"
     done
 fi

@@ -5,13 +5,16 @@ from dataclasses import dataclass, field
 from diegod.deploy.texts import instance_ref
 from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.lifecycle.listening import listening_problem, missing_ports
-from diegod.v1.record_pb2 import ActualLrp, Change, Rollout
+from diegod.models.network.workload_names import name_of
+from diegod.specs.databases.names import volume_name
+from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Rollout
 
 REPORT_EVERY_S = 10.0
 START_TIMEOUT_HINT = (
     "  An instance that is not healthy within its start timeout (default: 60 s) is restarted. "
     "To allow more time, use --start-timeout 5m, or start_timeout_ms in a spec file"
 )
+_DATABASE_HINT = "  A recovery or a first backup can take minutes. diegod logs shows its progress"
 _APP_HINT = (
     "  An instance that is not healthy within its start timeout (default: 60 s) is restarted. "
     "A web process must listen on 0.0.0.0:$PORT, and respond without a server error. To allow "
@@ -41,7 +44,7 @@ class SlowInstances:
     def observe(self, change: Change, now: float) -> list[str]:
         if change.HasField("desired_lrp"):
             desired = change.desired_lrp
-            self._hint = _APP_HINT if desired.app else START_TIMEOUT_HINT
+            self._hint = _hint(desired)
             self._definition_revision = desired.definition_revision
             self._is_update = desired.version > 1 and desired.rollout.state != Rollout.DONE
             return []
@@ -101,6 +104,12 @@ class SlowInstances:
     def _old_open_ports(self) -> set[int]:
         old = (row for row in self._rows.values() if not self._is_new(row))
         return {port for row in old for port in row.listening.open_ports}
+
+
+def _hint(lrp: DesiredLrp) -> str:
+    if any(use.volume == volume_name(lrp.domain, name_of(lrp)) for use in lrp.needs.volumes):
+        return _DATABASE_HINT
+    return _APP_HINT if lrp.app else START_TIMEOUT_HINT
 
 
 def _line(row: ActualLrp, text: str) -> str:

@@ -44,7 +44,8 @@ def server_definition(
         lrp.secrets.add(
             name=secret_name(name), key=CONSOLE_KEY, environment_variable="REDISCLI_AUTH"
         )
-    is_ready = d.CommandCheck(path="test", args=["-e", layout.READY_FILE])
+    script = f"test -e {layout.READY_FILE} || ! echo the server is not ready yet"
+    is_ready = d.CommandCheck(path="sh", args=["-c", script])
     lrp.check_definition.startup_checks.add(command_check=is_ready, timeout_ms=10_000)
     return lrp
 

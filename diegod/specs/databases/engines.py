@@ -33,6 +33,8 @@ POSTGRES = DatabaseEngine(
         "postgresql-17",
         "postgresql-17-pgvector",
         "pgbackrest",
+        "zstd",  # for compressed dumps
+        "lz4",
         "ca-certificates",
         "python3",
     ),
