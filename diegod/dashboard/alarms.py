@@ -7,12 +7,20 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from diegod.dashboard.commands import in_context
+from diegod.models.cluster.alarms import alarm_text, fix_text
 from diegod.status.health import ClusterHealth, HealthProblem
-from diegod.v1.cluster_pb2 import GetStatusReply
+from diegod.v1.cluster_pb2 import Alarm, GetStatusReply
 from diegod.v1.domain_pb2 import DomainStatus
 from diegod.v1.ingress_pb2 import IngressCertificate
 from diegod.v1.record_pb2 import DesiredLrp, Rollout
-from diegod.views.attention import Concern, held_back, ingress_concerns, network_concerns, told
+from diegod.views.attention import (
+    DATABASE_ALARMS_MAX,
+    Concern,
+    held_back,
+    ingress_concerns,
+    network_concerns,
+    told,
+)
 
 #: An LRP that has just been started or scaled is short of instances, and nobody needs to know.
 SETTLED_S = 5.0
@@ -77,14 +85,16 @@ def alarms(
     failing = {each.about: each for each in short}
     # Resuming or promoting a rollout does not help while its instances fail.
     waiting = [each for each in _for_a_person(lrps) if each.about not in failing]
-    serious = [*map(_concern_of, problems)]
-    reported = {text for each in problems for text in (each.what, each.line)}
+    of_databases = {alarm_text(each): each for each in reply.bbs.known_alarms if each.domain}
+    serious = [_concern_of(each) for each in problems if each.line not in of_databases]
+    reported = {text for each in problems for text in (each.what, each.line)} | {*of_databases}
     others = [*held_back(reply, domains, now), *told(reply, now)]
     others += network_concerns([each for each in health.findings if each.text not in reported])
     is_expired = any(c.state == IngressCertificate.EXPIRED for c in health.ingress.certificates)
     (serious if is_expired else others).extend(ingress_concerns(health.ingress, now))
     found = [DashboardAlarm(each, True) for each in serious]
     found += [DashboardAlarm(each, True, f"lrp/{each.about}") for each in failing.values()]
+    found += map(_of_database, [*of_databases.values()][:DATABASE_ALARMS_MAX])
     found += [DashboardAlarm(each, False, f"lrp/{each.about}") for each in waiting]
     found += [
         DashboardAlarm(each, each.about in _SERIOUS)
@@ -92,6 +102,11 @@ def alarms(
         if each.about != _REPORTED_ELSEWHERE and each.text not in reported
     ]
     return sorted(found, key=lambda alarm: not alarm.is_serious)
+
+
+def _of_database(alarm: Alarm) -> DashboardAlarm:
+    concern = Concern(alarm.about, f"{alarm.what}. {fix_text(alarm.fix, '', '')}", alarm.command)
+    return DashboardAlarm(concern, not alarm.is_warning, f"database/{alarm.about}")
 
 
 def _concern_of(problem: HealthProblem) -> Concern:

@@ -10,6 +10,7 @@ from diegod.deploy.lookup.apps import processes
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models.errors import DomainError, Reason
 from diegod.models.timestamps import seconds
+from diegod.specs.apps.bindings import app_bindings
 from diegod.v1.app_pb2 import Release
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import App, DesiredLrp
@@ -34,6 +35,13 @@ class ShownApp:
     def failed_release(self) -> Release | None:
         return next((each for each in self.releases[:1] if each.state == Release.FAILED), None)
 
+    @property
+    def databases(self) -> list[str]:
+        """Before its first successful push, an app has the bindings of its last attempt."""
+        number = self.app.current_release or self.app.last_release
+        configs = (each.config for each in self.releases if each.number == number)
+        return sorted(name for each in configs for name in app_bindings(each, self.app.name))
+
     def row(self, ingress: GetIngressReply, now: float) -> Mapping[str, Any]:
         """The states of its processes are on their cards, which are live."""
         summary = AppSummary(self.app, self.processes, ingress, now)
@@ -49,6 +57,7 @@ class ShownApp:
             "last": release_row(self.releases[0]) if self.releases else None,
             "processes": [{"name": k, "lrp": v.process_guid} for k, v in self.processes.items()],
             "variables": [name for each in current for name in _variable_names(each)],
+            "databases": self.databases,
             "has_build": bool(self.app.staging_task_guid),
             "has_release_command": bool(self.app.release_task_guid),
         }

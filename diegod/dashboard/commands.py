@@ -7,7 +7,9 @@ become a command that a user copies.
 import shlex
 from collections.abc import Iterator, Sequence
 
+from diegod.deploy.databases.summary import DatabaseSummary
 from diegod.v1.record_pb2 import ActualLrp, Cell, DesiredLrp, Rollout, Task, TaskSchedule, Volume
+from diegod.views.databases import NEXT_STEPS
 
 #: What it does, and the words behind `diegod`.
 Command = tuple[str, tuple[str, ...]]
@@ -118,6 +120,18 @@ def of_volume(volume: Volume, schedules: Sequence[TaskSchedule]) -> Iterator[Com
             ("volume", "backup", name, *repository, "--cron", "0 3 * * *"),
         )
     yield "list its snapshots", ("volume", "backups", name, *repository)
+
+
+def of_database(database: DatabaseSummary) -> Iterator[Command]:
+    name, domain = database.name, ("-d", database.domain)
+    if database.state in NEXT_STEPS:
+        purpose, verb = NEXT_STEPS[database.state]
+        yield purpose, (*verb.split(), name, *domain)
+        return
+    yield "open a shell", ("db", "shell", name, *domain)
+    yield "bind an app", ("db", "bind", name, "APP", *domain)
+    if database.restorable:
+        yield "restore a copy", ("db", "restore", name, "--to", "TIME", "--as", "NEW", *domain)
 
 
 def of_project(name: str) -> Iterator[Command]:

@@ -124,7 +124,7 @@ class ClusterFollower:
         self, found: list[DashboardAlarm], apps: list[ShownApp]
     ) -> list[DashboardAlarm]:
         """Add the releases that have failed, and log lines to the first problems of workloads."""
-        failing = [n for n, each in enumerate(found) if each.page and each.is_serious]
+        failing = [n for n, x in enumerate(found) if x.page.startswith("lrp/") and x.is_serious]
         for position in failing[:_EXCERPTS_MAX]:
             found[position] = await self._explained(found[position])
         failed = [(each, release) for each in apps if (release := each.failed_release)]

@@ -1,4 +1,4 @@
-"""Serves `/view/…`: the data of the pages for apps, projects, routes, volumes and charts.
+"""Serves `/view/…`: the data for apps, databases, projects, routes, volumes and charts.
 
 A page requests its data while it is visible, so the cluster is not queried for any other page. A
 user who is restricted to domains gets only the records of those domains.
@@ -14,11 +14,15 @@ from diegod.dashboard.actions.offers import ActionRequest, OfferFilter
 from diegod.dashboard.apps import AppReader, release_row
 from diegod.dashboard.board import Board
 from diegod.dashboard.chart_sampler import ChartSampler
+from diegod.dashboard.database_rows import database_key, database_row
 from diegod.dashboard.projects import ProjectFinder
 from diegod.dashboard.replication_rows import replication_row
 from diegod.dashboard.rights import has_domain, read_user
 from diegod.dashboard.route_rows import RouteRows, certificate_rows, router_rows
 from diegod.dashboard.volume_rows import backed_up_volume, volume_row
+from diegod.deploy.databases.inspection import summarize
+from diegod.deploy.databases.records import list_databases
+from diegod.deploy.databases.summary import summary_of
 from diegod.deploy.lookup.replica_cells import read_presence
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.errors import DomainError, Reason
@@ -49,6 +53,7 @@ class PageViews:
         views: Mapping[str, Callable[[User, str], Awaitable[_View]]] = {
             "apps": self._apps,
             "charts": self._charts,
+            "databases": self._databases,
             "projects": self._projects,
             "routes": self._routes,
             "volumes": self._volumes,
@@ -75,6 +80,25 @@ class PageViews:
         if ref not in own:
             raise DomainError(Reason.RESOURCE_NOT_FOUND, f"LRP {ref} not found in your domains")
         return await self._sampler.of_lrp(ref)
+
+    async def _databases(self, user: User, ref: str) -> _View:
+        """With `ref`, which is DOMAIN/NAME: only that database, with its details."""
+        found = await list_databases(self._client, ref.rpartition("/")[0], with_reports=True)
+        found = [x for x in found if has_domain(user, x.domain) and ref in ("", database_key(x))]
+        if ref:
+            summaries = await summarize(self._client, found)
+        else:  # without requests for each database
+            apps: dict[tuple[str, str], list[str]] = {}
+            for shown in await self._app_reader.read(user) if found else ():
+                for name in shown.databases:
+                    apps.setdefault((shown.app.domain, name), []).append(shown.app.name)
+            summaries = [summary_of(each, apps.get((each.domain, each.name), ())) for each in found]
+        rows = [
+            database_row(database, summary, self._clock.wall(), self._context)
+            | {"commands": self._commands(commands.of_database(summary))}
+            for database, summary in zip(found, summaries, strict=True)
+        ]
+        return {"databases": rows}
 
     async def _projects(self, user: User, ref: str) -> _View:
         rows = [*map(dict, await self._finder.projects(partial(has_domain, user)))]

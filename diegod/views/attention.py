@@ -20,7 +20,7 @@ from diegod.views.records import since
 
 SHOWN_MAX = 5
 _NETWORK_NOTES_MAX = 10
-_DATABASE_ALARMS_MAX = 10
+DATABASE_ALARMS_MAX = 10
 
 
 @dataclass(frozen=True)
@@ -78,7 +78,7 @@ def told(reply: GetStatusReply, now: float) -> Iterator[Concern]:
     for each in reply.notices:
         yield Concern(each.cell_id, f"{each.what} ({since(each.at, now)} ago)")
     warnings = {alarm_text(each) for each in reply.bbs.known_alarms if not is_problem(each)}
-    omitted = [alarm_text(x) for x in reply.bbs.known_alarms if x.domain][_DATABASE_ALARMS_MAX:]
+    omitted = [alarm_text(x) for x in reply.bbs.known_alarms if x.domain][DATABASE_ALARMS_MAX:]
     for alarm in reply.bbs.alarms:
         if alarm not in omitted:
             yield Concern("warning" if alarm in warnings else "alarm", alarm)

@@ -12,20 +12,19 @@ from diegod.views.tables import Column, RecordView
 
 _TITLES = {each.name: each.title for each in ENGINES}
 _UNKNOWN = "unknown"
-#: An explanation, and the verb of the command that follows it.
-_STATE_HINTS = {
-    DatabaseState.UNKNOWN: (
-        ": its cell is missing, runs an earlier release, or has no current report. See",
-        "explain",
-    ),
-    DatabaseState.PENDING: (". See", "explain"),
-    DatabaseState.CRASHED: (". See", "logs"),
-    DatabaseState.STOPPED: (". To start it:", "lrp start"),
-    DatabaseState.REMOVED: (", and its data is retained. To start it:", "db create"),
-    DatabaseState.INCOMPLETE: (
-        ". Repeat the interrupted command, or delete it:",
-        "db rm --delete-data",
-    ),
+_STATE_NOTES = {
+    DatabaseState.UNKNOWN: "its cell is missing, runs an earlier release, or has no current report",
+    DatabaseState.REMOVED: "its data is retained",
+    DatabaseState.INCOMPLETE: "a command is in progress, or was interrupted and can be repeated",
+}
+#: The purpose of a command, and its words before the database's name.
+NEXT_STEPS = {
+    DatabaseState.UNKNOWN: ("find the cause", "explain"),
+    DatabaseState.PENDING: ("find the cause", "explain"),
+    DatabaseState.CRASHED: ("find the cause", "logs"),
+    DatabaseState.STOPPED: ("start it", "lrp start"),
+    DatabaseState.REMOVED: ("start it with its data", "db create"),
+    DatabaseState.INCOMPLETE: ("delete it", "db rm --delete-data"),
 }
 _NEED_NO_ATTENTION = (DatabaseState.RUNNING, DatabaseState.STOPPED, DatabaseState.REMOVED)
 
@@ -36,7 +35,7 @@ def database_view(now: float) -> RecordView[DatabaseSummary]:
             Column("DATABASE", lambda row: row.name),
             Column("DOMAIN", lambda row: row.domain),
             Column("ENGINE", engine_text),
-            Column("STATE", state_text),
+            Column("STATE", _state_text),
             Column("SIZE", lambda row: amount(row.data_bytes)),
             Column("RESTORABLE", lambda row: restorable_text(row, now)),
             Column("APPS", lambda row: ",".join(row.apps)),
@@ -54,7 +53,7 @@ def database_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
     yield "database", row.name
     yield "domain", row.domain
     yield "engine", engine_text(row)
-    yield "state", row.state + state_hint(row, now)
+    yield "state", _state_line(row, now)
     for each in row.alarms:
         yield "alarm", f"{each.what}. {fix_text(each.fix, each.command, '')}"
     yield "apps", ", ".join(row.apps) or "none"
@@ -90,17 +89,17 @@ def status_fields(
     rows: Sequence[DatabaseSummary], now: float, shown_max: int
 ) -> Iterator[tuple[str, str]]:
     """The databases that need attention come first."""
-    ordered = sorted(rows, key=lambda row: not needs_attention(row))
+    ordered = sorted(rows, key=lambda row: not _needs_attention(row))
     for row in ordered[:shown_max]:
         name = row.name if row.domain == DEFAULT_DOMAIN else f"{row.domain}/{row.name}"
         trial = "" if row.repository is None else f"; {_trial_text(row, now)}"
         restorable = f"restorable: {restorable_text(row, now)}"
-        yield "database", f"{name}: {state_text(row)}; {restorable}{trial}"
+        yield "database", f"{name}: {_state_text(row)}; {restorable}{trial}"
     if len(rows) > shown_max:
         yield "database", f"{len(rows) - shown_max} more. diegod db ls"
 
 
-def needs_attention(row: DatabaseSummary) -> bool:
+def _needs_attention(row: DatabaseSummary) -> bool:
     return bool(row.alarms) or row.state not in _NEED_NO_ATTENTION
 
 
@@ -108,20 +107,25 @@ def engine_text(row: DatabaseSummary) -> str:
     return f"{_TITLES[row.engine]} {row.version}"
 
 
-def state_text(row: DatabaseSummary) -> str:
+def _state_text(row: DatabaseSummary) -> str:
     if row.state is DatabaseState.REMOVED:
         return "removed, data retained"
     count = len(row.alarms)
     return f"{row.state}, {count} alarm{'' if count == 1 else 's'}" if count else str(row.state)
 
 
-def state_hint(row: DatabaseSummary, now: float) -> str:
-    """Return the text that continues the name of the state."""
-    if row.state in _STATE_HINTS:
-        text, verb = _STATE_HINTS[row.state]
-        domain = "" if row.domain == DEFAULT_DOMAIN else f" -d {row.domain}"
-        return f"{text} diegod {verb} {row.name}{domain}"
-    return f" (checked {_ago(row.checked_at, now)})" if row.checked_at else ""
+def state_note(row: DatabaseSummary, now: float) -> str:
+    checked = f"checked {_ago(row.checked_at, now)}" if row.checked_at else ""
+    return _STATE_NOTES.get(row.state, checked)
+
+
+def _state_line(row: DatabaseSummary, now: float) -> str:
+    line = ": ".join(filter(None, (row.state, state_note(row, now))))
+    if row.state not in NEXT_STEPS:
+        return line
+    purpose, verb = NEXT_STEPS[row.state]
+    domain = "" if row.domain == DEFAULT_DOMAIN else f" -d {row.domain}"
+    return f"{line}. To {purpose}: diegod {verb} {row.name}{domain}"
 
 
 def restorable_text(row: DatabaseSummary, now: float) -> str:

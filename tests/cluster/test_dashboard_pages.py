@@ -18,7 +18,7 @@ from diegod.v1.volume_pb2 import ListVolumesReply
 from tests.cluster.browser import Tab
 from tests.cluster.test_dashboard import MARKUP
 from tests.unit.cli import records
-from tests.unit.dashboard.site import Site, a_backup, a_site, add_app
+from tests.unit.dashboard.site import Site, a_backup, a_site, add_app, add_database
 
 pytestmark = pytest.mark.long
 
@@ -135,10 +135,12 @@ async def test_an_empty_page_names_the_command_to_run(tab: Tab, site: Site) -> N
 
 async def test_every_page_is_readable_and_shows_text_as_text(tab: Tab, site: Site) -> None:
     deploy(site, MARKUP, MARKUP)
+    add_database(site, MARKUP)
     pages = (
         *(
             "",
             "app/default/shop",
+            "database/default/shop-db",
             "project/default",
             "lrps",
             "lrp/web",
@@ -156,6 +158,13 @@ async def test_every_page_is_readable_and_shows_text_as_text(tab: Tab, site: Sit
         for scheme in ("light", "dark"):
             await tab.color_scheme(scheme)
             assert await tab.value(LOW_CONTRAST) == [], (page, scheme)
+    for page in ("", "app/default/shop"):
+        await show(tab, page, "shop-db")
+        await tab.value(
+            """document.querySelector('a[href="#/database/default/shop-db"]').click()"""
+        )
+        await tab.shows("main", "PostgreSQL 17", "no trial restore yet", "nothing survives")
+        assert await tab.value("""!!document.querySelector('main a[href="#/app/default/shop"]')""")
 
 
 async def test_routes_are_links_and_a_filter_can_be_bookmarked(tab: Tab, site: Site) -> None:

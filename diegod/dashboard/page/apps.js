@@ -46,6 +46,7 @@ export function appPage(key) {
     ...causes(app),
     ["cause", app.last?.failure && { text: `release ${app.last.number}: ${app.last.failure}`, look: "state odd" }],
     ["URL", app.urls.map(urlSpan)],
+    ["databases", app.databases.map((name) => linkTo("database", `${app.domain}/${name}`, name))],
     ["release", app.release ? String(app.release) : ""],
     ["last deployment", deploymentSpans(app)],
   ]);

@@ -21,7 +21,7 @@ export function noteSpan(card) {
   return [card?.others, card?.note].filter(Boolean).join(", ");
 }
 
-const LOOKS = { pending: "odd", starting: "odd", running: "good", completed: "faint", exited: "faint", stopped: "faint", "not deployed": "faint" };
+const LOOKS = { pending: "odd", starting: "odd", running: "good", completed: "faint", exited: "faint", stopped: "faint", removed: "faint", "not deployed": "faint" };
 export const stateSpan = (state) => ({ text: state, look: `state ${LOOKS[state] ?? "failed"}` });
 // A failure is 0.
 export const stateOrder = (state) => Object.keys(LOOKS).indexOf(state) + 1;

@@ -1,5 +1,6 @@
 // Selects the page to show, and draws the alarms and the connection status above it.
 import { appPage } from "./apps.js";
+import { databasePage } from "./databases.js";
 import { command, keep, make, say, set } from "./elements.js";
 import { heading, page as pageOf } from "./layout.js";
 import * as lists from "./lists.js";
@@ -42,6 +43,7 @@ const listPages = new Map(Object.entries({
 const detailPages = new Map(Object.entries({
   app: ["", appPage],
   cell: ["cluster", (ref) => sheet("cell", ref)],
+  database: ["", databasePage],
   project: ["", projectPage],
   lrp: ["lrps", (ref) => sheet("lrp", ref)],
   route: ["routes", routePage],

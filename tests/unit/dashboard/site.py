@@ -17,15 +17,20 @@ from diegod.dashboard.server.local_gate import LocalGate
 from diegod.dashboard.viewer import Viewer
 from diegod.models.errors import DomainError, Reason
 from diegod.specs import volume_backups
+from diegod.specs.databases.credentials import binding_secret
+from diegod.specs.databases.engines import POSTGRES
+from diegod.status.database_alarms import DatabaseServer, database_status
 from diegod.v1.app_pb2 import GetAppReply, ListAppsReply, ListReleasesReply, Release
 from diegod.v1.brain_pb2 import ExplainReply
 from diegod.v1.cell_pb2 import ListCellsReply
 from diegod.v1.container_pb2 import GetUsageReply
+from diegod.v1.database_pb2 import DatabaseReport
 from diegod.v1.domain_pb2 import ListDomainsReply
 from diegod.v1.event_pb2 import StoryReply, WatchReply
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.lrp_pb2 import GetTrafficReply, ListInstancesReply, ListLrpsReply, LrpHistoryReply
 from diegod.v1.record_pb2 import App, Change, LrpVersion, Task
+from diegod.v1.secret_pb2 import ListSecretsReply
 from diegod.v1.stream_pb2 import LogChunk, ReadLogsReply
 from diegod.v1.task_pb2 import GetTaskReply, ListSchedulesReply, ListTasksReply
 from diegod.v1.user_pb2 import ListUsersReply
@@ -45,6 +50,7 @@ def a_cluster() -> FakeCluster:
             "ContainerService/GetUsage": GetUsageReply(),
             "IngressService/Get": GetIngressReply(),
             "AppService/List": ListAppsReply(),
+            "SecretService/List": ListSecretsReply(),
             "UserService/List": ListUsersReply(),
             "VolumeService/List": ListVolumesReply(),
             "DomainService/List": ListDomainsReply(),
@@ -147,6 +153,26 @@ def add_app(site: Site, text: str = "push") -> None:
     site.cluster.calls["AppService/List"] = ListAppsReply(apps=[app])
     site.cluster.calls["AppService/Get"] = GetAppReply(app=app)
     site.cluster.calls["AppService/ListReleases"] = ListReleasesReply(releases=releases)
+
+
+def add_database(site: Site, error: str) -> None:
+    """The database `shop-db` of the app `shop`, whose last base backup has failed."""
+    calls, now = site.cluster.calls, int(SystemClock().wall())
+    server = DatabaseServer("shop-db", "default", "db_shop-db_default", 512, is_ready=True)
+    secrets, binding = calls["SecretService/List"].secrets, binding_secret("shop-db", "shop")
+    secrets.add(name="db_shop-db", domain="default", keys=[POSTGRES.data_format])
+    secrets.add(name=binding, domain="default")
+    release = calls["AppService/ListReleases"].releases[1]
+    release.config.secrets.add(name=binding, environment_variable="DATABASE_URL")
+    calls["AppService/Get"].current_release.CopyFrom(release)
+    lrps = site.cluster.streams["LrpService/List"][0].desired_lrps
+    lrp = lrps.add(process_guid="shop-db", domain="default", instances=1)
+    lrp.needs.volumes.add(volume=server.volume)
+    report = DatabaseReport(checked_at={"seconds": now}, recovery={"backup_error": error})
+    report.recovery.windows.add(start={"seconds": now - 300_000}, end={"seconds": now})
+    status = database_status(server, report, 0, now)
+    volume = {"name": server.volume, "domain": "default", "folders": [{"cell_id": "cell-1"}]}
+    calls["VolumeService/List"].volumes.add(volume=volume, database=status)
 
 
 @asynccontextmanager

@@ -1,6 +1,7 @@
 """What stands first on the dashboard."""
 
 from diegod.dashboard.alarms import SETTLED_S, DashboardAlarm, Shortfalls, alarms
+from diegod.models.cluster.alarms import alarm_text
 from diegod.status.health import ClusterHealth
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.record_pb2 import Cell, DesiredLrp, Rollout
@@ -27,6 +28,13 @@ def a_quiet_cluster() -> GetStatusReply:
 
 def test_a_quiet_cluster_has_none() -> None:
     assert found(a_quiet_cluster()) == []
+
+
+def test_a_database_alarm_appears_once_and_links_to_its_page() -> None:
+    reply = a_quiet_cluster()
+    alarm = reply.bbs.known_alarms.add(domain="shop", about="shop/db", what="a gap", command="fix")
+    reply.bbs.alarms.append(alarm_text(alarm))
+    assert [(x.page, x.concern.command) for x in found(reply)] == [("database/shop/db", "fix")]
 
 
 def test_the_serious_ones_come_first() -> None:

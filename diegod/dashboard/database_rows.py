@@ -1,0 +1,39 @@
+"""Builds the rows of the pages for databases. Pure."""
+
+from typing import Any
+
+from diegod.dashboard.commands import in_context
+from diegod.deploy.databases.records import StoredDatabase
+from diegod.deploy.databases.summary import DatabaseSummary
+from diegod.models.cluster.alarms import fix_text
+from diegod.models.quantities import amount
+from diegod.views import databases as texts
+
+
+def database_key(database: StoredDatabase) -> str:
+    return f"{database.domain}/{database.name}"
+
+
+def database_row(
+    database: StoredDatabase, summary: DatabaseSummary, now: float, context: str | None
+) -> dict[str, Any]:
+    return {
+        "key": database_key(database),
+        "name": summary.name,
+        "domain": summary.domain,
+        "engine": texts.engine_text(summary),
+        "state": summary.state,
+        "note": texts.state_note(summary, now),
+        "size": amount(summary.data_bytes),
+        "restorable": texts.restorable_text(summary, now),
+        "apps": summary.apps,
+        "cell": summary.cell_id,
+        "volume": summary.volume,
+        "lrp": database.lrp.process_guid if database.lrp else "",
+        "alarms": [
+            {"what": each.what, "fix": fix_text(each.fix, in_context(each.command, context), "")}
+            for each in summary.alarms
+        ],
+        "server": [*texts.server_fields(summary)],
+        "recovery": [*texts.recovery_fields(summary, now)],
+    }
