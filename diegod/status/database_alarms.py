@@ -47,6 +47,7 @@ class DatabaseServer:
     name: str
     domain: str
     volume: str
+    trial_schedule: str
     memory_mb: int
     is_ready: bool
 
@@ -111,21 +112,28 @@ def _of_server(server: DatabaseServer, report: DatabaseReport) -> Iterator[Alarm
 
 
 def _of_recovery(server: DatabaseServer, recovery: RecoveryReport, now: float) -> Iterator[Alarm]:
-    logs = server.command("logs")
-    repair = "repair its repository"
+    repair = "check the free space and the permissions of /data/repository in its container"
+    if recovery.repository:
+        replace = server.command("db update", "--repository", "ADDRESS")
+        repair = f"repair the storage server, or set new credentials with `{replace}`"
+    repair += ". It retries automatically"
     if recovery.archive_error:
         what = f"cannot archive its writes: {recovery.archive_error}"
-        yield Alarm(kind=DatabaseAlarmKind.ARCHIVE, what=what, fix=repair, command=logs)
+        yield Alarm(kind=DatabaseAlarmKind.ARCHIVE, what=what, fix=repair)
     if recovery.has_open_gap:
         what = "has a gap in its archive, so its newest writes cannot be restored"
-        yield Alarm(kind=DatabaseAlarmKind.GAP, what=what, fix=repair, command=logs)
+        fix = "resolve its other alarms. It then takes a base backup automatically"
+        yield Alarm(kind=DatabaseAlarmKind.GAP, what=what, fix=fix)
     if recovery.backup_error:
         what = f"could not take a base backup: {recovery.backup_error}"
-        yield Alarm(kind=DatabaseAlarmKind.BACKUP, what=what, fix=repair, command=logs)
+        yield Alarm(kind=DatabaseAlarmKind.BACKUP, what=what, fix=repair)
     last = max(seconds(recovery.trial_at), seconds(recovery.created_at))
+    trial = f"diegod task dispatch {server.trial_schedule} --wait"
     if recovery.trial_error:
         what = f"failed its trial restore: {recovery.trial_error}"
-        yield Alarm(kind=DatabaseAlarmKind.TRIAL, what=what, fix=repair, command=logs)
+        fix = "remove the cause, then repeat the trial"
+        yield Alarm(kind=DatabaseAlarmKind.TRIAL, what=what, fix=fix, command=trial)
     elif last and now - last > TRIAL_OVERDUE_S:
         what = f"has had no trial restore for {age(now - last)}"
-        yield Alarm(kind=DatabaseAlarmKind.TRIAL, what=what, fix=repair, command=logs)
+        fix = f"start one. If its schedule was removed, first run `{server.command('db update')}`"
+        yield Alarm(kind=DatabaseAlarmKind.TRIAL, what=what, fix=fix, command=trial)

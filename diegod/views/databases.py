@@ -75,7 +75,8 @@ def recovery_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
     for each in row.restorable or ():
         yield "restorable", f"{_moment(each.start)} to {_moment(each.end)} ({_ago(each.end, now)})"
     if not row.restorable:
-        yield "restorable", restorable_text(row, now)
+        why = row.restore_obstacle and f": {row.restore_obstacle}"
+        yield "restorable", restorable_text(row, now) + why
     if row.repository is not None:
         yield "repository", row.repository or "in its volume"
         yield "base backup", _ago(row.base_backup_at, now) if row.base_backup_at else ""
@@ -135,7 +136,7 @@ def restorable_text(row: DatabaseSummary, now: float) -> str:
     if row.restorable is None and row.archived_until:
         return f"{_UNKNOWN}, last archived {_ago(row.archived_until, now)}"
     if not row.restorable:
-        return _UNKNOWN if row.restorable is None else "nothing yet"
+        return _UNKNOWN if row.restorable is None else "nothing"
     gaps = ", with gaps" if row.restorable[1:] else ""
     return f"{_ago(row.restorable[0].start, now)} to {_ago(row.restorable[-1].end, now)}{gaps}"
 

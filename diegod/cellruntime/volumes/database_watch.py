@@ -19,6 +19,7 @@ from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.specs.databases.definitions import VERSION_TAG
 from diegod.specs.databases.names import volume_name
+from diegod.specs.databases.restores import trial_name
 from diegod.status.database_alarms import DatabaseServer, database_status
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.database_pb2 import DatabaseReport
@@ -95,7 +96,9 @@ class DatabaseWatch:
                 name, is_ready = name_of(definition), row.state == ActualLrp.RUNNING
                 volume, memory_mb = volume_name(row.domain, name), definition.memory_mb
                 if any(each.volume == volume for each in definition.volume_mounts):
-                    yield handle, DatabaseServer(name, row.domain, volume, memory_mb, is_ready)
+                    trial = trial_name(row.domain, name)
+                    server = DatabaseServer(name, row.domain, volume, trial, memory_mb, is_ready)
+                    yield handle, server
 
     async def _read(self, watched: _Watched) -> None:
         """If this fails repeatedly, the report becomes stale, which raises an alarm."""

@@ -8,7 +8,9 @@ from typing import Any
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
+from diegod.database_tools.layout import RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
+from diegod.models.replication.directories import is_replicated
 from diegod.specs.databases.definitions import VERSION_TAG
 from diegod.status.replicas import IsPresent
 from diegod.status.volume_alarms import ready_replicas
@@ -28,7 +30,7 @@ class DatabaseState(StrEnum):
     CRASHED = "crashed"
     STOPPED = "stopped"
     REMOVED = "removed"  # it has no server, and its data is retained
-    INCOMPLETE = "incomplete"  # its creation or deletion has not finished
+    INCOMPLETE = "incomplete"  # its creation, restore or deletion has not finished
 
 
 @dataclass(frozen=True)
@@ -78,6 +80,7 @@ class DatabaseSummary:
     base_backup_at: datetime | None = None
     trial_at: datetime | None = None  # when the last trial restore finished
     trial_error: str = ""
+    restore_obstacle: str = ""  # why `db restore` cannot use the repository, with the fix
 
     def form(self) -> dict[str, Any]:
         """Return the output of `db show -o json`: every field, with times in RFC 3339."""
@@ -104,7 +107,7 @@ def summary_of(
         domain=database.domain,
         engine=database.engine.name,
         version=lrp.definition.metric_tags.get(VERSION_TAG) or database.engine.major,
-        state=_state(database.lrp, status),
+        state=_state(database, status),
         host=f"{database.name}.internal",
         port=database.engine.port,
         cell_id=database.cell_id,
@@ -116,13 +119,19 @@ def summary_of(
         has_offsite_repository=status.has_offsite_repository,
         replica_cell_ids=tuple(ready_replicas(directory, is_present)),
     )
-    has_report = summary.state in (DatabaseState.RUNNING, DatabaseState.FAILING)
-    return _with_report(summary, status.database.report) if has_report else summary
+    if summary.state in (DatabaseState.RUNNING, DatabaseState.FAILING):
+        summary = _with_report(summary, status.database.report)
+    if summary.repository == "" and is_replicated(status.volume):
+        fix = database.command("db update", "--repository", "ADDRESS")
+        why = f"a restore cannot read the repository in a replicated volume. Run {fix}"
+        return replace(summary, restorable=(), restore_obstacle=why)
+    return summary
 
 
-def _state(lrp: DesiredLrp | None, status: VolumeStatus) -> DatabaseState:
-    if lrp is None:
-        has_data = status.volume.folders and not status.volume.removing
+def _state(database: StoredDatabase, status: VolumeStatus) -> DatabaseState:
+    if (lrp := database.lrp) is None:
+        is_partial = status.volume.removing or RESTORING_KEY in database.secret.keys
+        has_data = status.volume.folders and not is_partial
         return DatabaseState.REMOVED if has_data else DatabaseState.INCOMPLETE
     counts, has_report = lrp.counts, status.database.HasField("report")
     is_missing = any(each.cell_id in status.missing_cells for each in status.volume.folders)

@@ -158,7 +158,7 @@ def add_app(site: Site, text: str = "push") -> None:
 def add_database(site: Site, error: str) -> None:
     """The database `shop-db` of the app `shop`, whose last base backup has failed."""
     calls, now = site.cluster.calls, int(SystemClock().wall())
-    server = DatabaseServer("shop-db", "default", "db_shop-db_default", 512, is_ready=True)
+    server = DatabaseServer("shop-db", "default", "db_shop-db_default", "trial", 512, is_ready=True)
     secrets, binding = calls["SecretService/List"].secrets, binding_secret("shop-db", "shop")
     secrets.add(name="db_shop-db", domain="default", keys=[POSTGRES.data_format])
     secrets.add(name=binding, domain="default")

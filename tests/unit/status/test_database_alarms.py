@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from diegod.database_tools.layout import RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.summary import summary_of
 from diegod.specs.databases.engines import POSTGRES
@@ -17,7 +18,7 @@ from diegod.v1.volume_pb2 import VolumeStatus
 from diegod.views.databases import database_fields, status_fields
 
 NOW, DAY_S, GB = 1_800_000_000, 86_400, 1 << 30
-SERVER = DatabaseServer("db", "shop", "db_db_shop", 256, is_ready=True)
+SERVER = DatabaseServer("db", "shop", "db_db_shop", "trial", 256, is_ready=True)
 LOST = "if its machine is lost"
 
 
@@ -90,6 +91,7 @@ def test_a_command_quotes_the_domain():
         (stored(status_of(), stopped=True), "stopped"),
         (replace(stored(status_of()), lrp=None), "removed"),
         (replace(stored(), lrp=None, volume=None), "incomplete"),
+        (replace(stored(), lrp=None, secret=Secret(keys=[RESTORING_KEY])), "incomplete"),
     ],
 )
 def test_nothing_is_restorable_without_a_current_check(database, state):
@@ -108,6 +110,14 @@ def test_show_names_the_copy_that_survives_the_machine():
     assert "volume backup has the data of 2h ago" in shown(database)[LOST]
 
 
+@pytest.mark.parametrize("repository", ["", "s3:x"])
+def test_a_replicated_volume_is_restorable_only_from_an_own_repository(repository):
+    database = stored(status_of(recovery={"repository": repository}))
+    database.volume.volume.replicas = 2
+    summary = summary_of(database)
+    assert bool(summary.restorable) == bool(repository) != bool(summary.restore_obstacle)
+
+
 def test_the_json_form_is_stable():
     form = summary_of(stored(status_of(memory_percent=90)), ["web"]).form()
     assert json.loads(json.dumps(form)) == form
@@ -115,7 +125,7 @@ def test_the_json_form_is_stable():
         "name domain engine version state host port cell_id memory_mb volume apps alarms "
         "volume_backup_at has_offsite_repository replica_cell_ids checked_at data_bytes "
         "disk_free_bytes disk_total_bytes repository restorable archived_until base_backup_at "
-        "trial_at trial_error"
+        "trial_at trial_error restore_obstacle"
     )
     assert form["restorable"] == [{"start": "2027-01-14T08:00:00Z", "end": "2027-01-15T07:59:40Z"}]
     assert list(form["alarms"][0]) == ["kind", "what", "fix", "command"]
