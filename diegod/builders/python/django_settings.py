@@ -52,7 +52,13 @@ def django_storage_advice(app: AppSource) -> Iterator[str]:
     settings = settings_text(app) if manage else ""
     has_server = re.search("postgres|mysql|DATABASE_URL|database_url", settings)
     may_use_volume = app.volume_paths and not _GENERATED_DATABASE.search(settings)
-    if "backends.sqlite3" in settings and not has_server and not may_use_volume:
+    uses_sqlite = "backends.sqlite3" in settings and not has_server
+    if uses_sqlite and "DATABASE_URL" in app.variables and "env.db" not in settings:
+        yield (
+            "Django's settings use SQLite, and do not read DATABASE_URL. Add dj-database-url and "
+            'psycopg[binary], and set DATABASES = {"default": dj_database_url.config()}.'
+        )
+    if uses_sqlite and not may_use_volume:
         note = storage_note(app, "Django stores its SQLite database", "/data")
         yield f"{note} (and set NAME in DATABASES to /data/db.sqlite3)"
     if (media := _MEDIA_ROOT.search(settings)) and "storages.backends" not in settings:

@@ -59,6 +59,8 @@ async def roll_back(caller: Caller, client: "Client", name: str, number: int | N
         locked.step(f"Restoring release {target.number} ({target.description})")
         if changed := changed_variables(current.config, release.config):
             locked.detail(f"This also changes {', '.join(changed)}")
+        if retained := ", ".join(changed_variables(target.config, release.config)):
+            locked.detail(f"This does not restore {retained}. Change bindings with diegod db bind")
         deployment = Deployment(locked, release, current.config)
         await deployment.deploy(with_release_command=False, allow_5xx=True)
         return await finish_deployment(locked)

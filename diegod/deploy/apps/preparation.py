@@ -15,7 +15,7 @@ from diegod.client.sources.scanning import DOCKERFILE
 from diegod.contracts.builder import BuildError, BuildPlan
 from diegod.deploy.apps.manifest_file import read_app_file
 from diegod.deploy.apps.source_identity import git_output
-from diegod.deploy.apps.source_notes import checkout_notes, omitted_access_rules, schedule_notes
+from diegod.deploy.apps.source_notes import app_json_notes, checkout_notes, omitted_access_rules
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.errors import DeployError
 from diegod.models.errors import Reason
@@ -136,7 +136,7 @@ def _from_source(
     notes += apply_requests(merged.config, target.name, bindings)
     if plan is not None and plan.output_directory == ".":
         add_profile_scripts(merged.config, source.paths())
-    notes += (*procfile.notes, *merged.notes, *schedule_notes(app, directory, specified))
+    notes += (*procfile.notes, *merged.notes, *app_json_notes(app, directory, specified))
     description = f"push {git_output(source.directory, 'rev-parse', '--short', 'HEAD')}".rstrip()
     return PreparedPush(merged.config, notes, description, builder, source, plan, reason)
 

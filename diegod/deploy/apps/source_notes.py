@@ -8,6 +8,7 @@ from pathlib import Path
 from diegod.builders.app_json import cron_advice
 from diegod.builders.app_source import AppSource
 from diegod.builders.server_configs import has_access_rule
+from diegod.builders.storage_advice import BIND_ADVICE
 from diegod.client.sources import SourceError, SourceTree
 from diegod.client.sources.notes import list_paths
 from diegod.models import limits
@@ -45,10 +46,13 @@ def omitted_access_rules(source: SourceTree) -> Iterator[str]:
         )
 
 
-def schedule_notes(app: AppSource, directory: Path, config: AppConfig) -> Iterator[str]:
+def app_json_notes(app: AppSource, directory: Path, config: AppConfig) -> Iterator[str]:
     """app.json is read even if it is not uploaded: .dockerignore files often list it."""
     schedules = {each.name: each.command for each in config.schedules}
-    return cron_advice(app, _text(directory / "app.json"), schedules)
+    text = _text(directory / "app.json")
+    yield from cron_advice(app, text, schedules)
+    if '"heroku-postgresql' in text and "DATABASE_URL" not in app.variables:
+        yield f"The add-ons in app.json are not created. {BIND_ADVICE}"
 
 
 def _text(path: Path) -> str:

@@ -14,7 +14,7 @@ from diegod.models.errors import Reason
 from diegod.specs.apps.bindings import BindingRequest
 from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.declared_settings import all_mounts
-from diegod.specs.apps.manifest_preview import adapt_to_preview
+from diegod.specs.apps.manifest_preview import adapt_to_preview, omit_other_bindings
 from diegod.v1.app_pb2 import AppConfig
 
 if TYPE_CHECKING:
@@ -90,6 +90,9 @@ def _target(caller: Caller, entry: "ManifestApp", name: str, directory: Path) ->
                 caller.note(f"note: {note}")
         except AppConfigError as error:
             raise DeployError(Reason.INVALID_REQUEST, str(error)) from None
+    is_renamed = name not in ("", entry.name)
+    for note in omit_other_bindings(config, name) if is_renamed else ():
+        caller.note(f"note: {note}")
     is_named = bool(name or entry.name)
     return PushTarget(
         chosen,
@@ -99,5 +102,5 @@ def _target(caller: Caller, entry: "ManifestApp", name: str, directory: Path) ->
         entry.buildpacks,
         is_named,
         services=entry.services,
-        is_renamed=name not in ("", entry.name),
+        is_renamed=is_renamed,
     )

@@ -4,9 +4,11 @@ from collections.abc import Sequence
 from functools import reduce
 from ipaddress import ip_network
 
+from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.network.route_options import is_protected
 from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.declared_settings import all_mounts
+from diegod.specs.databases.credentials import binding_of
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import HttpRoute
 
@@ -31,6 +33,15 @@ def adapt_to_preview(config: AppConfig, original: str, name: str) -> list[str]:
     for volume in config.volume_definitions:
         volume.name = f"{name}-{volume.name}"
     return [*dict.fromkeys(notes)]
+
+
+def omit_other_bindings(config: AppConfig, name: str) -> list[str]:
+    """Remove the references to the database bindings of other apps, and return notes."""
+    named = {each.name for each in (*config.secrets, *config.build.secrets)}
+    others = sorted(each for each in named if binding_of(each)[1] not in ("", name))
+    for scope in (config, config.build):
+        remove_where(scope.secrets, lambda each: each.name in others)
+    return [f"secret {x} is for {binding_of(x)[1]}, so {name} does not get it" for x in others]
 
 
 def _combine_protection(into: HttpRoute, routes: Sequence[HttpRoute], name: str) -> None:

@@ -14,25 +14,34 @@ def read_services(keys: ManifestKeys) -> tuple[BindingRequest, ...]:
     """Return the entries that can name a database. Other entries cause only a warning."""
     part = keys.given.get("services")
     entries = part.items if isinstance(part, ComposeList) else (part,) if part else ()
-    requests, reason = [], ""
-    for entry in entries:
+    requests = []
+    for number, entry in enumerate(entries):
+        path = f"services[{number}]"
         try:
-            requests.append(_request(with_values(entry, keys.variables or {}, keys.budget)))
+            given = with_values(entry, keys.variables or {}, keys.budget)
+            name = _database(given)
         except ComposeError as error:
-            reason = str(error)
-    for each in (each for each in requests if each.variable):
-        keys.validate(environment_name("services", each.variable), {})
-    if reason:
-        keys.note("services", Conversion.LEFT_OUT, f"{reason}; {NO_BROKER}", breaking=True)
-    else:
+            keys.note("services", Conversion.LEFT_OUT, f"{error}; {NO_BROKER}", breaking=True)
+        else:
+            variable = _variable(keys.inner(given, path)) if isinstance(given, ComposeMap) else ""
+            requests.append(BindingRequest(name, variable, str(entry.place)))
+    if len(requests) == len(entries):
         keys.note("services", Conversion.TAKEN, "")
     return tuple(requests)
 
 
-def _request(entry: ComposePart) -> BindingRequest:
-    name, variable = entry, None
-    if isinstance(entry, ComposeMap):
-        name, variable = entry.get("name") or entry, entry.get("as")
+def _database(entry: ComposePart) -> str:
+    name = (entry.get("name") or entry) if isinstance(entry, ComposeMap) else entry
     if not is_valid_name(database := values.text(name)):
         raise ComposeError(f"{shown(name)} is not the name of a database", entry.place)
-    return BindingRequest(database, values.text(variable) if variable else "", str(entry.place))
+    return database
+
+
+def _variable(keys: ManifestKeys) -> str:
+    keys.read("name", values.text)
+    if variable := keys.read("as", values.text) or "":
+        keys.validate(environment_name("as", variable), {})
+    keys.note("binding_name", Conversion.LEFT_OUT, "to name the URL's variable, use `as`")
+    keys.note("parameters", Conversion.LEFT_OUT, "a binding has no parameters: remove the key")
+    keys.finish()
+    return variable

@@ -32,5 +32,5 @@ def test_the_schema_has_the_keys_of_the_reader(monkeypatch):
     monkeypatch.setattr(ManifestKeys, "finish", record)
     for path in HERE.glob("manifest*.yml"):
         read_manifest(path.read_text())
-    read_manifest("applications: [{processes: [{autoscale: {}}]}]")
+    read_manifest("applications: [{processes: [{autoscale: {}}], services: [{name: a}]}]")
     assert known == set(key_paths(SCHEMA["definitions"]["application"]))

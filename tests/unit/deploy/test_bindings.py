@@ -1,0 +1,153 @@
+"""Which variables a push, a replacement and a rollback take from a database binding."""
+
+import json
+from copy import deepcopy
+from pathlib import Path
+
+import pytest
+
+from diegod.cli.terminal.session import Session
+from diegod.deploy.apps.database_requests import requested_bindings
+from diegod.deploy.apps.dry_run import plan_push
+from diegod.deploy.apps.manifest_file import ManifestOptions
+from diegod.deploy.apps.preparation import prepare_push
+from diegod.deploy.apps.targets import PushTarget, push_targets
+from diegod.deploy.errors import DeployError
+from diegod.models import limits
+from diegod.specs.apps.bindings import BindingRequest, add_binding, app_bindings, retain_bindings
+from diegod.specs.apps.manifest import read_manifest
+from diegod.specs.databases import credentials
+from diegod.specs.databases.engines import POSTGRES, VALKEY
+from diegod.v1.app_pb2 import AppConfig
+
+ONE = BindingRequest("one")
+LARAVEL = {"composer.json": json.dumps({"require": {"laravel/framework": "^12"}})}
+RAILS = {"Gemfile": 'gem "rails"\ngem "pg"\n', "config/application.rb": ""}
+RAILS_8 = """
+production:
+  primary: &primary
+    adapter: postgresql
+  cache:
+    <<: *primary
+  queue:
+    <<: *primary
+  cable:
+    <<: *primary
+"""
+SHARED_URL = RAILS_8.replace("adapter: postgresql", 'url: <%= ENV["DATABASE_URL"] %>')
+
+
+@pytest.fixture(autouse=True)
+def _dockerfile_app(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("Dockerfile").write_text("FROM scratch\n")
+
+
+def pushed(files, *requests, **variables):
+    for name, text in files.items():
+        Path(name).parent.mkdir(exist_ok=True)
+        Path(name).write_text(text)
+    flags = AppConfig(environment_variables=variables)
+    return prepare_push(PushTarget("shop", Path()), None, flags, (), bindings=requests)
+
+
+@pytest.mark.parametrize(
+    ("files", "own", "added"),
+    [
+        ({}, {"DB_URL": "x"}, ()),
+        (LARAVEL, {}, ("DB_URL", "DB_CONNECTION")),
+        (LARAVEL, {"DB_CONNECTION": "pgsql"}, ("DB_URL",)),
+        (LARAVEL | {"config/database.php": "env('DATABASE_URL')"}, {}, ("DB_CONNECTION",)),
+        ({"api/pom.xml": ""}, {}, (*credentials.SPRING, *credentials.JDBC)),
+        (RAILS, {}, ()),
+        (RAILS | {"config/database.yml": RAILS_8}, {}, credentials.RAILS.values()),
+        (RAILS | {"config/database.yml": SHARED_URL}, {}, ()),
+    ],
+)
+def test_a_framework_gets_its_variables_and_no_database_advice(files, own, added):
+    push = pushed(files, ONE, **own)
+    assert app_bindings(push.config, "shop") == {"one": ["DATABASE_URL", *added]}
+    stored = credentials.binding_values(POSTGRES, "one", "role", "password")
+    assert all(each.key in stored for each in push.config.secrets)
+    assert not [note for note in push.notes if "database" in note.lower() or "DB_" in note]
+
+
+@pytest.mark.parametrize(
+    "files", [LARAVEL, RAILS, {"app.json": '{"addons": ["heroku-postgresql"]}'}]
+)
+def test_only_an_unbound_app_is_advised_to_bind(files):
+    assert "--db NAME" in str(pushed(files).notes)
+    plan = plan_push(PushTarget("shop", Path()), AppConfig(), (), [ONE, BindingRequest("jobs")])
+    assert plan.databases == ["one", "jobs"]
+    assert "--db NAME" not in str(plan.notes)
+
+
+def test_django_settings_that_ignore_the_binding_are_reported():
+    files = {
+        "manage.py": "DJANGO_SETTINGS_MODULE",
+        "shop/settings.py": "django.db.backends.sqlite3",
+    }
+    assert "dj-database-url" in str(pushed(files, ONE).notes)
+
+
+@pytest.mark.parametrize("name", ["DB_HOST", "DB_URL", "DB_CONNECTION"])
+def test_a_binding_is_not_mixed_with_the_settings_of_another_server(name):
+    push = pushed(LARAVEL, ONE, **{name: "mysql"})
+    assert app_bindings(push.config, "shop") == {"one": ["DATABASE_URL"]}
+    assert f"--unset {name}" in str(push.notes)
+
+
+def test_a_push_never_replaces_a_url():
+    assert not pushed({}, BindingRequest("one", place="m:1"), DATABASE_URL="x").config.secrets
+    with pytest.raises(DeployError, match="--replace"):
+        pushed({}, ONE, DATABASE_URL="x")
+    with pytest.raises(DeployError, match="--as"):
+        pushed({}, ONE, BindingRequest("two"))
+    with pytest.raises(DeployError, match="not for Valkey"):
+        pushed({}, BindingRequest("jobs", "DATABASE_URL", engine=VALKEY))
+
+
+def test_a_replacement_moves_every_variable_of_the_old_database():
+    config = pushed(LARAVEL, ONE, BindingRequest("one", "DIRECT_URL")).config
+    before = app_bindings(config, "shop")
+    add_binding(config, "shop", BindingRequest("two"), replace=True)
+    assert app_bindings(config, "shop") == {"two": before["one"]}
+
+
+def test_a_rollback_retains_the_database_in_both_directions():
+    bound, own = pushed(LARAVEL, ONE).config, pushed(LARAVEL, DATABASE_URL="x").config
+    for old, current in ((deepcopy(bound), own), (deepcopy(own), bound)):
+        retain_bindings(old, current, "shop")
+        assert old == current
+
+
+def test_a_similar_secret_is_not_a_binding():
+    assert not app_bindings(AppConfig(secrets=[{"name": "db_url_shop", "key": "url"}]), "shop")
+
+
+@pytest.mark.parametrize("name", ["name: shop,", ""])
+def test_a_preview_gets_no_part_of_the_original_binding(name):
+    keys = "services: [one], secrets: [db_one_binding_shop/password=PGPASSWORD]"
+    Path("manifest.yml").write_text(f"applications: [{{{name} {keys}}}]")
+    [target] = push_targets(Session(), Path(), "pr-1", ManifestOptions())
+    assert not requested_bindings(Session(), (), target.services, is_preview=target.is_renamed)
+    assert not target.manifest.secrets
+
+
+@pytest.mark.parametrize("text", ["", "one=", "one=DIEGOD_X", "postgres://a:hunter2@b/c"])
+def test_an_invalid_flag_is_rejected_without_its_password(text):
+    with pytest.raises(DeployError, match="--db") as raised:
+        requested_bindings(Session(), [text], (), is_preview=False)
+    assert "hunter2" not in str(raised.value)
+
+
+def test_an_invalid_variable_of_a_service_is_rejected_with_its_line():
+    [error] = read_manifest("applications:\n- services: [{name: one, as: DIEGOD_X}]").errors
+    assert "manifest.yml:2" in error
+
+
+def test_the_longest_names_fit_and_remain_distinct():
+    apps = ["a" * (limits.APP_NAME_BYTES_MAX - 1) + last for last in "bc"]
+    assert [len(role) for role in {*map(credentials.role_name, apps)}] == [63, 63]
+    secret = credentials.binding_secret("d" * limits.DATABASE_NAME_BYTES_MAX, apps[0])
+    assert len(secret) <= limits.NAME_BYTES_MAX
