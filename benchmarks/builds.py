@@ -14,7 +14,7 @@ from benchmarks.report import ratio, rounds
 from tests.cluster import ready_program
 from tests.push import language_apps
 from tests.push.cluster import PushCluster, push_cluster
-from tests.push.database import DATABASE_URL, JDBC, running_database
+from tests.push.database import BIND, running_database
 from tests.push.language_images import IMAGES
 
 _CHANGES = 3
@@ -22,10 +22,10 @@ _CHANGES = 3
 _APPS = {
     language_apps.gin: (),
     language_apps.axum: (),
-    language_apps.spring: JDBC,
+    language_apps.spring: BIND,
     language_apps.gradle: (),
-    language_apps.rails: (*DATABASE_URL, "-e", "SECRET_KEY_BASE=key"),
-    language_apps.laravel: DATABASE_URL,
+    language_apps.rails: (*BIND, "-e", "SECRET_KEY_BASE=key"),
+    language_apps.laravel: BIND,
 }
 
 

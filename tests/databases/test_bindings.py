@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from diegod.models.limits import DATABASE_BINDINGS_MAX
 from tests.cluster.waiting import until
 from tests.push.packages import add_pypi
 
@@ -95,7 +96,9 @@ def test_a_binding_survives_pushes_rollbacks_and_failures(cluster, db):
     assert "release command" in db.attempt("bind", "two", "shop", "--replace").err
     assert (url(cluster, "shop"), roles(db, "one"), roles(db, "two")) == (first, ["app_shop"], [])
     db.sql("two", "drop table runs")
+    cluster.run("app", "stop", "shop")
     db.run("bind", "two", "shop", "--replace")
+    cluster.run("app", "start", "shop")
     second = url(cluster, "shop")
     assert second.endswith("@two:5432/app")
     assert (roles(db, "one"), roles(db, "two")) == ([], ["app_shop"])
@@ -151,3 +154,7 @@ def test_apps_share_a_database_but_a_preview_does_not(cluster, db):
     cluster.run("app", "rm", "postgres")
     assert roles(db, "one") == ["app_shop"]
     assert "app_postgres" not in db.run("shell", "jobs", "--", "acl", "users").out
+
+    taken = [f"role.app_{n}=@{cluster.sources}/shop/Procfile" for n in range(DATABASE_BINDINGS_MAX)]
+    cluster.run("secret", "set", "db_jobs", *taken)
+    assert f"already has {DATABASE_BINDINGS_MAX} bindings" in db.attempt("bind", "jobs", "shop").err

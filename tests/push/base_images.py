@@ -22,6 +22,8 @@ from tests.push.image_parts import (
 )
 from tests.push.language_images import IMAGES
 
+#: A new value rebuilds a cached image.
+_REVISIONS = {"eclipse-temurin:21-jre": ("2",)}
 #: Every test cluster has these. `PushCluster.add_images` adds others.
 NAMES = (
     "python:3.13",
@@ -29,7 +31,6 @@ NAMES = (
     "node:24",
     "node:22",
     "nginx:stable",
-    "postgres:15",
     BASE_IMAGE,
 )
 _POSTGRES_ENTRY = """
@@ -47,7 +48,7 @@ def image_source(name: str) -> str:
     name = name.removesuffix("-slim") if name.startswith("node:") else name
     if name == BASE_IMAGE:
         debian_13()  # the engines can need more packages than when the image was built
-    run_once(_build_image, *name.split(":"))
+    run_once(_build_image, *name.split(":"), *_REVISIONS.get(name, ()))
     return f"oci:{LAYOUT}:{name.replace(':', '-')}"
 
 
@@ -59,7 +60,7 @@ def postgres_with_initdb(directory: Path) -> str:
     return f"oci:{image}"
 
 
-def _build_image(name: str, version: str) -> None:
+def _build_image(name: str, version: str, *revision: str) -> None:
     tag = f"{name}-{version}"
     CACHE.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory(dir=CACHE) as scratch:

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.databases.databases import Databases
 from tests.push.cluster import PushCluster, push_cluster
 from tests.push.database import running_database
 
@@ -26,6 +27,6 @@ def cluster(shared_cluster: PushCluster) -> Iterator[PushCluster]:
 
 
 @pytest.fixture
-def database(cluster: PushCluster) -> Iterator[None]:
-    with running_database(cluster):
-        yield
+def database(cluster: PushCluster) -> Iterator[Databases]:
+    with running_database(cluster) as databases:
+        yield databases

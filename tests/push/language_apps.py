@@ -3,7 +3,7 @@
 import shutil
 
 from tests.push.cluster import PushCluster
-from tests.push.generated_apps import GeneratedApp, replace_text
+from tests.push.generated_apps import GeneratedApp, append_text, replace_text
 from tests.push.image_parts import INDEX_URL
 from tests.push.language_packages import add_gems, locked_source
 
@@ -24,11 +24,29 @@ _RAILS_CONTROLLER = """class PagesController < ApplicationController
   def note = render(json: Note.create!.id)
 end
 """
+#: The layout that Rails 8 generates.
+_RAILS_DATABASES = """production:
+  primary: &primary
+    adapter: postgresql
+    database: shop_production
+    username: shop
+    password: <%= ENV["SHOP_DATABASE_PASSWORD"] %>
+"""
+_RAILS_SECONDARY = """  {0}:
+    <<: *primary
+    database: shop_production_{0}
+    migrations_paths: db/{0}_migrate
+"""
 
 
 def gin(cluster: PushCluster) -> GeneratedApp:
     cluster.add_images("golang:1.26", "debian:stable-slim")
     return _copy(cluster, "gin", "cmd/server/main.go")
+
+
+def lib_pq(cluster: PushCluster) -> GeneratedApp:
+    cluster.add_images("golang:1.26", "debian:stable-slim")
+    return _copy(cluster, "pq", "main.go")
 
 
 def axum(cluster: PushCluster) -> GeneratedApp:
@@ -69,6 +87,11 @@ def rails(cluster: PushCluster) -> GeneratedApp:
     )
     page = "app/controllers/pages_controller.rb"
     cluster.write("rails", {"config/routes.rb": _RAILS_ROUTES, page: _RAILS_CONTROLLER})
+    cluster.write("rails", {"config/database.yml": _RAILS_DATABASES})
+    for name in ("cache", "queue", "cable"):
+        append_text(directory / "config/database.yml", _RAILS_SECONDARY.format(name))
+        schema = f"ActiveRecord::Schema.define(version: 1) {{ create_table :solid_{name} }}\n"
+        cluster.write("rails", {f"db/{name}_schema.rb": schema})
     replace_text(
         directory / "app/assets/stylesheets/application.css", "*/", "*/ body { margin: 0 }"
     )

@@ -91,7 +91,8 @@ def _java(root: Path, modules: str = "ALL-MODULE-PATH") -> Image:
 
 
 def _java_runtime(root: Path) -> Image:
-    return _java(root, "java.se,jdk.unsupported,jdk.httpserver,jdk.management,jdk.net,jdk.zipfs")
+    modules = ("crypto.ec", "unsupported", "httpserver", "management", "net", "zipfs")
+    return _java(root, ",".join(["java.se", *(f"jdk.{each}" for each in modules)]))
 
 
 def _maven(root: Path) -> Image:

@@ -142,6 +142,7 @@ def _pack_gems() -> None:
 
 _LOCKERS: dict[str, Callable[[Path, Path], None]] = {
     "gin": _lock_go,
+    "pq": _lock_go,
     "axum": _lock_cargo,
     "spring": _lock_maven,
     "gradle": _lock_gradle,

@@ -18,7 +18,7 @@ def test_django_with_postgres_and_migrations(cluster: PushCluster) -> None:
     app = generated_apps.generate_django(cluster)
     procfile = "web: gunicorn shop.wsgi\nrelease: python manage.py migrate\n"
     cluster.write("django", {"Procfile": procfile})
-    assert "Applying notes.0001" in cluster.push("django", "--secret", "db/url=DATABASE_URL")
+    assert "Applying notes.0001" in cluster.push("django", "--db", "db")
     assert cluster.request("django", "/note").json == {"id": 1, "title": None}
     generated_apps.add_django_field(cluster, "author")
     app.set_version(2)

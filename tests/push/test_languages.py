@@ -7,7 +7,7 @@ import pytest
 
 from tests.push import language_apps
 from tests.push.cluster import PushCluster
-from tests.push.database import DATABASE_URL, JDBC
+from tests.push.database import BIND
 from tests.push.generated_apps import GeneratedApp, replace_text
 from tests.push.image_parts import INDEX_URL
 from tests.push.language_packages import locked_source
@@ -60,6 +60,13 @@ def test_vendored_go_needs_no_proxy(cluster):
     assert cluster.request("gin").body.startswith(b"v24.")
 
 
+@pytest.mark.usefixtures("database")
+def test_lib_pq_connects_with_tls_and_no_options(cluster):
+    language_apps.lib_pq(cluster)
+    cluster.push("pq", *BIND)
+    assert cluster.request("pq").json is True
+
+
 def test_rust_with_axum(cluster):
     app = language_apps.axum(cluster)
     assert "Compiling tokio" in cluster.push("axum")
@@ -72,7 +79,7 @@ def test_rust_with_axum(cluster):
 @pytest.mark.usefixtures("database")
 def test_spring_boot_with_the_maven_wrapper_and_postgres(cluster):
     app = language_apps.spring(cluster)
-    assert "Running ./mvnw" in cluster.push("spring", *JDBC)
+    assert "Running ./mvnw" in cluster.push("spring", *BIND)
     assert cluster.request("spring", "/note").json == 1
     assert 280 <= cluster.request("spring", "/heap-mb").json <= 310
     change_and_roll_back(cluster, app, "/note")
@@ -87,7 +94,9 @@ def test_the_manifest_can_name_a_prebuilt_jar(cluster):
     manifest = "applications:\n- {name: jar, path: target/shop.jar, buildpack: java_buildpack}\n"
     directory = cluster.write("jar", {"manifest.yml": manifest, "target/other.txt": ""})
     shutil.copy(locked_source("spring").with_suffix(".jar"), directory / "target/shop.jar")
-    assert "Uploading 1 file" in cluster.push("jar", *JDBC)
+    assert "Uploading 1 file" in cluster.push("jar", "-n", "0")
+    cluster.run("db", "bind", "db", "jar")
+    cluster.run("app", "scale", "jar", "web=1")
     assert cluster.request("jar", "/note").json == 1
 
 
@@ -100,14 +109,15 @@ def test_gradle_with_a_wrapper_from_windows(cluster):
     change_and_roll_back(cluster, app)
 
 
-@pytest.mark.usefixtures("database")
-def test_rails_with_assets_and_postgres(cluster):
+def test_rails_with_assets_and_postgres(cluster, database):
     def stylesheet() -> str:
         return re.findall(r'href="(/assets/.*?\.css)"', cluster.request("rails").body.decode())[0]
 
     app = language_apps.rails(cluster)
-    output = cluster.push("rails", *DATABASE_URL, "-e", "SECRET_KEY_BASE=key")
+    output = cluster.push("rails", *BIND, "-e", "SECRET_KEY_BASE=key")
     assert "CreateNotes: migrated" in output
+    for name in ("cache", "queue", "cable"):
+        assert database.sql("db", f"\\connect app_{name}\nselect count(*) from solid_{name}") == "0"
     assert cluster.request("rails", "/note").json == 1
     first = stylesheet()
     replace_text(cluster.sources / "rails/app/assets/stylesheets/application.css", ": 0", ": 1px")
@@ -138,7 +148,7 @@ def test_sinatra_runs_without_bundle_exec_and_with_a_node_worker(cluster):
 @pytest.mark.usefixtures("database")
 def test_laravel_with_assets_and_postgres(cluster):
     app = language_apps.laravel(cluster)
-    assert "create_notes" in cluster.push("laravel", *DATABASE_URL)
+    assert "create_notes" in cluster.push("laravel", *BIND)
     assert cluster.request("laravel").body.strip() == b"version-1 3 production"
     assert cluster.request("laravel", "/note").json == 1
     assert b'"built"' in cluster.request("laravel", "/build/app.js").body

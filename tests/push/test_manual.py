@@ -5,7 +5,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.push.base_images import postgres_with_initdb
 from tests.repo.console import blocks, matches
 
 pytestmark = pytest.mark.timeout(900)
@@ -50,10 +49,11 @@ def test_the_first_push(cluster, page, tmp_path, request):
     assert cluster.request("hello").body.strip() in (b"Hello", b"<h1>Hello</h1>")
 
 
-def test_an_app_with_a_database_and_a_volume(cluster, request, tmp_path):
-    request.addfinalizer(lambda: cluster.dev.run("lrp", "rm", "db", "-d", "shop"))
+def test_an_app_with_a_database_and_a_volume(cluster, request):
+    request.addfinalizer(
+        lambda: cluster.dev.run("db", "rm", "shop-db", "--delete-data", "-d", "shop")
+    )
     request.addfinalizer(lambda: cluster.dev.run("app", "rm", "shop", "-d", "shop"))
-    cluster.mirror.push(postgres_with_initdb(tmp_path), "library/postgres:17")
     files = {"app.py": SHOP, "requirements.txt": "flask\ngunicorn\n", "production.env": "A=1\n"}
     directory = cluster.write("shop", files)
 

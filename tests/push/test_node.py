@@ -6,6 +6,7 @@ import pytest
 
 from tests.push.cluster import PushCluster
 from tests.push.packages import add_npm
+from tests.push.request_loop import no_failed_request
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
@@ -23,6 +24,14 @@ PATCH = """
 const fs = require("fs"), file = require.resolve("ms"), text = fs.readFileSync(file);
 fs.rmSync(file);
 fs.writeFileSync(file, text + "module.exports.patched = true;");
+"""
+#: It uses the database during its shutdown.
+PG_SERVER = """
+const pool = new (require("pg").Pool)({ connectionString: process.env.DATABASE_URL });
+const reply = async (_, res) => res.end((await pool.query("select session_user u")).rows[0].u);
+require("http").createServer(reply).listen(process.env.PORT);
+const finish = () => pool.query("create table finished as select 1").then(() => process.exit());
+process.once("SIGTERM", () => setTimeout(finish, 8000));
 """
 PACKAGE = {"dependencies": {"ms": "^2.1"}, "devDependencies": {"typescript": "5"}}
 INSTALL = {
@@ -57,6 +66,18 @@ def test_a_build_script_runs_with_dev_dependencies(cluster: PushCluster, app: st
     cluster.await_text(app, "later")
     assert cluster.request(app).json["modules"] == first["modules"]
     assert cluster.request(app).json["patched"]
+
+
+def test_node_postgres_retains_a_replaced_binding_until_it_exits(cluster, database) -> None:
+    add_npm("pg@8")
+    cluster.write("pg", {"package.json": '{"dependencies": {"pg": "8"}}', "server.js": PG_SERVER})
+    cluster.push("pg", "--db", "db")
+    assert cluster.request("pg").body == b"app_pg"
+    database.run("create", "new", "-m", "128")
+    with no_failed_request(cluster, "pg", "/"):
+        database.run("bind", "new", "pg", "--replace")
+    cluster.run("app", "rm", "pg")
+    assert [database.sql(name, "table finished") for name in ("db", "new")] == ["1", "1"]
 
 
 def test_bun_runs_a_script_whose_dependencies_npm_installs(cluster: PushCluster) -> None:

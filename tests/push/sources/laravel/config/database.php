@@ -1,4 +1,4 @@
 <?php
-return ['default' => 'pgsql', 'migrations' => 'migrations', 'connections' => [
-    'pgsql' => ['driver' => 'pgsql', 'url' => env('DATABASE_URL'), 'schema' => 'public'],
+return ['default' => env('DB_CONNECTION', 'sqlite'), 'migrations' => 'migrations', 'connections' => [
+    'pgsql' => ['driver' => 'pgsql', 'url' => env('DB_URL'), 'schema' => 'public'],
 ]];
