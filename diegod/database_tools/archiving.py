@@ -18,6 +18,7 @@ from diegod.database_tools.archive import (
     DIRECTORY_SEGMENTS,
     RETENTION_DAYS,
     SEGMENT_BYTES,
+    TIMELINE_SEGMENTS,
     ArchiveContents,
     segment_of,
 )
@@ -28,18 +29,18 @@ from diegod.database_tools.system import timestamp
 
 #: Both files have fields of a `RecoveryReport`. The trial's `is_damaged` requests a full backup.
 TRIAL_FILE = f"{VOLUME}/trial.json"
-_STATE_FILE = f"{VOLUME}/recovery.json"
+STATE_FILE = f"{VOLUME}/recovery.json"
 _LOCAL = Path(VOLUME, pgbackrest.LOCAL_NAME)
 _EVERY_S = 30
 #: Requests to an own repository can cost money.
 _IDLE_SCAN_EVERY_S = 300
 _RETRY_MAX_S = 1800
-_FIRST_BACKUP_WAIT_S = 60
+_FIRST_BACKUP_WAIT_S = 30
 
 
 def measure() -> dict[str, Any]:
     """Return a `RecoveryReport`, without a request to the repository."""
-    report = _stored(_STATE_FILE) | _stored(TRIAL_FILE)
+    report = _stored(STATE_FILE) | _stored(TRIAL_FILE)
     report.pop("is_damaged", None)
     error = wal_queue.push_error() or report.get("archive_error") or wal_queue.lag_error()
     waiting_bytes = len(wal_queue.waiting_segments()) * SEGMENT_BYTES
@@ -59,19 +60,23 @@ class Archiver:
     def __init__(self) -> None:
         self._address = pgbackrest.own_address()
         self._report = {"repository": self._address, "created_at": timestamp(system.now())}
-        self._report |= _stored(_STATE_FILE)
+        self._report |= _stored(STATE_FILE) | {"archive_error": "", "backup_error": ""}
         self._report_lock, self._scan_lock = Lock(), Lock()
         self._scan_now, self._backup_now, self._backup_tried = Event(), Event(), Event()
         self._contents = ArchiveContents()
         self._scans, self._scanned_at = 0, -math.inf
         self._new_marks: dict[int, float] = {}
-        self._snapshot, self._segment, self._archived = "", 0, 0
+        self._snapshot, self._segment = "", 0
+        # Without a backup on the current timeline, there is a gap.
+        current = wal_queue.last_segment(complete=False)
+        self._archived = current - current % TIMELINE_SEGMENTS
         self._retry_s = _EVERY_S
 
     def start(self) -> None:
-        """A new database waits for its first backup, so that its first write can be undone."""
-        is_new = not Path(_STATE_FILE).exists()
+        """Wait for the first backup of a repository or timeline, so that no write precedes it."""
+        is_new = not _stored(STATE_FILE)
         self._publish()
+        Thread(target=wal_queue.limit_shutdown, daemon=True).start()
         Thread(target=self._keep_backing_up, daemon=True).start()
         if is_new:
             self._backup_tried.wait(_FIRST_BACKUP_WAIT_S)
@@ -82,9 +87,9 @@ class Archiver:
         with self._report_lock:
             self._report |= fields
             try:
-                system.write_file(_STATE_FILE, json.dumps(self._report))
+                system.write_file(STATE_FILE, json.dumps(self._report))
             except OSError as error:
-                system.log(f"cannot write {_STATE_FILE}: {error}")
+                system.log(f"cannot write {STATE_FILE}: {error}")
 
     def _attempt(self, job: Callable[[], None], error_field: str) -> bool:
         try:

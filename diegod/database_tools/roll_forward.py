@@ -10,6 +10,7 @@ from pathlib import Path
 
 from diegod.database_tools import pgbackrest, system
 from diegod.database_tools.archive import TIMELINE_SEGMENTS, ArchiveContents, segment_name
+from diegod.database_tools.archiving import STATE_FILE
 from diegod.database_tools.layout import FORMAT_FILE, PGDATA, VOLUME
 from diegod.database_tools.replay import last_checkpoint, replayed, restore_backup
 from diegod.database_tools.system import DatabaseToolError
@@ -55,6 +56,7 @@ def _catch_up(*, is_copy: bool) -> None:
         return
     system.log("the volume can be older than its repository: replaying the archived WAL")
     _LAST_START.unlink(missing_ok=True)
+    Path(STATE_FILE).unlink(missing_ok=True)
     _require_wal(contents, max(start, backup.first_segment))
     if start < backup.first_segment:
         restore_backup(PGDATA, backup)

@@ -3,7 +3,9 @@
 As a program, it archives all commits until now, and prints that time.
 """
 
+import os
 import shutil
+import signal
 import sys
 from contextlib import suppress
 from pathlib import Path
@@ -18,11 +20,14 @@ STATUS_DIRECTORY = Path(PGDATA, "pg_wal/archive_status")
 _ERRORS = Path(RUNTIME, "archive.log")
 _LIMIT = f"{RUNTIME}/queue-limit"
 _LAG_MAX_S = 120
-#: A failing repository must not delay a shutdown. Above the limit, pgBackRest discards the WAL.
+_PUSH_PID = Path(RUNTIME, "archive.pid")
+_SHUTDOWN_PUSH_MAX_S = 10
+#: A shutdown does not retry a failing repository. Above the limit, pgBackRest discards the WAL.
 _ARCHIVE_COMMAND = (
     f"test -s {_ERRORS} && grep -q ^stopping postmaster.pid && exit 1; read limit <{_LIMIT}; "
-    f"errors=$({' '.join(pgbackrest.COMMAND)} archive-push --archive-push-queue-max=$limit %p 2>&1)"
-    f'; status=$?; printf %%s "$errors" >{_ERRORS}; test $status = 0'
+    f"{' '.join(pgbackrest.COMMAND)} archive-push --archive-push-queue-max=$limit %p "
+    f"2>{_ERRORS}.new & echo $! >{_PUSH_PID}; wait $!; status=$?; "
+    f"rm {_PUSH_PID}; mv {_ERRORS}.new {_ERRORS}; test $status = 0"
 )
 SETTINGS = {
     "archive_mode": "on",
@@ -47,6 +52,17 @@ def update_limit() -> None:
     usable = disk.free + len(waiting_segments()) * SEGMENT_BYTES - reserve_bytes(VOLUME) // 2
     least = 4 * SEGMENT_BYTES if pgbackrest.own_address() else 0
     system.write_file(_LIMIT, f"{max(least, min(disk.total // 4, usable))}\n")
+
+
+def limit_shutdown() -> None:
+    """Kill a push that delays a shutdown. Its segment stays in the queue. Runs forever."""
+    while True:
+        system.sleep(1)
+        with suppress(OSError, ValueError):  # no push is in progress
+            is_slow = system.now() - _PUSH_PID.stat().st_mtime > _SHUTDOWN_PUSH_MAX_S
+            if is_slow and "stopping" in Path(PGDATA, "postmaster.pid").read_text("utf-8"):
+                Path(f"{_ERRORS}.new").write_text("the shutdown interrupted it", "utf-8")
+                os.kill(int(_PUSH_PID.read_text("utf-8")), signal.SIGKILL)
 
 
 def push_error(since: float = 0) -> str:

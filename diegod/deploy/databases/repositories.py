@@ -1,17 +1,18 @@
 """Checks a database's own repository, and stores it in the database's secret."""
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from diegod.database_tools import layout
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task, image_cells
-from diegod.deploy.databases.programs import await_task, discard_task
+from diegod.deploy.databases.programs import await_task, discard_task, run_in_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.backups.sftp_address import sftp_server
-from diegod.models.errors import Reason
+from diegod.models.errors import DomainError, Reason
 from diegod.specs.databases.definitions import tool_command, tool_task
 from diegod.specs.databases.engines import POSTGRES, DatabaseEngine
 from diegod.specs.databases.repositories import LOCAL, repository_problems, repository_settings
@@ -86,6 +87,8 @@ async def store_repository(
             key = RandomIds().new_id() + RandomIds().new_id()
             values[layout.REPOSITORY_CIPHER_KEY] = key.encode()
         if not has_own:
+            with suppress(DomainError):  # otherwise the local archive ends up to 30 s earlier
+                await run_in_server(client, database, "archive its WAL", tool_command("wal_queue"))
             directory = f"{database.name}-{RandomIds().new_id()[-12:]}"
             values[layout.REPOSITORY_DIRECTORY_KEY] = directory.encode()
             caller.note(
