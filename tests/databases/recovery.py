@@ -1,0 +1,73 @@
+"""Inspects and damages the archive of a database."""
+
+import json
+
+from diegod.database_tools.layout import REPORT_NAME
+from diegod.specs.databases.definitions import tool_command
+from tests.cluster.waiting import until
+from tests.push.database_packages import BASE_IMAGE
+
+LOCAL_WAL = "/data/repository/archive/db/17-1/0*/*.zst"
+
+
+def insert(db, name, value):
+    """Return a moment after the commit, as psql prints it."""
+    script = f"create table if not exists t (n int); insert into t values ({value}); select now();"
+    return db.sql(name, script)
+
+
+def rows(db, name):
+    return [int(each) for each in db.sql(name, "select n from t order by n").split()]
+
+
+def restored_rows(db, name, *flags):
+    db.run("restore", name, "--as", "copy", *flags)
+    found = rows(db, "copy")
+    db.run("rm", "copy", "--delete-data")
+    return found
+
+
+def rejection(db, *arguments):
+    done = db.attempt(*arguments)
+    assert done.status, done.shown
+    assert "Traceback" not in done.err, done.shown
+    return done.err
+
+
+def in_server(db, name, script):
+    return db.cluster.run("exec", name, "--", "sh", "-ec", script).out
+
+
+def volume_of(db, name):
+    domain = db.cluster.dev.terminal.environ.get("DIEGOD_DOMAIN", "default")
+    return f"db_{name}_{domain}"
+
+
+def in_volume(db, name, script):
+    flags = ("--rm", "--image", BASE_IMAGE, "-v", f"{volume_of(db, name)}:/data", "-w", "/data")
+    db.cluster.run("task", "run", *flags, "--", "sh", "-ec", script)
+
+
+def archive_now(db, name):
+    db.cluster.run("exec", name, "--", *tool_command("wal_queue"))
+
+
+def run_trial(db, name):
+    schedule = f"trial_{volume_of(db, name)}"
+    return db.cluster.dev.run("task", "dispatch", schedule, "--wait", timeout_s=300)
+
+
+def await_report(db, name, is_expected):
+    """Return the `RecoveryReport` in JSON."""
+    report = {}
+
+    def has_arrived():
+        text = in_server(db, name, f"sleep 2; cat /data/{REPORT_NAME}")
+        report.update(json.loads(text)["recovery"])
+        return is_expected(report)
+
+    try:
+        until("the expected report", has_arrived, 240)
+    finally:
+        print(report)
+    return report

@@ -1,0 +1,87 @@
+"""MinIO and OpenSSH, as the LRP `store` in the domain of the databases."""
+
+import shutil
+from contextlib import contextmanager
+from uuid import uuid4
+
+from tests.images.packing import run
+from tests.push.cache import run_once
+from tests.push.database_packages import BASE_IMAGE
+from tests.push.image_parts import install_from_conda_forge
+from tests.push.packages import PACKAGES
+
+S3_SECRET = "s3cr3t/of+the=bucket"
+_PREFIX = PACKAGES / "repository-servers"
+_MINIO = f"""
+mkdir -p /store/bucket /certs; cp /keys/* /certs
+export MINIO_ROOT_USER=tester MINIO_ROOT_PASSWORD={S3_SECRET} MINIO_UPDATE=off MINIO_BROWSER=off
+exec {_PREFIX}/bin/minio server --quiet --address :9000 --certs-dir /certs /store
+"""
+_SSHD = f"""
+echo 'sshd:*:900:900::/:/bin/false\ntester:*:901:901::/store:/bin/sh' >>/etc/passwd
+mkdir -p /var/empty; chown 901 /store; install -m 600 /keys/host /host
+exec {_PREFIX}/bin/sshd -De -f /dev/null -p 9000 -h /host -o AuthorizedKeysFile=/keys/client.pub \
+    -o StrictModes=no -o PerSourcePenalties=no -o PidFile=none -o 'Subsystem=sftp internal-sftp'
+"""
+
+
+def _install(*packages):
+    shutil.rmtree(_PREFIX, ignore_errors=True)
+    install_from_conda_forge(_PREFIX, *packages)
+
+
+@contextmanager
+def repository_server(cluster, kind, directory):
+    """Yield the flags that use it, and wrong flags with their expected errors."""
+    run_once(_install, "minio-server", "openssh")
+    script, files, flags, wrong = (_s3 if kind == "s3" else _sftp)(directory)
+    volume = f"store-{uuid4().hex}"
+    cluster.run("volume", "create", volume, "--cell", "cell-1")
+    try:
+        cluster.run(
+            *("lrp", "run", "store", "--image", BASE_IMAGE, "-m", "512", "--port", "9000"),
+            *("--check", "tcp:9000", "--min-healthy-ms", "200", "-v", f"{volume}:/store"),
+            *(f"--file={directory / name}:/keys/{name}" for name in files),
+            *("-v", f"{PACKAGES}:{PACKAGES}:ro", "--", "sh", "-ec", script),
+        )
+        yield flags, wrong
+    finally:
+        cluster.run("lrp", "rm", "store")
+        cluster.run("volume", "rm", volume, "-y")
+
+
+def _s3(directory):
+    for name in ("other", "public"):
+        run(
+            *("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=store"),
+            *("-addext", "subjectAltName=DNS:store", "-keyout", f"{directory}/private.key"),
+            *("-out", f"{directory}/{name}.crt"),
+        )
+    for name, key in (("right", S3_SECRET), ("wrong", f"{S3_SECRET}2")):
+        (directory / name).write_text(f"AWS_ACCESS_KEY_ID=tester\nAWS_SECRET_ACCESS_KEY={key}\n")
+    flags = [
+        "--repository=s3:https://store:9000/bucket/databases",
+        *(f"--env-file={directory}/right", f"--cacert={directory}/public.crt"),
+    ]
+    wrong = {
+        f"--env-file={directory}/wrong": "SignatureDoesNotMatch",
+        f"--cacert={directory}/other.crt": "certificate",
+    }
+    return _MINIO, ("private.key", "public.crt"), flags, wrong
+
+
+def _sftp(directory):
+    for name in ("host", "client"):
+        run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(directory / name))
+        key = (directory / f"{name}.pub").read_text()
+        (directory / f"{name}.known").write_text(f"[store]:9000 {key}")
+    run("ssh-keygen", "-H", "-f", f"{directory}/host.known")  # Debian's ssh hashes the names
+    flags = [
+        "--repository=sftp://tester@store:9000//store/databases",
+        *(f"--ssh-key={directory}/client", f"--known-hosts={directory}/host.known"),
+    ]
+    wrong = {
+        f"--ssh-key={directory}/host": "authentication failed",
+        f"--known-hosts={directory}/client.known": "known hosts failure",
+    }
+    return _SSHD, ("host", "client.pub"), flags, wrong

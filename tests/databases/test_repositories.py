@@ -1,0 +1,115 @@
+"""Databases with their own S3 or SFTP repository."""
+
+from datetime import datetime
+
+import pytest
+
+from tests.cluster.waiting import until
+from tests.databases.recovery import (
+    await_report,
+    in_volume,
+    insert,
+    rejection,
+    restored_rows,
+    rows,
+    run_trial,
+    volume_of,
+)
+from tests.databases.repository_servers import S3_SECRET, repository_server
+
+
+@pytest.mark.parametrize("kind", ["s3", "sftp"])
+def test_a_database_changes_to_its_own_repository_and_back(db, kind, tmp_path):
+    run = db.cluster.run
+    with repository_server(db.cluster, kind, tmp_path) as (flags, wrong):
+        db.run("create", "shop", "-m", "128")
+        local = insert(db, "shop", 1)
+        shown = ""
+        for flag, why in wrong.items():
+            shown += rejection(db, "update", "shop", *flags, flag)
+            assert why in shown
+        print(shown)
+        assert db.sql("shop", f"select pg_postmaster_start_time() < '{local}'") == "t"
+        assert "check" not in run("secret", "ls", "-o", "name").out
+
+        db.run("update", "shop", *flags)
+        report = await_report(db, "shop", lambda x: x.get("windows"))
+        assert report["repository"].startswith(flags[0].partition("=")[2] + "/shop-")
+        own = insert(db, "shop", 2)
+        insert(db, "shop", 3)
+        assert restored_rows(db, "shop", "--to", own, *flags) == [1, 2]
+        assert restored_rows(db, "shop", "--to", local) == [1]
+        run_trial(db, "shop").succeeded()
+
+        logs = run("logs", "shop")
+        shown += f"{report}{logs.out}{logs.err}" + run("lrp", "show", "shop", "-o", "json").out
+        assert S3_SECRET not in shown
+        assert "PRIVATE KEY" not in shown
+        run("exec", "store", "--", "sh", "-c", "! grep -r db-system-id /store")
+
+        db.run("update", "shop", "--repository", "local")
+        await_report(db, "shop", lambda x: x.get("windows") and not x["has_open_gap"])
+        assert restored_rows(db, "shop") == [1, 2, 3]
+
+        db.run("rm", "shop", "--delete-data")
+        db.run("create", "shop", "-m", "128", *flags)
+        assert db.sql("shop", "select to_regclass('t')") == ""
+        db.remove_all()
+
+
+def test_an_outdated_volume_rolls_forward_or_does_not_start(db, tmp_path):
+    run = db.cluster.run
+
+    def restart_after(script, *flags):
+        run("lrp", "stop", "shop")
+        in_volume(db, "shop", script)
+        run("lrp", "start", "shop", *flags)
+
+    older_copy = "rm -r *; cp -a .copy/* ."
+    same_identity = "rm -r postgres; cp -a .copy/postgres ."
+    with repository_server(db.cluster, "sftp", tmp_path) as (flags, _):
+        db.run("create", "shop", "-m", "128", *flags)
+        first = insert(db, "shop", 0)
+        restart_after("mkdir .copy; cp -a * .copy")
+        for value, script in enumerate((older_copy, same_identity, "rm -r *"), 1):
+            insert(db, "shop", value)
+            restart_after(script)
+            assert rows(db, "shop") == [*range(value + 1)]
+        insert(db, "shop", 4)
+        assert restored_rows(db, "shop") == [0, 1, 2, 3, 4]
+        assert restored_rows(db, "shop", "--to", first) == [0]
+
+        run("lrp", "stop", "store")
+        restart_after("true")
+        insert(db, "shop", 5)
+        assert "cannot archive" in rejection(db, "restore", "shop", "--as", "copy")
+        await_report(db, "shop", lambda x: x["archive_error"])
+
+        restart_after(older_copy, "--detach")
+        until("the error", lambda: "--repository local" in run("logs", "shop").shown, 180)
+        db.run("update", "shop", "--repository", "local")
+        assert rows(db, "shop") == [0]
+
+
+def test_a_lost_machine_loses_no_archived_write(db, tmp_path):
+    run = db.cluster.run
+    with repository_server(db.cluster, "s3", tmp_path) as (flags, _):
+        db.run("create", "shop", "-m", "128", "--cell", "cell-2", *flags)
+        first, last = insert(db, "shop", 1), insert(db, "shop", 2)
+        written_at = datetime.fromisoformat(last)
+        await_report(
+            db, "shop", lambda x: datetime.fromisoformat(x["windows"][0]["end"]) > written_at
+        )
+        run("dev", "kill", "cell-2")  # its server continues, as after a partition
+        try:
+            until("the missing cell", lambda: "missing" in run("cell", "ls").out.lower(), 120)
+            assert restored_rows(db, "shop", "--to", first) == [1]
+            assert restored_rows(db, "shop", "--to", last) == restored_rows(db, "shop") == [1, 2]
+
+            run("volume", "recover", volume_of(db, "shop"), "--empty", "--yes")
+            until("the new server", lambda: db.attempt("shell", "shop").status == 0, 300)
+            insert(db, "shop", 3)
+            assert restored_rows(db, "shop") == [1, 2, 3]
+        finally:
+            run("dev", "start", "cell-2")
+        db.remove_all()

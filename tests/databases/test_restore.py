@@ -1,0 +1,154 @@
+"""Recovery to a point in time, with the local repository."""
+
+import asyncio
+import signal
+from datetime import UTC, datetime
+
+from diegod.specs.databases.definitions import tool_command
+from tests.cluster.waiting import until
+from tests.databases.recovery import (
+    LOCAL_WAL,
+    archive_now,
+    await_report,
+    in_server,
+    in_volume,
+    insert,
+    rejection,
+    restored_rows,
+    rows,
+    run_trial,
+    volume_of,
+)
+
+
+def test_restore_returns_exactly_the_requested_moment(db):
+    db.run("create", "shop", "-m", "128")
+    first, second = insert(db, "shop", 1), insert(db, "shop", 2)
+    assert restored_rows(db, "shop", "--to", second) == [1, 2]  # no commit follows it
+    db.sql("shop", "drop table t")
+
+    done = db.run("restore", "shop", "--to", first, "--as", "old")
+    assert "diegod db bind old APP --replace" in done.err
+    insert(db, "old", 3)
+    assert restored_rows(db, "old") == [1, 3]
+    assert db.sql("shop", "select to_regclass('t')") == ""
+
+    for taken in ("old", "shop"):
+        assert "already exists" in rejection(db, "restore", "shop", "--to", first, "--as", taken)
+    soon = db.sql("shop", "select now() + '4 minutes'")
+    for moment, why in (("2999-01-01", "future"), (soon, "future"), ("1 day ago", "can restore")):
+        assert why in rejection(db, "restore", "shop", "--to", moment, "--as", "copy")
+    assert sorted(db.run("ls", "-o", "name").out.split()) == ["old", "shop"]
+
+
+def test_stopped_and_removed_sources_and_an_interrupted_restore(db):
+    db.run("create", "shop", "-m", "128")
+    first, last = insert(db, "shop", 1), insert(db, "shop", 2)
+    db.cluster.run("lrp", "stop", "shop")
+
+    for repeated, expected in ((last, [1, 2]), (first, [1])):
+        terminal = db.cluster.dev.terminal
+        with terminal.start("db", "restore", "shop", "--to", last, "--as", "copy") as command:
+            assert any(b"Restoring" in line for line in command.stderr)
+            command.send_signal(signal.SIGKILL)
+        assert "unfinished restore" in rejection(db, "create", "copy")
+        assert restored_rows(db, "shop", "--to", repeated) == expected
+
+    db.run("rm", "shop")
+    assert volume_of(db, "shop") not in db.cluster.run("task", "schedule", "ls", "-o", "name").out
+    assert restored_rows(db, "shop") == [1, 2]
+
+
+def test_a_gap_is_reported_and_closed_by_a_backup(db):
+    db.run("create", "shop", "-m", "128")
+    before = insert(db, "shop", 1)
+    archive_now(db, "shop")
+    in_server(db, "shop", f"chmod 500 /data/repository/backup/db; ls {LOCAL_WAL} >/tmp/before")
+    lost = insert(db, "shop", 2)
+    archive_now(db, "shop")
+    in_server(db, "shop", f"ls {LOCAL_WAL} | grep -vFf /tmp/before | xargs rm")
+    insert(db, "shop", 3)
+
+    for flags in (("--to", lost), ()):
+        assert "cannot restore" in rejection(db, "restore", "shop", *flags, "--as", "copy")
+    assert restored_rows(db, "shop", "--to", before) == [1]
+    await_report(db, "shop", lambda x: x["has_open_gap"] and x.get("backup_error"))
+
+    in_server(db, "shop", "chmod 700 /data/repository/backup/db")
+    report = await_report(db, "shop", lambda x: not x["has_open_gap"] and not x["backup_error"])
+    early, late = report["windows"]
+    times = [datetime.fromisoformat(each) for each in (early["end"], lost, late["start"])]
+    assert times == sorted(times)
+    assert restored_rows(db, "shop") == [1, 2, 3]
+
+
+def test_the_trial_finds_a_damaged_backup_and_an_idle_window_grows(db):
+    db.run("create", "shop", "-m", "128")
+    insert(db, "shop", 1)
+    run_trial(db, "shop").succeeded()
+    in_server(db, "shop", "truncate -s 1000 /data/repository/backup/db/2*/bundle/1")
+    assert run_trial(db, "shop").status
+    await_report(db, "shop", lambda x: x.get("trial_error") and x["last_backup_at"] > x["trial_at"])
+    run_trial(db, "shop").succeeded()
+
+    idle_at = datetime.now(UTC)
+    report = await_report(
+        db, "shop", lambda x: datetime.fromisoformat(x["windows"][-1]["end"]) > idle_at
+    )
+    assert not report["trial_error"]
+    assert "00000002.history" not in in_server(db, "shop", "ls -R /data/repository")
+
+
+def test_a_crash_consistent_copy_continues_to_archive(db):
+    db.run("create", "shop", "-m", "128")
+    first = insert(db, "shop", 1)
+    copy = """
+        cd /data; mkdir .copy; server=$(head -1 postgres/postmaster.pid)
+        children=$(grep -ls "^PPid:.$server$" /proc/[0-9]*/status | cut -d/ -f3)
+        kill -STOP $server $children; cp -a * .copy; kill -CONT $server $children
+    """
+    in_server(db, "shop", copy)
+    insert(db, "shop", 2)
+    db.cluster.run("lrp", "stop", "shop")
+    in_volume(db, "shop", "rm -r *; mv .copy/* .")
+    db.cluster.run("lrp", "start", "shop")
+
+    insert(db, "shop", 3)
+    assert rows(db, "shop") == restored_rows(db, "shop") == [1, 3]
+    assert restored_rows(db, "shop", "--to", first) == [1]
+
+
+def test_a_broken_archive_and_a_restore_do_not_fill_a_small_disk(db):
+    db.run("create", "shop", "-m", "128")
+
+    async def copy_server_to_tmpfs():
+        async with db.cluster.dev.client() as client:
+            found = await client.lrps.find("shop", volume_of(db, "shop").removeprefix("db_shop_"))
+            server = found.desired_lrp.definition
+            server.process_guid, server.name, server.memory_mb = "small-disk", "", 512
+            server.volume_mounts[0].tmpfs.size_mb = 320
+            server.volume_mounts.add(path="/var/lib/database").tmpfs.size_mb = 20
+            await client.lrps.desire(server)
+
+    def run(*command):
+        return db.cluster.dev.run("exec", "small-disk", "--", *command, timeout_s=300)
+
+    asyncio.run(copy_server_to_tmpfs())
+    try:
+        until("its start", lambda: run("test", "-e", "/run/database/ready").status == 0, 120)
+        in_server(db, "small-disk", "chmod 0 /data/repository/archive")
+        write = "psql -c 'create table if not exists t (); truncate t' -c 'select pg_switch_wal()'"
+        run("sh", "-ec", f"for _ in $(seq 25); do {write}; sleep 1; done").succeeded()
+        await_report(db, "small-disk", lambda x: "Permission denied" in x["archive_error"])
+        in_server(db, "small-disk", "chmod 700 /data/repository/archive")
+        await_report(db, "small-disk", lambda x: len(x["windows"]) == 2 and not x["archive_error"])
+
+        assert "too little disk space" in run(*tool_command("restore", "trial")).err
+    finally:
+        db.cluster.run("lrp", "rm", "small-disk")
+
+
+def test_valkey_names_the_volume_backups(db):
+    db.run("create", "jobs", "--engine", "valkey")
+    assert "diegod volume restore db_jobs_" in rejection(db, "restore", "jobs", "--as", "copy")
+    assert "Volume backups" in rejection(db, "update", "jobs", "--repository", "local")
