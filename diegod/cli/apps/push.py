@@ -47,8 +47,8 @@ async def push(
         typer.Option(
             "--db",
             metavar="NAME[=ENV]",
-            help="Bind a database of `diegod db create` (repeatable). Its URL is in DATABASE_URL, "
-            "REDIS_URL, or ENV.",
+            help="Bind a database (repeatable). Its URL is in DATABASE_URL, REDIS_URL, or ENV. "
+            "See `diegod db create`.",
         ),
     ] = None,
     config_flags: ConfigFlags,
