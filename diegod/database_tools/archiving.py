@@ -56,7 +56,7 @@ def _stored(path: str) -> dict[str, Any]:
     return fields if fields.get("repository") == pgbackrest.own_address() else {}
 
 
-class Archiver:
+class RepositoryJobs:
     def __init__(self) -> None:
         self._address = pgbackrest.own_address()
         self._report = {"repository": self._address, "created_at": timestamp(system.now())}

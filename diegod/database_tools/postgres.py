@@ -77,7 +77,7 @@ def set_up(passwords: Mapping[str, str]) -> None:
     managed = f"select rolname from pg_roles where shobj_description(oid, 'pg_authid') = {_MANAGED}"
     for role in set(query(f"{managed} and rolcanlogin").splitlines()) - set(passwords):
         remove_role(role)
-    archiving.Archiver().start()
+    archiving.RepositoryJobs().start()
 
 
 def add_role(role: str, password: str) -> None:

@@ -71,8 +71,8 @@ def _s3(directory):
 
 
 def _sftp(directory):
-    for name in ("host", "client"):
-        run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(directory / name))
+    for name, kind in (("host", "ecdsa"), ("other", "ecdsa"), ("client", "ed25519")):
+        run("ssh-keygen", "-q", "-t", kind, "-N", "", "-f", str(directory / name))
         key = (directory / f"{name}.pub").read_text()
         (directory / f"{name}.known").write_text(f"[store]:9000 {key}")
     run("ssh-keygen", "-H", "-f", f"{directory}/host.known")  # Debian's ssh hashes the names
@@ -82,6 +82,6 @@ def _sftp(directory):
     ]
     wrong = {
         f"--ssh-key={directory}/host": "authentication failed",
-        f"--known-hosts={directory}/client.known": "known hosts failure",
+        f"--known-hosts={directory}/other.known": "known hosts failure",
     }
     return _SSHD, ("host", "client.pub"), flags, wrong

@@ -8,6 +8,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.backup.destination_flags import DestinationFlags
+from diegod.cli.db.host_keys import all_host_keys
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.specs.databases.repositories import LOCAL, address_problem
 from diegod.v1.backup_pb2 import BackupDestination
@@ -40,4 +41,6 @@ class DatabaseRepositoryFlags(DestinationFlags):
             return BackupDestination(address=LOCAL) if self.address else None
         if why := address_problem(self.address):
             raise CliError(f"--repository {why}", USAGE)
-        return self.destination(self.address, environ)
+        repository = self.destination(self.address, environ)
+        repository.ssh_known_hosts = all_host_keys(repository)
+        return repository

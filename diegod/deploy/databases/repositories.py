@@ -65,7 +65,7 @@ async def check_repository(
         details = list(error.details or [error.message])
         if server := sftp_server(repository.address):
             scan = f"ssh-keyscan -p {server.port} {server.host}"
-            details.append(f"Check the key and the path. --known-hosts needs all keys of: {scan}")
+            details.append(f"If a host key does not match, compare --known-hosts with: {scan}")
         why = f"cannot use the repository {repository.address}. Nothing was changed"
         raise DeployError(error.reason, why, details) from None
     finally:
