@@ -105,9 +105,6 @@ def _checked(chunks: Iterator[bytes]) -> Iterator[bytes]:
     damage = (EOFError, OSError, UnicodeError, LZMAError, zlib.error, tarfile.TarError)
     try:
         yield from chunks
-    except FileNotFoundError as error:
-        why = f"the database's image lacks {error.filename}. Decompress the file first"
-        raise DatabaseToolError(why) from None
     except (pipes.ProcessFailedError, *damage) as error:
         why = f"the dump is truncated or damaged ({error}). Create or download it again"
         raise DatabaseToolError(why) from None

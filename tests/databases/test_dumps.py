@@ -82,11 +82,11 @@ def test_the_formats_of_pg_dump_pg_dumpall_and_supabase_are_imported(db):
     expected = db.sql("shop", "select md5(x) from t")
     for command in (
         "pg_dumpall --clean | gzip",  # Coolify
-        "cd /tmp; pg_dump -Fc -Z zstd -xO -f export app; tar cz export",  # Dokku
+        "cd /tmp; pg_dump -Fc -xO -f export app; tar cz export",  # Dokku
         "pg_dump -Ft app",
         "pg_dump --schema-only app; pg_dump --data-only --disable-triggers app",
-        "pg_dump --clean --inserts --quote-all-identifiers app",
-        "pg_dump --create --clean --if-exists --use-set-session-authorization app",
+        "pg_dump -Z zstd --clean --inserts --quote-all-identifiers app",
+        "pg_dump -Z lz4 --create --clean --if-exists --use-set-session-authorization app",
     ):
         dump = db.cluster.run("exec", "shop", "--", "sh", "-ec", command).stdout
         db.sql("shop", "drop table t")
