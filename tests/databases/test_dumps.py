@@ -5,8 +5,12 @@ import subprocess
 from contextlib import contextmanager
 from pathlib import Path
 
+import pytest
+
 from tests.cluster.terminal import ended
 from tests.cluster.waiting import until
+
+pytestmark = pytest.mark.timeout(1800)
 
 DUMPS = Path(__file__).with_name("dumps")
 HEROKU = DUMPS / "heroku.sql"
