@@ -8,13 +8,16 @@ from tests.cluster.waiting import until
 from tests.push import generated_apps
 from tests.push.cluster import PushCluster
 from tests.push.request_loop import no_failed_request
+from tests.push.undone_delete import check_undone_delete, record_commit_times
+from tests.repo import tree
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
 
-@pytest.mark.usefixtures("database")
 @pytest.mark.ci
-def test_django_with_postgres_and_migrations(cluster: PushCluster) -> None:
+def test_django_with_postgres_and_migrations(cluster, database):
+    record_commit_times(database)
+    database.run("import", "db", str(tree.ROOT / "tests/databases/dumps/heroku.sql"))
     app = generated_apps.generate_django(cluster)
     procfile = "web: gunicorn shop.wsgi\nrelease: python manage.py migrate\n"
     cluster.write("django", {"Procfile": procfile})
@@ -29,6 +32,7 @@ def test_django_with_postgres_and_migrations(cluster: PushCluster) -> None:
         cluster.run("app", "rollback", "django")
     assert cluster.request("django").body == b"version-1"
     assert cluster.request("django", "/note").json.keys() == {"id", "title"}
+    check_undone_delete(database)
 
 
 @pytest.mark.ci

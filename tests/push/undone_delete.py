@@ -1,0 +1,62 @@
+"""Deletes rows under pgbench, restores the second before, and checks what the Django app sees."""
+
+from tests.cluster.waiting import until
+
+_HISTORY = (
+    "select count(*) || ' ' || md5(string_agg(h::text, '' order by mtime)) from pgbench_history h"
+)
+_TABLES = (
+    "select (select string_agg(n::text, '' order by id) from notes n)"
+    " || (select count(*) from notes_note)"
+)
+_BALANCE = "select sum(abalance) - (select sum(delta) from pgbench_history) from pgbench_accounts"
+_QUERY = """
+import os, sys, psycopg
+with psycopg.connect(os.environ["DATABASE_URL"]) as db:
+    print(*(db.execute(each).fetchone()[0] for each in sys.argv[1:]), sep="\\n")
+"""
+
+
+def record_commit_times(db):
+    """They show which rows existed at a moment, independently of the recovery."""
+    db.cluster.run("exec", "db", "psql", "-c", "alter system set track_commit_timestamp = on")
+    db.cluster.run("lrp", "restart", "db")
+
+
+def delete_under_load(db):
+    """Return the last full second before the deletion. One client commits in order of time."""
+
+    def await_commits():
+        since = db.sql("db", "select now() + '1 s'")
+        later = f"select count(*) > 0 from pgbench_history where mtime > '{since}'"
+        until("pgbench commits", lambda: db.sql("db", later) == "t", 120)
+
+    db.cluster.run(*db.client_task("db", "--rm"), "pgbench", "--initialize", "--quiet")
+    db.cluster.run(*db.client_task("db", "--detach", "--name", "load"), "pgbench", "-R200", "-T600")
+    try:
+        await_commits()
+        await_commits()
+        delete = "begin; delete from notes; delete from notes_note;"
+        second = db.sql("db", f"{delete} select date_trunc('second', now()); commit")
+        await_commits()
+    finally:
+        db.cluster.run("task", "cancel", "load")
+    return second
+
+
+def check_undone_delete(db):
+    tables = db.sql("db", _TABLES)
+    assert "Zoë's" in tables
+    second = delete_under_load(db)
+    history = db.sql("db", f"{_HISTORY} where pg_xact_commit_timestamp(xmin) <= '{second}'")
+    assert history not in ("", db.sql("db", _HISTORY))
+
+    db.run("restore", "db", "--to", second, "--as", "db-2")
+    db.run("bind", "db-2", "django", "--replace")
+
+    queries = ("python", "-c", _QUERY, _TABLES, _HISTORY, _BALANCE)
+    seen = db.cluster.run("app", "run", "django", "--rm", "--", *queries).out
+    assert seen.splitlines() == [tables, history, "0"]
+    note = db.cluster.request("django", "/note").json["id"]
+    assert db.sql("db-2", "select max(id) from notes_note") == str(note)
+    assert db.sql("db", "select count(*) from notes_note") == "0"
