@@ -1,4 +1,4 @@
-"""The paths and names on which a database's container and its clients agree."""
+"""The paths, names and sizes on which a database's container and its clients agree."""
 
 #: The volume's mount point.
 VOLUME = "/data"
@@ -44,3 +44,11 @@ RESULT_FILE = f"{RUNTIME}/result"
 IMPORT_STAGING, IMPORT_REPLACED = "diegod_import", "diegod_import_replaced"
 #: The advisory lock that an import holds, in the database `postgres`.
 IMPORT_LOCK = int.from_bytes(b"diegod")
+
+
+def max_memory_mb(limit_mb: int) -> int:
+    """Return the size at which Valkey rejects writes.
+
+    The processes need 24 MB. Saving the data copies each page that changes meanwhile.
+    """
+    return (limit_mb - 24) // 2

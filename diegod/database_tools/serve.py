@@ -1,7 +1,6 @@
 """The container's main process: runs the server, and writes its report."""
 
 import json
-import shutil
 import signal
 import traceback
 from pathlib import Path
@@ -9,13 +8,13 @@ from threading import Thread
 
 from diegod.database_tools import layout, system
 from diegod.database_tools.data_format import claim_volume
-from diegod.database_tools.engine import EngineModule, engine_name, load_engine
+from diegod.database_tools.engine import EngineModule, load_engine
 from diegod.database_tools.roles import stored_passwords
 
 _REPORT_EVERY_S = 30
 
 
-def main(name: str) -> int:
+def main() -> int:
     claim_volume()
     engine = load_engine()
     server = system.start(*engine.prepare())
@@ -25,8 +24,8 @@ def main(name: str) -> int:
             system.sleep(0.2)
         if server.poll() is None:
             engine.set_up(stored_passwords())
-            _report(name, engine)
-            Thread(target=_keep_reporting, args=(name, engine), daemon=True).start()
+            _report(engine)
+            Thread(target=_keep_reporting, args=(engine,), daemon=True).start()
             Path(layout.READY_FILE).touch()
         status = server.wait()
     finally:
@@ -35,34 +34,26 @@ def main(name: str) -> int:
     return status if status >= 0 else 128 - status
 
 
-def _keep_reporting(name: str, engine: EngineModule) -> None:
+def _keep_reporting(engine: EngineModule) -> None:
     while True:
         system.sleep(_REPORT_EVERY_S)
-        _report(name, engine)
+        _report(engine)
 
 
-def _report(name: str, engine: EngineModule) -> None:
+def _report(engine: EngineModule) -> None:
     try:
-        report = json.dumps(measure(name, engine))
+        report = json.dumps(measure(engine))
         system.write_file(f"{layout.VOLUME}/{layout.REPORT_NAME}", report)
-    except Exception:
+    except Exception:  # the server must continue, and an old report raises an alarm
         system.log(f"cannot write the report: {traceback.format_exc()}")
 
 
-def measure(name: str, engine: EngineModule) -> dict[str, object]:
+def measure(engine: EngineModule) -> dict[str, object]:
     try:
         measured = engine.measure()
     except system.DatabaseToolError as error:
         measured = {"server_error": str(error)}
-    disk = shutil.disk_usage(layout.VOLUME)
-    return {
-        "checked_at": system.timestamp(system.now()),
-        "name": name,
-        "engine": engine_name(),
-        "disk_free_bytes": disk.free,
-        "disk_total_bytes": disk.total,
-        **measured,
-    }
+    return {"checked_at": system.timestamp(system.now()), **measured}
 
 
 if __name__ == "__main__":

@@ -2,11 +2,12 @@
 
 from diegod.database_tools.system import run
 
-#: The owner can set these for its databases. The log must not get a statement with a password.
+#: The owner can set these for its databases. No log or view may show a password.
 _SESSION = (
     "set search_path = pg_catalog; set role none; set statement_timeout = 0;"
     "set default_transaction_read_only = off; set standard_conforming_strings = on;"
-    "set log_min_error_statement = panic; set log_min_duration_statement = -1;\n"
+    "set log_min_error_statement = panic; set log_min_duration_statement = -1;"
+    "set track_activities = off;\n"
 )
 
 

@@ -7,20 +7,13 @@ from pathlib import Path
 from typing import Any
 
 from diegod.database_tools import system
-from diegod.database_tools.layout import CONSOLE_ROLE, RUNTIME, VOLUME
+from diegod.database_tools.layout import CONSOLE_ROLE, RUNTIME, VOLUME, max_memory_mb
 from diegod.database_tools.roles import stored_passwords
 
 STOP_SIGNAL = signal.SIGTERM
 DIRECTORY = f"{VOLUME}/valkey"
 #: Queue libraries list their workers, and check the eviction policy.
 _APP_COMMANDS = "+@all -@admin +client|list +client|unblock +config|get"
-#: The memory of the supervisor and of an empty server.
-_OVERHEAD_MB = 24
-
-
-def max_memory_mb(limit_mb: int) -> int:
-    """Rewriting the append-only file copies each page that changes meanwhile."""
-    return (limit_mb - _OVERHEAD_MB) // 2
 
 
 def prepare() -> list[str]:

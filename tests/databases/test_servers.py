@@ -2,11 +2,14 @@
 
 import signal
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 import pytest
 
+from tests.cluster.dev import add_operator
 from tests.cluster.terminal import ended
 from tests.cluster.waiting import until
+from tests.databases.databases import Databases
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
@@ -51,6 +54,7 @@ def test_data_and_passwords_survive_updates_and_a_removal(db):
     db.run("create", "shop")
     assert db.sql("shop", "select vector_norm(v) from t") == "5"
     assert password(db, "shop") == first
+    assert db.sql("shop", "show shared_buffers") == "256MB"
 
     db.run("rm", "shop", "--delete-data")
     for kind in (["secret"], ["volume"], ["lrp"], ["task", "schedule"]):
@@ -95,8 +99,27 @@ def test_valkey_retains_its_keys_and_rejects_writes_before_it_is_killed(db):
     assert "OOM command not allowed" in done.out + done.err
     db.run("update", "jobs", "-m", "128")
     assert db.run("shell", "jobs", "--", "getset", "first", "done").out == "job\n"
+    until("a report exists", lambda: db.run("show", "jobs", "-o", "json").record["data_bytes"], 60)
+    assert db.attempt("update", "jobs", "-m", "48").status == 4
     anonymous = ("env", "-u", "REDISCLI_AUTH", "valkey-cli", "get", "first")
     assert "NOAUTH" in db.cluster.run("exec", "jobs", *anonymous).out
+
+
+def test_an_operator_of_one_domain_works_within_its_quota(db, request):
+    cluster = db.cluster
+    cluster.run("domain", "quota", "team", "--memory", "400")
+    terminal = add_operator(cluster.dev, "ann", "team").with_environ(DIEGOD_DOMAIN="team")
+    team = Databases(replace(cluster, dev=replace(cluster.dev, terminal=terminal)))
+    request.addfinalizer(team.remove_all)
+    assert "quota of domain team leaves 400 MB" in team.attempt("create", "shop").err
+    team.run("create", "shop", "-m", "256")
+    team.run("import", "shop", "-", given=b"create table t as select 1;\n")
+    team.cluster.write("site", {"index.html": "hello"})
+    team.cluster.push("site", "--db", "shop", "-m", "16")
+    team.run("update", "shop")
+    assert team.run("restore", "shop", "--as", "copy", "-o", "json").record["memory_mb"] == 128
+    assert team.sql("copy", "table t") == "1"
+    assert team.attempt("update", "shop").status == 6
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ import pytest
 from tests.cluster.waiting import until
 from tests.packages import app_sources
 from tests.packages.members import wait_for_output
-from tests.packages.pages import follow, steps
+from tests.packages.pages import steps
 from tests.packages.sftp_accounts import add_sftp_account
 from tests.packages.test_rebuild import PAGE, start_sftp_server, status
 
@@ -49,7 +49,7 @@ def test_the_app_and_its_databases_return_without_a_registry_or_a_mirror(site, t
     moment = m1.run("diegod db shell orders -- -Atc 'select now()'").stdout.strip()
     m1.run(ADD_ORDER)
     assert visit(m1) == "1 visits"
-    follow(site, PAGE, "## Set up off-site backups")
+    m1.run(steps(PAGE, "## Set up off-site backups")[0].command, timeout_s=600)
     saved = m1.run("cat prod.recovery").stdout
     assert visit(m1) == "2 visits"
     time.sleep(60)  # the promised limit for an own repository

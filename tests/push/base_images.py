@@ -7,7 +7,6 @@ import shutil
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.images import postgres
 from tests.images.packing import flags, pack, run
 from tests.push.cache import CACHE, run_once
 from tests.push.database_packages import BASE_IMAGE, debian_13
@@ -33,14 +32,6 @@ NAMES = (
     "nginx:stable",
     BASE_IMAGE,
 )
-_POSTGRES_ENTRY = """
-chown postgres "$PGDATA"
-[ -e "$PGDATA/PG_VERSION" ] || gosu postgres sh -ec '
-    echo "$POSTGRES_PASSWORD" > /run/postgresql/password
-    initdb --pwfile /run/postgresql/password
-    echo host all all all scram-sha-256 >> "$PGDATA/pg_hba.conf"'
-exec gosu postgres postgres
-"""
 
 
 def image_source(name: str) -> str:
@@ -52,22 +43,12 @@ def image_source(name: str) -> str:
     return f"oci:{LAYOUT}:{name.replace(':', '-')}"
 
 
-def postgres_with_initdb(directory: Path) -> str:
-    """Return an image that creates its database at its first start, as the official one does."""
-    image = f"{directory}/postgres:17"
-    run("skopeo", "copy", "-q", image_source("postgres:15"), f"oci:{image}")
-    run("umoci", "config", "--image", image, *flags("cmd", ["sh", "-ec", _POSTGRES_ENTRY]))
-    return f"oci:{image}"
-
-
 def _build_image(name: str, version: str, *revision: str) -> None:
     tag = f"{name}-{version}"
     CACHE.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory(dir=CACHE) as scratch:
         root = Path(scratch, "root")
         root.mkdir()
-        if name == "postgres":
-            return postgres.make(LAYOUT, tag, CACHE.parent / "packages", Path(scratch))
         if name == "nginx":
             system, config = debian_root("nginx", "nginx"), _add_nginx(root)
         elif f"{name}:{version}" == BASE_IMAGE:
@@ -83,7 +64,6 @@ def _build_image(name: str, version: str, *revision: str) -> None:
             pack(LAYOUT, system.name, system, *flags("env", [f"PATH={PATH}"]))
         run("umoci", "insert", "--image", f"{LAYOUT}:{system.name}", "--tag", tag, str(root), "/")
         run("umoci", "config", "--image", f"{LAYOUT}:{tag}", *config)
-    return None
 
 
 def _add_python(root: Path, version: str) -> list[str]:

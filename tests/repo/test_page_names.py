@@ -38,6 +38,8 @@ def unknown_names(page: str) -> list[str]:
 
 def _is_folder(span: str) -> bool:
     """A word before the first slash that is a folder of ours makes the rest one, too."""
+    if span.rpartition("/")[2].isdecimal():  # an instance, such as db/0
+        return False
     return _FOLDER.fullmatch(span) is not None and _is_there(span.partition("/")[0])
 
 

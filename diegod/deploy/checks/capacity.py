@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from diegod.deploy.errors import DeployError
+from diegod.models.cluster.quotas import use_of
 from diegod.models.definitions.actions import disk_mb, memory_mb
 from diegod.models.definitions.resource_limits import Definition
 from diegod.models.errors import Reason
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
 
 #: The smallest reservation of memory or disk space that a fitted task gets.
 _RESERVED_MB_MIN = 16
+#: The smallest limit to which a quota reduces a task.
+_LIMIT_MB_MIN = 128
 FREE_CAPACITY = "Stop another workload or lower its -m, or add a cell. See diegod cell ls"
 
 
@@ -86,14 +89,30 @@ async def fit_task(
             raise DeployError(Reason.NOT_PLACED, f"{name} cannot be placed: {why}. {FREE_CAPACITY}")
     if task.disk_mb > free.disk_mb:
         task.disk_mb = free.disk_mb * 3 // 4
-    if task.memory_mb <= free.memory_mb:
-        return
-    if (await client.domains.quota(task.domain)).memory_mb:
-        task.memory_mb = free.memory_mb
-    else:
+    if (quota_mb := await free_quota_mb(client, task.domain)) is not None:
+        require_quota(task.domain, name, min(task.memory_mb, _LIMIT_MB_MIN), quota_mb)
+        task.memory_mb = min(task.memory_mb, free.memory_mb, quota_mb)
+    elif task.memory_mb > free.memory_mb:
         task.container.memory_limit_mb = task.memory_mb
         # With just over half, two such tasks run in turn, and an instance can still start.
         task.memory_mb = free.memory_mb // 2 + 1
+
+
+async def free_quota_mb(client: "Client", domain: str) -> int | None:
+    """Return the memory that the domain's LRPs leave of its quota, or None if it has no quota."""
+    if not (quota_mb := (await client.domains.quota(domain)).memory_mb):
+        return None
+    lrps = await client.lrps.list(domain=domain)
+    return max(0, quota_mb - sum(use_of(each).memory_mb for each in lrps))
+
+
+def require_quota(domain: str, name: str, needed_mb: int, free_mb: int) -> None:
+    if needed_mb > free_mb:
+        raise DeployError(
+            Reason.NOT_PLACED,
+            f"{name} needs {needed_mb} MB of memory, but the quota of domain {domain} leaves "
+            f"{free_mb} MB. Stop another workload or lower its -m, or let an admin raise the quota",
+        )
 
 
 def _share(free: Resources, task: TaskDefinition) -> float:

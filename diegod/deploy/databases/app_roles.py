@@ -14,6 +14,7 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.databases.bound_apps import apps_with_secret
 from diegod.deploy.databases.creation import new_password
 from diegod.deploy.databases.programs import run_in_server, running_server
+from diegod.deploy.databases.reachability import tunnel_warning
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import usable_release
@@ -44,10 +45,13 @@ async def roles_for(app: LockedApp, config: AppConfig) -> AsyncIterator[None]:
     if not needed and not (before and app_bindings(before.config, app.name)):
         yield
         return
+    network = await app.client.network()
     try:
         for database in await list_databases(app.client, app.domain):
             if database.name in needed:
                 await _grant(app, database)
+                if why := tunnel_warning(database.name, database.cell_id, network):
+                    app.caller.warn(why)
         yield
     except DeployError:
         if not app.is_changing:

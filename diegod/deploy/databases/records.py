@@ -21,6 +21,9 @@ from diegod.v1.volume_pb2 import VolumeStatus
 if TYPE_CHECKING:
     from diegod.client import Client
 
+#: The prefix of a key of the secret. The size follows it, because clients cannot read values.
+MEMORY_KEY = "memory."
+
 
 @dataclass(frozen=True)
 class StoredDatabase:
@@ -44,6 +47,12 @@ class StoredDatabase:
         """The cell that has its data, or "" if none is chosen yet."""
         volume = (self.volume or VolumeStatus()).volume
         return volume.folders[0].cell_id if volume.folders else volume.cell_id
+
+    @property
+    def retained_memory_mb(self) -> int:
+        """The memory of its removed server, or 0."""
+        sizes = (x.removeprefix(MEMORY_KEY) for x in self.secret.keys if x.startswith(MEMORY_KEY))
+        return next((int(each) for each in sizes if each.isdecimal()), 0)
 
     def command(self, verb: str, *arguments: str) -> str:
         """Return a command for a message, such as `diegod db show NAME` for the verb "db show"."""

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.app_roles import remove_credentials
 from diegod.deploy.databases.bound_apps import bound_apps
-from diegod.deploy.databases.records import StoredDatabase
+from diegod.deploy.databases.records import MEMORY_KEY, StoredDatabase
 from diegod.deploy.databases.trials import remove_restores
 from diegod.deploy.documents.volumes import remove_volumes
 from diegod.deploy.errors import DeployError
@@ -37,6 +37,8 @@ async def remove_database(
     await remove_credentials(client, database)
     await remove_restores(client, database)
     if database.lrp:
+        if not delete_data:
+            await _retain_memory(client, database, database.lrp.needs.resources.memory_mb)
         await client.lrps.remove(database.lrp.process_guid, _CAUSE)
     found = await or_none(client.lrps.get(database.name, in_domain=database.domain))
     if found and found.desired_lrp.removing:
@@ -48,3 +50,12 @@ async def remove_database(
         why = f"the server of {database.name} is removed, but not its data"
         raise DeployError(Reason.RESOURCE_CONFLICT, why, problems)
     await client.secrets.remove(database.secret.name, domain=database.domain, cause=_CAUSE)
+
+
+async def _retain_memory(client: "Client", database: StoredDatabase, memory_mb: int) -> None:
+    """With less memory, Valkey could not load its data."""
+    secret, key = database.secret, f"{MEMORY_KEY}{memory_mb}"
+    earlier = [each for each in secret.keys if each.startswith(MEMORY_KEY) and each != key]
+    await client.secrets.set(
+        secret.name, {key: b"1"}, domain=secret.domain, removed_keys=earlier, cause=_CAUSE
+    )

@@ -7,13 +7,16 @@ from diegod.deploy.checks.capacity import (
     FREE_CAPACITY,
     accepts_workloads,
     capacity_for,
+    free_quota_mb,
     image_cells,
+    require_quota,
 )
 from diegod.deploy.databases.images import EngineImage
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.databases.trials import schedule_trial
 from diegod.deploy.documents.lrps import store
 from diegod.deploy.errors import DeployError
+from diegod.deploy.lookup.workloads import caller_domain
 from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.errors import Reason
 from diegod.specs.databases.definitions import (
@@ -45,6 +48,9 @@ async def server_memory_mb(
     if memory_mb < engine.memory_mb_min:
         why = f"{engine.title} needs at least {engine.memory_mb_min} MB of memory. Raise -m"
         raise DeployError(Reason.INVALID_REQUEST, why)
+    domain = caller_domain(client)
+    if memory_mb > reserved_mb and (quota_mb := await free_quota_mb(client, domain)) is not None:
+        require_quota(domain, "the database", memory_mb, quota_mb + reserved_mb)
     if available := [each for each in cells if accepts_workloads(each.cell)]:
         cell, free = await capacity_for(client, available, TaskDefinition(memory_mb=memory_mb))
         if memory_mb > free.memory_mb + reserved_mb:

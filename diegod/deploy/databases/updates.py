@@ -2,9 +2,11 @@
 
 from typing import TYPE_CHECKING
 
+from diegod.database_tools.layout import max_memory_mb
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.creation import DatabaseOptions
 from diegod.deploy.databases.images import EngineImage, engine_image
+from diegod.deploy.databases.inspection import show_database
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.databases.repositories import (
     check_repository,
@@ -12,6 +14,9 @@ from diegod.deploy.databases.repositories import (
     validate_repository,
 )
 from diegod.deploy.databases.server import server_memory_mb, start_server
+from diegod.deploy.errors import DeployError
+from diegod.models.errors import Reason
+from diegod.specs.databases.engines import VALKEY
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -28,6 +33,8 @@ async def update_database(
         memory_mb = await server_memory_mb(
             client, engine, options.memory_mb, database.cell_id, memory_mb
         )
+    if engine.name == VALKEY.name and memory_mb < server.memory_mb:
+        await _check_data_fits(client, name, memory_mb)
     validate_repository(engine, options.repository)
     await check_repository(caller, client, options.repository, image.rootfs, database.cell_id)
     if options.size_mb:
@@ -49,3 +56,12 @@ async def update_database(
         variables = database.require_lrp().definition.environment_variables
         variables["DATABASE_SECRET_VERSION"] = str(database.secret.version)
     return await start_server(caller, client, database, image, memory_mb)
+
+
+async def _check_data_fits(client: "Client", name: str, memory_mb: int) -> None:
+    data_mb = ((await show_database(client, name)).data_bytes or 0) >> 20
+    if data_mb >= max_memory_mb(memory_mb):
+        why = (
+            f"{name} has {data_mb} MB of data, but -m {memory_mb} allows {max_memory_mb(memory_mb)}"
+        )
+        raise DeployError(Reason.RESOURCE_CONFLICT, f"{why} MB. Delete keys first, or raise -m")

@@ -5,7 +5,6 @@ from importlib.resources import files
 
 from diegod.database_tools import layout
 from diegod.models.limits import DAY_MS, MINUTE_MS
-from diegod.models.network.workload_names import name_of
 from diegod.specs.databases.engines import VALKEY, DatabaseEngine
 from diegod.specs.databases.names import secret_name, volume_name
 from diegod.v1 import definition_pb2 as d
@@ -14,6 +13,8 @@ from diegod.v1 import definition_pb2 as d
 VERSION_TAG = "diegod.database.version"
 PACKAGES_TAG = "diegod.database.packages"
 CONSOLE_KEY = layout.ROLE_KEY + layout.CONSOLE_ROLE
+#: Only an import mounts the files with these prefixes.
+_IMPORT_FILES = ("dump_", "import_", "pipes")
 
 
 def tool_command(module: str, *arguments: str) -> list[str]:
@@ -37,7 +38,7 @@ def server_definition(
         crash_policy=d.CrashPolicy(backoff_ms=5000, max_backoff_ms=MINUTE_MS, max_restarts=0),
         update=d.UpdatePolicy(min_healthy_ms=500),
     )
-    _run_tool(lrp, domain, rootfs, memory_mb, tool_command("serve", name))
+    _run_tool(lrp, domain, rootfs, memory_mb, tool_command("serve"))
     lrp.volume_mounts.add(path=layout.VOLUME, volume=volume_name(domain, name))
     lrp.secrets.add(name=secret_name(name), path=layout.SECRETS)
     if engine.name == VALKEY.name:
@@ -54,7 +55,7 @@ def updated_server(server: d.LrpDefinition, rootfs: str, memory_mb: int) -> d.Lr
     """Return it with this release's programs. Other changes by `lrp update` remain."""
     lrp = deepcopy(server)
     del lrp.volume_mounted_files[:]
-    _run_tool(lrp, lrp.domain, rootfs, memory_mb, tool_command("serve", name_of(lrp)))
+    _run_tool(lrp, lrp.domain, rootfs, memory_mb, tool_command("serve"))
     others = (x for x in server.volume_mounted_files if not x.path.startswith(layout.TOOLS))
     lrp.volume_mounted_files.extend(others)
     return lrp
@@ -78,8 +79,10 @@ def _run_tool(
     work.action.run.CopyFrom(d.RunAction(path=command[0], args=command[1:]))
     work.environment_variables["DATABASE_MEMORY_MB"] = str(memory_mb)
     work.container.drop_capabilities[:] = ["ALL"]
-    work.container.shm_mb = memory_mb // 2  # for parallel queries and index builds
+    if isinstance(work, d.LrpDefinition):
+        work.container.shm_mb = memory_mb // 2  # for parallel queries and index builds
+    omitted = () if tool_command("import_dump")[-1] in command else _IMPORT_FILES
     for file in sorted(files("diegod.database_tools").iterdir(), key=lambda each: each.name):
-        if file.name.endswith(".py"):
+        if file.name.endswith(".py") and not file.name.startswith(omitted):
             path = f"{layout.TOOLS}/diegod/database_tools/{file.name}"
             work.volume_mounted_files.add(path=path, content=file.read_text("utf-8"))

@@ -46,7 +46,6 @@ def trial_schedule(
     task = tool_task(domain, server.rootfs, _MEMORY_MB, tool_command("restore", "trial"))
     if not has_quota:  # with a quota, the limit equals the reservation
         task.memory_mb, task.container.memory_limit_mb = _TRIAL_RESERVED_MB, _MEMORY_MB
-        task.container.ClearField("shm_mb")
     task.priority = task.cpu_weight = 1
     task.start_deadline_ms = task.execution_timeout_ms = DAY_MS
     task.retention_ms = 7 * DAY_MS

@@ -14,7 +14,7 @@ from diegod.models.errors import Reason
 from diegod.v1.app_pb2 import BuildConfig
 from diegod.v1.cell_pb2 import CellStatus
 from diegod.v1.domain_pb2 import ListDomainsReply
-from diegod.v1.lrp_pb2 import ListInstancesReply
+from diegod.v1.lrp_pb2 import ListInstancesReply, ListLrpsReply
 from diegod.v1.record_pb2 import ActualLrp
 from tests.unit.client.fake_cluster import FakeCluster
 
@@ -28,6 +28,8 @@ async def fitted(cell_mb, lrp_mb=0, *, disk_mb=9000, task_mb=0, quota_mb=0, **bu
     cluster = FakeCluster()
     cluster.streams["LrpService/ListInstances"] = [ListInstancesReply(actual_lrps=[row])]
     cluster.calls["DomainService/List"] = ListDomainsReply(default_quota={"memory_mb": quota_mb})
+    lrp = {"instances": 1, "needs": row.needs}
+    cluster.streams["LrpService/List"] = [ListLrpsReply(desired_lrps=[lrp])]
     task = build_task("a", "d", "layer", build_with_limit(BuildConfig(**build), cells), "")
     client = Client.over(Connection(cluster, lambda: asyncio.sleep(0)))
     await fit_task(client, cells, "the build", task)
@@ -51,6 +53,12 @@ async def test_a_build_waits_for_other_tasks():
 
 async def test_a_quota_allows_no_separate_limit():
     assert await fitted(1780, 1024, quota_mb=4000) == (756, 0, 4096)
+
+
+async def test_a_build_uses_what_lrps_leave_of_the_quota():
+    assert await fitted(8000, 512, quota_mb=1024) == (512, 0, 4096)
+    with pytest.raises(DeployError, match="leaves 24 MB"):
+        await fitted(8000, 1000, quota_mb=1024)
 
 
 async def test_a_build_fits_a_small_disk():

@@ -18,12 +18,14 @@ INVALID = {
     "fifo": os.mkfifo,
     "directory": os.mkdir,
     "link": lambda path: path.symlink_to("other"),
-    "large": lambda path: path.write_text(json.dumps(VALID | {"name": "x" * REPORT_BYTES_MAX})),
+    "large": lambda path: path.write_text(
+        json.dumps(VALID | {"server_error": "x" * REPORT_BYTES_MAX})
+    ),
     "binary": lambda path: path.write_bytes(b"\xff\x00"),
     "nested": lambda path: path.write_text("[" * 50_000),
     "number": lambda path: path.write_text("7"),
     "overflow": lambda path: path.write_text('{"data_bytes": 1e999}'),
-    "surrogate": lambda path: path.write_text(r'{"name": "\ud800"}'),
+    "surrogate": lambda path: path.write_text(r'{"server_error": "\ud800"}'),
     "time": lambda path: path.write_text('{"checked_at": "0001-01-01T00:00:00Z"}'),
 }
 
