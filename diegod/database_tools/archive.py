@@ -34,6 +34,11 @@ class BaseBackup(NamedTuple):
     last_segment: int
     data_bytes: int
 
+    @property
+    def full_label(self) -> str:
+        """The label of the full backup that it needs."""
+        return self.label.partition("_")[0]
+
 
 @dataclass
 class ArchiveContents:
@@ -42,6 +47,8 @@ class ArchiveContents:
     #: For some segments, a time: all earlier commits are in that segment or before it. A file's
     #: own time cannot replace this, because archiving can lag, and an idle server writes no file.
     marks: dict[int, float] = field(default_factory=dict)
+    #: The `full_label` of each backup that has failed its trial restore.
+    damaged: set[str] = field(default_factory=set)
     newest_segment: int = 0
     wal_path: str = ""
 
@@ -59,14 +66,15 @@ class ArchiveContents:
     def windows(self) -> list[tuple[float, float]]:
         found: dict[int, tuple[float, float]] = {}
         for backup in self.backups:
-            if last := self.last_reachable(backup):
+            if backup.full_label not in self.damaged and (last := self.last_reachable(backup)):
                 start = found[last][0] if last in found else backup.finished_at
                 found[last] = start, self.restorable_until(backup)
         return sorted(found.values())
 
-    def backup_before(self, moment: float) -> BaseBackup | None:
+    def backup_before(self, moment: float, *, intact: bool = False) -> BaseBackup | None:
         """A replaced server can still take backups, so the later timeline has precedence."""
-        earlier = (each for each in self.backups if each.finished_at <= moment)
+        usable = (x for x in self.backups if not (intact and x.full_label in self.damaged))
+        earlier = (each for each in usable if each.finished_at <= moment)
         return max(earlier, key=lambda each: each.first_segment, default=None)
 
     def has_open_gap(self, archived_segment: int) -> bool:
@@ -84,10 +92,14 @@ class ArchiveContents:
                 retained[gaps, known[segment] // 3600] = segment
         self.marks = {each: known[each] for each in retained.values()}
 
-    def due_backup(self, now: float, archived_segment: int, failed_trial_at: float = 0) -> str:
+    def due_backup(self, now: float, archived_segment: int) -> str:
         """Return pgBackRest's type of the backup to take now, or ""."""
-        full = [each.finished_at for each in self.backups if each.is_full]
-        if not full or now - full[-1] >= RETENTION_DAYS * DAY_S or full[-1] < failed_trial_at:
+        full = [each for each in self.backups if each.is_full]
+        if (
+            not full
+            or full[-1].label in self.damaged
+            or now - full[-1].finished_at >= RETENTION_DAYS * DAY_S
+        ):
             return "full"
         is_old = now - self.backups[-1].finished_at >= DAY_S
         return "diff" if is_old or self.has_open_gap(archived_segment) else ""

@@ -7,7 +7,6 @@ import json
 import math
 import shutil
 from collections.abc import Callable
-from datetime import datetime
 from pathlib import Path
 from threading import Event, Lock, Thread
 from typing import Any
@@ -17,7 +16,6 @@ from diegod.database_tools.archive import (
     DAY_S,
     DIRECTORY_SEGMENTS,
     RETENTION_DAYS,
-    SEGMENT_BYTES,
     TIMELINE_SEGMENTS,
     ArchiveContents,
     segment_of,
@@ -27,7 +25,7 @@ from diegod.database_tools.layout import VOLUME
 from diegod.database_tools.sql import query
 from diegod.database_tools.system import timestamp
 
-#: Both files have fields of a `RecoveryReport`. The trial's `is_damaged` requests a full backup.
+#: Both files have fields of a `RecoveryReport`. The first also lists the `damaged` backups.
 TRIAL_FILE = f"{VOLUME}/trial.json"
 STATE_FILE = f"{VOLUME}/recovery.json"
 _LOCAL = Path(VOLUME, pgbackrest.LOCAL_NAME)
@@ -41,10 +39,13 @@ _FIRST_BACKUP_WAIT_S = 30
 def measure() -> dict[str, Any]:
     """Return a `RecoveryReport`, without a request to the repository."""
     report = _stored(STATE_FILE) | _stored(TRIAL_FILE)
-    report.pop("is_damaged", None)
+    report.pop("damaged", None)
     error = wal_queue.push_error() or report.get("archive_error") or wal_queue.lag_error()
-    waiting_bytes = len(wal_queue.waiting_segments()) * SEGMENT_BYTES
-    return report | {"archive_error": error, "unarchived_bytes": waiting_bytes}
+    return report | {"archive_error": error}
+
+
+def damaged_backups(volume: str = VOLUME) -> set[str]:
+    return set(_stored(f"{volume}/{Path(TRIAL_FILE).name}").get("damaged", ()))
 
 
 def _stored(path: str) -> dict[str, Any]:
@@ -132,6 +133,7 @@ class RepositoryJobs:
             is_idle = self._address and is_recent and last <= self._archived
             reads = force or not is_idle or self._report.get("archive_error")
             contents = self._read_contents() if reads else self._contents
+            contents.damaged = damaged_backups()
             self._contents, self._archived = contents, max(last, self._archived)
             contents.add_marks(marks := self._new_marks.copy())
             for segment in (each for each in marks if each < self._archived):
@@ -176,10 +178,7 @@ class RepositoryJobs:
             self._backup_now.wait()
 
     def _back_up_if_due(self) -> None:
-        trial, failed_at = _stored(TRIAL_FILE), 0.0
-        if trial.get("is_damaged"):
-            failed_at = datetime.fromisoformat(trial["trial_at"]).timestamp()
-        if kind := self._contents.due_backup(system.now(), self._archived, failed_at):
+        if kind := self._contents.due_backup(system.now(), self._archived):
             pgbackrest.call("stanza-create")
             if self._address:
                 pgbackrest.call("backup", f"--type={kind}", timeout_s=DAY_S)

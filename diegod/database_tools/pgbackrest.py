@@ -24,6 +24,7 @@ from diegod.database_tools.system import DatabaseToolError
 LOCAL_NAME = "repository"
 _CONFIGURATION = f"{RUNTIME}/pgbackrest.conf"
 COMMAND = ("pgbackrest", f"--config={_CONFIGURATION}", "--stanza=db")
+_CHECKED = "diegod-databases"
 _MARKS = "marks.json"
 #: The status code of `info` for a repository that it cannot read.
 _UNREADABLE = 99
@@ -149,12 +150,19 @@ def write_marks(marks: dict[int, float]) -> None:
     call("repo-put", "--raw", _MARKS, given=json.dumps(list(marks.items())))
 
 
+def is_checked_storage() -> bool:
+    """Distinguish a repository that is new from one whose storage is missing or not mounted."""
+    top = f"--repo1-path={Path(_own_settings()['options']['path'])}"
+    return bool(call("repo-ls", top, f"--filter=^{_CHECKED}$").strip())
+
+
 def main() -> None:
-    """The secret names no directory for the database, so the file is in the top directory."""
+    """The secret names no directory for the database, so the files are in the top directory."""
     configure(layout.PGDATA)
     probe = f"probe-{system.now():.6f}"
-    call("repo-put", "--raw", probe, given=probe)
-    is_stored = probe in call("repo-ls").split() and call("repo-get", "--raw", probe) == probe
+    for name in (probe, _CHECKED):
+        call("repo-put", "--raw", name, given=name)
+    is_stored = is_checked_storage() and call("repo-get", "--raw", probe) == probe
     call("repo-rm", probe)
     if not is_stored:
         raise DatabaseToolError("the repository does not return a file that was written to it")

@@ -6,12 +6,13 @@ Both get the source's secret. The result of `new` is the restored moment, in sec
 import json
 import math
 import shutil
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
 from diegod.database_tools import pgbackrest, system
 from diegod.database_tools.archive import ArchiveContents, BaseBackup
-from diegod.database_tools.archiving import TRIAL_FILE
+from diegod.database_tools.archiving import TRIAL_FILE, damaged_backups
 from diegod.database_tools.data_format import claim_volume
 from diegod.database_tools.disk_space import DiskSpaceError, require_space
 from diegod.database_tools.layout import PGDATA, RESULT_FILE, SOURCE_VOLUME, TRIAL_DIRECTORY
@@ -20,6 +21,13 @@ from diegod.database_tools.sql import query
 from diegod.database_tools.system import DatabaseToolError, timestamp
 
 _PARTIAL = f"{PGDATA}.new"
+#: The options override those that the owner has set for its databases.
+_CHECK = (
+    "env",
+    "PGOPTIONS=-crole=none -csearch_path=pg_catalog -cdefault_transaction_read_only=off "
+    "-cstatement_timeout=0 -ctransaction_timeout=0 -clock_timeout=0 -cidle_session_timeout=0",
+    *("pg_amcheck", "-Upostgres", "--all", "--install-missing"),
+)
 
 
 def _restore_new(target: float) -> None:
@@ -33,7 +41,9 @@ def _restore_new(target: float) -> None:
         shutil.rmtree(leftover, ignore_errors=True)
     source = last_checkpoint(f"{SOURCE_VOLUME}/{Path(PGDATA).name}")
     contents = _open_repository(target)
-    backup = _restore_base(contents, _PARTIAL, target)
+    contents.damaged = damaged_backups(SOURCE_VOLUME)
+    backup = _choose_backup(contents, _PARTIAL, target)
+    restore_backup(_PARTIAL, backup)
     last = contents.last_reachable(backup)
     # A shutdown archives everything before its checkpoint.
     is_complete = source.is_shutdown and source.segment == last + 1
@@ -63,15 +73,17 @@ def _open_repository(target: float) -> ArchiveContents:
     return contents
 
 
-def _restore_base(contents: ArchiveContents, directory: str, target: float) -> BaseBackup:
+def _choose_backup(contents: ArchiveContents, directory: str, target: float) -> BaseBackup:
     contents.marks = pgbackrest.read_marks()
     if backup := contents.backup_before(target):
-        directories = pgbackrest.wal_directories(contents, backup.first_segment)
+        intact = contents.backup_before(target, intact=True) or backup
+        directories = pgbackrest.wal_directories(contents, intact.first_segment)
         pgbackrest.read_segments(contents, directories)
+        if contents.last_reachable(intact) >= backup.first_segment:
+            backup = intact
     if backup is None or not contents.last_reachable(backup):
         raise DatabaseToolError(_not_restorable(contents, target))
     require_space(str(Path(directory).parent), backup.data_bytes)
-    restore_backup(directory, backup)
     return backup
 
 
@@ -100,18 +112,25 @@ def _not_restorable(contents: ArchiveContents, target: float) -> str:
 
 
 def _trial() -> None:
-    directory, failure, is_damaged = f"{TRIAL_DIRECTORY}/trial", "", False
+    directory, failure, damaged = f"{TRIAL_DIRECTORY}/trial", "", damaged_backups()
+    backup = None
     try:
         pgbackrest.configure(directory)
         contents = pgbackrest.read_backups()
-        backup = _restore_base(contents, directory, math.inf)
+        backup = _choose_backup(contents, directory, math.inf)
+        damaged &= {each.label for each in contents.backups}
+        restore_backup(directory, backup)
         with replayed(directory, contents.last_reachable(backup), fsync="off"):
-            system.run("pg_amcheck", "-Upostgres", "--all", "--install-missing", timeout_s=None)
+            system.run(*_CHECK, timeout_s=None)
+        damaged.discard(backup.full_label)
     except (DatabaseToolError, OSError) as error:
         failure = pgbackrest.error_summary(str(error))
-        is_damaged = not isinstance(error, DiskSpaceError | OSError)
+        if backup and not isinstance(error, DiskSpaceError | OSError):
+            with suppress(DatabaseToolError):  # an unreachable repository is not damaged
+                pgbackrest.read_backups()
+                damaged.add(backup.full_label)
     shutil.rmtree(directory, ignore_errors=True)
-    result = {"trial_at": timestamp(system.now()), "trial_error": failure, "is_damaged": is_damaged}
+    result = {"trial_at": timestamp(system.now()), "trial_error": failure, "damaged": [*damaged]}
     system.write_file(TRIAL_FILE, json.dumps({"repository": pgbackrest.own_address(), **result}))
     if failure:
         raise DatabaseToolError(failure)

@@ -18,6 +18,8 @@ from diegod.database_tools.wal_queue import STATUS_DIRECTORY
 
 #: Has the volume's identity and the repository's address, as of the last start.
 _LAST_START = Path(VOLUME, "last-start.json")
+#: Replaces the identity during a replay, because a failed one can leave a truncated new timeline.
+_UNFINISHED = "unfinished"
 _RESTART_TIMEOUT_S = 10
 
 
@@ -28,19 +30,26 @@ def roll_forward() -> None:
     last = json.loads(_LAST_START.read_text("utf-8")) if _LAST_START.exists() else ["", ""]
     is_copy = last[0] != identity or not Path(PGDATA).exists()  # no copy preserves the ctime
     if address and (is_copy or last[1] == address):
+        was_used = last[1] == address and Path(PGDATA).exists()
         try:
-            _catch_up(is_copy=is_copy)
+            _catch_up(is_copy=is_copy, was_used=was_used, is_retry=last[0] == _UNFINISHED)
         except DatabaseToolError as error:
             raise DatabaseToolError(
                 f"the volume can be older than the repository {address}, and cannot be updated "
-                f"from it: {error}. Repair the repository, or accept the volume's data with "
+                f"from it: {error}. Repair the repository. To give up its later writes "
+                "permanently, first save what `diegod db restore` can restore, and then run "
                 "`diegod db update NAME --repository local`"
             ) from None
-    if last != [identity, address] or not _LAST_START.exists():
-        system.write_file(str(_LAST_START), json.dumps([identity, address]))
+    _record_start(identity)
 
 
-def _catch_up(*, is_copy: bool) -> None:
+def _record_start(identity: str) -> None:
+    text = json.dumps([identity, pgbackrest.own_address()])
+    if not _LAST_START.exists() or _LAST_START.read_text("utf-8") != text:  # the disk can be full
+        system.write_file(str(_LAST_START), text)
+
+
+def _catch_up(*, is_copy: bool, was_used: bool, is_retry: bool) -> None:
     try:
         contents = pgbackrest.read_backups(120 if is_copy else _RESTART_TIMEOUT_S)
     except DatabaseToolError as error:
@@ -48,17 +57,24 @@ def _catch_up(*, is_copy: bool) -> None:
             raise
         system.log(f"starting without the repository: {error}")
         return
+    if (backup := contents.backup_before(math.inf)) is None:
+        if is_copy and (was_used or not pgbackrest.is_checked_storage()):
+            raise DatabaseToolError("it has no backup. Check that its storage is mounted")
+        return
     start, newest = last_checkpoint(PGDATA).segment, contents.newest_segment
     # The snapshot of a virtual machine is outdated too, but has the same identity.
-    is_behind = newest >= start and not any(STATUS_DIRECTORY.glob(f"{segment_name(newest)}.*"))
-    backup = contents.backup_before(math.inf)
-    if backup is None or not (is_copy or is_behind):
+    knows_newest = start > newest or any(STATUS_DIRECTORY.glob(f"{segment_name(newest)}.*"))
+    is_behind = is_retry or not knows_newest
+    if not (is_copy or is_behind):
         return
     system.log("the volume can be older than its repository: replaying the archived WAL")
-    _LAST_START.unlink(missing_ok=True)
+    # An outdated copy need not be crash-consistent. Other files can have unarchived commits.
+    needs_backup = (is_copy and is_behind) or start < backup.first_segment
+    _require_wal(contents, backup.first_segment if needs_backup else start)
     Path(STATE_FILE).unlink(missing_ok=True)
-    _require_wal(contents, max(start, backup.first_segment))
-    if start < backup.first_segment:
+    if is_behind or needs_backup:
+        _record_start(_UNFINISHED)
+    if needs_backup:
         restore_backup(PGDATA, backup)
     # With `archive_mode`, the new timeline's files are queued for the real server.
     through = newest if is_behind else 0

@@ -86,7 +86,6 @@ class RecoveryReport(_message.Message):
     LAST_BACKUP_AT_FIELD_NUMBER: _builtins.int
     BACKUP_ERROR_FIELD_NUMBER: _builtins.int
     ARCHIVE_ERROR_FIELD_NUMBER: _builtins.int
-    UNARCHIVED_BYTES_FIELD_NUMBER: _builtins.int
     HAS_OPEN_GAP_FIELD_NUMBER: _builtins.int
     TRIAL_AT_FIELD_NUMBER: _builtins.int
     TRIAL_ERROR_FIELD_NUMBER: _builtins.int
@@ -97,8 +96,6 @@ class RecoveryReport(_message.Message):
     """Why the last base backup failed"""
     archive_error: _builtins.str
     """Why WAL cannot be archived now, or why the repository cannot be read"""
-    unarchived_bytes: _builtins.int
-    """The WAL that waits for archiving"""
     has_open_gap: _builtins.bool
     """WAL after the newest base backup is missing, so later writes cannot be restored"""
     trial_error: _builtins.str
@@ -127,7 +124,6 @@ class RecoveryReport(_message.Message):
         last_backup_at: _timestamp_pb2.Timestamp | None = ...,
         backup_error: _builtins.str = ...,
         archive_error: _builtins.str = ...,
-        unarchived_bytes: _builtins.int = ...,
         has_open_gap: _builtins.bool = ...,
         trial_at: _timestamp_pb2.Timestamp | None = ...,
         trial_error: _builtins.str = ...,
@@ -135,7 +131,7 @@ class RecoveryReport(_message.Message):
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "last_backup_at", b"last_backup_at", "trial_at", b"trial_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["archive_error", b"archive_error", "backup_error", b"backup_error", "created_at", b"created_at", "has_open_gap", b"has_open_gap", "last_backup_at", b"last_backup_at", "repository", b"repository", "trial_at", b"trial_at", "trial_error", b"trial_error", "unarchived_bytes", b"unarchived_bytes", "windows", b"windows"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["archive_error", b"archive_error", "backup_error", b"backup_error", "created_at", b"created_at", "has_open_gap", b"has_open_gap", "last_backup_at", b"last_backup_at", "repository", b"repository", "trial_at", b"trial_at", "trial_error", b"trial_error", "windows", b"windows"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -6,7 +6,9 @@ import pytest
 
 from tests.cluster.waiting import until
 from tests.databases.recovery import (
+    archive_now,
     await_report,
+    in_server,
     in_volume,
     insert,
     rejection,
@@ -66,18 +68,22 @@ def test_an_outdated_volume_rolls_forward_or_does_not_start(db, tmp_path):
         run("lrp", "start", "shop", *flags)
 
     older_copy = "rm -r *; cp -a .copy/* ."
+    torn_copy = f"{older_copy}; rm -r postgres/base/1????"
     same_identity = "rm -r postgres; cp -a .copy/postgres ."
     with repository_server(db.cluster, "sftp", tmp_path) as (flags, _):
         db.run("create", "shop", "-m", "128", *flags)
         first = insert(db, "shop", 0)
         restart_after("mkdir .copy; cp -a * .copy")
-        for value, script in enumerate((older_copy, same_identity, "rm -r *"), 1):
+        for value, script in enumerate((same_identity, torn_copy, "rm -r *"), 1):
             insert(db, "shop", value)
             restart_after(script)
             assert rows(db, "shop") == [*range(value + 1)]
         insert(db, "shop", 4)
         assert restored_rows(db, "shop") == [0, 1, 2, 3, 4]
         assert restored_rows(db, "shop", "--to", first) == [0]
+
+        restart_after("cp -a format moved; mv moved format")  # as after `volume move`
+        assert rows(db, "shop") == [0, 1, 2, 3, 4]
 
         run("lrp", "stop", "store")
         restart_after("true")
@@ -86,9 +92,44 @@ def test_an_outdated_volume_rolls_forward_or_does_not_start(db, tmp_path):
         await_report(db, "shop", lambda x: x["archive_error"])
 
         restart_after(older_copy, "--detach")
-        until("the error", lambda: "--repository local" in run("logs", "shop").shown, 180)
+        until(
+            "the error",
+            lambda: "--repository local" in db.cluster.dev.run("logs", "shop").shown,
+            180,
+        )
         db.run("update", "shop", "--repository", "local")
         assert rows(db, "shop") == [0]
+
+
+def test_missing_storage_or_damaged_wal_never_starts_a_server_with_old_data(db, tmp_path):
+    run = db.cluster.run
+
+    def await_error(text):
+        until(text, lambda: text in db.cluster.dev.run("logs", "shop").shown, 180)
+
+    with repository_server(db.cluster, "sftp", tmp_path) as (flags, _):
+        db.run("create", "shop", "-m", "128", *flags)
+        insert(db, "shop", 1)
+        archive_now(db, "shop")
+        insert(db, "shop", 2)
+        run("lrp", "stop", "shop")
+        in_volume(db, "shop", "rm -r *")
+        in_server(db, "store", "cd /store; mv databases intact")
+        run("lrp", "start", "shop", "--detach")
+        await_error("storage is mounted")
+
+        damage = """
+            cd /store; cp -a intact damaged; set -- $(ls -r damaged/*/archive/db/*/0*/*.zst)
+            cp $3 $1; cp $3 $2; mv damaged databases
+        """
+        in_server(db, "store", damage)
+        await_error("WAL is damaged")
+
+        run("lrp", "stop", "shop")
+        in_server(db, "store", "cd /store; rm -r databases; mv intact databases")
+        run("lrp", "start", "shop")
+        assert rows(db, "shop") == [1, 2]
+        db.remove_all()
 
 
 def test_a_lost_machine_loses_no_archived_write(db, tmp_path):

@@ -33,8 +33,8 @@ def test_restore_returns_exactly_the_requested_moment(db):
     assert restored_rows(db, "old") == [1, 3]
     assert db.sql("shop", "select to_regclass('t')") == ""
 
-    for taken in ("old", "shop"):
-        assert "already exists" in rejection(db, "restore", "shop", "--to", first, "--as", taken)
+    for taken, why in (("old", "diegod db create old"), ("shop", "already exists")):
+        assert why in rejection(db, "restore", "shop", "--to", first, "--as", taken)
     soon = db.sql("shop", "select now() + '4 minutes'")
     for moment, why in (("2999-01-01", "future"), (soon, "future"), ("1 day ago", "can restore")):
         assert why in rejection(db, "restore", "shop", "--to", moment, "--as", "copy")
@@ -85,6 +85,9 @@ def test_a_gap_is_reported_and_closed_by_a_backup(db):
 def test_the_trial_finds_a_damaged_backup_and_an_idle_window_grows(db):
     db.run("create", "shop", "-m", "128")
     insert(db, "shop", 1)
+    settings = ("role = owner", "statement_timeout = 1", "default_transaction_read_only = on")
+    db.sql("shop", "".join(f"alter database app set {each};" for each in settings))
+    archive_now(db, "shop")
     run_trial(db, "shop").succeeded()
     in_server(db, "shop", "truncate -s 1000 /data/repository/backup/db/2*/bundle/1")
     assert run_trial(db, "shop").status
@@ -96,6 +99,7 @@ def test_the_trial_finds_a_damaged_backup_and_an_idle_window_grows(db):
         db, "shop", lambda x: datetime.fromisoformat(x["windows"][-1]["end"]) > idle_at
     )
     assert not report["trial_error"]
+    assert report["windows"][0]["start"] == report["last_backup_at"]
     assert "00000002.history" not in in_server(db, "shop", "ls -R /data/repository")
 
 

@@ -127,6 +127,14 @@ async def _earlier_attempt(
     # A database that has a server can have later writes.
     if task and not task.failed and task.definition.annotation == request and not found.lrp:
         return task
+    if not is_unfinished and task and task.result:
+        when = moment_text(_moment(task.result))
+        raise DeployError(
+            Reason.RESOURCE_CONFLICT,
+            f"database {name} already exists: it was restored to {when}. "
+            f"If that command was interrupted, finish it with: {found.command('db create')}. "
+            "For another restore, choose another name",
+        )
     if not is_unfinished:
         raise _exists(found)
     caller.note(f"discarding the unfinished restore {name}")

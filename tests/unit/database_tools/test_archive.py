@@ -52,7 +52,17 @@ def test_backups_are_due_daily_and_after_a_gap_a_new_timeline_or_a_failed_trial(
     assert contents.due_backup(200, 2) == ""
     assert contents.due_backup(200, 3) == contents.due_backup(200, TIMELINE_SEGMENTS) == "diff"
     assert contents.due_backup(100 + DAY_S, 2) == "diff"
-    assert contents.due_backup(100 + 7 * DAY_S, 2) == contents.due_backup(200, 2, 150) == "full"
+    assert contents.due_backup(100 + 7 * DAY_S, 2) == "full"
+    contents.damaged = {"label"}
+    assert contents.due_backup(200, 2) == "full"
+
+
+def test_a_damaged_backup_and_its_dependants_start_no_window():
+    labels = {1: "1F", 3: "1F_3D", 5: "5F"}
+    backups = [backup(at, at)._replace(label=label) for at, label in labels.items()]
+    contents = ArchiveContents(backups, {*range(1, 7)}, damaged={"1F"})
+    assert contents.windows() == [(5, 5)]
+    assert contents.backup_before(4, intact=True) is None
 
 
 def test_an_error_omits_the_http_exchange():
