@@ -58,8 +58,8 @@ def write_app(cluster, name, services):
 
 
 def reuse_image(cluster, name, services, **keys):
-    """Write a manifest with the image of shop, so that a push needs no build."""
-    image = shown(cluster, "shop")["release"]["image"].removeprefix("docker://")
+    """Write a manifest with the image of wiki, so that a push needs no build."""
+    image = shown(cluster, "wiki")["release"]["image"].removeprefix("docker://")
     entry = {"name": name, "memory": "128M", "services": services, "docker": {"image": image}}
     entry |= {"command": "python web.py", **keys}
     cluster.write(name, {"manifest.yml": json.dumps({"applications": [entry]})})
@@ -81,47 +81,47 @@ def roles(db, name):
 def test_a_binding_survives_pushes_rollbacks_and_failures(cluster, db):
     for name in ("one", "two"):
         db.run("create", name, "-m", "128")
-    write_app(cluster, "shop", ["one", "mail"])
-    assert "Did you mean one?" in cluster.try_push("shop", "--db", "onee").err
-    assert "manifest.yml:1: services: mail is not a database" in cluster.push("shop")
-    first = url(cluster, "shop")
+    write_app(cluster, "wiki", ["one", "mail"])
+    assert "Did you mean one?" in cluster.try_push("wiki", "--db", "onee").err
+    assert "manifest.yml:1: services: mail is not a database" in cluster.push("wiki")
+    first = url(cluster, "wiki")
     assert first.endswith("@one:5432/app")
-    assert db.sql("one", "select role from runs") == "app_shop"
-    assert shown(cluster, "shop")["databases"] == {"one": ["DATABASE_URL"]}
-    assert "already bound" in db.run("bind", "one", "shop").err
-    assert "is bound to shop" in db.attempt("rm", "one", "--delete-data").err
+    assert db.sql("one", "select role from runs") == "app_wiki"
+    assert shown(cluster, "wiki")["databases"] == {"one": ["DATABASE_URL"]}
+    assert "already bound" in db.run("bind", "one", "wiki").err
+    assert "is bound to wiki" in db.attempt("rm", "one", "--delete-data").err
 
-    assert "--replace" in db.attempt("bind", "two", "shop").err
+    assert "--replace" in db.attempt("bind", "two", "wiki").err
     db.sql("two", "create table runs (other int)")
-    assert "release command" in db.attempt("bind", "two", "shop", "--replace").err
-    assert (url(cluster, "shop"), roles(db, "one"), roles(db, "two")) == (first, ["app_shop"], [])
+    assert "release command" in db.attempt("bind", "two", "wiki", "--replace").err
+    assert (url(cluster, "wiki"), roles(db, "one"), roles(db, "two")) == (first, ["app_wiki"], [])
     db.sql("two", "drop table runs")
-    cluster.run("app", "stop", "shop")
-    db.run("bind", "two", "shop", "--replace")
-    cluster.run("app", "start", "shop")
-    second = url(cluster, "shop")
+    cluster.run("app", "stop", "wiki")
+    db.run("bind", "two", "wiki", "--replace")
+    cluster.run("app", "start", "wiki")
+    second = url(cluster, "wiki")
     assert second.endswith("@two:5432/app")
-    assert (roles(db, "one"), roles(db, "two")) == ([], ["app_shop"])
-    cluster.run("app", "rollback", "shop")
-    assert url(cluster, "shop") == second
+    assert (roles(db, "one"), roles(db, "two")) == ([], ["app_wiki"])
+    cluster.run("app", "rollback", "wiki")
+    assert url(cluster, "wiki") == second
 
-    reuse_image(cluster, "shop", ["one"])
+    reuse_image(cluster, "wiki", ["one"])
     cluster.run("lrp", "stop", "two")
-    assert "one is not bound" in cluster.push("shop")
-    assert url(cluster, "shop") == second
-    db.run("bind", "one", "shop", "--as", "OLD_URL")
-    assert url(cluster, "shop", "OLD_URL").endswith("@one:5432/app")
-    exported = cluster.run("app", "manifest", "shop", "-o", "json")
+    assert "one is not bound" in cluster.push("wiki")
+    assert url(cluster, "wiki") == second
+    db.run("bind", "one", "wiki", "--as", "OLD_URL")
+    assert url(cluster, "wiki", "OLD_URL").endswith("@one:5432/app")
+    exported = cluster.run("app", "manifest", "wiki", "-o", "json")
     [entry] = json.loads(exported.out)["applications"]
     assert entry["services"] == ["two", {"name": "one", "as": "OLD_URL"}]
     assert "secrets" not in exported.out + exported.err
 
-    db.run("unbind", "two", "shop")
-    cluster.run("app", "rollback", "shop")
-    assert url(cluster, "shop") is None
+    db.run("unbind", "two", "wiki")
+    cluster.run("app", "rollback", "wiki")
+    assert url(cluster, "wiki") is None
     cluster.run("lrp", "start", "two")
     assert roles(db, "two") == []
-    cluster.run("app", "rm", "shop", "--detach")
+    cluster.run("app", "rm", "wiki", "--detach")
     db.run("rm", "one")
     assert "binding" not in cluster.run("secret", "ls").out
 
@@ -129,9 +129,9 @@ def test_a_binding_survives_pushes_rollbacks_and_failures(cluster, db):
 def test_apps_share_a_database_but_a_preview_does_not(cluster, db):
     db.run("create", "one", "-m", "128")
     db.run("create", "jobs", "--engine", "valkey")
-    write_app(cluster, "shop", [])
-    assert "DATABASE_URL" in cluster.try_push("shop").err
-    db.run("bind", "one", "shop")  # it completes the failed first push
+    write_app(cluster, "wiki", [])
+    assert "DATABASE_URL" in cluster.try_push("wiki").err
+    db.run("bind", "one", "wiki")  # it completes the failed first push
     schedule = {"name": "log", "cron": "* * * * *", "command": "python migrate.py"}
     reuse_image(cluster, "postgres", [], schedules=[schedule])
     cluster.push("postgres", "--db", "one", "--db", "jobs")
@@ -140,21 +140,21 @@ def test_apps_share_a_database_but_a_preview_does_not(cluster, db):
     privileged = "rolsuper or rolcreaterole or rolreplication or rolbypassrls"
     assert db.sql("one", f"select rolname from pg_roles where {privileged}") == "postgres"
 
-    reuse_image(cluster, "shop", ["one"])
-    assert "are not bound" in cluster.push("shop", "--name", "pr-1", "--expires", "1h")
+    reuse_image(cluster, "wiki", ["one"])
+    assert "are not bound" in cluster.push("wiki", "--name", "pr-1", "--expires", "1h")
     assert url(cluster, "pr-1") is None
-    cluster.push("shop", "--name", "pr-1", "--expires", "5s", "--db", "one")
+    cluster.push("wiki", "--name", "pr-1", "--expires", "5s", "--db", "one")
     until("the expiry", lambda: "pr-1" not in cluster.run("lrp", "ls").out, 120)
     until("the schedule", lambda: "app_postgres" in db.sql("one", "table runs"), 120)
 
     reuse_image(cluster, "broken", ["one"], command="false")
     assert "Nothing was deployed" in cluster.try_push("broken").err
-    assert roles(db, "one") == ["app_broken", "app_postgres", "app_shop"]
+    assert roles(db, "one") == ["app_broken", "app_postgres", "app_wiki"]
     db.run("unbind", "one", "broken")
     cluster.run("app", "rm", "postgres")
-    assert roles(db, "one") == ["app_shop"]
+    assert roles(db, "one") == ["app_wiki"]
     assert "app_postgres" not in db.run("shell", "jobs", "--", "acl", "users").out
 
-    taken = [f"role.app_{n}=@{cluster.sources}/shop/Procfile" for n in range(DATABASE_BINDINGS_MAX)]
+    taken = [f"role.app_{n}=@{cluster.sources}/wiki/Procfile" for n in range(DATABASE_BINDINGS_MAX)]
     cluster.run("secret", "set", "db_jobs", *taken)
-    assert f"already has {DATABASE_BINDINGS_MAX} bindings" in db.attempt("bind", "jobs", "shop").err
+    assert f"already has {DATABASE_BINDINGS_MAX} bindings" in db.attempt("bind", "jobs", "wiki").err
