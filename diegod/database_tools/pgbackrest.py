@@ -44,7 +44,6 @@ compress-level=1
 start-fast=y
 resume=n
 repo1-bundle=y
-repo1-block=y
 repo1-retention-full-type=time
 repo1-retention-full={RETENTION_DAYS}
 repo1-retention-history=0
@@ -80,6 +79,8 @@ def configure(directory: str, volume: str = VOLUME, *, local: bool = False) -> N
         for option, text in own["files"].items():
             options[option] = f"{RUNTIME}/{option}"
             system.write_file(options[option], f"{text.strip()}\n")
+    # Each range of blocks would leave a file open on an SFTP server (see `replay.restore_backup`).
+    options["block"] = "n" if options.get("type") == "sftp" else "y"
     lines = "\n".join(f"repo1-{name}={value}" for name, value in options.items())
     system.write_file(_CONFIGURATION, f"[global]\n{lines}{_SETTINGS}pg1-path={directory}\n")
 

@@ -13,7 +13,7 @@ from diegod.database_tools.archive import (
     segment_name,
     segment_of,
 )
-from diegod.database_tools.disk_space import guarded, run_guarded
+from diegod.database_tools.disk_space import DiskSpaceError, guarded, run_guarded
 from diegod.database_tools.postgres_settings import server_command
 from diegod.database_tools.sql import query
 
@@ -53,11 +53,26 @@ def last_checkpoint(directory: str) -> Checkpoint:
 
 
 def restore_backup(directory: str, backup: BaseBackup) -> None:
-    """Existing files that match the backup are not downloaded."""
+    """Existing files that match the backup are not downloaded.
+
+    pgBackRest 2.55 does not close the files that it reads over SFTP, and a server allows about
+    1,000 for each connection. So a failed restore continues for as long as it makes progress.
+    """
     Path(directory).mkdir(exist_ok=True)
     Path(directory, "postmaster.pid").unlink(missing_ok=True)
     options = (f"--set={backup.label}", "--delta", "--target-timeline=current")
-    run_guarded(directory, *pgbackrest.COMMAND, "restore", *options)
+    started_at, restored = system.now(), set[tuple[Path, float]]()
+    while True:
+        try:
+            return run_guarded(directory, *pgbackrest.COMMAND, "restore", *options)
+        except DiskSpaceError:
+            raise
+        except system.DatabaseToolError:
+            # A file gets its original time when it is complete.
+            files = {(x, x.lstat().st_mtime) for x in Path(directory).rglob("*")}
+            if not (new := {each for each in files if each[1] < started_at} - restored):
+                raise
+            restored |= new
 
 
 @contextmanager

@@ -26,18 +26,12 @@ class DatabaseReport(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     CHECKED_AT_FIELD_NUMBER: _builtins.int
-    NAME_FIELD_NUMBER: _builtins.int
-    ENGINE_FIELD_NUMBER: _builtins.int
     SERVER_ERROR_FIELD_NUMBER: _builtins.int
     DATA_BYTES_FIELD_NUMBER: _builtins.int
     DISK_FREE_BYTES_FIELD_NUMBER: _builtins.int
     DISK_TOTAL_BYTES_FIELD_NUMBER: _builtins.int
     MEMORY_PERCENT_FIELD_NUMBER: _builtins.int
     RECOVERY_FIELD_NUMBER: _builtins.int
-    name: _builtins.str
-    """The name of the database in its domain"""
-    engine: _builtins.str
-    """postgres or valkey"""
     server_error: _builtins.str
     """Why the server does not answer queries, or cannot store writes. Empty: it works"""
     data_bytes: _builtins.int
@@ -58,8 +52,6 @@ class DatabaseReport(_message.Message):
         self,
         *,
         checked_at: _timestamp_pb2.Timestamp | None = ...,
-        name: _builtins.str = ...,
-        engine: _builtins.str = ...,
         server_error: _builtins.str = ...,
         data_bytes: _builtins.int = ...,
         disk_free_bytes: _builtins.int = ...,
@@ -69,7 +61,7 @@ class DatabaseReport(_message.Message):
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "recovery", b"recovery"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "data_bytes", b"data_bytes", "disk_free_bytes", b"disk_free_bytes", "disk_total_bytes", b"disk_total_bytes", "engine", b"engine", "memory_percent", b"memory_percent", "name", b"name", "recovery", b"recovery", "server_error", b"server_error"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "data_bytes", b"data_bytes", "disk_free_bytes", b"disk_free_bytes", "disk_total_bytes", b"disk_total_bytes", "memory_percent", b"memory_percent", "recovery", b"recovery", "server_error", b"server_error"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -11,6 +11,8 @@ from tests.push.image_parts import install_from_conda_forge
 from tests.push.packages import PACKAGES
 
 S3_SECRET = "s3cr3t/of+the=bucket"
+#: Real servers allow 1,024.
+SFTP_OPEN_FILES = 48
 _PREFIX = PACKAGES / "repository-servers"
 _MINIO = f"""
 mkdir -p /store/bucket /certs; cp /keys/* /certs
@@ -20,6 +22,7 @@ exec {_PREFIX}/bin/minio server --quiet --address :9000 --certs-dir /certs /stor
 _SSHD = f"""
 echo 'sshd:*:900:900::/:/bin/false\ntester:*:901:901::/store:/bin/sh' >>/etc/passwd
 mkdir -p /var/empty; chown 901 /store; install -m 600 /keys/host /host
+ulimit -n {SFTP_OPEN_FILES}
 exec {_PREFIX}/bin/sshd -De -f /dev/null -p 9000 -h /host -o AuthorizedKeysFile=/keys/client.pub \
     -o StrictModes=no -o PerSourcePenalties=no -o PidFile=none -o 'Subsystem=sftp internal-sftp'
 """

@@ -17,7 +17,7 @@ from tests.databases.recovery import (
     run_trial,
     volume_of,
 )
-from tests.databases.repository_servers import S3_SECRET, repository_server
+from tests.databases.repository_servers import S3_SECRET, SFTP_OPEN_FILES, repository_server
 
 
 @pytest.mark.parametrize("kind", ["s3", "sftp"])
@@ -56,6 +56,19 @@ def test_a_database_changes_to_its_own_repository_and_back(db, kind, tmp_path):
         db.run("rm", "shop", "--delete-data")
         db.run("create", "shop", "-m", "128", *flags)
         assert db.sql("shop", "select to_regclass('t')") == ""
+        db.remove_all()
+
+
+def test_a_restore_reads_more_files_than_an_sftp_server_lets_it_open(db, tmp_path):
+    """pgBackRest stores each file above 2 MB separately."""
+    table = "create table t{} with (fillfactor = 10) as select generate_series(1, 6500) n;"
+    with repository_server(db.cluster, "sftp", tmp_path) as (flags, _):
+        db.run("create", "shop", "-m", "128")
+        db.sql("shop", "".join(map(table.format, ["", *range(SFTP_OPEN_FILES)])))
+        assert int(db.sql("shop", "select pg_relation_size('t')")) > 2 << 20
+        db.run("update", "shop", *flags)
+        await_report(db, "shop", lambda x: x.get("windows"))
+        assert restored_rows(db, "shop") == [*range(1, 6501)]
         db.remove_all()
 
 

@@ -107,11 +107,11 @@ def test_valkey_retains_its_keys_and_rejects_writes_before_it_is_killed(db):
 
 def test_an_operator_of_one_domain_works_within_its_quota(db, request):
     cluster = db.cluster
-    cluster.run("domain", "quota", "team", "--memory", "400")
+    cluster.run("domain", "quota", "team", "--memory", "464")
     terminal = add_operator(cluster.dev, "ann", "team").with_environ(DIEGOD_DOMAIN="team")
     team = Databases(replace(cluster, dev=replace(cluster.dev, terminal=terminal)))
     request.addfinalizer(team.remove_all)
-    assert "quota of domain team leaves 400 MB" in team.attempt("create", "shop").err
+    assert "quota of domain team leaves 464 MB" in team.attempt("create", "shop").err
     team.run("create", "shop", "-m", "256")
     team.run("import", "shop", "-", given=b"create table t as select 1;\n")
     team.cluster.write("site", {"index.html": "hello"})

@@ -20,8 +20,6 @@ if TYPE_CHECKING:
 
 #: The smallest reservation of memory or disk space that a fitted task gets.
 _RESERVED_MB_MIN = 16
-#: The smallest limit to which a quota reduces a task.
-_LIMIT_MB_MIN = 128
 FREE_CAPACITY = "Stop another workload or lower its -m, or add a cell. See diegod cell ls"
 
 
@@ -74,11 +72,16 @@ async def capacity_for(
 
 
 async def fit_task(
-    client: "Client", cells: Sequence[CellStatus], name: str, task: TaskDefinition
+    client: "Client",
+    cells: Sequence[CellStatus],
+    name: str,
+    task: TaskDefinition,
+    limit_mb_min: int = 128,
 ) -> None:
     """Lower the reservations to what is free. Raises DeployError if the cells are full.
 
     The memory limit remains, except in a domain with a quota, where it equals the reservation.
+    The quota must leave at least `limit_mb_min`.
     """
     if not (available := [each for each in cells if accepts_workloads(each.cell)]):
         return
@@ -90,7 +93,7 @@ async def fit_task(
     if task.disk_mb > free.disk_mb:
         task.disk_mb = free.disk_mb * 3 // 4
     if (quota_mb := await free_quota_mb(client, task.domain)) is not None:
-        require_quota(task.domain, name, min(task.memory_mb, _LIMIT_MB_MIN), quota_mb)
+        require_quota(task.domain, name, min(task.memory_mb, limit_mb_min), quota_mb)
         task.memory_mb = min(task.memory_mb, free.memory_mb, quota_mb)
     elif task.memory_mb > free.memory_mb:
         task.container.memory_limit_mb = task.memory_mb

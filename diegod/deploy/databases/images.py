@@ -21,6 +21,9 @@ from diegod.v1.record_pb2 import Task
 if TYPE_CHECKING:
     from diegod.client import Client
 
+#: Compiling the locale takes 150 MB.
+_BUILD_MB_MIN = 192
+
 
 class EngineImage(NamedTuple):
     rootfs: str
@@ -63,7 +66,7 @@ async def engine_image(
         if wanted:
             definition.placement.constraints.append(f"arch = {wanted}")
             definition.placement.preferences.add(constraint=f"cell = {cell_id}")
-        await fit_task(client, image_cells(cells), "the build", definition)
+        await fit_task(client, image_cells(cells), "the build", definition, _BUILD_MB_MIN)
         task = (await client.tasks.desire(definition, "diegod db")).task
     if not task.built_image:
         what = f"{engine.title} {engine.major} from the packages of Debian {engine.debian}"
