@@ -156,3 +156,18 @@ def test_valkey_names_the_volume_backups(db):
     db.run("create", "jobs", "--engine", "valkey")
     assert "diegod volume restore db_jobs_" in rejection(db, "restore", "jobs", "--as", "copy")
     assert "Volume backups" in rejection(db, "update", "jobs", "--repository", "local")
+
+
+def test_a_restore_gets_less_memory_on_a_nearly_full_cell(db):
+    db.run("create", "shop", "-m", "256", "--cell", "cell-1")
+    insert(db, "shop", 1)
+
+    async def free_mb():
+        async with db.cluster.dev.client() as client:
+            (found,) = (x for x in await client.cells.list() if x.cell.cell_id == "cell-1")
+            return found.cell.capacity.memory_mb - found.used.memory_mb
+
+    db.run("update", "shop", "-m", str(256 + asyncio.run(free_mb()) - 128))
+    run_trial(db, "shop").succeeded()
+    assert "gets 128 MB" in db.run("restore", "shop", "--as", "copy").err
+    assert rows(db, "copy") == [1]
