@@ -11,7 +11,7 @@ from pathlib import Path
 from threading import Event, Lock, Thread
 from typing import Any
 
-from diegod.database_tools import pgbackrest, system, wal_queue
+from diegod.database_tools import pgbackrest, system, takeover, wal_queue
 from diegod.database_tools.archive import (
     DAY_S,
     DIRECTORY_SEGMENTS,
@@ -153,6 +153,8 @@ class RepositoryJobs:
     def _read_contents(self) -> ArchiveContents:
         """List the directories that can have new WAL, and one of the others in turn."""
         known, contents = self._contents, pgbackrest.read_backups()
+        if self._address and takeover.detect(contents, wal_queue.last_segment(complete=False)):
+            raise system.DatabaseToolError(takeover.ERROR)
         directories = pgbackrest.wal_directories(contents)
         older = [each for each in directories if each < known.newest_segment // DIRECTORY_SEGMENTS]
         cached = {each for at, each in enumerate(older) if at != self._scans % len(older)}

@@ -10,7 +10,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
-from diegod.database_tools import pgbackrest, system
+from diegod.database_tools import pgbackrest, system, takeover
 from diegod.database_tools.archive import ArchiveContents, BaseBackup
 from diegod.database_tools.archiving import TRIAL_FILE, damaged_backups
 from diegod.database_tools.data_format import claim_volume
@@ -42,6 +42,8 @@ def _restore_new(target: float) -> None:
     source = last_checkpoint(f"{SOURCE_VOLUME}/{Path(PGDATA).name}")
     contents = _open_repository(target)
     contents.damaged = damaged_backups(SOURCE_VOLUME)
+    if takeover.was_detected(SOURCE_VOLUME):
+        contents.backups = [x for x in contents.backups if x.first_segment <= source.segment]
     backup = _choose_backup(contents, _PARTIAL, target)
     restore_backup(_PARTIAL, backup)
     last = contents.last_reachable(backup)

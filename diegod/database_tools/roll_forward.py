@@ -8,7 +8,7 @@ import json
 import math
 from pathlib import Path
 
-from diegod.database_tools import pgbackrest, system
+from diegod.database_tools import pgbackrest, system, takeover
 from diegod.database_tools.archive import TIMELINE_SEGMENTS, ArchiveContents, segment_name
 from diegod.database_tools.archiving import STATE_FILE
 from diegod.database_tools.layout import FORMAT_FILE, PGDATA, VOLUME
@@ -29,7 +29,7 @@ def roll_forward() -> None:
     identity, address = f"{file.st_ino}-{file.st_ctime_ns}", pgbackrest.own_address()
     last = json.loads(_LAST_START.read_text("utf-8")) if _LAST_START.exists() else ["", ""]
     is_copy = last[0] != identity or not Path(PGDATA).exists()  # no copy preserves the ctime
-    if address and (is_copy or last[1] == address):
+    if address and (is_copy or last[1] == address) and not takeover.was_detected():
         was_used = last[1] == address and Path(PGDATA).exists()
         try:
             _catch_up(is_copy=is_copy, was_used=was_used, is_retry=last[0] == _UNFINISHED)
@@ -62,6 +62,8 @@ def _catch_up(*, is_copy: bool, was_used: bool, is_retry: bool) -> None:
             raise DatabaseToolError("it has no backup. Check that its storage is mounted")
         return
     start, newest = last_checkpoint(PGDATA).segment, contents.newest_segment
+    if not is_copy and takeover.detect(contents, start):
+        return
     # The snapshot of a virtual machine is outdated too, but has the same identity.
     knows_newest = start > newest or any(STATUS_DIRECTORY.glob(f"{segment_name(newest)}.*"))
     is_behind = is_retry or not knows_newest

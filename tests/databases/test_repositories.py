@@ -114,6 +114,31 @@ def test_an_outdated_volume_rolls_forward_or_does_not_start(db, tmp_path):
         assert rows(db, "shop") == [0]
 
 
+def test_the_copy_of_a_drill_never_replaces_the_original(db, tmp_path):
+    """One volume has both roles in turn. Without last-start.json, it counts as a copy."""
+
+    def restart_after(script):
+        db.cluster.run("lrp", "stop", "shop")
+        in_volume(db, "shop", script)
+        db.cluster.run("lrp", "start", "shop")
+
+    with repository_server(db.cluster, "s3", tmp_path) as (flags, _):
+        db.run("create", "shop", "-m", "128", *flags)
+        insert(db, "shop", 1)
+        restart_after("cp -a postgres original; rm last-start.json")
+        insert(db, "shop", 99)
+        restart_after("rm -r postgres; mv original postgres")
+        insert(db, "shop", 2)
+        await_report(db, "shop", lambda x: "a copy of this database" in x["archive_error"])
+        restart_after("rm last-start.json")  # as after `volume move`
+        assert rows(db, "shop") == restored_rows(db, "shop") == [1, 2]
+
+        db.run("update", "shop", "--repository", "local")
+        db.run("update", "shop", *flags)
+        await_report(db, "shop", lambda x: x.get("windows") and not x["archive_error"])
+        db.remove_all()
+
+
 def test_missing_storage_or_damaged_wal_never_starts_a_server_with_old_data(db, tmp_path):
     run = db.cluster.run
 

@@ -32,6 +32,8 @@ def test_concurrent_and_killed_creations_give_one_database(db):
         assert ["role.diegod" in each["changed_keys"] for each in history].count(True) == 1
     assert db.attempt("create", "shop", "-m", "1g").status == 4
     assert db.attempt("create", "shop", "--engine", "valkey").status == 4
+    db.cluster.run("lrp", "stop", "shop")
+    assert db.attempt("create", "shop").status == 4
 
 
 def test_data_and_passwords_survive_updates_and_a_removal(db):

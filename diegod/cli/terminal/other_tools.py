@@ -18,6 +18,8 @@ _COMMANDS = {
     **{verb: f"diegod lrp {verb} NAME" for verb in ("start", "restart", "update", "rollback")},
     **{verb: f"diegod compose {verb}" for verb in ("up", "down")},
     **dict.fromkeys(("load", "import"), "diegod image import FILE"),
+    **dict.fromkeys(("database", "pg", "postgres", "redis", "addons:create"), "diegod db"),
+    **dict.fromkeys(("psql", "pg:psql", "redis:cli"), "diegod db shell NAME"),
     "scale": "diegod lrp scale NAME N",
     "create": "diegod run",
     "attach": "diegod logs -f NAME, or diegod exec -it NAME sh",

@@ -64,6 +64,9 @@ async def create_database(
         raise DeployError(Reason.RESOURCE_CONFLICT, f"{name} is an unfinished restore. {fix}")
     if found and found.lrp:
         _check_unchanged(found, options)
+        if found.lrp.stopped:
+            why = f"database {name} already exists, but is stopped"
+            raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. Run: {found.command('lrp start')}")
         caller.note(f"database {name} already exists")
         if options.repository:
             fix = found.command("db update", "--repository", options.repository.address)

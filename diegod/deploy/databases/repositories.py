@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _CAUSE = "diegod db --repository"
+_CHECK_PREFIX = "db-repository-check-"
 
 
 def validate_repository(engine: DatabaseEngine, repository: BackupDestination | None) -> None:
@@ -46,7 +47,10 @@ async def check_repository(
     if repository is None or repository.address == LOCAL:
         return
     caller.report(StepStarted(f"Checking the repository {repository.address}"))
-    domain, name = caller_domain(client), f"db-repository-check-{client.tasks.new_guid()[-8:]}"
+    domain, name = caller_domain(client), _CHECK_PREFIX + client.tasks.new_guid()[-8:]
+    for left in await client.secrets.list(domain=domain):  # by a killed client
+        if left.name.startswith(_CHECK_PREFIX) and left.since.seconds < caller.clock.wall() - 3600:
+            await _remove_check(client, domain, left.name)
     task = tool_task(domain, rootfs, 64, tool_command("pgbackrest"))
     task.task_guid = name
     task.secrets.add(name=name, path=layout.SECRETS)
@@ -69,8 +73,12 @@ async def check_repository(
         why = f"cannot use the repository {repository.address}. Nothing was changed"
         raise DeployError(error.reason, why, details) from None
     finally:
-        await discard_task(client, name)
-        await client.secrets.remove(name, domain=domain, cause=_CAUSE)
+        await _remove_check(client, domain, name)
+
+
+async def _remove_check(client: "Client", domain: str, name: str) -> None:
+    await discard_task(client, name)
+    await client.secrets.remove(name, domain=domain, cause=_CAUSE)
 
 
 async def store_repository(
