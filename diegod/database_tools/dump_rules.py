@@ -129,7 +129,8 @@ class DumpAdapter:
 
     def _check_complete(self) -> None:
         if self._open_dumps > 0:
-            raise truncated_error('it lacks the line "-- PostgreSQL database dump complete"')
+            why = 'it lacks the line "-- PostgreSQL database dump complete"'
+            raise DatabaseToolError(f"{truncated_error(why)}. If you edited it, append that line")
         if self._transaction_line:
             raise truncated_error(f"the transaction at line {self._transaction_line} has no COMMIT")
         if not self._has_statements:

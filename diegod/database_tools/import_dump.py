@@ -18,6 +18,7 @@ from pathlib import Path
 
 from diegod.database_tools import system
 from diegod.database_tools.dump_formats import sql_of
+from diegod.database_tools.dump_hints import DumpHints
 from diegod.database_tools.dump_rules import SKIPPED_MARK, DumpAdapter
 from diegod.database_tools.layout import (
     DATABASE,
@@ -87,8 +88,9 @@ def main(only: str = "") -> int:
             return HAS_TABLES
         try:
             control.query(f"create database {IMPORT_STAGING}")
+            hints = DumpHints(int(control.query("show server_version_num")) // 10_000)
             try:
-                _fill_staging(only)
+                _fill_staging(only, hints)
             except DatabaseToolError as error:
                 system.log(str(error))
                 return LOAD_FAILED
@@ -122,13 +124,16 @@ def _count_tables(database: str) -> int:
         return int(session.query(_TABLE_COUNT))
 
 
-def _fill_staging(only: str) -> None:
+def _fill_staging(only: str, hints: DumpHints) -> None:
     found, sql = sql_of(read_frames(0), _warn)
     # A database without tables can still have extensions, functions and settings.
     existing = pipe_through(iter(()), "pg_dump", "--create", DATABASE)
     _load(DumpAdapter(IMPORT_STAGING).adapt(existing), "copying the existing objects: ")
     adapter = DumpAdapter(IMPORT_STAGING, only, is_utf8=found == "utf-16")
-    _load(adapter.adapt(sql), "" if found == "archive" else r"line \1: ")
+    try:
+        _load(adapter.adapt(hints.observe(sql)), "" if found == "archive" else r"line \1: ")
+    except _StatementError as error:
+        raise DatabaseToolError("\n".join((str(error), *hints.lines()))) from None
     if not adapter.has_header:
         _warn("the file lacks pg_dump's comments, so its completeness cannot be verified")
     with closing(PsqlSession(IMPORT_STAGING)) as session:
@@ -139,6 +144,10 @@ def _fill_staging(only: str) -> None:
             _warn(f"ANALYZE failed, so queries can be slow: {error}")
     result = {"tables": tables, "skipped": dict(adapter.skipped.most_common(50))}
     Path(RESULT_FILE).write_text(json.dumps(result), "utf-8")
+
+
+class _StatementError(DatabaseToolError):
+    """psql has failed, although the dump was readable."""
 
 
 def _load(sql: Iterator[bytes], place: str) -> None:
@@ -156,7 +165,7 @@ def _load(sql: Iterator[bytes], place: str) -> None:
             else:
                 errors.append(re.sub(r"^psql:<stdin>:(\d+): ", place, line))
     except ProcessFailedError as error:
-        raise DatabaseToolError("\n".join(errors) or str(error)) from None
+        raise _StatementError("\n".join(errors) or str(error)) from None
 
 
 def _swap_with_retries() -> bool:

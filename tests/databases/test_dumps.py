@@ -49,6 +49,7 @@ def test_a_dump_from_heroku_is_imported_exported_and_imported_again(db, tmp_path
     for given, reason in (
         (dump[: dump.index(b"CREATE INDEX")], "truncated"),
         (dump.replace(b"(id);", b"(missing);"), "line 85: ERROR"),
+        ("create table t as select 'Zoë' as name;".encode("latin-1"), "iconv"),
         (dump + b"COPY public.notes TO PROGRAM 'true';", "permission denied"),
     ):
         assert reason in error_of(db, "import", "shop", "-", given=given)

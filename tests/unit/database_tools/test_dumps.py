@@ -15,6 +15,7 @@ import pytest
 
 from diegod.database_tools import dump_parser
 from diegod.database_tools.dump_formats import sql_of
+from diegod.database_tools.dump_hints import DumpHints
 from diegod.database_tools.dump_parser import PartKind, ScriptParser
 from diegod.database_tools.dump_rules import DumpAdapter
 from diegod.database_tools.pipes import frame, read_frames
@@ -107,6 +108,24 @@ def test_a_truncated_dump_is_rejected():
         if size % 50 == 0 or DUMP[size] == ord("\n"):
             with pytest.raises(DatabaseToolError):
                 adapted(DUMP[:size])
+
+
+@pytest.mark.parametrize("size", [1, 1000])
+@pytest.mark.parametrize(
+    ("data", "expected"),
+    [
+        ("SELECT 'Zoë';".encode(), []),
+        ("SELECT 'Zoë';".encode("latin-1"), ["iconv"]),
+        ("SET client_encoding = 'LATIN1';\nSELECT 'Zoë';".encode("latin-1"), []),
+        (b"--\n-- Dumped from database version 18.1\n", ["PostgreSQL 18"]),
+        (b"-- Dumped from database version 17.5\n", []),
+        (b"-- Dumped from database version 9.6.24\n", []),
+    ],
+)
+def test_a_foreign_encoding_and_a_newer_version_are_named(data, expected, size):
+    hints = DumpHints(17)
+    assert b"".join(hints.observe(chunks(data, size))) == data
+    assert all(text in line for text, line in zip(expected, hints.lines(), strict=True))
 
 
 def test_an_upload_needs_its_final_frame(tmp_path):
