@@ -27,6 +27,10 @@ OWNER_ROLE = "owner"
 #: The database in the PostgreSQL server. The name is fixed, so a restore renames nothing.
 DATABASE = "app"
 PGDATA = f"{VOLUME}/postgres"
+#: In the volume. An off-site backup can omit it, and the server then restores it before it starts.
+TABLE_DIRECTORY = "postgres/base"
+#: Has the WAL of such a backup during that restore.
+SAVED_WAL = f"{VOLUME}/saved-wal"
 
 #: The secret's keys for an own repository: its settings in JSON, the database's directory in it,
 #: and the encryption key.

@@ -14,6 +14,7 @@ from diegod.database_tools.archive import (
     segment_of,
 )
 from diegod.database_tools.disk_space import DiskSpaceError, guarded, run_guarded
+from diegod.database_tools.layout import SAVED_WAL
 from diegod.database_tools.postgres_settings import server_command
 from diegod.database_tools.sql import query
 
@@ -33,8 +34,9 @@ _SETTINGS = {
     "recovery_target_action": "promote",
     "recovery_target_timeline": "current",
     # PostgreSQL regards every status below 126 as the end of the archive.
-    "restore_command": f"{' '.join(pgbackrest.COMMAND)} archive-get %f %p || "
-    "exit $(($? == 1 ? 1 : 255))",
+    "restore_command": f"{' '.join(pgbackrest.COMMAND)} archive-get %f %p && exit; "
+    f"test $? = 1 || exit 255; test -e {SAVED_WAL}/%f || exit 1; "
+    f"cp {SAVED_WAL}/%f %p || exit 255",
 }
 
 

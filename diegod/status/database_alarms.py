@@ -62,7 +62,7 @@ def database_status(
 
     A stale report retains its alarms, because nothing shows that their causes are gone.
     """
-    is_current = server.is_ready and abs(now - seconds(report.checked_at)) <= STALE_AFTER_S
+    is_current = server.is_ready and _is_fresh(report, now)
     alarms, logs = [*_of_disk(server, report)], server.command("logs")
     if server.is_ready:
         alarms += _of_server(server, report)
@@ -81,6 +81,17 @@ def database_status(
         each.what = f"database {each.about} {each.what}"
         each.is_warning = each.kind not in _PROBLEMS
     return DatabaseStatus(report=report if is_current else None, alarms=alarms)
+
+
+def has_complete_archive(report: DatabaseReport, now: float) -> bool:
+    """Return whether a base backup, the archive and the server's own WAL contain every commit."""
+    recovery = report.recovery
+    has_fault = recovery.archive_error or recovery.has_open_gap or recovery.trial_error
+    return _is_fresh(report, now) and bool(recovery.windows) and not has_fault
+
+
+def _is_fresh(report: DatabaseReport, now: float) -> bool:
+    return abs(now - seconds(report.checked_at)) <= STALE_AFTER_S
 
 
 def _of_disk(server: DatabaseServer, report: DatabaseReport) -> Iterator[Alarm]:

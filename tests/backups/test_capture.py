@@ -6,7 +6,7 @@ import subprocess
 import sys
 import uuid
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import asynccontextmanager, closing, contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -106,6 +106,25 @@ async def test_a_copy_that_exceeds_the_pause_is_marked_as_inconsistent(
         pause = partial(frozen, [file], 0.001, tmp_path / "record")
         result = await VolumeCapture([mirror], pause, 0.001, SystemClock()).run()
         assert ("0.001 s" in result.inconsistency, is_frozen(file)) == (True, False)
+
+
+async def test_an_optional_directory_is_omitted_only_if_the_pause_fails(mirror, tmp_path):
+    @asynccontextmanager
+    async def failing_pause():
+        raise PauseError("too slow")
+        yield
+
+    (tables := mirror.source / "server/tables").mkdir(parents=True)
+    (mirror.source / "server/log").write_text("commits")
+    mirror.optional = "server/tables"
+    with container(TRANSFERS, tables, "wal") as file:
+        for pause, expected in (
+            (partial(frozen, [file], 60, tmp_path / "record"), ["log", "tables"]),
+            (failing_pause, ["log"]),
+        ):
+            result = await VolumeCapture([mirror], pause, 60, SystemClock()).run()
+            names = sorted(each.name for each in (mirror.target / "server").iterdir())
+            assert (result.inconsistency, names) == ("", expected)
 
 
 @pytest.mark.parametrize(("number", "limit_s"), [(signal.SIGKILL, "600"), (signal.SIGSTOP, "2")])

@@ -2,12 +2,15 @@
 
 import json
 
+from diegod.database_tools import pgbackrest
 from diegod.database_tools.layout import REPORT_NAME
 from diegod.specs.databases.definitions import tool_command
 from tests.cluster.waiting import until
-from tests.push.database_packages import BASE_IMAGE
+from tests.push.database_packages import BASE_IMAGE, RELEASE
+from tests.push.packages import PACKAGES
 
 LOCAL_WAL = "/data/repository/archive/db/17-1/0*/*.zst"
+PGBACKREST = " ".join(pgbackrest.COMMAND)
 
 
 def insert(db, name, value):
@@ -50,6 +53,15 @@ def in_volume(db, name, script):
 
 def archive_now(db, name):
     db.cluster.run("exec", name, "--", *tool_command("wal_queue"))
+
+
+def expire_after(db, name, days):
+    """Run the server's expiry with a clock that is ahead."""
+    (package,) = (PACKAGES / RELEASE).glob("libfaketime_*.deb")
+    unpack = "dpkg-deb --fsys-tarfile /dev/stdin | tar -xC /tmp"
+    db.cluster.run("exec", "-i", name, "--", "sh", "-ec", unpack, given=package.read_bytes())
+    library = "$(echo /tmp/usr/lib/*/faketime/libfaketime.so.1)"
+    in_server(db, name, f"LD_PRELOAD={library} FAKETIME=+{days}d {PGBACKREST} expire")
 
 
 def run_trial(db, name):

@@ -4,6 +4,7 @@ from datetime import datetime
 
 import pytest
 
+from diegod.database_tools.layout import TABLE_DIRECTORY
 from tests.cluster.waiting import until
 from tests.databases.recovery import (
     archive_now,
@@ -82,25 +83,26 @@ def test_an_outdated_volume_rolls_forward_or_does_not_start(db, tmp_path):
 
     older_copy = "rm -r *; cp -a .copy/* ."
     torn_copy = f"{older_copy}; rm -r postgres/base/1????"
+    no_tables = f"{older_copy}; rm -r {TABLE_DIRECTORY}"
     same_identity = "rm -r postgres; cp -a .copy/postgres ."
     with repository_server(db.cluster, "sftp", tmp_path) as (flags, _):
         db.run("create", "shop", "-m", "128", *flags)
         first = insert(db, "shop", 0)
         restart_after("mkdir .copy; cp -a * .copy")
-        for value, script in enumerate((same_identity, torn_copy, "rm -r *"), 1):
+        for value, script in enumerate((same_identity, torn_copy, no_tables, "rm -r *"), 1):
             insert(db, "shop", value)
             restart_after(script)
             assert rows(db, "shop") == [*range(value + 1)]
-        insert(db, "shop", 4)
-        assert restored_rows(db, "shop") == [0, 1, 2, 3, 4]
+        insert(db, "shop", 5)
+        assert restored_rows(db, "shop") == [0, 1, 2, 3, 4, 5]
         assert restored_rows(db, "shop", "--to", first) == [0]
 
         restart_after("cp -a format moved; mv moved format")  # as after `volume move`
-        assert rows(db, "shop") == [0, 1, 2, 3, 4]
+        assert rows(db, "shop") == [0, 1, 2, 3, 4, 5]
 
         run("lrp", "stop", "store")
         restart_after("true")
-        insert(db, "shop", 5)
+        insert(db, "shop", 6)
         assert "cannot archive" in rejection(db, "restore", "shop", "--as", "copy")
         await_report(db, "shop", lambda x: x["archive_error"])
 

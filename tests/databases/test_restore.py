@@ -4,12 +4,17 @@ import asyncio
 import signal
 from datetime import UTC, datetime
 
+import pytest
+
+from diegod.database_tools.layout import TABLE_DIRECTORY
 from diegod.specs.databases.definitions import tool_command
 from tests.cluster.waiting import until
 from tests.databases.recovery import (
     LOCAL_WAL,
+    PGBACKREST,
     archive_now,
     await_report,
+    expire_after,
     in_server,
     in_volume,
     insert,
@@ -59,6 +64,23 @@ def test_stopped_and_removed_sources_and_an_interrupted_restore(db):
     assert restored_rows(db, "shop") == [1, 2]
 
 
+def test_a_backup_expires_only_when_a_later_one_is_seven_days_old(db):
+    db.run("create", "shop", "-m", "128")
+    first = insert(db, "shop", 1)
+    in_server(db, "shop", f"{PGBACKREST} backup --type=full; sleep 1")
+    second = insert(db, "shop", 2)
+
+    expire_after(db, "shop", 6.9)
+    assert restored_rows(db, "shop", "--to", first) == [1]
+    expire_after(db, "shop", 7.1)
+    assert "cannot restore" in rejection(db, "restore", "shop", "--to", first, "--as", "copy")
+    assert restored_rows(db, "shop", "--to", second) == [1, 2]
+    expired_at = datetime.fromisoformat(first)
+    await_report(
+        db, "shop", lambda x: datetime.fromisoformat(x["windows"][0]["start"]) > expired_at
+    )
+
+
 def test_a_gap_is_reported_and_closed_by_a_backup(db):
     db.run("create", "shop", "-m", "128")
     before = insert(db, "shop", 1)
@@ -103,23 +125,44 @@ def test_the_trial_finds_a_damaged_backup_and_an_idle_window_grows(db):
     assert "00000002.history" not in in_server(db, "shop", "ls -R /data/repository")
 
 
-def test_a_crash_consistent_copy_continues_to_archive(db):
+@pytest.mark.parametrize("omitted", ["", TABLE_DIRECTORY])
+def test_a_crash_consistent_copy_has_every_commit_and_continues_to_archive(db, omitted):
     db.run("create", "shop", "-m", "128")
     first = insert(db, "shop", 1)
+    archive_now(db, "shop")
     copy = """
         cd /data; mkdir .copy; server=$(head -1 postgres/postmaster.pid)
+        archiver=$(psql -Atc "select pid from pg_stat_activity where backend_type = 'archiver'")
+        kill -STOP $archiver
+        psql app -c 'insert into t values (2)' -c 'select pg_switch_wal()'
+        psql app -c 'insert into t values (3)'
         children=$(grep -ls "^PPid:.$server$" /proc/[0-9]*/status | cut -d/ -f3)
-        kill -STOP $server $children; cp -a * .copy; kill -CONT $server $children
+        kill -STOP $server $children || true; cp -a * .copy; kill -CONT $server $children || true
     """
     in_server(db, "shop", copy)
-    insert(db, "shop", 2)
+    insert(db, "shop", 4)
     db.cluster.run("lrp", "stop", "shop")
-    in_volume(db, "shop", "rm -r *; mv .copy/* .")
+    in_volume(db, "shop", f"rm -r *; mv .copy/* .; rm -rf {omitted}")
     db.cluster.run("lrp", "start", "shop")
 
-    insert(db, "shop", 3)
-    assert rows(db, "shop") == restored_rows(db, "shop") == [1, 3]
+    insert(db, "shop", 5)
+    assert rows(db, "shop") == restored_rows(db, "shop") == [1, 2, 3, 5]
     assert restored_rows(db, "shop", "--to", first) == [1]
+
+
+def test_a_copy_without_tables_starts_only_with_a_complete_archive(db):
+    db.run("create", "shop", "-m", "128")
+    insert(db, "shop", 1)
+    db.cluster.run("lrp", "stop", "shop")
+    in_volume(db, "shop", f"rm -r {TABLE_DIRECTORY}; mv repository/backup hidden")
+    db.cluster.run("lrp", "start", "shop", "--detach")
+    why = "cannot be restored from the repository"
+    until("the error", lambda: why in db.cluster.dev.run("logs", "shop").shown, 180)
+
+    db.cluster.run("lrp", "stop", "shop")
+    in_volume(db, "shop", "mv hidden repository/backup")
+    db.cluster.run("lrp", "start", "shop")
+    assert rows(db, "shop") == [1]
 
 
 def test_a_broken_archive_and_a_restore_do_not_fill_a_small_disk(db):

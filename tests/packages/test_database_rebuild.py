@@ -15,6 +15,8 @@ from tests.packages.test_rebuild import PAGE, start_sftp_server, status
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
 ADD_ORDER = "diegod db shell orders -- -c 'insert into orders default values'"
+#: A sparse file counts as data, so the cell has no space for a copy of the tables.
+ENLARGE = "diegod exec orders -- sh -c 'cd /data/postgres/base/1???? && truncate -s 1T 99999999'"
 
 
 def visit(host):
@@ -45,6 +47,8 @@ def test_the_app_and_its_databases_return_without_a_registry_or_a_mirror(site, t
     with ExitStack() as stack:
         app_sources.add_settings(m1, app_sources.start_registry(stack, site, tmp_path))
         deploy(site, m1)
+    m1.run(ENLARGE)
+    wait_for_output(m1, "diegod db show orders", "1.0 TB")
     m1.run(ADD_ORDER)
     moment = m1.run("diegod db shell orders -- -Atc 'select now()'").stdout.strip()
     m1.run(ADD_ORDER)
@@ -63,6 +67,7 @@ def test_the_app_and_its_databases_return_without_a_registry_or_a_mirror(site, t
     wait_for_output(n1, "diegod db shell jobs -- get job", "waiting")
     count = "-- -Atc \"select count(*) || ' orders' from orders\""
     wait_for_output(n1, f"diegod db shell orders {count}", "2 orders")
+    assert "omits the tables" in n1.run("diegod logs orders 2>&1").stdout
     n1.run(f"diegod db restore orders --to '{moment}' --as earlier", timeout_s=600)
     assert n1.run(f"diegod db shell earlier {count}").stdout == "1 orders\n"
     n1.run("diegod db restore own --as copy; diegod db bind copy visits --replace", timeout_s=600)

@@ -14,7 +14,8 @@ RELEASE = "trixie"
 
 def debian_13() -> Path:
     """Return the image's files. Its apt uses the directory `RELEASE` of the package index."""
-    run_once(_download, *sorted({name for engine in ENGINES for name in engine.packages}))
+    packages = {name for engine in ENGINES for name in engine.packages}
+    run_once(_download, *sorted(packages), "libfaketime")
     return CACHE / RELEASE
 
 

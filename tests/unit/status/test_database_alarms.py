@@ -10,7 +10,7 @@ from diegod.database_tools.layout import RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.summary import summary_of
 from diegod.specs.databases.engines import POSTGRES
-from diegod.status.database_alarms import DatabaseServer, database_status
+from diegod.status.database_alarms import DatabaseServer, database_status, has_complete_archive
 from diegod.v1.database_pb2 import DatabaseReport
 from diegod.v1.record_pb2 import DesiredLrp
 from diegod.v1.secret_pb2 import Secret
@@ -58,7 +58,7 @@ def shown(database):
         ({"disk_free_bytes": GB // 2, "disk_total_bytes": GB}, ""),
         ({"disk_free_bytes": 50 * GB, "disk_total_bytes": 1000 * GB}, ""),
         ({"memory_percent": 79}, ""),
-        ({"memory_percent": 80, "name": "evil"}, "memory"),
+        ({"memory_percent": 80}, "memory"),
         ({"recovery": {"archive_error": "evil", "repository": "evil"}}, "archive"),
         ({"recovery": {"has_open_gap": True}}, "gap"),
         ({"recovery": {"backup_error": "evil"}}, "backup"),
@@ -136,3 +136,20 @@ def test_status_lists_few_databases_with_the_failing_first():
     lines = [text for _, text in status_fields(rows, NOW, 5)]
     assert lines[0].startswith("shop/db: failing, 1 alarm")
     assert lines[5:] == ["46 more. diegod db ls"]
+
+
+@pytest.mark.parametrize(
+    ("age_s", "fields", "expected"),
+    [
+        (5, {}, True),
+        (600, {}, False),
+        (5, {"windows": []}, False),
+        (5, {"archive_error": "denied"}, False),
+        (5, {"has_open_gap": True}, False),
+        (5, {"trial_error": "damaged"}, False),
+    ],
+)
+def test_only_a_checked_archive_can_replace_the_tables_in_a_backup(age_s, fields, expected):
+    recovery = {"windows": [{"start": ago(DAY_S), "end": ago(30)}]} | fields
+    report = DatabaseReport(checked_at=ago(age_s), recovery=recovery)
+    assert has_complete_archive(report, NOW) is expected

@@ -18,6 +18,7 @@ from typing import Any, NamedTuple, Protocol
 
 import structlog
 
+from diegod.cellruntime.volumes.database_report import read_report
 from diegod.cellruntime.volumes.manager import CellVolumes, reject_half_restored
 from diegod.cellruntime.volumes.offsite.capture import CaptureResult, VolumeCapture
 from diegod.cellruntime.volumes.offsite.mirror import DirectoryMirror
@@ -32,6 +33,7 @@ from diegod.cellruntime.volumes.offsite.repository import (
 )
 from diegod.cellruntime.volumes.users import DirectoryKey, DirectoryUsers
 from diegod.contracts.backend import BackendError
+from diegod.database_tools.layout import TABLE_DIRECTORY
 from diegod.internal.v1 import volume_backup_pb2 as api
 from diegod.internal.v1.command_pb2 import ReportRepository, ReportVolumeBackup
 from diegod.models.backups.repositories import (
@@ -48,6 +50,7 @@ from diegod.models.replication.text import unavailable_state
 from diegod.models.timestamps import nanoseconds
 from diegod.restic.errors import ResticError
 from diegod.security.identity import Principal
+from diegod.status.database_alarms import has_complete_archive
 from diegod.v1.record_pb2 import Volume, VolumeBackupState, VolumeFolder
 from diegod.v1.volume_pb2 import ListVolumeBackupsReply, VolumeStatus
 from diegod.world import Clock
@@ -256,7 +259,13 @@ class VolumeBackups:
         if data is None:
             raise OffsiteVolumeError(f"the data of volume {directory.volume.name} is missing")
         copy = Path(await asyncio.to_thread(tempfile.mkdtemp, dir=scratch))
-        return DirectoryMirror(data, copy / TOP, self._repositories.reserve_bytes)
+        mirror = DirectoryMirror(data, copy / TOP, self._repositories.reserve_bytes)
+        report = await asyncio.to_thread(read_report, data)
+        if has_complete_archive(report, self._clock.wall()):
+            mirror.optional = TABLE_DIRECTORY
+            if 2 * report.data_bytes > report.disk_free_bytes:
+                mirror.omit_optional()
+        return mirror
 
     async def _finish(
         self,

@@ -2,7 +2,8 @@
 
 The first passes run concurrently with the writers. If a pass finds no change, the copy is complete.
 Otherwise the writers are paused for a last pass, which reads only the files that have changed. The
-result is what a crash of all writers at that moment would have left.
+result is what a crash of all writers at that moment would have left. If that pass takes too long,
+the next attempt omits the directories that their workloads can rebuild.
 """
 
 import asyncio
@@ -55,6 +56,10 @@ class VolumeCapture:
                 return await self._copy_paused(settled_ns, self._clock.monotonic() - started_at)
             except PauseError as error:
                 inconsistency = str(error)
+            if any(each.optional for each in self._mirrors):
+                for mirror in self._mirrors:
+                    mirror.omit_optional()
+                return await self.run()
             await asyncio.sleep(_SETTLE_S)
         is_changed = await self._copy(0)  # the last attempt may have stopped within a file
         return CaptureResult(inconsistency=inconsistency if is_changed else "")

@@ -25,6 +25,9 @@ class DirectoryMirror:
     def __init__(self, source: Path, target: Path, reserve_bytes: int = 0) -> None:
         self.source = source
         self.target = target
+        #: The relative path of a directory that the volume's workload can rebuild, or "".
+        self.optional = ""
+        self._omitted = ""
         self._reserve_bytes = reserve_bytes
         self._copied: dict[str, _FileVersion] = {}
         self._first_links: dict[int, str] = {}
@@ -44,6 +47,11 @@ class DirectoryMirror:
         with _opened(str(self.source), os.O_PATH | os.O_DIRECTORY) as root:
             self._copy(root, str(self.target), 0)
         return self._changes
+
+    def omit_optional(self) -> None:
+        """From the next pass on, the copy lacks the optional directory."""
+        if self.optional:
+            self._omitted, self.optional = f"{self.target}/{self.optional}", ""
 
     def _copy(self, source: int, target: str, depth: int) -> None:
         found = os.fstat(source)
@@ -79,7 +87,9 @@ class DirectoryMirror:
             self._remove(f"{target}/{name}")
 
     def _copy_entry(self, directory: int, name: str, target: str, depth: int) -> bool:
-        """Return False if the entry was deleted meanwhile, or is a socket."""
+        """Return False if the entry was deleted meanwhile, is omitted, or is a socket."""
+        if target == self._omitted:
+            return False
         try:
             found = os.stat(name, dir_fd=directory, follow_symlinks=False)
             if stat.S_ISSOCK(found.st_mode):
