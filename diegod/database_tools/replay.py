@@ -9,12 +9,13 @@ from diegod.database_tools import pgbackrest, system
 from diegod.database_tools.archive import (
     SEGMENT_BYTES,
     TIMELINE_SEGMENTS,
+    ArchiveContents,
     BaseBackup,
     segment_name,
     segment_of,
 )
 from diegod.database_tools.disk_space import DiskSpaceError, guarded, run_guarded
-from diegod.database_tools.layout import SAVED_WAL
+from diegod.database_tools.layout import PGDATA, SAVED_WAL
 from diegod.database_tools.postgres_settings import server_command
 from diegod.database_tools.sql import query
 
@@ -104,3 +105,26 @@ def replayed(directory: str, through_segment: int, **settings: str) -> Iterator[
                 f"the archived WAL is damaged in or before segment {segment_name(through_segment)}"
             )
         yield
+
+
+def replay_latest(through_segment: int) -> int:
+    """Bring a server's own files up to date. Return the last replayed segment, without a timeline.
+
+    With `archive_mode`, the new timeline's files are queued for the real server.
+    """
+    with replayed(PGDATA, through_segment, recovery_target_timeline="latest", archive_mode="on"):
+        system.log("the volume is up to date")
+        return (int(query("select pg_last_wal_replay_lsn() - '0/0'")) - 1) // SEGMENT_BYTES
+
+
+def require_wal(contents: ArchiveContents, start: int) -> None:
+    """Raise DatabaseToolError if the archive lacks a segment after `start`."""
+    if start > contents.newest_segment:
+        return
+    pgbackrest.read_segments(contents, pgbackrest.wal_directories(contents, start))
+    numbers = {each % TIMELINE_SEGMENTS for each in contents.segments}
+    needed = range(start % TIMELINE_SEGMENTS, contents.newest_segment % TIMELINE_SEGMENTS)
+    if not numbers.issuperset(needed):
+        raise system.DatabaseToolError(
+            "its WAL has a gap. `diegod db restore` restores the part before it"
+        )

@@ -1,25 +1,19 @@
 """Brings data files that are older than their repository up to date, before the server starts.
 
 That happens when a volume returns from a backup or a replica. The server then continues on a new
-timeline, so its WAL cannot conflict with that of the server which it replaces. A backup of a large
-database also lacks the tables, which any repository can restore.
+timeline, so its WAL cannot conflict with that of the server which it replaces.
 """
 
 import json
 import math
-import shutil
 from pathlib import Path
 
 from diegod.database_tools import pgbackrest, system, takeover
-from diegod.database_tools.archive import (
-    TIMELINE_SEGMENTS,
-    ArchiveContents,
-    segment_name,
-    segment_of,
-)
+from diegod.database_tools.archive import segment_name
 from diegod.database_tools.archiving import STATE_FILE
-from diegod.database_tools.layout import FORMAT_FILE, PGDATA, SAVED_WAL, TABLE_DIRECTORY, VOLUME
-from diegod.database_tools.replay import last_checkpoint, replayed, restore_backup
+from diegod.database_tools.layout import FORMAT_FILE, PGDATA, VOLUME
+from diegod.database_tools.omitted_tables import lacks_tables, restore_tables
+from diegod.database_tools.replay import last_checkpoint, replay_latest, require_wal, restore_backup
 from diegod.database_tools.system import DatabaseToolError
 from diegod.database_tools.wal_queue import STATUS_DIRECTORY
 
@@ -36,8 +30,8 @@ def roll_forward() -> None:
     identity, address = f"{file.st_ino}-{file.st_ctime_ns}", pgbackrest.own_address()
     last = json.loads(_LAST_START.read_text("utf-8")) if _LAST_START.exists() else ["", ""]
     is_copy = last[0] != identity or not Path(PGDATA).exists()  # no copy preserves the ctime
-    if _lacks_tables():
-        _restore_tables()
+    if lacks_tables():
+        restore_tables()
     elif address and (is_copy or last[1] == address) and not takeover.was_detected():
         was_used = last[1] == address and Path(PGDATA).exists()
         try:
@@ -50,37 +44,6 @@ def roll_forward() -> None:
                 "`diegod db update NAME --repository local`"
             ) from None
     _record_start(identity)
-
-
-def _lacks_tables() -> bool:
-    is_omitted = STATUS_DIRECTORY.exists() and not Path(VOLUME, TABLE_DIRECTORY).exists()
-    return is_omitted or Path(SAVED_WAL).exists()
-
-
-def _restore_tables() -> None:
-    """The volume's WAL has the commits that were not archived yet, so it is replayed last."""
-    saved = Path(SAVED_WAL)
-    if not saved.exists():
-        system.rename(str(STATUS_DIRECTORY.parent), SAVED_WAL)
-    complete = (segment_of(each.stem) for each in (saved / STATUS_DIRECTORY.name).iterdir())
-    system.log("the volume's backup omits the tables: restoring them from the repository")
-    try:
-        contents = pgbackrest.read_backups()
-        if (backup := contents.backup_before(math.inf)) is None:
-            raise DatabaseToolError("it has no backup")
-        _require_wal(contents, backup.first_segment)
-        Path(STATE_FILE).unlink(missing_ok=True)
-        restore_backup(PGDATA, backup)
-        _replay(max(contents.newest_segment, *complete, 0))
-    except DatabaseToolError as error:
-        raise DatabaseToolError(
-            "the volume's backup omits the tables, and they cannot be restored from the repository "
-            f"{pgbackrest.own_address() or 'in the volume'}: {error}. Repair the repository, or "
-            "choose another backup with `diegod volume restore --snapshot`"
-        ) from None
-    shutil.rmtree(used := f"{SAVED_WAL}.used", ignore_errors=True)
-    system.rename(SAVED_WAL, used)  # a part of it must not look like an unfinished restore
-    shutil.rmtree(used)
 
 
 def _record_start(identity: str) -> None:
@@ -112,28 +75,10 @@ def _catch_up(*, is_copy: bool, was_used: bool, is_retry: bool) -> None:
     system.log("the volume can be older than its repository: replaying the archived WAL")
     # An outdated copy need not be crash-consistent. Other files can have unarchived commits.
     needs_backup = (is_copy and is_behind) or start < backup.first_segment
-    _require_wal(contents, backup.first_segment if needs_backup else start)
+    require_wal(contents, backup.first_segment if needs_backup else start)
     Path(STATE_FILE).unlink(missing_ok=True)
     if is_behind or needs_backup:
         _record_start(_UNFINISHED)
     if needs_backup:
         restore_backup(PGDATA, backup)
-    _replay(newest if is_behind else 0)
-
-
-def _replay(through_segment: int) -> None:
-    """With `archive_mode`, the new timeline's files are queued for the real server."""
-    with replayed(PGDATA, through_segment, recovery_target_timeline="latest", archive_mode="on"):
-        system.log("the volume is up to date")
-
-
-def _require_wal(contents: ArchiveContents, start: int) -> None:
-    if start > contents.newest_segment:
-        return
-    pgbackrest.read_segments(contents, pgbackrest.wal_directories(contents, start))
-    numbers = {each % TIMELINE_SEGMENTS for each in contents.segments}
-    needed = range(start % TIMELINE_SEGMENTS, contents.newest_segment % TIMELINE_SEGMENTS)
-    if not numbers.issuperset(needed):
-        raise DatabaseToolError(
-            "its WAL has a gap. `diegod db restore` restores the part before it"
-        )
+    replay_latest(newest if is_behind else 0)

@@ -135,11 +135,12 @@ def test_a_crash_consistent_copy_has_every_commit_and_continues_to_archive(db, o
         archiver=$(psql -Atc "select pid from pg_stat_activity where backend_type = 'archiver'")
         kill -STOP $archiver
         psql app -c 'insert into t values (2)' -c 'select pg_switch_wal()'
-        psql app -c 'insert into t values (3)'
+        psql app -c 'select now()' -Ato /tmp/moment; psql app -c 'insert into t values (3)'
         children=$(grep -ls "^PPid:.$server$" /proc/[0-9]*/status | cut -d/ -f3)
         kill -STOP $server $children || true; cp -a * .copy; kill -CONT $server $children || true
     """
     in_server(db, "shop", copy)
+    unarchived = in_server(db, "shop", "cat /tmp/moment").strip()
     insert(db, "shop", 4)
     db.cluster.run("lrp", "stop", "shop")
     in_volume(db, "shop", f"rm -r *; mv .copy/* .; rm -rf {omitted}")
@@ -147,6 +148,7 @@ def test_a_crash_consistent_copy_has_every_commit_and_continues_to_archive(db, o
 
     insert(db, "shop", 5)
     assert rows(db, "shop") == restored_rows(db, "shop") == [1, 2, 3, 5]
+    assert restored_rows(db, "shop", "--to", unarchived) == [1, 2]
     assert restored_rows(db, "shop", "--to", first) == [1]
 
 
