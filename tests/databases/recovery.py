@@ -58,7 +58,7 @@ def archive_now(db, name):
 def expire_after(db, name, days):
     """Run the server's expiry with a clock that is ahead."""
     (package,) = (PACKAGES / RELEASE).glob("libfaketime_*.deb")
-    unpack = "dpkg-deb --fsys-tarfile /dev/stdin | tar -xC /tmp"
+    unpack = "dpkg-deb --fsys-tarfile /dev/stdin | tar -xC /tmp ./usr"
     db.cluster.run("exec", "-i", name, "--", "sh", "-ec", unpack, given=package.read_bytes())
     library = "$(echo /tmp/usr/lib/*/faketime/libfaketime.so.1)"
     in_server(db, name, f"LD_PRELOAD={library} FAKETIME=+{days}d {PGBACKREST} expire")
