@@ -186,6 +186,7 @@ class RepositoryJobs:
                 pgbackrest.call("backup", f"--type={kind}", timeout_s=DAY_S)
             else:
                 _back_up_locally(kind)
+            self._snapshot = ""  # a mark counts for this backup only on one of its segments
             system.sleep(1 - system.now() % 1)  # its window starts at the next full second
             self._scan(force=True)
         if self._report.get("backup_error"):

@@ -106,6 +106,9 @@ def test_a_gap_is_reported_and_closed_by_a_backup(db):
 
 def test_the_trial_finds_a_damaged_backup_and_an_idle_window_grows(db):
     db.run("create", "shop", "-m", "128")
+    in_server(
+        db, "shop", "psql -c 'alter system set autovacuum = off' -c 'select pg_reload_conf()'"
+    )
     insert(db, "shop", 1)
     settings = ("role = owner", "statement_timeout = 1", "default_transaction_read_only = on")
     db.sql("shop", "".join(f"alter database app set {each};" for each in settings))
