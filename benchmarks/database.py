@@ -62,7 +62,9 @@ def _on_host(cluster, root):
     for name in ("dev", "data"):
         (root / name).mkdir(parents=True)
     paths = f"bin lib* usr etc {RUNTIME[1:]}/*.conf {RUNTIME[1:]}/server.*"
-    copy = f"diegod exec bench sh -c 'tar -c --ignore-failed-read {paths}' | tar -xC {root}"
+    # The host can have a user postgres with another uid.
+    pack = f"tar -c --numeric-owner --ignore-failed-read {paths}"
+    copy = f"diegod exec bench sh -c '{pack}' | tar -xC {root}"
     cluster.dev.terminal.shell(copy, 300).succeeded()
     packing.run("chroot", str(root), "chown", "postgres", "/data", RUNTIME)
     (root / RUNTIME[1:] / "hba.conf").write_text("host all all 127.0.0.1/32 trust\n")
@@ -75,8 +77,8 @@ def _on_host(cluster, root):
     )
     packing.run(*enter, "initdb", "--data-checksums", "--locale=en_US.UTF-8", "/data")
     settings = (f"--config-file={RUNTIME}/postgresql.conf", "--archive-mode=off", "-h127.0.0.1")
-    command = [*enter, "postgres", "-D/data", *settings]
-    with subprocess.Popen(command, stderr=subprocess.DEVNULL) as server:
+    command = [*enter, "postgres", "-D/data", *settings, "--log-min-messages=fatal"]
+    with subprocess.Popen(command) as server:
         try:
             until(
                 "the server is ready", lambda: not subprocess.call([*enter, "pg_isready", "-q"]), 60
