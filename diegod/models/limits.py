@@ -225,3 +225,9 @@ VOLUME_MAX_LOSS_MS_MAX = 30 * 24 * 3_600_000  # the highest `max_loss`
 #: The access log lines that a router retains in memory, for all routes together.
 ACCESS_LOG_BYTES_MAX = 32 * KIB * KIB
 ACCESS_LOG_ROUTE_BYTES_MAX = 4 * KIB * KIB  # the access log lines that a router retains per route
+
+HISTORY_MS_MAX = 14 * DAY_MS  # how long cells and routers retain the history of metrics
+HISTORY_BYTES_MAX = 128 * KIB * KIB  # the history of metrics of one cell, or of one router
+HISTORY_LRPS_MAX = 500  # the LRPs whose history one query adds up
+HISTORY_EVENTS_MAX = 500  # the crashes, or the releases, that the history lists for an LRP
+FAILING_SITES_MAX = 50  # the sites with the most 5xx responses that the leader checks and reports

@@ -4,6 +4,7 @@ isort:skip_file
 """
 
 from collections import abc as _abc
+from diegod.v1 import history_pb2 as _history_pb2
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf import timestamp_pb2 as _timestamp_pb2
@@ -44,6 +45,7 @@ class GetIngressReply(_message.Message):
     IS_PARTIAL_FIELD_NUMBER: _builtins.int
     EARLIER_ROUTER_IDS_FIELD_NUMBER: _builtins.int
     FLOATING_ADDRESSES_FIELD_NUMBER: _builtins.int
+    FAILING_SITES_FIELD_NUMBER: _builtins.int
     is_partial: _builtins.bool
     """The leader has just changed and a router has not reported yet, or the reply is too large"""
     @_builtins.property
@@ -62,6 +64,10 @@ class GetIngressReply(_message.Message):
     def floating_addresses(self) -> _containers.RepeatedCompositeFieldContainer[Global___FloatingAddress]:
         """By address. Empty for a user who is restricted to domains"""
 
+    @_builtins.property
+    def failing_sites(self) -> _containers.RepeatedCompositeFieldContainer[_history_pb2.FailingSite]:
+        """Those with the most errors first"""
+
     def __init__(
         self,
         *,
@@ -70,10 +76,11 @@ class GetIngressReply(_message.Message):
         is_partial: _builtins.bool = ...,
         earlier_router_ids: _abc.Iterable[_builtins.str] | None = ...,
         floating_addresses: _abc.Iterable[Global___FloatingAddress] | None = ...,
+        failing_sites: _abc.Iterable[_history_pb2.FailingSite] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "earlier_router_ids", b"earlier_router_ids", "floating_addresses", b"floating_addresses", "is_partial", b"is_partial", "routers", b"routers"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "earlier_router_ids", b"earlier_router_ids", "failing_sites", b"failing_sites", "floating_addresses", b"floating_addresses", "is_partial", b"is_partial", "routers", b"routers"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

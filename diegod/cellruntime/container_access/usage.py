@@ -5,12 +5,12 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Collection
 from typing import Any
 
-from diegod.cellruntime.container_access.host_usage import host_usage
 from diegod.cellruntime.container_access.running import ReachableContainer, ReachableContainers
 from diegod.cellruntime.core.keys import InstanceKey, TaskKey
 from diegod.contracts.backend import ContainerBackend
 from diegod.contracts.exec import MeasuresUsage, Usage
 from diegod.security.identity import Principal
+from diegod.telemetry.host_usage import host_usage
 from diegod.v1.container_pb2 import CellUsage, ContainerUsage, GetUsageReply, GetUsageRequest
 from diegod.world import Clock
 

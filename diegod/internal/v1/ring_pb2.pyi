@@ -5,6 +5,7 @@ The requests that brains and cells send to the BBS. Not for clients: they may ch
 
 from collections import abc as _abc
 from diegod.internal.v1 import command_pb2 as _command_pb2
+from diegod.internal.v1 import node_history_pb2 as _node_history_pb2
 from diegod.v1 import access_log_pb2 as _access_log_pb2
 from diegod.v1 import cluster_pb2 as _cluster_pb2
 from diegod.v1 import definition_pb2 as _definition_pb2
@@ -675,6 +676,7 @@ class AccessLogQuery(_message.Message):
     FILTER_FIELD_NUMBER: _builtins.int
     TAIL_LINES_FIELD_NUMBER: _builtins.int
     CURSOR_FIELD_NUMBER: _builtins.int
+    HISTORY_FIELD_NUMBER: _builtins.int
     number: _builtins.int
     """0: only confirms the stream, and needs no answer"""
     tail_lines: _builtins.int
@@ -683,6 +685,10 @@ class AccessLogQuery(_message.Message):
     def filter(self) -> _access_log_pb2.AccessLogFilter:
         """Its domains are limited to those of the user"""
 
+    @_builtins.property
+    def history(self) -> _node_history_pb2.HistoryQuery:
+        """If set, the router returns its history instead of its log"""
+
     def __init__(
         self,
         *,
@@ -690,10 +696,11 @@ class AccessLogQuery(_message.Message):
         filter: _access_log_pb2.AccessLogFilter | None = ...,
         tail_lines: _builtins.int = ...,
         cursor: _builtins.str = ...,
+        history: _node_history_pb2.HistoryQuery | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["filter", b"filter"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["filter", b"filter", "history", b"history"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cursor", b"cursor", "filter", b"filter", "number", b"number", "tail_lines", b"tail_lines"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cursor", b"cursor", "filter", b"filter", "history", b"history", "number", b"number", "tail_lines", b"tail_lines"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -705,19 +712,23 @@ class AccessLogAnswer(_message.Message):
 
     NUMBER_FIELD_NUMBER: _builtins.int
     LOG_FIELD_NUMBER: _builtins.int
+    HISTORY_FIELD_NUMBER: _builtins.int
     number: _builtins.int
     """The number of the query"""
     @_builtins.property
     def log(self) -> _access_log_pb2.RouterAccessLog: ...
+    @_builtins.property
+    def history(self) -> _node_history_pb2.NodeHistory: ...
     def __init__(
         self,
         *,
         number: _builtins.int = ...,
         log: _access_log_pb2.RouterAccessLog | None = ...,
+        history: _node_history_pb2.NodeHistory | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["log", b"log"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["history", b"history", "log", b"log"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["log", b"log", "number", b"number"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["history", b"history", "log", b"log", "number", b"number"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1346,6 +1357,7 @@ class Service(_message.Message):
     SPLIT_FIELD_NUMBER: _builtins.int
     AUTOMATIC_HOSTNAME_FIELD_NUMBER: _builtins.int
     DNS_MODE_FIELD_NUMBER: _builtins.int
+    IS_STOPPED_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     domain: _builtins.str
     virtual_address: _builtins.str
@@ -1355,6 +1367,8 @@ class Service(_message.Message):
     """Empty: `process_guid`"""
     automatic_hostname: _builtins.bool
     dns_mode: _definition_pb2.LrpDefinition.DnsMode.ValueType
+    is_stopped: _builtins.bool
+    """Sent only to routers and earlier cells. It is meant to have no instances"""
     @_builtins.property
     def ports(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.PortMapping]: ...
     @_builtins.property
@@ -1382,10 +1396,11 @@ class Service(_message.Message):
         split: Global___TrafficSplit | None = ...,
         automatic_hostname: _builtins.bool | None = ...,
         dns_mode: _definition_pb2.LrpDefinition.DnsMode.ValueType = ...,
+        is_stopped: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "automatic_hostname", b"automatic_hostname", "routes", b"routes", "split", b"split"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "aliases", b"aliases", "automatic_hostname", b"automatic_hostname", "dns_mode", b"dns_mode", "domain", b"domain", "instances", b"instances", "name", b"name", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "routes", b"routes", "split", b"split", "virtual_address", b"virtual_address"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "aliases", b"aliases", "automatic_hostname", b"automatic_hostname", "dns_mode", b"dns_mode", "domain", b"domain", "instances", b"instances", "is_stopped", b"is_stopped", "name", b"name", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "routes", b"routes", "split", b"split", "virtual_address", b"virtual_address"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__automatic_hostname: _TypeAlias = _typing.Literal["automatic_hostname"]  # noqa: Y015
     _WhichOneofArgType__automatic_hostname: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname"]  # noqa: Y015

@@ -5,7 +5,8 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from diegod.models.lifecycle.listening import is_loopback_only
-from diegod.v1.record_pb2 import ActualLrp, InstanceCounts
+from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, InstanceCounts
 
 
 class InstanceCondition(NamedTuple):
@@ -43,3 +44,7 @@ def counts_of(conditions: Iterable[tuple[InstanceCondition, int]]) -> InstanceCo
             name = ActualLrp.State.Name(condition.state).lower()
             setattr(counts, name, getattr(counts, name) + count)
     return counts
+
+
+def wants_no_instances(lrp: DesiredLrp) -> bool:
+    return lrp.stopped or lrp.removing or not (lrp.instances or lrp.mode == LrpDefinition.GLOBAL)

@@ -1,4 +1,4 @@
-"""Reads the resource usage of a cell's whole machine from /proc."""
+"""Reads the resource usage of the entire machine from /proc."""
 
 import os
 from pathlib import Path

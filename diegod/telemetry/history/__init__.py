@@ -1,0 +1,1 @@
+"""Records the history of metrics in SQLite, for cells and routers."""

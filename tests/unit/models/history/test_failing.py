@@ -1,0 +1,58 @@
+"""Which errors make a site fail, and when its failure began."""
+
+from random import Random
+
+import pytest
+
+from diegod.models.history.failing import ErrorStreak
+from diegod.v1.history_pb2 import HistoryPoint
+
+OK, BAD, IDLE = [{"requests": 90}], [{"requests": 90, "errors": 30}], [{}]
+ONE_ERROR, DOWN = [{"requests": 1, "errors": 1}], [{"requests": 90, "errors": 90}]
+
+
+def start_of_failure(intervals, deployed_at=0):
+    points = [HistoryPoint(at={"seconds": 10 * n}, **each) for n, each in enumerate(intervals)]
+    streak = ErrorStreak(10 * len(points))
+    streak.extend(points, 10)
+    return streak.since // 10 if streak.is_failure(deployed_at) else None
+
+
+CASES = {
+    "a third fails": (OK * 50 + BAD * 7, 50),
+    "less than a minute": (OK * 50 + DOWN * 5, None),
+    "two bursts": (DOWN * 2 + OK * 4 + DOWN * 2, None),
+    "a few failures on an idle site": ((ONE_ERROR + IDLE * 5) * 10, None),
+    "every visit of a quiet site fails": (OK + (ONE_ERROR + IDLE * 11) * 20, 1),
+    "many errors but a low share": ([{"requests": 10_000, "errors": 300}] * 50, None),
+    "a short recovery": (BAD * 20 + OK * 3, 0),
+    "a recovery": (DOWN * 200 + OK * 6, None),
+    "an earlier failure": (DOWN * 100 + OK * 10 + BAD * 10, 110),
+    "a restart of the routers": (OK + BAD * 10 + IDLE * 20 + BAD, 1),
+    "no more visits": (BAD * 10 + IDLE * 180, None),
+    "just started again": ([DOWN[0] | {"is_paused": True}] * 50 + DOWN * 2, None),
+}
+
+
+@pytest.mark.parametrize(("intervals", "start"), CASES.values(), ids=CASES)
+def test_the_start_of_a_failure(intervals, start):
+    assert start_of_failure(intervals) == start
+
+
+def test_a_deployment_ends_a_failure_unless_the_errors_continue():
+    assert start_of_failure(BAD * 10 + IDLE, deployed_at=95) is None
+    assert start_of_failure(BAD * 11, deployed_at=95) == 0
+
+
+@pytest.mark.parametrize("requests", [5, 50])
+def test_random_errors_cause_no_false_alarm_and_do_not_hide_the_start(requests):
+    random = Random(requests)
+
+    def intervals(share):
+        errors = (sum(random.random() < share for _ in range(requests)) for _ in range(100))
+        return [{"requests": requests, "errors": each} for each in errors]
+
+    for _ in range(20):
+        healthy = intervals(0.005)
+        assert start_of_failure(healthy) is None
+        assert start_of_failure(healthy + intervals(1 / 3)) == pytest.approx(100, abs=6)
