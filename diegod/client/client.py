@@ -17,6 +17,7 @@ from diegod.client.connect import Connection, connect
 from diegod.client.credentials import UserCredentials
 from diegod.client.domains import Domains
 from diegod.client.forwarded_connection import ForwardedConnection
+from diegod.client.history import MetricsHistory
 from diegod.client.images import ClusterImages
 from diegod.client.imported_images import ImportedImages
 from diegod.client.ingress import Ingress
@@ -122,6 +123,7 @@ class Client:
         self.users = Users(connection.cluster, ids, timeout_s)
         self.credentials = UserCredentials(connection, ids, timeout_s)
         self.access_logs = AccessLogs(connection.cluster, timeout_s)
+        self.history = MetricsHistory(connection.cluster, timeout_s)
         self.audit = Audit(connection.cluster, timeout_s)
         self.secrets = Secrets(connection.cluster, ids, timeout_s)
         self.imported_images = ImportedImages(connection.cluster, ids, timeout_s)

@@ -16,8 +16,8 @@ from diegod.contracts.routes import RouteTable
 from diegod.dev.layout import HOST, Layout
 from diegod.haproxy.proxy import PROGRAM
 from diegod.process.ports import is_free
-from diegod.router.access_log.serving import serve_access_log
 from diegod.router.haproxy_emitter import HaproxyEmitter
+from diegod.router.history import RouterHistory
 from diegod.router.registration import keep_registered
 from diegod.router.reporting import keep_reporting
 from diegod.router.service import Router
@@ -66,7 +66,8 @@ async def opened(layout: Layout, clock: Clock, ids: Ids) -> AsyncIterator[str]:
     telling = asyncio.create_task(TrafficReports(bbs, router.requests, from_outside=True).keep())
     registering = asyncio.create_task(keep_registered(bbs, router.registration))
     reporting = asyncio.create_task(keep_reporting(bbs, router.report))
-    serving = asyncio.create_task(serve_access_log(bbs, router.access_log))
+    history = RouterHistory(layout.router_dir, router, clock)
+    serving = asyncio.create_task(history.run(bbs))
     running = asyncio.create_task(router.run())
     try:
         with suppress(TimeoutError):
@@ -80,6 +81,7 @@ async def opened(layout: Layout, clock: Clock, ids: Ids) -> AsyncIterator[str]:
         reporting.cancel()
         serving.cancel()
         await asyncio.wait([running, telling, registering, reporting, serving])
+        await history.close()
         await router.close()
         await bbs.close()
         await dialer.close()

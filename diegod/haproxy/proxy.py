@@ -72,6 +72,8 @@ class Haproxy:
         self._control = folder / _CONTROL
         self._threads = threads
         self._pid = 0
+        self._counted: tuple[ProxyTally, Callable[[str], str]] | None = None
+        self._counting = asyncio.Lock()
         self._reload: asyncio.Task[None] | None = None
         self._state: ProxyState | None = None  # of the process that runs, as far as we know
         self._is_exact = False  # False: an interrupted change may have altered that state
@@ -152,12 +154,21 @@ class Haproxy:
 
     async def count(self, tally: ProxyTally, owner: Callable[[str], str]) -> bool:
         """Add the requests since the last call to `tally`. Return whether HAProxy responded."""
+        self._counted = tally, owner
         try:
-            [(_, said)] = await runtime.ask(self._control, [COMMAND])
+            async with runtime.connected(self._control) as connection:
+                await self._read_counts(connection)
         except runtime.RuntimeRefusedError:
             return False
-        tally.take(self._pid, read_counts(said), owner)
         return True
+
+    async def _read_counts(self, connection: runtime.RuntimeConnection) -> None:
+        if self._counted is None:
+            return
+        tally, owner = self._counted
+        async with self._counting:  # an older response must not follow a newer one
+            [(_, info), (_, counts)] = await connection.ask(["show info", COMMAND])
+            tally.take(int(_info_fields(info)["Pid"]), read_counts(counts), owner)
 
     async def info(self) -> dict[str, str]:
         """The counters of `show info` by name, or nothing if HAProxy does not respond."""
@@ -166,7 +177,7 @@ class Haproxy:
             [(_, lines)] = await runtime.ask(self._control, ["show info"])
         except runtime.RuntimeRefusedError:
             return {}
-        return dict(line.partition(": ")[::2] for line in lines.splitlines())
+        return _info_fields(lines)
 
     def retire(self) -> None:
         """Make a running proxy stop listening, and exit after its last connection. Blocking."""
@@ -209,7 +220,7 @@ class Haproxy:
         await self._kill_if_frozen()
         was_exact, self._is_exact = self._is_exact, False
         try:
-            async with runtime.until_stopping(self._control):
+            async with runtime.until_stopping(self._control, self._read_counts):
                 await asyncio.to_thread(self._load, state)
         except ConfigurationRejectedError:
             self._is_exact = was_exact
@@ -308,6 +319,10 @@ class Haproxy:
                 self._leaving.pop(server, None)
             elif answer.startswith(_UNDELETABLE):
                 self._leaving[server] = False
+
+
+def _info_fields(response: str) -> dict[str, str]:
+    return dict(line.partition(": ")[::2] for line in response.splitlines())
 
 
 def _stop_gracefully(pids: Iterable[int]) -> None:

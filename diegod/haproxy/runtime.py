@@ -4,7 +4,7 @@ import asyncio
 import os
 import re
 import socket
-from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 
@@ -73,10 +73,13 @@ async def tell(control: Path, commands: Iterable[str]) -> None:
 
 
 @asynccontextmanager
-async def until_stopping(control: Path) -> AsyncIterator[None]:
+async def until_stopping(
+    control: Path, last_call: Callable[[RuntimeConnection], Awaitable[None]]
+) -> AsyncIterator[None]:
     """Wraps a reload, and then waits until the replaced process has handled its stop signal.
 
-    Until then, that process still serves requests by its own configuration.
+    Until then, that process still serves requests by its own configuration. `last_call` then
+    receives the connection to it.
     """
     async with AsyncExitStack() as stack:
         old = None
@@ -88,6 +91,7 @@ async def until_stopping(control: Path) -> AsyncIterator[None]:
                 while old is not None:
                     [(_, info)] = await old.ask(["show info"])
                     if "Stopping: 0" not in info.splitlines():
+                        await last_call(old)
                         break
                     await asyncio.sleep(_POLL_S)
 

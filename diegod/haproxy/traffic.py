@@ -1,7 +1,7 @@
 """Sums HAProxy's request counters per service. Pure.
 
-HAProxy counts per backend, resets its counters when a new process replaces it, and reports the mean
-duration of the last 1024 responses. A backend can be reassigned to another service.
+HAProxy counts per backend, and a new process starts at zero. A backend can be reassigned to another
+service. HAProxy's response times are running averages, so they are not used.
 """
 
 import csv
@@ -18,7 +18,6 @@ COMMAND = "show stat -1 2 -1"
 class BackendCounts:
     requests: int
     failed: int
-    mean_ms: float
 
 
 def read_counts(said: str) -> Mapping[str, BackendCounts]:
@@ -31,8 +30,7 @@ def read_counts(said: str) -> Mapping[str, BackendCounts]:
     for row in csv.DictReader(used, columns):
         is_http = row["mode"] == "http"
         failed = row["hrsp_5xx"] if is_http else row["econ"]
-        mean_ms = int(row["ctime"] or 0) + int(row["rtime"] or 0) if is_http else 0
-        found[row["pxname"]] = BackendCounts(int(row["stot"] or 0), int(failed or 0), mean_ms)
+        found[row["pxname"]] = BackendCounts(int(row["stot"] or 0), int(failed or 0))
     return found
 
 
@@ -40,19 +38,19 @@ class ProxyTally:
     """Sums that only grow, whatever becomes of the processes that count."""
 
     def __init__(self) -> None:
-        self._pid = 0
-        self._last: Mapping[str, BackendCounts] = {}
+        #: By PID. During a reload, either of two processes may respond.
+        self._last: dict[int, Mapping[str, BackendCounts]] = {}
         self.counts: dict[str, RequestCounts] = {}
 
     def take(
         self, pid: int, seen: Mapping[str, BackendCounts], owner: Callable[[str], str]
     ) -> None:
         """`owner`: whose a backend is now; "": nobody's."""
-        before = self._last if pid == self._pid else {}
-        self._pid, self._last = pid, seen
+        before = self._last.get(pid, {})
+        self._last = dict([*{**self._last, pid: seen}.items()][-2:])
         for name, now in seen.items():
-            known = before.get(name, BackendCounts(0, 0, 0))
+            known = before.get(name, BackendCounts(0, 0))
             more = now.requests - known.requests
             if whose := owner(name) if more or now.failed != known.failed else "":
-                gained = RequestCounts(more, now.failed - known.failed, more * now.mean_ms)
+                gained = RequestCounts(more, now.failed - known.failed)
                 self.counts[whose] = self.counts.get(whose, RequestCounts()) + gained

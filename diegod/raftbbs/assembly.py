@@ -30,6 +30,8 @@ from diegod.raftbbs.api.cluster.node_alarms import NodeAlarmService
 from diegod.raftbbs.api.cluster.service import ClusterService
 from diegod.raftbbs.api.cluster.settings import PluginValueCheck, SettingService
 from diegod.raftbbs.api.cluster.settings_rollout import SettingsRollout
+from diegod.raftbbs.api.history.failing_sites import FailingSiteWatch
+from diegod.raftbbs.api.history.service import HistoryService
 from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.internal.certificates import CertificateService
 from diegod.raftbbs.api.internal.isolation_default import IsolationDefaultService
@@ -48,6 +50,7 @@ from diegod.raftbbs.api.relays.cached_images import CachedImages
 from diegod.raftbbs.api.relays.containers import ContainerRelay
 from diegod.raftbbs.api.relays.dashboard import DashboardRelay
 from diegod.raftbbs.api.relays.logs import LogRelay
+from diegod.raftbbs.api.relays.router_streams import RouterStreams
 from diegod.raftbbs.api.relays.usage import UsageOfCells
 from diegod.raftbbs.api.resources.images import ImageNames
 from diegod.raftbbs.api.resources.imported_images import ImportedImageService
@@ -201,7 +204,8 @@ def assemble(
 
     permissions, caller_rules = Permissions(MemberHandle(member)), CallerRules()
     offsite = OffsiteBackupService(MemberHandle(member), settings, dialer, clock, outside.ids)
-    instances = InstanceIndex()
+    instances, earlier_routers = InstanceIndex(), EarlierRouters(clock.monotonic)
+    routers = RouterStreams(MemberHandle(member), earlier_routers)
 
     def loops() -> list[Coroutine[Any, Any, None]]:
         return [
@@ -223,9 +227,9 @@ def assemble(
             permissions.keep_looking(),
             keep_caller_rules(MemberHandle(member), caller_rules),
             Backups(settings, member, clock, live_backup).run(),
+            FailingSiteWatch(MemberHandle(member), routers, clock).keep_checking(),
         ]
 
-    earlier_routers = EarlierRouters(clock.monotonic)
     traffic = TrafficService(MemberHandle(member), clock.monotonic, earlier_routers)
     ingress = IngressService(MemberHandle(member), clock, earlier=earlier_routers)
     dashboard = DashboardRelay(member)
@@ -252,7 +256,9 @@ def assemble(
             **traffic.handlers(),
             **ingress.handlers(),
             **LoadService(MemberHandle(member), dialer, traffic, ingress).handlers(),
-            **AccessLogRelay(MemberHandle(member), earlier_routers).handlers(),
+            **routers.handlers(),
+            **AccessLogRelay(MemberHandle(member), routers).handlers(),
+            **HistoryService(MemberHandle(member), dialer, routers, clock).handlers(),
             **NetworkStatusService(MemberHandle(member), clock.monotonic, dialer).handlers(),
         }
     )

@@ -47,6 +47,7 @@ from diegod.raftbbs.tick import (
 from diegod.raftbbs.write_queue import Submission
 from diegod.telemetry.health import Durations
 from diegod.v1.cluster_pb2 import Alarm
+from diegod.v1.history_pb2 import FailingSite
 
 T = TypeVar("T")
 
@@ -93,6 +94,7 @@ class Member:
         self.noted_alarms: dict[str, str] = {}
         #: Each returns its current alarms, with their fixes. They must not block.
         self.alarm_sources: list[Callable[[], Sequence[Alarm]]] = []
+        self.failing_sites: Sequence[FailingSite] = ()
         """What else an operator should know, one sentence each, by its kind: "backup", or
         "certificate of cell/c1"."""
         self.write_durations = Durations()

@@ -129,8 +129,10 @@ class HaproxyEmitter:
         old_processes_max = read.number("max_old_processes", _OLD_PROCESSES, *_OLD_PROCESSES_RANGE)
         lines_per_s = read.number("access_log_lines_per_s", _LINES_PER_S, *_LINES_PER_S_RANGE)
         read.done()
-        pipe = state_dir.absolute() / "access-log.pipe" if self._listeners.has_access_log else None
-        self.access_log = AccessLog(pipe, lines_per_s, SystemClock(), RandomIds()) if pipe else None
+        pipe = state_dir.absolute() / "access-log.pipe"
+        self.access_log = AccessLog(
+            pipe, lines_per_s, SystemClock(), RandomIds(), is_enabled=self._listeners.has_access_log
+        )
         self._wants_ipv6 = "address" not in settings
         threads = min(_THREADS_MAX, os.cpu_count() or 1)
         self._proxy = Haproxy(state_dir, threads, old_processes_max, pipe)
@@ -160,8 +162,7 @@ class HaproxyEmitter:
         return self._listeners.http_port, self._listeners.https_port
 
     async def emit(self, table: RouteTable) -> None:
-        if self.access_log is not None:
-            self.access_log.know_instances(table.ports)
+        self.access_log.know_instances(table.ports)
         await self._check_access_log()
         if table.certificates and not (self._listeners.placeholder or self._listeners.strict_sni):
             placeholder = await asyncio.to_thread(new_placeholder)
@@ -210,19 +211,18 @@ class HaproxyEmitter:
         """Raises ConnectionError if HAProxy does not respond."""
         if not await self._proxy.count(self._tally, lambda backend: self._owners.get(backend, "")):
             raise ConnectionError("HAProxy does not respond")
-        return dict(self._tally.counts)
+        total_ms = self.access_log.response_times.total_ms
+        return {k: replace(each, answered_ms=total_ms[k]) for k, each in self._tally.counts.items()}
 
     async def close(self) -> None:
         """HAProxy continues to serve."""
-        if self.access_log is not None:
-            await self.access_log.close()
+        await self.access_log.close()
 
     async def _check_access_log(self) -> None:
         """Call it before a reload: HAProxy needs the pipe, and a new process counts from zero."""
-        if self.access_log is not None:
-            self.access_log.pipe.open()
-            if "DroppedLogs" in (info := await self._proxy.info()):
-                self.access_log.count_dropped(int(info["Pid"]), int(info["DroppedLogs"]))
+        self.access_log.pipe.open()
+        if "DroppedLogs" in (info := await self._proxy.info()):
+            self.access_log.count_dropped(int(info["Pid"]), int(info["DroppedLogs"]))
 
     @contextmanager
     def _assigning_slots(self, catch_all: Iterable[ServicePort]) -> Iterator[None]:

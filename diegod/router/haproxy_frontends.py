@@ -120,12 +120,13 @@ def http_frontend(
         *header_rules(has_trusted_proxies=bool(listeners.trusted_proxies)),
         *log_format.SPLIT_MAP_VALUE,
     ]
+    logging = log_format.FRONTEND_LINES if listeners.has_access_log else log_format.TIMING_LINES
     found = "{ var(txn.to) -m found }"
     look = f"map_beg({map_file})"
     return [
         *lines,
         *(f"    {line}" for line in first),
-        *(f"    {line}" for line in log_format.FRONTEND_LINES if listeners.has_access_log),
+        *(f"    {line}" for line in logging),
         "    http-request set-var(txn.path) path",
         # Removes the port and a trailing dot.
         "    http-request set-var(txn.host)"

@@ -92,7 +92,7 @@ class Router:
     ) -> None:
         """`domain` and `names_all`: see `RouteTables`. `https` has the certificates."""
         self._https = https or ServedCertificates(SystemClock(), domain)
-        self._feed = feed
+        self._feed, self.directory = feed, feed.directory
         self._users = RouteUserCache(users, feed.directory)
         self._tables = RouteTables(
             self._feed.ip_of, domain, self._users.auth_of, names_all=names_all
@@ -136,14 +136,19 @@ class Router:
         report = report_of(problems, of_hosts, emitters, self._https)
         report.certificates.extend(self._served_certificates())
         report.router.naming = self._tables.naming(self._feed.directory)
-        if any(each.count_problem for each in self._emitting.values()):
-            report.counting = RouterReport.FAILING
-        elif any(isinstance(each, CountsRequests) for each in emitters.values()):
-            report.counting = RouterReport.COUNTING
+        report.counting = self.counting
         if self.floating is not None:
             report.floating_addresses.extend(self.floating.configured())
             report.held_addresses.extend(self.floating.held())
         return report
+
+    @property
+    def counting(self) -> RouterReport.Counting.ValueType:
+        """Whether the last result of `requests` is valid."""
+        if any(each.count_problem for each in self._emitting.values()):
+            return RouterReport.FAILING
+        counts = any(isinstance(each.emitter, CountsRequests) for each in self._emitting.values())
+        return RouterReport.COUNTING if counts else RouterReport.UNSUPPORTED
 
     def _served_certificates(self) -> Sequence[IngressCertificate]:
         """A push prints an HTTPS URL as soon as the certificate is reported, so it must work."""
@@ -151,6 +156,11 @@ class Router:
         if all(each.certificates in latest for each in self._emitting.values()):
             self._certificate_states = self._https.states
         return self._certificate_states
+
+    def in_maintenance(self) -> set[str]:
+        """Return the LRPs that have a route in maintenance mode."""
+        routes = self._table.http if self.directory.maintenance else ()
+        return {each.to.process_guid for each in routes if each.options.maintenance is not None}
 
     def tcp_ports(self) -> frozenset[int]:
         """Return the ports on which the proxy listens, or none until the routes are known.

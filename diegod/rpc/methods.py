@@ -16,6 +16,7 @@ from diegod.internal.v1 import (
     dashboard_pb2,
     database_status_pb2,
     member_probe_pb2,
+    node_history_pb2,
     raft_pb2,
     ring_pb2,
     volume_backup_pb2,
@@ -33,6 +34,7 @@ from diegod.v1 import (
     container_pb2,
     domain_pb2,
     event_pb2,
+    history_pb2,
     image_pb2,
     imported_image_pb2,
     ingress_pb2,
@@ -455,6 +457,20 @@ _ROWS: Iterable[Method] = (
         f"{_RING}/ServeAccessLog", ring_pb2.AccessLogAnswer, ring_pb2.AccessLogQuery,
         ROUTERS | {"cell"}, None, repeatable=True, leader_only=True, request_stream=True,
         reply_stream=True, request_bytes_max=4 * MIB,
+    ),
+    Method(  # its handler checks the domain, because a machine has none
+        "diegod.v1.HistoryService/Read", history_pb2.ReadHistoryRequest,
+        history_pb2.ReadHistoryReply, CLIENTS, 10.0, permission=UserAccess.ANY_USER,
+        repeatable=True, leader_only=True,
+    ),
+    Method(
+        "diegod.internal.v1.NodeHistoryService/Query", node_history_pb2.HistoryQuery,
+        node_history_pb2.NodeHistory, MEMBERS, 5.0, repeatable=True, served_by="cell",
+    ),
+    Method(
+        "diegod.internal.v1.NodeHistoryService/ListEvents",
+        node_history_pb2.ListHistoryEventsRequest, node_history_pb2.NodeHistory,
+        frozenset({"cell"}), 5.0, repeatable=True, leader_only=True,
     ),
     Method(
         f"{_DASHBOARD}/Connect", dashboard_pb2.DashboardData, dashboard_pb2.DashboardData,

@@ -1,8 +1,9 @@
 """The BBS client for brains and cells: submits commands, watches rows and renews leases."""
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 
 from diegod.internal.v1.command_pb2 import Command, Outcome, RegisterRouter
+from diegod.internal.v1.node_history_pb2 import ListHistoryEventsRequest, NodeHistory
 from diegod.internal.v1.ring_pb2 import (
     AccessLogAnswer,
     AccessLogQuery,
@@ -47,6 +48,7 @@ from diegod.rpc.polled_list import PolledList
 from diegod.rpc.request_stream import RequestStream
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
+from diegod.v1.history_pb2 import HistoryEvent
 from diegod.v1.record_pb2 import NetworkNode, PeerProblem
 
 _SUBMIT = "diegod.internal.v1.RingService/Submit"
@@ -68,6 +70,7 @@ _REPORT_TRAFFIC = "diegod.internal.v1.RingService/ReportTraffic"
 _REPORT_TRAFFIC_0_2 = "diegod.internal.v1.RingService/TellTraffic"
 _REPORT_ROUTER = "diegod.internal.v1.RingService/ReportRouter"
 _REGISTER_ROUTER = "diegod.internal.v1.RingService/RegisterRouter"
+_LIST_HISTORY_EVENTS = "diegod.internal.v1.NodeHistoryService/ListEvents"
 _SERVE_ACCESS_LOG = "diegod.internal.v1.RingService/ServeAccessLog"
 _RENEW_TIMEOUT_S = 3.0
 _SUBMIT_TIMEOUT_S = 10.0
@@ -154,6 +157,11 @@ class RingClient:
     ) -> AsyncIterator[AccessLogQuery]:
         """Stream the leader's queries for a router's access log. Raises DomainError."""
         return self._client.duplex(_SERVE_ACCESS_LOG, answers)
+
+    async def list_history_events(self, process_guids: Iterable[str]) -> Sequence[HistoryEvent]:
+        request = ListHistoryEventsRequest(process_guids=process_guids)
+        reply: NodeHistory = await self._client.call(_LIST_HISTORY_EVENTS, request)
+        return reply.events
 
     async def read_login(self, host: str) -> ReadLoginReply:
         """Who this cluster is to a registry; for cells alone."""

@@ -61,7 +61,7 @@ def changes(before: Counts, after: Counts) -> list[CountedTraffic]:
     found = []
     for guid, counts in after.items():
         gained = counts - before.get(guid, RequestCounts())
-        if gained.requests or gained.failed:
+        if gained != RequestCounts():
             found.append(
                 CountedTraffic(
                     process_guid=guid,

@@ -29,6 +29,7 @@ from diegod.contracts.network import SupportsClusterNetwork
 from diegod.haproxy.proxy import PROGRAM, HaproxyError
 from diegod.models.cluster.probe_failures import ProbeFailures
 from diegod.models.definitions.features import SCOPED_NAMES, Definition
+from diegod.models.history.samples import SeriesKey
 from diegod.models.network.reachability import Scope
 from diegod.models.network.traffic import RequestCounts
 from diegod.process.open_ports import OpenPortsFile
@@ -241,6 +242,13 @@ class CellServices:
         for guid, proxied in (await self._proxy.requests()).items():
             counts[guid] = counts.get(guid, RequestCounts()) + proxied
         return counts
+
+    def with_domains(self, counts: Counts) -> dict[SeriesKey, int]:
+        """Convert a result of `requests` for the history."""
+        services = filter(None, map(self._feed.directory.services.get, counts))
+        return {
+            SeriesKey(e.domain, e.process_guid): counts[e.process_guid].requests for e in services
+        }
 
     async def variables(self, domain: str, own_network: bool) -> dict[str, str]:
         """Return the addresses of this domain's services, for a new container's environment."""

@@ -18,6 +18,7 @@ from diegod.cellruntime.containers.host_paths import HostPaths
 from diegod.cellruntime.containers.socket_table import KernelSockets
 from diegod.cellruntime.disk.directories import FileDirectories
 from diegod.cellruntime.disk.disk_gc import DiskCleaner
+from diegod.cellruntime.history import CellHistory
 from diegod.cellruntime.images.image_copies import ImageCopies
 from diegod.cellruntime.images.imported import ImportService
 from diegod.cellruntime.images.peers import PeerCells
@@ -178,7 +179,15 @@ class AssembledCell:
             settings, self.data, agent, volumes, records, self.dialer, clock, self.ids
         )
         self._databases = DatabaseWatch(agent.directory_users, volumes, records, clock)
+        self._history = CellHistory(
+            self.data,
+            agent,
+            clock,
+            self.bbs.list_history_events,
+            lambda: self.services.with_domains(self._traffic.counts),
+        )
         services = (
+            self._history,
             self.sessions,
             UsageService(cell_id, agent, clock),
             LogService(cell_id, agent, self._directories, _in_thread),
@@ -239,13 +248,14 @@ class AssembledCell:
             *(self._image_copies.keep, self._volume_copies.keep, uploads.keep),
             *(self._cleaner.keep_watching, self._traffic.keep, self._builds.keep_cleaning),
             *(self._backups.keep, self._refills.keep, self._unsaved.keep_checking),
-            self._databases.keep_reading,
+            *(self._databases.keep_reading, self._history.keep_recording),
         ]
 
     async def close(self) -> None:
         await self.sessions.close()
         await asyncio.gather(self.server.stop(0.5), self.bbs.close())
         await self.dialer.close()
+        await self._history.close()
 
     # The agent and the images need parts that call them later.
 

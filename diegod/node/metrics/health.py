@@ -80,6 +80,11 @@ def of_member(
                 sum(bool(each.domain) for each in member.own_alarms),
                 "alarms about the databases of `diegod db`",
             ),
+            Figure(
+                "failing_sites",
+                len(member.failing_sites),
+                "LRPs with a sustained high share of 5xx responses, on the leader",
+            ),
             Figure("bbs_alarms", len(member.alarms), "alarms of this member in `diegod status`"),
             Figure(
                 "bbs_unapplied_entries",

@@ -31,11 +31,11 @@ from diegod.process.host_shutdown import is_shutting_down
 from diegod.process.live_value import LiveValue
 from diegod.process.renewal import exit_on_machine_removal, maintain_cluster_access
 from diegod.process.statuses import HOST_FAULT, PERMANENT_FAILURE, StartError
-from diegod.router.access_log.serving import serve_access_log
 from diegod.router.acme import AcmeCertificates, SharedCertificates
 from diegod.router.dashboard_relay import RouterDashboardRelay
 from diegod.router.dns_provider import DnsProvider
 from diegod.router.entrances import RouterEntrances
+from diegod.router.history import RouterHistory
 from diegod.router.https.plan import AcmePolicy
 from diegod.router.https.served import ServedCertificates
 from diegod.router.lego import Lego
@@ -94,9 +94,9 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
         _keep_reporting(bbs, router, mesh),
         alarms.keep_reporting(),
     )
-    serving = serve_access_log(bbs, router.access_log)
+    history = RouterHistory(data, router, clock)
     telling = asyncio.gather(
-        traffic.keep(), registering, serving, *([mesh.keep()] if mesh is not None else [])
+        traffic.keep(), registering, history.run(bbs), *([mesh.keep()] if mesh is not None else [])
     )
     announcing = asyncio.create_task(_announce(router, lambda: ready(health)))
     try:
@@ -105,6 +105,7 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
     finally:
         telling.cancel()
         announcing.cancel()
+        await history.close()
         await asyncio.create_task(_hand_over_at_shutdown(settings))
         await router.close()
         await bbs.close()
@@ -194,7 +195,8 @@ async def router_beside(
     _add_alarms(alarms, router, settings)
     keeping.append(TrafficReports(bbs, router.requests, from_outside=True).keep())
     keeping.append(keep_registered(bbs, router.registration))
-    keeping.append(serve_access_log(bbs, router.access_log))
+    history = RouterHistory(Path(settings.node.data_dir), router, clock)
+    keeping.append(history.run(bbs))
     keeping.append(_keep_reporting(bbs, router, mesh))
     running = [asyncio.create_task(each) for each in (_run_again_and_again(router), *keeping)]
     try:
@@ -202,6 +204,7 @@ async def router_beside(
     finally:
         for each in running:
             each.cancel()
+        await history.close()
         await asyncio.create_task(_hand_over_at_shutdown(settings))
         await router.close()
         if dialer is not None:

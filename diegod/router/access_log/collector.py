@@ -4,6 +4,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Sequence
 from pathlib import Path
+from random import Random
 from typing import Protocol, runtime_checkable
 
 import structlog
@@ -16,6 +17,7 @@ from diegod.router.access_log.forwarding import LogForwarder
 from diegod.router.access_log.instance_names import InstanceNames
 from diegod.router.access_log.log_format import SEPARATOR, UNSET, line_of_failed_connection
 from diegod.router.access_log.pipe import LogPipe
+from diegod.router.access_log.response_times import ResponseTimes
 from diegod.v1.access_log_pb2 import AccessLogLine, RouterAccessLog
 from diegod.world import Clock, Ids
 
@@ -27,13 +29,19 @@ _log = structlog.get_logger("router")
 
 
 class AccessLog:
-    def __init__(self, pipe: Path, forwarded_per_s: int, clock: Clock, ids: Ids) -> None:
+    def __init__(
+        self, pipe: Path, forwarded_per_s: int, clock: Clock, ids: Ids, *, is_enabled: bool = True
+    ) -> None:
+        """If the log is not enabled, its lines provide only the response times."""
+        self._is_enabled = is_enabled
         self.pipe = LogPipe(pipe)
         self._clock = clock
         self._run_id = ids.new_id()
         self._buffers = RouteBuffers()
         self._forwarder = LogForwarder(forwarded_per_s, self._name_instance)
         self._instance_names = InstanceNames()
+        sampling = Random(self._run_id)  # noqa: S311 - it protects nothing
+        self.response_times = ResponseTimes(self._instance_names.lrp_of, sampling)
         self._dropped_by_pid: dict[int, int] = {}
         self._dropped_lines = 0
 
@@ -58,6 +66,8 @@ class AccessLog:
                 self._read()
 
     async def answer(self, query: AccessLogQuery) -> RouterAccessLog:
+        if not self._is_enabled:
+            return RouterAccessLog(problem=RouterAccessLog.DISABLED)
         self._read()
         selection = queries.select(self._buffers, query, self._run_id)
         log = await asyncio.to_thread(queries.answer, selection)
@@ -78,7 +88,9 @@ class AccessLog:
                 by_tag[tag].append(rest)
             elif failure := line_of_failed_connection(line, self._clock.wall()):
                 by_tag[UNSET].append(failure)
-        if by_tag:
+        for lines in by_tag.values():
+            self.response_times.add(lines)
+        if by_tag and self._is_enabled:
             self._buffers.add(by_tag)
             self._forwarder.forward(by_tag, self._clock.monotonic())
 
@@ -101,5 +113,4 @@ class HasAccessLog(Protocol):
     """An emitter whose proxy logs requests."""
 
     @property
-    def access_log(self) -> AccessLog | None:
-        """None: it is turned off."""
+    def access_log(self) -> AccessLog: ...

@@ -19,6 +19,9 @@ class InstanceNames:
     def name_of(self, guid: str) -> str:
         return self._current[guid][0] if guid in self._current else self._former.get(guid, "")
 
+    def lrp_of(self, guid: str) -> str:
+        return self.name_of(guid).rpartition("/")[0]
+
     def follow(self, ports: Sequence[ServicePort]) -> None:
         removed, added = changed_ports(self._ports, ports)
         self._ports = ports

@@ -8,6 +8,7 @@ arrived. Query strings and headers may contain credentials, and are never logged
 import re
 import zlib
 from dataclasses import dataclass
+from typing import NamedTuple
 from urllib.parse import quote, unquote
 
 from diegod.haproxy.proxy import LOG_DESCRIPTOR
@@ -38,12 +39,22 @@ _FIELDS = (
     "%[var(txn.path),bytes(0,1024),json]",
 )
 _FORMAT = "\\t".join(_FIELDS)
+_TARGET = f"log fd@{LOG_DESCRIPTOR} len {_LINE_BYTES_MAX} format raw local0 info"
 FRONTEND_LINES = (
-    f"log fd@{LOG_DESCRIPTOR} len {_LINE_BYTES_MAX} format raw local0 info",
+    _TARGET,
     f"log-format {_FORMAT}",
     "option dontlognull",
     # It is stored as text: HAProxy 3.4 often logs nothing if it must convert a method variable.
     "http-request set-var(txn.method) method,bytes(0,32)",
+)
+#: Without an access log, a line has only the times, and the number of requests that it stands for.
+_TIMING_FIELDS = ("%[var(txn.route)]", "%Ta", "%Tr", "%s", "%[var(txn.weight)]")
+TIMING_LINES = (
+    _TARGET,
+    "log-format " + "\\t".join(_TIMING_FIELDS),
+    "option dontlognull",
+    "http-request set-var(txn.weight) int(16) if { fe_req_rate gt 1000 }",
+    "http-request set-log-level silent if { var(txn.weight) -m found } { rand(16) gt 0 }",
 )
 #: They follow the lookup in the map of routes, and leave only the backend in `txn.to`.
 SPLIT_MAP_VALUE = (
@@ -126,6 +137,24 @@ def parse_line(line: bytes) -> RawLine | None:
     if len(fields) != len(_FIELDS) - 1 or not fields[0].isdigit():
         return None
     return RawLine(fields, int(fields[0]) * 1000, int(fields[1]) if fields[1].isdigit() else 0)
+
+
+class ResponseTiming(NamedTuple):
+    instance_guid: str
+    duration_ms: int  # until the response started, or else until the request was aborted
+    requests: int
+
+
+def parse_timing(line: bytes) -> ResponseTiming | None:
+    """`line` is without its tag, in either format."""
+    fields = line.split(SEPARATOR)
+    if len(fields) == len(_FIELDS) - 1:
+        fields = [fields[3], fields[4], fields[6], UNSET]
+    if len(fields) != len(_TIMING_FIELDS) - 1 or not fields[0].isdigit():
+        return None
+    total_ms, response_ms, server, weight = fields
+    duration_ms = int(response_ms if response_ms.isdigit() else total_ms)
+    return ResponseTiming(_text(server), duration_ms, int(weight) if weight.isdigit() else 1)
 
 
 def line_of_failed_connection(line: bytes, now_s: float) -> bytes | None:

@@ -1,4 +1,4 @@
-"""Answers the leader's queries for access log lines, over a stream that the router opens."""
+"""Answers the leader's queries for access logs and history, over the router's own stream."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterable
@@ -9,6 +9,7 @@ import structlog
 from diegod.internal.v1.ring_pb2 import AccessLogAnswer, AccessLogQuery
 from diegod.models.errors import DomainError, Reason
 from diegod.router.access_log.collector import AccessLog, HasAccessLog
+from diegod.telemetry.history.recorder import HistoryRecorder
 from diegod.v1.access_log_pb2 import RouterAccessLog
 
 _RECONNECT_S = 0.25
@@ -29,12 +30,12 @@ def access_log_of(emitters: Iterable[object]) -> AccessLog | None:
     return next((each.access_log for each in emitters if isinstance(each, HasAccessLog)), None)
 
 
-async def serve_access_log(bbs: QuerySource, log: AccessLog | None) -> None:
+async def serve_queries(bbs: QuerySource, log: AccessLog | None, history: HistoryRecorder) -> None:
     """Runs until it is cancelled. A router without a log reports that in each answer."""
     while True:
         pause_s = _RECONNECT_S
         try:
-            await _serve_one_stream(bbs, log)
+            await _serve_one_stream(bbs, log, history)
         except DomainError as error:
             _log.debug("access_log.disconnected", why=error.message)
             if error.reason is Reason.UNIMPLEMENTED:
@@ -42,7 +43,9 @@ async def serve_access_log(bbs: QuerySource, log: AccessLog | None) -> None:
         await asyncio.sleep(pause_s)
 
 
-async def _serve_one_stream(bbs: QuerySource, log: AccessLog | None) -> None:
+async def _serve_one_stream(
+    bbs: QuerySource, log: AccessLog | None, history: HistoryRecorder
+) -> None:
     """Queries are answered one by one, so readers occupy at most one thread of the router."""
     answered: asyncio.Queue[AccessLogAnswer] = asyncio.Queue()
 
@@ -53,6 +56,11 @@ async def _serve_one_stream(bbs: QuerySource, log: AccessLog | None) -> None:
     async for query in bbs.serve_access_log(answers()):
         if not query.number:
             continue
-        disabled = RouterAccessLog(problem=RouterAccessLog.DISABLED)
-        found = disabled if log is None else await log.answer(query)
-        answered.put_nowait(AccessLogAnswer(number=query.number, log=found))
+        answer = AccessLogAnswer(number=query.number)
+        if query.HasField("history"):
+            answer.history.CopyFrom(await history.query(query.history))
+        elif log is None:
+            answer.log.problem = RouterAccessLog.DISABLED
+        else:
+            answer.log.CopyFrom(await log.answer(query))
+        answered.put_nowait(answer)

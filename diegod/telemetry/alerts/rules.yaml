@@ -239,6 +239,13 @@ groups:
           summary: "{{ $value }} instances of {{ $labels.lrp }} are in a crash loop"
           runbook: diegod alerts show DiegodCrashLoop
 
+      - alert: DiegodSiteFailing
+        expr: max(diegod_failing_sites) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} sites answer many requests with 5xx; run diegod status to see which"
+          runbook: diegod alerts show DiegodSiteFailing
+
       - alert: DiegodScheduleFailed
         expr: max by (job, schedule) (diegod_schedule_failed) > 0
         labels: {severity: warning}

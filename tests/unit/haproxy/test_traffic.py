@@ -11,17 +11,24 @@ db,BACKEND,5,1,,3,,tcp,-
 
 
 def test_requests_are_counted_as_each_protocol_allows() -> None:
-    assert read_counts(SAID) == {"web": BackendCounts(7, 2, 5), "db": BackendCounts(5, 1, 0)}
+    assert read_counts(SAID) == {"web": BackendCounts(7, 2), "db": BackendCounts(5, 1)}
 
 
 def test_sums_go_on_when_another_process_begins_anew() -> None:
     tally, owners = ProxyTally(), {"s0": "web", "s1": "web", "s2": ""}
     whose = lambda backend: owners.get(backend, "")  # noqa: E731
-    tally.take(10, {"s0": BackendCounts(4, 1, 2), "s2": BackendCounts(9, 0, 0)}, whose)
-    tally.take(10, {"s0": BackendCounts(6, 1, 5), "s1": BackendCounts(1, 0, 1)}, whose)
-    assert tally.counts == {"web": RequestCounts(7, 1, 4 * 2 + 2 * 5 + 1)}
-    tally.take(11, {"s0": BackendCounts(2, 0, 1)}, whose)
+    tally.take(10, {"s0": BackendCounts(4, 1), "s2": BackendCounts(9, 0)}, whose)
+    tally.take(10, {"s0": BackendCounts(6, 1), "s1": BackendCounts(1, 0)}, whose)
+    assert tally.counts == {"web": RequestCounts(7, 1)}
+    tally.take(11, {"s0": BackendCounts(2, 0)}, whose)
     assert tally.counts["web"].requests == 9
     owners["s0"] = "other"
-    tally.take(11, {"s0": BackendCounts(5, 0, 1)}, whose)
+    tally.take(11, {"s0": BackendCounts(5, 0)}, whose)
     assert (tally.counts["web"].requests, tally.counts["other"].requests) == (9, 3)
+
+
+def test_two_processes_may_respond_in_turn_during_a_reload() -> None:
+    tally = ProxyTally()
+    for pid, requests in ((9, 5), (10, 100), (11, 1), (10, 103), (11, 4)):
+        tally.take(pid, {"s0": BackendCounts(requests, 0)}, lambda backend: "web")
+    assert tally.counts == {"web": RequestCounts(5 + 103 + 4)}

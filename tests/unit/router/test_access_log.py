@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
+from random import Random
 from typing import Any
 
 import pytest
@@ -12,11 +13,13 @@ import structlog
 
 from diegod.contracts.routes import HttpRoute, RouteTable, RouteTarget, ServicePort, TcpRoute
 from diegod.internal.v1.ring_pb2 import AccessLogQuery
+from diegod.models.history.samples import percentile_ms
 from diegod.process.ports import free_ports
 from diegod.router import haproxy_emitter
 from diegod.router.access_log import pipe
+from diegod.router.access_log.response_times import ResponseTimes
 from diegod.router.haproxy_emitter import HaproxyEmitter
-from diegod.v1.access_log_pb2 import AccessLogFilter, AccessLogLine
+from diegod.v1.access_log_pb2 import AccessLogFilter, AccessLogLine, RouterAccessLog
 from tests.unit.router.real_proxy import asked, last_response, needs_haproxy, program
 
 pytestmark = needs_haproxy
@@ -211,5 +214,54 @@ async def test_the_access_log_can_be_turned_off(folder: Path) -> None:
     async with program("web") as web, proxy_in(folder, access_log=False) as proxy:
         await proxy.emitter.emit(table_of(HttpRoute("web.test", "/", web)))
         assert (await asked(proxy.port, "web.test")).startswith("web\n")
-        assert proxy.emitter.access_log is None
-    assert "log-format" not in (folder / "haproxy.cfg").read_text()
+        found = await proxy.emitter.access_log.answer(AccessLogQuery())
+    assert found == RouterAccessLog(problem=RouterAccessLog.DISABLED)
+    [logged] = (e for e in (folder / "haproxy.cfg").read_text().splitlines() if "log-format" in e)
+    assert not any(each in logged for each in ("%ci", "client", "path", "host"))
+
+
+@pytest.mark.parametrize("access_log", [True, False])
+async def test_a_slow_response_is_not_averaged_with_earlier_ones(
+    folder: Path, access_log: bool
+) -> None:
+    gate, response = asyncio.Barrier(2), b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
+    async with scripted(response, gate) as port, proxy_in(folder, access_log=access_log) as proxy:
+        await proxy.emitter.emit(table_of(route_to("web", port)))
+        collecting = asyncio.create_task(proxy.emitter.access_log.collect())
+        for delay_s in (0, 0, 0, 0.21):
+            request = asyncio.create_task(asked(proxy.port, "web.test"))
+            await gate.wait()
+            await asyncio.sleep(delay_s)
+            await gate.wait()
+            await request
+            async with asyncio.timeout(30):
+                while not (latest := proxy.emitter.access_log.response_times.take()):
+                    await asyncio.sleep(0.01)
+        collecting.cancel()
+        assert percentile_ms(latest["web"], 0.5) >= 200
+        assert (await proxy.emitter.requests())["web"].answered_ms >= 200
+
+
+def test_a_sample_of_the_lines_stands_for_all_of_them() -> None:
+    times = ResponseTimes(lambda instance: "web", Random(1))
+    for _ in range(100):
+        times.add([b"5\t4\tweb-0\t-", b"800\t-1\tweb-1\t16"] * 320)
+    times.add([b"", b"x\ty\tz\t-"])
+    found = times.take()["web"]
+    assert found["from_3_ms"] == pytest.approx(32_000, rel=0.05)
+    assert found["from_700_ms"] == pytest.approx(16 * 32_000, rel=0.05)
+
+
+async def test_reloads_lose_no_request_counts(folder: Path) -> None:
+    async with program("web") as web, proxy_in(folder) as proxy:
+        table, sent = table_of(HttpRoute("web.test", "/", web)), 0
+        await proxy.emitter.emit(table)
+        for port in free_ports(2):
+            reload = asyncio.create_task(
+                proxy.emitter.emit(replace(table, tcp=(TcpRoute(port, web),)))
+            )
+            while not reload.done():
+                await asked(proxy.port, "web.test")
+                await proxy.emitter.requests()
+                sent += 1
+        assert (await proxy.emitter.requests())["web"].requests == sent

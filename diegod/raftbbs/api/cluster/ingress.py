@@ -95,6 +95,7 @@ class IngressService:
             routers=map(self._router, sorted({*registered, *self._reports})),
             is_partial=self._awaits_reports(registered, REPORTING_WITHIN_S),
             floating_addresses=floating_addresses(self._aged_reports()),
+            failing_sites=self._handle.member.failing_sites,
         )
         if self._earlier is not None:  # one that reports has been upgraded since
             reply.earlier_router_ids.extend(sorted(self._earlier.node_ids() - self._reports.keys()))

@@ -7,6 +7,7 @@ from diegod.internal.v1.ring_pb2 import (
     TaskAddress,
     WatchServicesReply,
 )
+from diegod.models.lifecycle.instance_counts import wants_no_instances
 from diegod.models.lifecycle.instance_health import passes_status_check
 from diegod.models.network.traffic_split import split_of
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, NetworkNode, Task
@@ -23,6 +24,7 @@ def add_proxy_rows(reply: WatchServicesReply, change: Change) -> None:
             return
         if desired.ports and not is_removed:
             service = _service(desired)
+            service.is_stopped = wants_no_instances(desired)
             if desired.HasField("routes"):
                 service.routes.CopyFrom(desired.routes)
             if (split := split_of(desired)) is not None:

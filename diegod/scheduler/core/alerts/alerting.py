@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from diegod.models.cluster.alarms import DATABASE_ALERT, REBOOT_KIND, alarm_text
+from diegod.models.history.failing import failing_text
 from diegod.models.network.certificate_states import ALARMING
 from diegod.models.timestamps import NS_PER_S, seconds, stamp
 from diegod.scheduler.core.alerts.problems import (
@@ -40,6 +41,7 @@ _ALERT_BY_ALARM = {
     "disk": "DiegodBbsDiskFull",
 }
 _HTTPS_CERTIFICATE = "DiegodHttpsCertificateExpiring"
+_SITE_FAILING = "DiegodSiteFailing"
 _HOST_FAULT = "DiegodHostFault"
 _OTHER_ALARM = "DiegodBbsAlarm"
 #: The prefix of `Alarm.about` for a member's own certificates. Released members send this value.
@@ -80,6 +82,9 @@ def find_problems(
     if ingress is not None and not ingress.is_partial:
         found.update(_router_alerts(snapshot, ingress))
     found.update(_certificate_alerts(ingress.certificates if ingress is not None else ()))
+    for site in ingress.failing_sites if ingress is not None else ():
+        guid = site.process_guid
+        found[AlertKey(_SITE_FAILING, guid)] = f"site {guid}: {failing_text(site)}"
     return {key: found[key][:WHAT_MAX] for key in sorted(found)[:ALERTS_MAX]}
 
 
@@ -217,9 +222,9 @@ def cleared_alerts(
     the state of those alarms is then unknown.
     """
     is_silent = any(member.alarms is None for member in members)
-    knows_certificates = ingress is not None and not ingress.is_partial
+    knows_ingress = ingress is not None and not ingress.is_partial
     for alert in known:
-        if alert.name == _HTTPS_CERTIFICATE and not knows_certificates:
+        if alert.name in (_HTTPS_CERTIFICATE, _SITE_FAILING) and not knows_ingress:
             continue
         is_alarm = alert.name in (*_ALERT_BY_ALARM.values(), _OTHER_ALARM)
         if alert_key(alert) not in found and not (is_alarm and is_silent):

@@ -55,6 +55,7 @@ CASES = {
         20,
     ),
     "DiegodHostFault": Case({"diegod_host_alarms": "1x9"}, {"diegod_host_alarms": "0x9"}, 2),
+    "DiegodSiteFailing": Case({"diegod_failing_sites": "1x9"}, {"diegod_failing_sites": "0x9"}, 2),
     "DiegodDatabaseAtRisk": Case(
         {"diegod_database_alarms": "1x9"}, {"diegod_database_alarms": "0x9"}, 2
     ),

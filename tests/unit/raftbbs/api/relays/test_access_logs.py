@@ -11,8 +11,9 @@ from diegod.internal.v1.command_pb2 import RegisterRouter, SaveUser
 from diegod.internal.v1.ring_pb2 import AccessLogAnswer, AccessLogQuery
 from diegod.models.errors import Reason
 from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
-from diegod.raftbbs.api.relays import access_logs
+from diegod.raftbbs.api.relays import router_streams
 from diegod.raftbbs.api.relays.access_logs import AccessLogRelay
+from diegod.raftbbs.api.relays.router_streams import RouterStreams
 from diegod.security.identity import Principal, Role
 from diegod.v1.access_log_pb2 import AccessLogFilter, ReadAccessLogsRequest, RouterAccessLog
 from diegod.v1.user_pb2 import User
@@ -22,7 +23,7 @@ BOB = Principal(CLUSTER, Role.USER, "bob")
 
 
 @asynccontextmanager
-async def connected(relay: AccessLogRelay, router_id: str) -> AsyncIterator[list[AccessLogQuery]]:
+async def connected(streams: RouterStreams, router_id: str) -> AsyncIterator[list[AccessLogQuery]]:
     """A router that records its queries."""
     queries: list[AccessLogQuery] = []
 
@@ -31,7 +32,7 @@ async def connected(relay: AccessLogRelay, router_id: str) -> AsyncIterator[list
             yield AccessLogAnswer(number=queries[-1].number, log=RouterAccessLog(cursor="next"))
 
     async def serve() -> None:
-        async for query in relay.serve(answers(), Principal(CLUSTER, Role.ROUTER, router_id)):
+        async for query in streams.serve(answers(), Principal(CLUSTER, Role.ROUTER, router_id)):
             if not query.number:
                 continue
             queries.append(query)
@@ -48,14 +49,15 @@ async def connected(relay: AccessLogRelay, router_id: str) -> AsyncIterator[list
 async def test_routers_that_cannot_answer_are_named(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(access_logs, "_CONNECTS_WITHIN_S", 0.01)
+    monkeypatch.setattr(router_streams, "_CONNECTS_WITHIN_S", 0.01)
     async with running(tmp_path / "m1") as bbs:
         await bbs.done(Principal(CLUSTER, Role.ROUTER, "down"), register_router=RegisterRouter())
         earlier = EarlierRouters(float)
         earlier.notice("old")
         earlier.notice("upgraded")
-        relay = AccessLogRelay(bbs.handle, earlier)
-        async with connected(relay, "upgraded") as queries:
+        streams = RouterStreams(bbs.handle, earlier)
+        relay = AccessLogRelay(bbs.handle, streams)
+        async with connected(streams, "upgraded") as queries:
             reply = await relay.read(ReadAccessLogsRequest(cursors={"upgraded": "last"}), ANN)
     assert {each.router_id: (each.problem, each.cursor) for each in reply.routers} == {
         "down": (RouterAccessLog.UNREACHABLE, ""),
@@ -68,8 +70,9 @@ async def test_routers_that_cannot_answer_are_named(
 async def test_a_user_reads_only_its_own_domains(tmp_path: Path) -> None:
     async with running(tmp_path / "m1") as bbs:
         await bbs.done(ANN, save_user=SaveUser(name="bob", role=User.READER, domains=["shop"]))
-        relay = AccessLogRelay(bbs.handle, EarlierRouters(float))
-        async with connected(relay, "r1") as queries:
+        streams = RouterStreams(bbs.handle, EarlierRouters(float))
+        relay = AccessLogRelay(bbs.handle, streams)
+        async with connected(streams, "r1") as queries:
             for caller in (BOB, ANN):
                 await relay.read(ReadAccessLogsRequest(), caller)
             for wanted in (AccessLogFilter(domains=["pay"]), AccessLogFilter(unrouted=True)):

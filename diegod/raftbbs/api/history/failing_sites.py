@@ -1,0 +1,96 @@
+"""Finds the sites that fail, on the leader.
+
+The result follows from the routers' history alone, so a new leader reports the same start.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from itertools import chain, zip_longest
+
+from diegod.internal.v1.node_history_pb2 import HistoryQuery
+from diegod.models import limits
+from diegod.models.history.failing import QUIET_S, ErrorStreak
+from diegod.models.history.merging import DEPLOYMENTS, merge_history
+from diegod.models.history.samples import RETENTION_S, SAMPLE_S, period_of
+from diegod.models.lifecycle.instance_counts import wants_no_instances
+from diegod.models.timestamps import seconds
+from diegod.raftbbs.api.history.events import events_of
+from diegod.raftbbs.api.history.service import query_routers
+from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.api.relays.router_streams import RouterStreams
+from diegod.v1.history_pb2 import FailingSite, ReadHistoryReply
+from diegod.v1.record_pb2 import DesiredLrp
+from diegod.world import Clock
+
+_RECENT_S = 3600
+#: The start of a longer failure is searched in these periods, which have ever longer intervals.
+_EARLIER_S = (6 * 3600, 2 * 86_400, RETENTION_S)
+
+
+class FailingSiteWatch:
+    def __init__(self, handle: MemberHandle, routers: RouterStreams, clock: Clock) -> None:
+        self._handle, self._routers, self._clock = handle, routers, clock
+
+    async def keep_checking(self) -> None:
+        while True:
+            await asyncio.sleep(SAMPLE_S)
+            await self.check()
+
+    async def check(self) -> None:
+        """Only the leader has connected routers, so the other members find nothing."""
+        member, since = self._handle.member, int(self._clock.wall()) - QUIET_S
+        query = HistoryQuery(lists_suspects=True, since=since, interval_s=SAMPLE_S)
+        answers = await query_routers(self._routers, self._routers.connected_ids(), query)
+        router_ids = [key for key, each in answers.items() if not each.failure]
+        ranked = chain(*zip_longest(*(each.suspects for each in answers.values())))
+        known = {(each.domain, each.process_guid): each for each in member.failing_sites}
+        found = []
+        for guid in [*dict.fromkeys(filter(None, ranked))][: limits.FAILING_SITES_MAX]:
+            if lrp := self._serving_lrp(guid):
+                found.append(await self._check_site(lrp, router_ids, known.get((lrp.domain, guid))))
+        member.failing_sites = [*filter(None, found)]
+
+    def _serving_lrp(self, guid: str) -> DesiredLrp | None:
+        """Return None unless the LRP is expected to answer HTTP requests."""
+        with self._handle.state() as state:
+            if (lrp := state.desired_lrp(guid)) is None or wants_no_instances(lrp):
+                return None
+        return None if lrp.routes.tcp and not lrp.routes.http else lrp
+
+    async def _check_site(
+        self, lrp: DesiredLrp, router_ids: Sequence[str], known: FailingSite | None
+    ) -> FailingSite | None:
+        history = await self._read(lrp, router_ids, _RECENT_S)
+        streak = ErrorStreak(history.until.seconds)
+        has_start = streak.extend(history.points, history.interval_s)
+        if not streak.is_failure(seconds(lrp.rollout.finished_at)):
+            return None
+        site = FailingSite(process_guid=lrp.process_guid, domain=lrp.domain)
+        site.error_percent = streak.error_percent
+        if known is not None and not has_start:
+            known.error_percent = site.error_percent
+            return known
+        latest_start = streak.since + history.interval_s
+        for length_s in _EARLIER_S:
+            if not has_start:
+                history, before = await self._read(lrp, router_ids, length_s), streak.since
+                has_start = streak.extend(history.points, history.interval_s)
+                if streak.since + history.interval_s > before:  # the shorter interval is more exact
+                    streak.since = before
+                latest_start = min(latest_start, streak.since + history.interval_s)
+        with self._handle.state() as state:
+            deployments = [each for each in events_of(state, lrp) if each.kind in DEPLOYMENTS]
+        if earlier := [each for each in deployments if each.at.seconds < latest_start]:
+            site.deployment.CopyFrom(max(earlier, key=lambda each: each.number))
+        site.since.seconds = max(streak.since, site.deployment.at.seconds)
+        return site
+
+    async def _read(
+        self, lrp: DesiredLrp, router_ids: Sequence[str], length_s: int
+    ) -> ReadHistoryReply:
+        now = self._clock.wall()
+        period = period_of(now - length_s, now, now)
+        query = HistoryQuery(
+            domain=lrp.domain, process_guids=[lrp.process_guid], **period._asdict()
+        )
+        return merge_history(period, {}, await query_routers(self._routers, router_ids, query))
