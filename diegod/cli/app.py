@@ -56,7 +56,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         (
             "stats",
             "container_access.stats",
-            "Show CPU, memory and disk I/O of cells and containers",
+            "Show live resource usage, or 14 days of history",
         ),
         ("top", "container_access.top", "Show live resource usage, busiest first"),
         ("events", "observe.events", "Show or follow the cluster's events"),

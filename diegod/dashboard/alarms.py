@@ -19,6 +19,7 @@ from diegod.views.attention import (
     held_back,
     ingress_concerns,
     network_concerns,
+    site_concern,
     told,
 )
 
@@ -83,6 +84,9 @@ def alarms(
     """The serious ones come first: the problems of the health verdict, and failing workloads."""
     reply, problems = health.status, health.problems
     failing = {each.about: each for each in short}
+    for site in (site_concern(each, now) for each in health.ingress.failing_sites):
+        cause = failing.get(site.about)
+        failing[site.about] = replace(cause, text=f"{site.text} {cause.text}") if cause else site
     # Resuming or promoting a rollout does not help while its instances fail.
     waiting = [each for each in _for_a_person(lrps) if each.about not in failing]
     of_databases = {alarm_text(each): each for each in reply.bbs.known_alarms if each.domain}

@@ -21,7 +21,10 @@ from diegod.dashboard.cards import (
     task_card,
 )
 from diegod.dashboard.volume_rows import backed_up_volume
+from diegod.models.history.failing import failing_text
 from diegod.models.lifecycle.canaries import canary_revision
+from diegod.status.services import ServiceState
+from diegod.v1.history_pb2 import FailingSite
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Task, TaskSchedule
 from diegod.views.picture import COLORS, color_of, look, whereabouts
 
@@ -110,6 +113,7 @@ class Board:
         self._instances: dict[str, dict[str, ActualLrp]] = {}  # by process and guid
         self._by_guid: dict[str, ActualLrp] = {}
         self._loads: defaultdict[str, Counter[str]] = defaultdict(Counter)  # by cell
+        self._site_errors: dict[str, str] = {}  # by process guid
         self.is_large = False
         self._idle_tasks: dict[str, None] = {}  # the latest last
         self._backups: dict[str, Task] = {}  # also those that are too old to have a card
@@ -155,6 +159,14 @@ class Board:
     def set_schedules(self, schedules: Iterable[TaskSchedule], now: float) -> None:
         self._set_all(SCHEDULE, {each.name: schedule_card(each, now) for each in schedules})
 
+    def set_failing_sites(self, sites: Iterable[FailingSite]) -> None:
+        before, self._site_errors = (
+            self._site_errors,
+            {e.process_guid: failing_text(e) for e in sites},
+        )
+        for guid, _ in before.items() ^ self._site_errors.items():
+            self._note((LRP, guid))
+
     def set_cluster(self, card: Mapping[str, Any]) -> None:
         self._put((CLUSTER, ""), card)
 
@@ -176,7 +188,8 @@ class Board:
         if row is None:
             return None
         if name not in self._lrp_cards:
-            self._lrp_cards[name] = lrp_card(row, self.instances_of(key), self._colors.of(key))
+            color, errors = self._colors.of(key), self._site_errors.get(key, "")
+            self._lrp_cards[name] = lrp_card(row, self.instances_of(key), color, errors)
         return self._lrp_cards[name]
 
     @property
@@ -192,9 +205,10 @@ class Board:
         return self._instances.get(process_guid, {}).values()
 
     def failing(self) -> dict[str, str]:
-        """Return the state of each LRP that fails, by its guid."""
+        """Return the state of each LRP whose instances fail, by its guid."""
         cards = ((guid, self.card((LRP, guid))) for guid in self._lrps)
-        return {guid: card["state"] for guid, card in cards if card and card["is_failing"]}
+        states = ((guid, card["state"]) for guid, card in cards if card and card["is_failing"])
+        return {guid: state for guid, state in states if state is not ServiceState.FAILING}
 
     def why_short(self, process_guid: str) -> str:
         """Explain why an LRP fails, or has too few instances. A repeated crash has its count."""

@@ -17,7 +17,7 @@ from diegod.models.network.traffic_split import canary_share
 from diegod.models.network.workload_names import guid_of, name_of
 from diegod.models.schedules.slots import next_slot
 from diegod.models.timestamps import seconds
-from diegod.status.services import service_state, why_unreachable
+from diegod.status.services import ServiceState, service_state, why_unreachable
 from diegod.v1.record_pb2 import (
     ActualLrp,
     Cell,
@@ -71,12 +71,17 @@ def _instance_note(row: ActualLrp) -> str:
     return ": ".join(filter(None, (health_label(row), why)))
 
 
-def lrp_card(row: DesiredLrp, instances: Collection[ActualLrp], color: int) -> Card:
-    """A row of the watch has no counts: they are those of its instances."""
+def lrp_card(
+    row: DesiredLrp, instances: Collection[ActualLrp], color: int, errors: str = ""
+) -> Card:
+    """A row of the watch has no counts. `errors` describes its failing site, if any."""
     counted = DesiredLrp()
     counted.CopyFrom(row)
     counted.counts.CopyFrom(instance_counts(instances))
     state = service_state(row, instances)
+    if errors and state is ServiceState.RUNNING:
+        state = ServiceState.FAILING
+    cause = why_unreachable(row, instances) or _first_note(instances)
     return {
         "name": row.process_guid,
         "label": _label(row),
@@ -87,7 +92,7 @@ def lrp_card(row: DesiredLrp, instances: Collection[ActualLrp], color: int) -> C
         "note": lrp_note(row),
         "state": state,
         "is_failing": state.is_failure,
-        "cause": why_unreachable(row, instances) or _first_note(instances),
+        "cause": errors if state is ServiceState.FAILING else cause,
         "app": row.app,
         "deployed": seconds(row.rollout.began_at) or seconds(row.created_at),
         "canaries": _canaries(row, instances),

@@ -1,20 +1,20 @@
-"""Stores the last ten minutes of each LRP's CPU, memory and request metrics. Pure.
+"""Stores the last two minutes of each LRP's CPU, memory and requests, for sparklines. Pure.
 
 A value that was not measured is None, never 0, so that the charts show a gap. Querying the cluster
 belongs in `chart_sampler`.
 """
 
 from array import array
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from math import isnan, nan
 from typing import NamedTuple
 
 from diegod.v1.lrp_pb2 import ServiceTraffic
 from diegod.views.usage import Figures
 
-HISTORY_S = 600
+HISTORY_S = 120
 #: Per LRP, including the entries that mark gaps.
-SAMPLES_MAX = 300
+SAMPLES_MAX = 40
 
 Series = Mapping[str, Sequence[float | None]]
 
@@ -24,14 +24,9 @@ class LrpSample(NamedTuple):
 
     at: float
     cpu_total: float = nan
-    cpu_mean: float = nan
-    cpu_max: float = nan
     memory_total: float = nan
-    memory_mean: float = nan
-    memory_max: float = nan
     requests: float = nan
     failed: float = nan
-    response_ms: float = nan
 
 
 _WIDTH = len(LrpSample._fields)
@@ -41,26 +36,17 @@ def usage_values(instances: Sequence[Figures]) -> dict[str, float]:
     """An instance has no CPU value in its first sample, so the others stand for the LRP."""
     cpu = [each.cpu_percent for each in instances if each.cpu_percent is not None]
     memory = [float(each.memory_bytes) for each in instances]
-    found = {}
-    for name, values in (("cpu", cpu), ("memory", memory)):
-        if values:
-            found[f"{name}_total"], found[f"{name}_max"] = sum(values), max(values)
-            found[f"{name}_mean"] = sum(values) / len(values)
-    return found
+    return {
+        name: sum(each) for name, each in (("cpu_total", cpu), ("memory_total", memory)) if each
+    }
 
 
 def traffic_values(traffic: ServiceTraffic) -> dict[str, float]:
-    """TCP connections have no response time, and do not lower the mean."""
     sources = (traffic.outside, traffic.inside)
-    found = {
+    return {
         "requests": sum(each.requests_per_second for each in sources),
         "failed": sum(each.failed_per_second for each in sources),
     }
-    timed = [each for each in sources if each.mean_answer_ms and each.requests_per_second]
-    if timed:
-        total_ms = sum(each.mean_answer_ms * each.requests_per_second for each in timed)
-        found["response_ms"] = total_ms / sum(each.requests_per_second for each in timed)
-    return found
 
 
 class ChartHistory:
@@ -81,13 +67,10 @@ class ChartHistory:
     def retain(self, process_guids: Collection[str]) -> None:
         self._values = {guid: each for guid, each in self._values.items() if guid in process_guids}
 
-    def series(
-        self, process_guid: str, names: Iterable[str] = LrpSample._fields, last: int = SAMPLES_MAX
-    ) -> Series:
-        """Return the `last` values of each named field of `LrpSample`, oldest first."""
-        values = self._values.get(process_guid, array("d"))[-last * _WIDTH :]
-        columns = {name: values[LrpSample._fields.index(name) :: _WIDTH] for name in names}
+    def series(self, process_guid: str) -> Series:
+        """Return the values of each field of `LrpSample`, oldest first."""
+        values = self._values.get(process_guid, array("d"))
         return {
-            name: [None if isnan(each) else round(each, 2) for each in column]
-            for name, column in columns.items()
+            name: [None if isnan(each) else round(each, 2) for each in values[position::_WIDTH]]
+            for position, name in enumerate(LrpSample._fields)
         }

@@ -1,4 +1,4 @@
-"""Measures the LRPs' resource usage and request rates for the charts.
+"""Measures the LRPs' live resource usage and request rates, for the tables and their sparklines.
 
 There is no background task: a page with charts requests them every few seconds while it is
 visible, and all pages share one measurement. In a large cluster, only the LRPs whose own pages are
@@ -26,8 +26,6 @@ INTERVAL_S = 2.5
 _INTERVAL_FACTOR = 5
 #: If a measurement is this late, no page was open, and the charts get a gap.
 GAP_S = 10.0
-_SPARKLINE_FIELDS = ("at", "cpu_total", "memory_total", "requests", "failed")
-_SPARKLINE_SAMPLES = 40
 
 
 class ChartSampler:
@@ -38,8 +36,6 @@ class ChartSampler:
         self._due_at = -inf
         self._usage = GetUsageReply()
         self._instances: Mapping[str, Sequence[Figures]] = {}
-        self._traffic: Mapping[str, ServiceTraffic] = {}
-        self._problems: list[str] = []
         self._viewed: set[str] = set()  # the LRPs whose pages were loaded since the last sample
 
     async def overview(self, process_guids: Collection[str]) -> Mapping[str, Any]:
@@ -47,32 +43,19 @@ class ChartSampler:
         if self._board.is_large:
             return {"lrps": {}}
         await self._sample()
-        return {
-            "lrps": {
-                guid: self._history.series(guid, _SPARKLINE_FIELDS, _SPARKLINE_SAMPLES)
-                for guid in process_guids
-            }
-        }
+        return {"lrps": {guid: self._history.series(guid) for guid in process_guids}}
 
     async def of_lrp(self, process_guid: str) -> Mapping[str, Any]:
         self._viewed.add(process_guid)
         await self._sample()
-        lrp, instances = self._board.lrps.get(process_guid), self._instances.get(process_guid, ())
-        traffic = self._traffic.get(process_guid, ServiceTraffic())
         return {
-            "series": self._history.series(process_guid),
-            "cpu_limit": lrp.needs.resources.cpu_percent if lrp is not None else 0,
-            "memory_limit": max((each.memory_bytes_max for each in instances), default=0),
             "instances": {
                 f"{each.name} {each.cell_id}": {
                     "cpu": each.cpu_percent,
                     "memory": each.memory_bytes,
                 }
-                for each in instances
-            },
-            "from_outside": traffic.outside.requests_per_second,
-            "from_containers": traffic.inside.requests_per_second,
-            "problems": self._problems,
+                for each in self._instances.get(process_guid, ())
+            }
         }
 
     async def _sample(self) -> None:
@@ -83,14 +66,10 @@ class ChartSampler:
             if started_at > self._due_at + GAP_S:
                 self._history.add_gap(self._clock.wall())
                 self._usage = GetUsageReply()  # CPU must not be averaged over the gap
-            problems: list[str] = []
             guids = list(self._viewed if self._board.is_large else self._board.lrps)
             self._viewed = set()
-            usage, traffic = await asyncio.gather(
-                self._read_usage(guids, problems), self._read_traffic(problems)
-            )
+            usage, traffic = await asyncio.gather(self._read_usage(guids), self._read_traffic())
             self._record(guids, usage, traffic)
-            self._problems = problems
             took_s = self._clock.monotonic() - started_at
             self._due_at = started_at + max(INTERVAL_S, _INTERVAL_FACTOR * took_s)
 
@@ -102,7 +81,7 @@ class ChartSampler:
             if each.kind == INSTANCE:
                 instances.setdefault(each.name.rpartition("/")[0], []).append(each)
         self._usage, self._instances = usage, instances
-        self._traffic = {each.process_guid: each for each in traffic or ()}
+        rates = {each.process_guid: each for each in traffic or ()}
         unreachable, now = {each.cell_id for each in usage.unheard}, self._clock.wall()
         self._history.retain(self._board.lrps)
         for guid in guids:
@@ -111,10 +90,10 @@ class ChartSampler:
             if not any(row.cell_id in unreachable for row in self._board.instances_of(guid)):
                 values |= usage_values(instances.get(guid, ()))
             if traffic is not None:
-                values |= traffic_values(self._traffic.get(guid, ServiceTraffic()))
+                values |= traffic_values(rates.get(guid, ServiceTraffic()))
             self._history.add(guid, LrpSample(now, **values))
 
-    async def _read_usage(self, guids: Sequence[str], problems: list[str]) -> GetUsageReply:
+    async def _read_usage(self, guids: Sequence[str]) -> GetUsageReply:
         selected: list[str] = []
         if self._board.is_large:
             selected = [
@@ -123,18 +102,12 @@ class ChartSampler:
             if not selected:
                 return GetUsageReply()
         try:
-            usage = await self._client.cells.usage(instance_guids=selected)
-        except DomainError as error:
-            problems.append(f"CPU and memory are not available: {error.message}")
+            return await self._client.cells.usage(instance_guids=selected)
+        except DomainError:  # it becomes a gap
             return GetUsageReply()
-        problems += [
-            f"Cell {each.cell_id} did not respond: {each.reason}" for each in usage.unheard
-        ]
-        return usage
 
-    async def _read_traffic(self, problems: list[str]) -> Sequence[ServiceTraffic] | None:
+    async def _read_traffic(self) -> Sequence[ServiceTraffic] | None:
         try:
             return await self._client.lrps.traffic()
-        except DomainError as error:
-            problems.append(f"Request rates are not available: {error.message}")
+        except DomainError:
             return None

@@ -116,6 +116,7 @@ class ClusterFollower:
         apps = await self._apps.read(user)
         duration = self.clock.monotonic() - began_at
         found = await self._with_logs(found, apps)
+        board.set_failing_sites(health.ingress.failing_sites)
         board.set_schedules(schedules, now)
         board.set_cluster(_summary(reply) | {"alarms": [each.form(self.context) for each in found]})
         return duration

@@ -23,7 +23,7 @@ SessionKey = tuple[bytes, ...]
 
 SIGNED_OUT = "you are not signed in"
 CHECK_S = 5.0
-#: The history of the charts ends with the session.
+#: The sparklines' values end with the session.
 IDLE_S = 300.0
 _DENIED = (Reason.UNAUTHENTICATED, Reason.PERMISSION_DENIED)
 

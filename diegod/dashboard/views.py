@@ -15,6 +15,7 @@ from diegod.dashboard.apps import AppReader, release_row
 from diegod.dashboard.board import Board
 from diegod.dashboard.chart_sampler import ChartSampler
 from diegod.dashboard.database_rows import database_key, database_row
+from diegod.dashboard.history import history_view
 from diegod.dashboard.projects import ProjectFinder
 from diegod.dashboard.replication_rows import replication_row
 from diegod.dashboard.rights import has_domain, read_user
@@ -54,6 +55,7 @@ class PageViews:
             "apps": self._apps,
             "charts": self._charts,
             "databases": self._databases,
+            "history": self._history,
             "projects": self._projects,
             "routes": self._routes,
             "volumes": self._volumes,
@@ -80,6 +82,10 @@ class PageViews:
         if ref not in own:
             raise DomainError(Reason.RESOURCE_NOT_FOUND, f"LRP {ref} not found in your domains")
         return await self._sampler.of_lrp(ref)
+
+    async def _history(self, user: User, ref: str) -> _View:
+        own = [row for row in self._board.lrps.values() if has_domain(user, row.domain)]
+        return await history_view(self._client, own, ref, self._clock.wall())
 
     async def _databases(self, user: User, ref: str) -> _View:
         """With `ref`, which is DOMAIN/NAME: only that database, with its details."""

@@ -17,10 +17,11 @@ class ServiceState(StrEnum):
     CRASHING = "crashing"
     UNHEALTHY = "unhealthy"
     UNREACHABLE = "unreachable"
+    FAILING = "failing"  # its instances run, but many of its requests get a 5xx response
 
     @property
     def is_failure(self) -> bool:
-        return self in (self.CRASHING, self.UNHEALTHY, self.UNREACHABLE)
+        return self in (self.CRASHING, self.UNHEALTHY, self.UNREACHABLE, self.FAILING)
 
 
 def service_state(lrp: DesiredLrp, instances: Collection[ActualLrp]) -> ServiceState:

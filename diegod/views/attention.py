@@ -8,11 +8,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from diegod.models.cluster.alarms import alarm_text
+from diegod.models.history.failing import failing_text
 from diegod.models.timestamps import seconds
 from diegod.status.health import HealthProblem, is_problem
 from diegod.status.peer_findings import NetworkFinding
 from diegod.v1.cluster_pb2 import GetStatusReply, MassLoss, NameCollision
 from diegod.v1.domain_pb2 import DomainStatus
+from diegod.v1.history_pb2 import FailingSite
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Cell
 from diegod.views.ingress_findings import certificate_findings, router_findings
@@ -118,6 +120,19 @@ def ingress_concerns(reply: GetIngressReply, now: float) -> Iterator[Concern]:
         yield from (Concern(about, each) for each in findings[:SHOWN_MAX])
         if len(findings) > SHOWN_MAX:
             yield Concern(about, f"{len(findings) - SHOWN_MAX} more.", "diegod route ls")
+
+
+def site_concern(site: FailingSite, now: float) -> Concern:
+    """The command's period includes some time before the failure."""
+    guid, hours = site.process_guid, int(max(0, now - seconds(site.since)) / 3600 + 1.5)
+    return Concern(guid, f"{failing_text(site)}.", f"diegod stats lrp:{guid} --since {hours}h")
+
+
+def site_concerns(sites: Sequence[FailingSite], now: float) -> Iterator[Concern]:
+    for each in (site_concern(site, now) for site in sites[:SHOWN_MAX]):
+        yield Concern("failing site", f"{each.about}: {each.text}", each.command)
+    if len(sites) > SHOWN_MAX:
+        yield Concern("failing site", f"{len(sites) - SHOWN_MAX} more.", "diegod status -o json")
 
 
 def _collision(collision: NameCollision) -> Concern:

@@ -24,8 +24,8 @@ def cell_fields(
         yield "subnet", subnet_text(subnet)
     yield "cannot isolate", node.cannot_isolate if node else ""
     yield "backend", f"{cell.backend}: {cell.isolation}"
-    yield "memory", f"{amount_mb(used.memory_mb)} of {amount_mb(capacity.memory_mb)}"
-    yield "disk", f"{amount_mb(used.disk_mb)} of {amount_mb(capacity.disk_mb)}"
+    yield "memory", f"{amount_mb(used.memory_mb)} of {amount_mb(capacity.memory_mb)} reserved"
+    yield "disk", f"{amount_mb(used.disk_mb)} of {amount_mb(capacity.disk_mb)} reserved"
     yield "containers", f"{used.containers} of {capacity.containers}"
     yield "images", "; ".join(progress(pull) for pull in cell.pulls if not pull.work_guid)
     downloads = (progress(pull) for pull in cell.pulls if pull.work_guid and pull.image)

@@ -113,6 +113,16 @@ class Tab:
         await self.tell("Input.dispatchKeyEvent", type="keyDown", text="\r", **keys)
         await self.tell("Input.dispatchKeyEvent", type="keyUp", **keys)
 
+    async def drag(self, selector: str, start: float, end: float) -> None:
+        """Drag the mouse across an element, between these shares of its width."""
+        element = f"document.querySelector({json.dumps(selector)})"
+        box = await self.value(
+            f"({element}.scrollIntoView(), {element}.getBoundingClientRect().toJSON())"
+        )
+        for kind, share in (("Pressed", start), ("Moved", end), ("Released", end)):
+            place = {"x": box["x"] + share * box["width"], "y": box["y"] + box["height"] / 2}
+            await self.tell("Input.dispatchMouseEvent", type=f"mouse{kind}", button="left", **place)
+
     async def type(self, selector: str, text: str) -> None:
         """Replace the value of an input."""
         field = f"document.querySelector({json.dumps(selector)})"

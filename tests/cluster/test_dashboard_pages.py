@@ -18,7 +18,7 @@ from diegod.v1.volume_pb2 import ListVolumesReply
 from tests.cluster.browser import Tab
 from tests.cluster.test_dashboard import MARKUP
 from tests.unit.cli import records
-from tests.unit.dashboard.site import Site, a_backup, a_site, add_app, add_database
+from tests.unit.dashboard.site import Site, a_backup, a_history, a_site, add_app, add_database
 
 pytestmark = pytest.mark.long
 
@@ -99,6 +99,7 @@ def deploy(site: Site, text: str = "timed out", crash: str = "out of memory") ->
         router_ids=["r1"],
     )
     add_app(site, text)
+    calls["HistoryService/Read"] = a_history(text)
     site.cluster.streams["LogService/Read"] = [ReadLogsReply(chunks=[LogChunk(data=text.encode())])]
     usage = calls["ContainerService/GetUsage"] = GetUsageReply()
     memory = {"memory_bytes": 48 << 20, "memory_bytes_max": 128 << 20}
@@ -213,26 +214,27 @@ async def test_the_charts_of_an_lrp_have_units_and_limits(tab: Tab, site: Site) 
     deploy(site)
     await show(tab, "volumes", "data")
     assert not site.cluster.asked("ContainerService/GetUsage")
-    await show(tab, "lrp/web", "highest 48 MB", "limit 128 MB", "limit 50%")
-    axis = "document.querySelectorAll('.chart')[1].querySelectorAll('.grid text')"
+    await show(tab, "lrp/web", "total 48 MB", "limit 128 MB", "limit 50%")
+    axis = "document.querySelectorAll('.chart')[4].querySelectorAll('.grid text')"
     labels = await tab.value(f"[...{axis}].map((each) => each.textContent)")
     assert labels == ["0", "32 MB", "64 MB", "96 MB", "128 MB"]
 
 
 async def test_a_chart_has_gaps_and_arrow_keys_select_its_values(tab: Tab, site: Site) -> None:
-    await tab.value("""(async () => {
-      const [{ lineChart }, { now, rate }] = [await import("./chart.js"), await import("./quantities.js")];
-      const lines = [{ field: "values", label: "all", look: "main" }];
-      const chart = lineChart({ title: "Requests", lines, format: rate, least: 1 });
-      document.body.append(chart.element);
-      chart.update({ at: [50, 40, 30, 20, 10].map((ago) => now() - ago), values: [1, 2, null, 4, 5] });
-      chart.element.querySelector("svg").focus();
-    })()""")  # noqa: E501
+    deploy(site)
+    await show(tab, "lrp/web", "mean 3/s", "router r1 has no samples for 10s")
+    await tab.value("document.querySelector('.chart svg').focus()")
     path = await tab.value("document.querySelector('.chart path').getAttribute('d')")
     assert [letter for letter in path if letter in "ML"] == ["M", "L", "M", "L"]
     for key, value in (("Home", "1/s"), ("ArrowRight", "2/s"), ("ArrowRight", "\u2013")):
         await tab.press(key)
         assert await tab.value("document.querySelector('.keys b').textContent") == value
+    await tab.enter()
+    await tab.until("!document.querySelector('.history[aria-busy]')")
+    request = site.cluster.asked("HistoryService/Read")[-1]
+    assert (request.since.seconds, request.until.seconds) == (1020, 1030)
+    await tab.click("Back to live logs")
+    await tab.until("document.querySelector('.history [aria-pressed=true]') != null")
 
 
 async def test_a_hidden_or_closed_page_stops_polling(tab: Tab, site: Site) -> None:

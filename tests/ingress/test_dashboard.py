@@ -35,9 +35,9 @@ async def test_a_site_has_links_charts_a_certificate_and_a_canary(site: Site, tm
             site.run("lrp", "update", "shown", "-e", "VERSION=2", *canary)
             await tab.value("location.hash = '#/lrp/shown'")
             await tab.until(f"{TEXT}.includes('1 canary with 20% of the requests')", WAIT_S)
-            await tab.until(f"/highest \\d+ MB.*limit 256 MB/s.test({TEXT})", WAIT_S)
+            await tab.until(f"/highest instance \\d+ MB.*limit 256 MB/s.test({TEXT})", WAIT_S)
             async with asyncio.timeout(WAIT_S):
-                while not await tab.value(f"/first byte [\\d.]+ m?s/.test({TEXT})"):
+                while not await tab.value(f"/median [\\d.]+ m?s/.test({TEXT})"):
                     assert site.request(host).status == 200
                     await asyncio.sleep(0.1)
             assert tab.complaints == []

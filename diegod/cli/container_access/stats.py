@@ -7,6 +7,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from diegod.cli.container_access.history import print_history
+from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.moments import parse_moment
 from diegod.cli.terminal.render import print_rows, text_table
 from diegod.cli.terminal.screen import own_screen, show
 from diegod.cli.terminal.session import Output, Session
@@ -36,11 +39,45 @@ RefsArgument = Annotated[
 
 
 @verb(app, "stats", finds_names=True)
-async def stats(session: Session, refs: RefsArgument = None) -> None:
-    """Show CPU, memory and disk I/O of cells and containers.
+async def stats(
+    session: Session,
+    refs: RefsArgument = None,
+    since: Annotated[
+        str | None,
+        typer.Option(
+            "--since",
+            metavar="TIME",
+            help="Show the history since then: 24h, 14d or a timestamp (default: live usage).",
+        ),
+    ] = None,
+    until: Annotated[
+        str | None,
+        typer.Option("--until", metavar="TIME", help="The end of the history (default: now)."),
+    ] = None,
+) -> None:
+    """Show live resource usage, or 14 days of history.
 
     100% CPU is one fully used core. A cell's row covers its entire machine.
+
+    With --since, it shows the requests, errors, response times, CPU, memory, releases and restarts
+    of an app, a Compose project or an LRP, or the CPU, memory and disk of machines.
+
+    Examples:
+        diegod stats
+        # What happened to the app shop last night?
+        diegod stats shop --since 24h
+        # List each interval of one hour, for its web process only
+        diegod stats lrp:shop --since 9h --until 8h -o wide
     """
+    if since is not None:
+        now = session.clock.wall()
+        start = parse_moment("--since", since, now).timestamp()
+        end = None if until is None else parse_moment("--until", until, now).timestamp()
+        async with session.client() as client:
+            await print_history(session, client, refs or [], start, end)
+        return
+    if until is not None:
+        raise CliError("--until needs the start of the period, such as --since 24h", USAGE)
     async with session.client() as client:
         meant = await _meant(client, refs or [])
         before = await client.cells.usage()

@@ -35,6 +35,7 @@ from diegod.views.attention import (
     listed,
     missing_cells,
     network_concerns,
+    site_concerns,
     told,
     verdict_concerns,
 )
@@ -82,7 +83,7 @@ async def status(
 
     Shows the BBS leader, the active brain, the number of cells, tasks and instances in each state,
     LRPs with too few instances, operations on hold, machines that cannot reach each other,
-    databases, and alarms. Start here to troubleshoot a cluster.
+    failing sites, databases, and alarms. Start here to troubleshoot a cluster.
 
     The cluster is healthy if its members, brain, cells, routers and network work. A failing
     workload does not make it unhealthy.
@@ -127,6 +128,7 @@ async def status(
         print_row(session, view, reply)
     else:
         concerns = [*verdict_concerns(health.problems)]
+        concerns += site_concerns(ingress.failing_sites, now)
         concerns += [*missing_cells(missing, now), *held_back(reply, domains, now)]
         concerns += [Concern("not spread", together(each)) for each in crowded[:SHOWN_MAX]]
         concerns += told(reply, now)

@@ -1,5 +1,6 @@
-// The list of apps, and the page of an app with its logs, processes and releases.
+// The list of apps, and the page of an app with its charts, logs, processes and releases.
 import { actionBar, fillActions } from "./actions.js";
+import { historyPart } from "./history.js";
 import { detailPage, fieldList, linkTo } from "./layout.js";
 import { logPart } from "./logs.js";
 import { noteSpan, stateSpan, worstState } from "./lrp_spans.js";
@@ -65,9 +66,11 @@ export function appPage(key) {
     { title: "", number: true, optional: true, draw: (cell, row) => fillActions(cell, row.actions, () => "Roll back") },
   ]);
   const details = fieldList((app) => [["variables", app.variables.join(" ")], ["domain", app.domain], ["expires", app.expiry]], "Details");
+  const logs = logPart(logSources);
+  summary.element.className = "summary";
   return detailPage(
     "app", key.split("/").at(-1), [source, charts], () => source.data.apps[0],
-    summary, actionBar(), logPart(logSources),
+    summary, actionBar(), historyPart("app", key, (app) => app.processes.map((each) => [each.name, each.lrp]), logs), logs,
     { element: processes.element, update: (app) => processes.update(app.processes, (each) => each.name) },
     { element: releases.element, update: (app) => releases.update(app.releases, (each) => each.number) },
     details,

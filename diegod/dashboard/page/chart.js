@@ -1,10 +1,13 @@
 // Draws line charts and sparklines. A null value is a gap, and is never bridged by a line.
-import { draw, keep, make, say, set } from "./elements.js";
-import { now } from "./quantities.js";
+import { draw, make, say, set } from "./elements.js";
+import { moment } from "./quantities.js";
 
-const HEIGHT = 156;
-const MARGIN = { top: 16, right: 4, bottom: 22, left: 54 };
-const WINDOWS_S = [120, 300, 600];
+const HEIGHT = 140;
+const MARGIN = { top: 18, right: 4, bottom: 22, left: 54 };
+const DAY_S = 86400;
+const TICKS_S = [10, 30, 60, 120, 300, 900, 1800, 3600, 3 * 3600, 6 * 3600, 12 * 3600, DAY_S, 2 * DAY_S, 4 * DAY_S];
+const LABEL_WIDTH = 60;
+const dayText = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" });
 const minuteText = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
 const secondText = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
 
@@ -12,7 +15,7 @@ const secondText = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hou
 function tickStep(top, isBinary) {
   if (isBinary) return 2 ** Math.ceil(Math.log2(top / 4));
   const power = 10 ** Math.floor(Math.log10(top / 4));
-  return [1, 2, 2.5, 5, 10].map((factor) => factor * power).find((step) => step * 4 >= top);
+  return [1, 2, 5, 10].map((factor) => factor * power).find((step) => step * 4 >= top);
 }
 
 // The segment of length 0 after each move makes a single value between two gaps a dot.
@@ -24,98 +27,124 @@ function pathOf(times, values, x, y) {
   }).join("");
 }
 
-// `lines`: { field, label, look }. `least`: the lowest top of the axis, so that noise stays flat.
-export function lineChart({ title, lines, format, least, isBinary = false, nothing }) {
-  const [grid, times] = [draw("g", { class: "grid" }), draw("g", { class: "times" })];
-  const paths = lines.map((line) => draw("path", { class: `line ${line.look}` }));
-  const [limitLine, limitLabel, cursor] = [draw("line"), draw("text"), draw("line", { class: "cursor" })];
-  const limitMark = draw("g", { class: "limit" }, limitLine, limitLabel);
-  const empty = draw("text", { class: "empty", y: HEIGHT / 2 });
-  const svg = draw("svg", { height: HEIGHT, role: "img", tabindex: "0" }, grid, times, limitMark, ...paths.toReversed(), cursor, empty);
+// Returns [time, label] of at most `count` times that are round in the local time zone.
+function timeTicks(since, until, count) {
+  const everyS = TICKS_S.find((length) => (until - since) / length <= count) ?? 7 * DAY_S;
+  const offsetS = (at) => new Date(at * 1000).getTimezoneOffset() * 60;
+  const ticks = [];
+  for (let local = Math.ceil((since - offsetS(since)) / everyS) * everyS; local + offsetS(until) < until; local += everyS) {
+    const at = local + offsetS(local + offsetS(local));
+    ticks.push([at, (local % DAY_S === 0 ? dayText : everyS < 60 ? secondText : minuteText).format(at * 1000)]);
+  }
+  return ticks;
+}
+
+// A dashed line for each deployment. If their labels would overlap, the later one is shown.
+function markElements(marks, x, right) {
+  let free = Infinity;
+  return marks.toReversed().map(({ at, name, subject, text }) => {
+    const middle = Math.min(x(at), right - LABEL_WIDTH / 2);
+    const label = middle <= free ? draw("text", { x: middle, y: 10 }, name) : "";
+    if (label) free = middle - LABEL_WIDTH;
+    const title = draw("title", {}, `${subject} ${name}, ${moment(at)}: ${text}`.trim());
+    return draw("g", { class: "mark" }, title, draw("line", { x1: x(at), x2: x(at), y1: 13, y2: HEIGHT - MARGIN.bottom }), label);
+  });
+}
+
+// Draws a response of `view/history`. `lines`: { field, label, look, isOptional }. `limit` is a field too.
+// `least`: the lowest top of the axis, so that noise stays flat. `role`: the nodes that measure it.
+export function lineChart({ title, lines, format, least, limit, role = "cell", isBinary, hasBars, onSelect }) {
+  const bottom = HEIGHT - MARGIN.bottom;
+  const band = { y: MARGIN.top, height: bottom - MARGIN.top };
+  const [content, cursor] = [draw("g"), draw("rect", { class: "cursor", ...band })];
+  const svg = draw("svg", { height: HEIGHT, role: "img", tabindex: "0" }, cursor, content);
   const values = lines.map(() => make("b"));
-  const keys = make("ul", { class: "keys" }, ...lines.map((line, n) => make("li", { class: line.look }, `${line.label} `, values[n])));
+  const keys = make("ul", { class: "keys" }, ...lines.map((line, n) => make("li", { class: line.look, hidden: "" }, `${line.label} `, values[n])));
   const time = make("span", { class: "time" });
   const element = make("figure", { class: "chart" }, make("figcaption", {}, make("h3", {}, title), time), keys, svg);
-  let shown = { series: { at: [] }, limit: 0 };
-  let selectedAt = null; // the time under the pointer, or selected with the arrow keys
-  let x = () => 0;
+  let [data, showsLimit, right] = [null, false, 0];
+  // The starts of two intervals: the one under the pointer or the arrow keys, and the other end of a selection.
+  let [pointedAt, anchorAt] = [null, null];
+  const x = (at) => MARGIN.left + (right - MARGIN.left) * Math.min(1, Math.max(0, at - data.since) / (data.until - data.since || 1));
+  const extent = ({ since, until }) => ({ x: x(since), width: Math.max(1, x(until) - x(since)) });
+  const selection = () => ({ since: Math.min(pointedAt, anchorAt ?? pointedAt), until: Math.max(pointedAt, anchorAt ?? pointedAt) + data.interval_s });
 
   function render() {
-    const { series, limit } = shown;
-    const width = svg.clientWidth;
-    if (!width) return;
-    const [left, right, bottom] = [MARGIN.left, width - MARGIN.right, HEIGHT - MARGIN.bottom];
-    const end = now();
-    const windowS = WINDOWS_S.find((length) => !(series.at[0] < end - length)) ?? WINDOWS_S.at(-1);
-    const columns = lines.map((line) => series.at.map((at, n) => (at < end - windowS ? null : series[line.field][n])));
-    const highest = Math.max(least, limit, ...columns.flat());
+    if (!data || !svg.clientWidth) return;
+    right = svg.clientWidth - MARGIN.right;
+    const shown = lines.filter((line) => !line.isOptional || data.total[line.field]);
+    lines.forEach((line, n) => (keys.children[n].hidden = !shown.includes(line)));
+    const known = shown.flatMap((line) => data.series[line.field]).filter((value) => value !== null);
+    const top = (showsLimit && data.series[limit]?.findLast(Boolean)) || 0;
+    const highest = Math.max(least, top, ...known);
     const step = tickStep(highest, isBinary);
     const count = Math.ceil(highest / step);
-    x = (at) => right - ((right - left) * Math.max(0, end - at)) / windowS;
-    const y = (value) => bottom - ((bottom - MARGIN.top) * value) / (count * step);
-
-    const isEmpty = columns.flat().every((value) => value === null);
-    const ticks = Array.from({ length: isEmpty ? 1 : count + 1 }, (_, n) => n);
-    keep(grid, ticks, (n) => n, () => draw("g", {}, draw("line"), draw("text")), ({ children: [line, label] }, n) => {
-      place(line, { x1: left, x2: right, y1: y(n * step), y2: y(n * step) });
-      place(label, { x: left - 6, y: y(n * step) + 4 });
-      say(label, n ? format(n * step) : "0");
-    });
-    const everyS = windowS > 300 ? 120 : 60;
-    const first = Math.ceil((end - windowS) / everyS) * everyS;
-    const minutes = Array.from({ length: windowS / everyS }, (_, n) => first + n * everyS).filter((at) => x(at) < right - 14);
-    keep(times, minutes, (at) => at, () => draw("g", {}, draw("line"), draw("text")), ({ children: [line, label] }, at) => {
-      place(line, { x1: x(at), x2: x(at), y1: bottom, y2: bottom + 4 });
-      place(label, { x: x(at), y: HEIGHT - 4 });
-      say(label, minuteText.format(at * 1000));
-    });
-    columns.forEach((column, n) => set(paths[n], "d", pathOf(series.at, column, x, y)));
-    place(limitLine, { x1: left, x2: right, y1: y(limit), y2: y(limit) });
-    place(limitLabel, { x: left + 2, y: y(limit) - 4 });
-    say(limitLabel, limit ? `limit ${format(limit)}` : "");
-    set(limitMark, "visibility", !limit && "hidden");
-    place(empty, { x: (left + right) / 2 });
-    say(empty, isEmpty ? nothing : "");
-
-    const selected = series.at.indexOf(selectedAt);
-    const texts = columns.map((column) => column.at(selected) ?? null).map((value) => (value === null ? "–" : format(value)));
-    texts.forEach((text, n) => say(values[n], text));
-    say(time, selected < 0 ? "" : secondText.format(selectedAt * 1000));
-    const cursorX = selected < 0 ? 0 : x(selectedAt);
-    place(cursor, { x1: cursorX, x2: cursorX, y1: MARGIN.top, y2: bottom, visibility: selected < 0 ? "hidden" : null });
-    const summary = lines.map((line, n) => `${line.label} ${texts[n]}`).join(", ");
-    set(svg, "aria-label", `${title}, last ${windowS / 60} minutes. ${time.textContent || "Now"}: ${summary}. ${limitLabel.textContent}`);
+    const y = (value) => bottom - (band.height * value) / (count * step);
+    const level = (look, value, label) => draw("g", { class: look }, draw("line", { x1: MARGIN.left, x2: right, y1: y(value), y2: y(value) }), label);
+    const middles = data.at.map((at) => (at + Math.min(data.until, at + data.interval_s)) / 2);
+    const bars = (column) => column.map((value, n) => (value ? `M${x(middles[n])},${bottom}V${y(value)}` : "")).join("");
+    content.replaceChildren(
+      draw("g", { class: "gaps" }, ...data.gaps.filter(([each]) => each === role).map(([, since, until]) => draw("rect", { ...band, ...extent({ since, until }) }))),
+      ...Array.from({ length: known.length ? count + 1 : 1 }, (_, n) => level("grid", n * step, draw("text", { x: MARGIN.left - 6, y: y(n * step) + 4 }, n ? format(n * step) : "0"))),
+      ...timeTicks(data.since, data.until, (right - MARGIN.left) / LABEL_WIDTH).filter(([at]) => x(at) < right - 22).map(([at, label]) =>
+        draw("g", { class: "times" }, draw("line", { x1: x(at), x2: x(at), y1: bottom, y2: bottom + 4 }), draw("text", { x: x(at), y: HEIGHT - 4 }, label))),
+      ...markElements(data.marks, x, right),
+      ...shown.toReversed().map(({ field, look }) => draw("path", { class: `line ${look}`, d: hasBars ? bars(data.series[field]) : pathOf(middles, data.series[field], x, y) })),
+      top ? level("limit", top, draw("text", { x: MARGIN.left + 2, y: y(top) + 12 }, `limit ${format(top)}`)) : "",
+      known.length ? "" : draw("text", { class: "empty", x: (MARGIN.left + right) / 2, y: HEIGHT / 2 }, "no data"),
+    );
+    point(pointedAt, anchorAt);
   }
 
-  function select(at) {
-    selectedAt = at ?? null;
-    render();
+  // The legend has the values of this interval, or else those of the entire period.
+  function point(at, anchor = null) {
+    if (!data) return;
+    const position = data.at.indexOf(at);
+    [pointedAt, anchorAt] = position < 0 ? [null, null] : [at, anchor];
+    lines.forEach(({ field }, n) => {
+      const value = position < 0 ? data.total[field] : data.series[field][position];
+      say(values[n], value === null ? "–" : format(value));
+    });
+    say(time, moment(pointedAt));
+    for (const [name, value] of Object.entries(position < 0 ? { width: 0 } : extent(selection()))) set(cursor, name, value);
+    const summary = [...keys.children].filter((key) => !key.hidden).map((key) => key.textContent).join(", ");
+    set(svg, "aria-label", `${title}, ${time.textContent || "entire period"}: ${summary}`);
   }
-  svg.addEventListener("pointermove", (event) => {
-    const distance = (at) => Math.abs(x(at) - (event.clientX - svg.getBoundingClientRect().left));
-    select(shown.series.at.toSorted((a, b) => distance(a) - distance(b))[0]);
+
+  function choose() {
+    if (pointedAt !== null) onSelect(selection());
+    point(null);
+  }
+
+  function timeAt(event) {
+    const position = event.clientX - svg.getBoundingClientRect().left;
+    return data?.at.findLast((at) => x(at) <= position) ?? data?.at[0];
+  }
+  svg.addEventListener("pointerdown", (event) => {
+    if (event.button) return;
+    svg.setPointerCapture(event.pointerId);
+    point(timeAt(event), timeAt(event));
   });
+  svg.addEventListener("pointermove", (event) => point(timeAt(event), anchorAt));
+  svg.addEventListener("pointerup", () => (anchorAt === null || anchorAt === pointedAt ? point(pointedAt) : choose()));
   svg.addEventListener("keydown", (event) => {
-    const { at } = shown.series;
-    const current = at.includes(selectedAt) ? at.indexOf(selectedAt) : at.length;
-    const next = { ArrowLeft: Math.max(0, current - 1), ArrowRight: current + 1, Home: 0, End: at.length }[event.key];
+    if (event.key === "Enter" || !data) return choose();
+    const { at } = data;
+    const current = pointedAt === null ? at.length : at.indexOf(pointedAt);
+    const next = { ArrowLeft: Math.max(0, current - 1), ArrowRight: Math.min(at.length - 1, current + 1), Home: 0, End: at.length - 1 }[event.key];
     if (next === undefined) return;
     event.preventDefault();
-    select(at[next]);
+    point(at[next], event.shiftKey ? (anchorAt ?? pointedAt) : null);
   });
-  for (const name of ["pointerleave", "blur"]) svg.addEventListener(name, () => select(null));
+  for (const name of ["pointerleave", "blur"]) svg.addEventListener(name, () => point(null));
   new ResizeObserver(render).observe(svg);
   return {
     element,
-    update(series, limit = 0) {
-      shown = { series, limit };
+    update(latest, withLimit = true) {
+      [data, showsLimit] = [latest, withLimit];
       render();
     },
   };
-}
-
-function place(element, attributes) {
-  for (const [name, value] of Object.entries(attributes)) set(element, name, typeof value === "number" ? value.toFixed(1) : value);
 }
 
 const SPARK = { width: 56, height: 16, windowS: 120 };

@@ -1,9 +1,8 @@
-// The live parts of the pages of an LRP and an instance: links, crashes, charts, routes and volumes.
+// The live parts of the pages of an LRP and an instance: links, crashes, instances, routes and volumes.
 import { fillSpans, keep, make, say, set } from "./elements.js";
 import { fieldList, linkTo, page } from "./layout.js";
 import * as lists from "./lists.js";
 import { canarySpan, lrpSpan } from "./lrp_spans.js";
-import { lrpCharts } from "./metrics.js";
 import { CHARTS_MS, polled } from "./polling.js";
 import { projectSource } from "./projects.js";
 import { counted } from "./quantities.js";
@@ -37,13 +36,8 @@ export function lrpParts(guid) {
       ["address", routeSpans(routes, [guid])],
     ];
   });
-  const metrics = lrpCharts(charts);
-  const whileRunning = () => {
-    metrics.element.hidden = all("lrp").get(guid)?.running.startsWith("0/");
-    metrics.update();
-  };
   return page(
-    [routes, volumes, projects], related, { element: metrics.element, update: whileRunning, close: charts.close },
+    [routes, volumes, projects], { ...related, close: charts.close },
     lists.instancesOfLrp(guid, charts),
     routeTable(routes, (route) => route.lrp === guid, false),
     volumeTable(volumes, (volume) => volume.lrps.includes(guid)),

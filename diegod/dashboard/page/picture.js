@@ -102,7 +102,7 @@ function fillCell(part, cell, boxes) {
     say(note, cell.note);
     set(note, "title", cell.why || null);
     if (bar.value !== Math.min(used_share, 1)) bar.value = used_share;
-    say(share, `${Math.round(used_share * 100)} % of memory`);
+    say(share, `${Math.round(used_share * 100)} % of memory reserved`);
     set(share, "title", `${amount(used)} of ${amount(cell.memory_mb)} of memory reserved`);
   }
   head.hidden = !cell.name;

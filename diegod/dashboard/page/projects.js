@@ -1,5 +1,6 @@
 // The list of Compose projects, and the page of a project.
 import { actionBar } from "./actions.js";
+import { historyPart } from "./history.js";
 import { commandList, detailPage, fieldList, linkTo } from "./layout.js";
 import { logPart } from "./logs.js";
 import { canarySpan, deployedSpan, noteSpan, stateOrder, stateSpan, worstState } from "./lrp_spans.js";
@@ -48,12 +49,14 @@ export function projectPage(name) {
     { title: "Image", optional: true, text: (row) => row.image },
     { title: "Note", optional: true, spans: (row) => [row.lrp ? noteSpan(cardOf(row)) : cardOf(row).result] },
   ]);
+  const logs = logPart((row) => [["Logs", `project/${name}`, row.services.map((each) => each.lrp ?? each.job.name).join()]]);
+  const summary = fieldList((row) => [["services", summarySpans(row)], ["last deployment", lastDeployment(row)]]);
+  summary.element.className = "summary";
   return detailPage(
     "project", name, [source, routes, volumes, charts], () => source.data.projects.find((row) => row.name === name),
-    fieldList((row) => [["services", summarySpans(row)], ["last deployment", lastDeployment(row)]]),
-    actionBar(),
+    summary, actionBar(),
+    historyPart("project", name, (row) => row.services.filter((each) => each.lrp).map((each) => [each.name, each.lrp]), logs), logs,
     { element: services.element, update: (row) => services.update(row.services, (service) => service.name) },
-    logPart((row) => [["Logs", `project/${name}`, row.services.map((each) => each.lrp ?? each.job.name).join()]]),
     routeTable(routes, (route, row) => lrpsOf(row).includes(route.lrp)),
     volumeTable(volumes, (volume, row) => row.volumes.includes(volume.name)),
     commandList(),

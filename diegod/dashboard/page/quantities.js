@@ -29,8 +29,8 @@ export const moment = (at) => (at ? inFull.format(at * 1000) : "");
 
 export const amount = (mb) => (mb < 10000 ? `${mb} MB` : `${(mb / 1024).toFixed(1)} GB`);
 
-// Values below 10 have one decimal.
-const rounded = (value) => String(value < 10 ? Number(value.toFixed(1)) : Math.round(value));
+// Values below 10 have two significant digits.
+const rounded = (value) => String(value < 10 ? Number(value.toPrecision(2)) : Math.round(value));
 export const rate = (perSecond) => `${perSecond < 10000 ? rounded(perSecond) : `${rounded(perSecond / 1000)}k`}/s`;
 export const percent = (value) => `${rounded(value)}%`;
 export const milliseconds = (ms) => (ms < 1000 ? `${rounded(ms)} ms` : `${rounded(ms / 1000)} s`);

@@ -1,11 +1,13 @@
 // The detail page of a record: its status, actions, logs, instances, commands and story.
 import { actionBar } from "./actions.js";
 import { keep, make, say, set } from "./elements.js";
+import { historyPart } from "./history.js";
 import { commandList, fieldList } from "./layout.js";
 import * as lists from "./lists.js";
 import { logPart } from "./logs.js";
 import { crashList, instanceLinks, lrpParts } from "./lrp_parts.js";
 import { request } from "./server.js";
+import { isOwn } from "./session.js";
 import { all } from "./store.js";
 import { plainTable } from "./table.js";
 
@@ -22,12 +24,14 @@ export function sheet(kind, ref) {
   const actions = actionBar();
   const crashes = crashList(kind === "lrp" ? ref : "");
   const logs = ["lrp", "task"].includes(kind) ? logPart(() => [["Logs", `${kind}/${ref}`]]) : null;
+  const hasHistory = kind === "cell" || (kind === "lrp" && !ref.includes("/"));
+  const charts = hasHistory ? historyPart(kind, ref, () => (kind === "lrp" && isOwn(all("lrp").get(ref)?.domain) ? [[ref, ref]] : []), logs) : null;
   const logPlace = make("div");
   const live = liveList(kind, ref);
   const element = make(
     "div", { class: "sheet" },
     make("p", { class: "kind" }, kind === "lrp" ? (ref.includes("/") ? "instance" : "LRP") : kind),
-    make("h1", {}, ref), headline, crashes.element, actions.element, logPlace, standing.element,
+    make("h1", {}, ref), headline, crashes.element, actions.element, charts?.element ?? "", logPlace, standing.element,
     ...(live ? [live.element] : []),
     tables, commands.element, story.element, about.element,
   );
@@ -64,6 +68,7 @@ export function sheet(kind, ref) {
     element,
     update(names) {
       live?.update();
+      charts?.update();
       crashes.update();
       set(headline, "class", kind === "lrp" && all("lrp").get(ref)?.is_failing ? "headline state failed" : "headline");
       const isMeant = [...names].some((name) => name === `${kind}:${ref.split("/")[0]}`);
@@ -77,6 +82,7 @@ export function sheet(kind, ref) {
       clearTimeout(timer);
       document.removeEventListener("visibilitychange", load);
       logs?.close();
+      charts?.close();
       live?.close?.();
     },
   };

@@ -27,6 +27,7 @@ from diegod.v1.container_pb2 import GetUsageReply
 from diegod.v1.database_pb2 import DatabaseReport
 from diegod.v1.domain_pb2 import ListDomainsReply
 from diegod.v1.event_pb2 import StoryReply, WatchReply
+from diegod.v1.history_pb2 import ReadHistoryReply
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.lrp_pb2 import GetTrafficReply, ListInstancesReply, ListLrpsReply, LrpHistoryReply
 from diegod.v1.record_pb2 import App, Change, LrpVersion, Task
@@ -41,6 +42,21 @@ from tests.unit.cli import records
 from tests.unit.client.fake_cluster import FakeCluster
 
 
+def a_history(text: str = "killed") -> ReadHistoryReply:
+    """Five intervals from the time 1000, with a gap in the third, a release and a crash."""
+    usage = {"memory_bytes": 48 << 20, "memory_limit_bytes": 128 << 20, "cpu_limit_percent": 50}
+    total = usage | {"requests_per_second": 3}
+    history = ReadHistoryReply(
+        since={"seconds": 1000}, until={"seconds": 1050}, interval_s=10, total=total
+    )
+    for number, rate in enumerate((1, 2, None, 4, 5)):
+        history.points.add(at={"seconds": 1000 + 10 * number}, requests_per_second=rate, **usage)
+    history.gaps.add(role="router", node_id="r1", since={"seconds": 1020}, until={"seconds": 1030})
+    history.events.add(kind="RELEASE", at={"seconds": 1015}, number=2, text=text)
+    history.events.add(kind="CRASH", at={"seconds": 1040}, process_guid="web", text=text)
+    return history
+
+
 def a_cluster() -> FakeCluster:
     output = [LogChunk(data="caf\u00e9 <b>".encode()[:4]), LogChunk(data=b"\xa9 <b>\n")]
     return FakeCluster(
@@ -48,6 +64,7 @@ def a_cluster() -> FakeCluster:
             "ClusterService/GetStatus": records.an_overview(),
             "ClusterService/GetNetwork": records.a_network(),
             "ContainerService/GetUsage": GetUsageReply(),
+            "HistoryService/Read": a_history(),
             "IngressService/Get": GetIngressReply(),
             "AppService/List": ListAppsReply(),
             "SecretService/List": ListSecretsReply(),

@@ -1,4 +1,4 @@
-"""The data of the charts: its values, its gaps and its size."""
+"""The data of the sparklines: its values, its gaps and its size."""
 
 from dataclasses import dataclass
 
@@ -35,7 +35,6 @@ class Charts:
         self.calls, self.unreachable = self.site.cluster.calls, ""
         self.calls[USAGE] = self._usage
         self.lrp = records.an_lrp_row()
-        self.lrp.needs.resources.cpu_percent = 50
         self.site.add(desired_lrp=self.lrp)
         for index in range(2):
             self.site.add(actual_lrp=records.an_instance(index, cell_id=f"cell-{index}"))
@@ -58,7 +57,8 @@ class Charts:
 
     async def after(self, seconds: float = INTERVAL_S):
         self.clock.now += seconds
-        return await self.sampler.of_lrp("web")
+        series = (await self.sampler.overview(["web"]))["lrps"]["web"]
+        return {"series": series, **await self.sampler.of_lrp("web")}
 
 
 @pytest.fixture
@@ -66,23 +66,16 @@ def charts() -> Charts:
     return Charts()
 
 
-async def test_usage_is_per_instance_with_its_limits(charts: Charts) -> None:
+async def test_usage_is_per_instance_and_in_total(charts: Charts) -> None:
     await charts.after()
     view = await charts.after()
-    series = view["series"]
-    assert [series[f"cpu_{name}"] for name in ("mean", "max", "total")] == [
-        [None, 20],
-        [None, 30],
-        [None, 40],
-    ]
-    assert [series[f"memory_{name}"][-1] for name in ("mean", "max", "total")] == [200, 300, 400]
-    assert (view["cpu_limit"], view["memory_limit"]) == (50, 512)
+    assert (view["series"]["cpu_total"], view["series"]["memory_total"]) == ([None, 40], [400, 400])
     assert view["instances"]["web/1 cell-1"] == {"cpu": 30, "memory": 300}
 
 
 async def test_no_requests_are_zero_and_unknown_requests_are_a_gap(charts: Charts) -> None:
     await charts.after()
-    outside = Traffic(requests_per_second=8, failed_per_second=2, mean_answer_ms=40)
+    outside = Traffic(requests_per_second=8, failed_per_second=2)
     busy = ServiceTraffic(process_guid="web", outside=outside, inside={"requests_per_second": 4})
     charts.calls[TRAFFIC] = GetTrafficReply(services=[busy])
     await charts.after()
@@ -90,9 +83,7 @@ async def test_no_requests_are_zero_and_unknown_requests_are_a_gap(charts: Chart
     view = await charts.after()
     assert view["series"]["requests"] == [0, 12, None]
     assert view["series"]["failed"] == [0, 2, None]
-    assert view["series"]["response_ms"] == [None, 40, None]
     assert view["series"]["memory_total"] == [400, 400, 400]
-    assert "no leader" in view["problems"][0]
 
 
 async def test_an_unreachable_cell_is_a_gap_and_not_a_drop(charts: Charts) -> None:
@@ -100,7 +91,6 @@ async def test_an_unreachable_cell_is_a_gap_and_not_a_drop(charts: Charts) -> No
     charts.unreachable = "cell-1"
     view = await charts.after()
     assert view["series"]["memory_total"] == [400, None]
-    assert "cell-1" in view["problems"][0]
 
 
 async def test_the_time_without_an_open_page_is_a_gap(charts: Charts) -> None:

@@ -116,6 +116,9 @@ async def test_a_restricted_user_gets_only_their_domains(site: Site) -> None:
         text = json.dumps(await site.view(name))
         assert (name, "shop" in text, "blog" in text) == (name, True, False)
     assert (await site.get("/view/charts/blog"))[0].status == 404
+    assert (await site.view("history/900/project/shop"))["marks"]
+    for path in ("900/lrp/blog", "900/project/blog", "soon/lrp/shop"):
+        assert (await site.get(f"/view/history/{path}"))[0].status == 404
     site.cluster.calls["UserService/List"] = DomainError(Reason.UNAVAILABLE, "no leader")
     assert (await site.get("/view/routes"))[0].status == 502
 
