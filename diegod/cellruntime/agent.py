@@ -33,7 +33,7 @@ from diegod.cellruntime.containers.secrets import ContainerSecrets
 from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.container import Container
-from diegod.cellruntime.core.keys import task_handle_prefix
+from diegod.cellruntime.core.keys import InstanceKey, task_handle_prefix
 from diegod.cellruntime.core.lifecycle import BUSY, LEAVING, MAY_RUN, NOT_STARTED, State
 from diegod.cellruntime.core.machine import CellMachine
 from diegod.cellruntime.core.states import CellFacts
@@ -60,9 +60,12 @@ from diegod.contracts.adapters import as_host_repair
 from diegod.contracts.backend import BackendError, ContainerBackend, ReopensLog
 from diegod.internal.v1.command_pb2 import Outcome
 from diegod.models.definitions.features import CACHE_MOUNTS, OUTPUT_IMAGES
+from diegod.models.logs.owners import log_owner
 from diegod.models.network.host_port import host_of
 from diegod.models.network.network_modes import uses_host_network
+from diegod.models.timestamps import NS_PER_S, set_stamp
 from diegod.v1.record_pb2 import Cell, Resources
+from diegod.v1.stream_pb2 import RetainedLog
 
 CLEAN_EVERY_S = 600.0
 #: How long a host that is being shut down waits for the BBS.
@@ -476,6 +479,9 @@ class Agent:
             self.on_reply(self.machine.containers[event.handle], event.outcome)
         instructions = self.machine.handle(event, self._clock.monotonic())
         self._log_story(event)
+        if isinstance(event, e.RowsListed):  # recovered containers now have their definitions
+            for handle in self.machine.containers:
+                self._announce_log(handle, is_new=False)
         if self._parts.services is not None and isinstance(event, e.Destroyed | e.RowsListed):
             self._parts.services.note_containers_changed()
         for instruction in instructions:
@@ -492,6 +498,8 @@ class Agent:
         if isinstance(event, e.StepFailed):
             _log.warning("step.failed", handle=event.handle, step=str(event.step), why=event.reason)
         for move in moves:
+            if move.after is State.STARTING:
+                self._announce_log(move.handle, is_new=True)
             is_news = move.after is State.RUNNING or (
                 move.after in LEAVING and move.before not in LEAVING
             )
@@ -504,6 +512,18 @@ class Agent:
         if moves or notes:
             self._changed.set()
             self._changed.clear()
+
+    def _announce_log(self, handle: str, *, is_new: bool) -> None:
+        container = self.machine.containers.get(handle)
+        if container is None or container.definition is None or container.state in NOT_STARTED:
+            return
+        log = RetainedLog(owner=log_owner(container.definition))
+        if isinstance(container.key, InstanceKey):
+            log.instance_guid, log.owner.index = container.key.instance_guid, container.key.index
+        if is_new:
+            set_stamp(log.first_at, int(self._clock.wall() * NS_PER_S))
+        for observe in self._parts.log_observers:
+            observe(handle, log)
 
     def _launch(self, instruction: i.Instruction) -> None:
         task = asyncio.create_task(self._perform(instruction))

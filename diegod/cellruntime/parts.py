@@ -1,6 +1,6 @@
 """The objects that an agent is assembled from."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from diegod.cellruntime.actions.container_setup import ContainerActions
@@ -20,6 +20,7 @@ from diegod.contracts.backend import (
     Owner,
 )
 from diegod.plugins.types import CheckFactory
+from diegod.v1.stream_pb2 import RetainedLog
 from diegod.world import Clock, Ids
 
 
@@ -52,6 +53,8 @@ class CellParts:
     sockets: ContainerSockets | None = None
     host_paths: GrantedPaths | None = None
     host_guard: HostGuard | None = None
+    #: Each receives the handle and the log of a container that starts or is recovered.
+    log_observers: Sequence[Callable[[str, RetainedLog], None]] = ()
 
 
 NO_PARTS = CellParts()

@@ -22,7 +22,7 @@ from diegod.client.images import ClusterImages
 from diegod.client.imported_images import ImportedImages
 from diegod.client.ingress import Ingress
 from diegod.client.interfaces import begun_within
-from diegod.client.logs import ArrayLogs, Logs
+from diegod.client.logs import ArrayLogs, Logs, list_logs
 from diegod.client.lrps import Lrps
 from diegod.client.machines import Machines
 from diegod.client.members import Members
@@ -36,6 +36,7 @@ from diegod.client.tasks import Tasks
 from diegod.client.users import Users
 from diegod.client.volumes import Volumes
 from diegod.config.contexts import ClusterTarget, TlsFiles, resolve
+from diegod.models.logs.period import LogPeriod
 from diegod.v1 import cluster_pb2, record_pb2, stream_pb2
 from diegod.v1.container_pb2 import ExecBeginning, FileTransfer, PortForward
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
@@ -135,30 +136,63 @@ class Client:
 
     def logs(
         self,
-        of: record_pb2.Task | record_pb2.ActualLrp,
+        of: record_pb2.Task | record_pb2.ActualLrp | stream_pb2.RetainedLog,
         *,
         follow: bool = False,
         tail_lines: int = 0,
         streams: Sequence[stream_pb2.LogChunk.Stream.ValueType] = (),
+        since: float | None = None,
+        until: float | None = None,
     ) -> Logs:
         """Return the logs of a task or an instance. They are fetched when you read the result.
 
         With `follow`, stream them until the container exits. `tail_lines` limits them to the last
         lines. `streams` selects the streams; the default is stdout and stderr. LogChunk.CELL
         contains the cell's own messages about the container. The logs of a task array are those of
-        its elements, in order of their indexes.
+        its elements, in order of their indexes. `since` and `until` are Unix times, and filter the
+        lines that `tail_lines` selects.
         """
         if isinstance(of, record_pb2.Task) and of.HasField("array"):
-            logs_of = partial(self.logs, follow=follow, tail_lines=tail_lines, streams=streams)
+            logs_of = partial(
+                self.logs,
+                follow=follow,
+                tail_lines=tail_lines,
+                streams=streams,
+                since=since,
+                until=until,
+            )
             return ArrayLogs(partial(self.tasks.elements, of, follow=follow), logs_of)
         request = stream_pb2.ReadLogsRequest(follow=follow, tail_lines=tail_lines, streams=streams)
+        LogPeriod.between(since, until).copy_to(request)
         if isinstance(of, record_pb2.Task):
             request.task_guid = of.task_guid
+        elif isinstance(of, stream_pb2.RetainedLog):
+            request.instance_guid, request.cell_id = of.instance_guid, of.cell_id
+            request.listed_domain = of.owner.domain
+            request.former_process_guid = of.owner.process_guid
+            request.former_index = of.owner.index
         else:
             request.instance_guid = of.instance_guid
             request.cell_id = of.cell_id or of.last_cell_id
             request.former_process_guid, request.former_index = of.process_guid, of.index
         return Logs(self.connection.cluster, request, self.timeout_s)
+
+    async def list_logs(
+        self,
+        domain: str,
+        *,
+        lrp_name: str = "",
+        app: str = "",
+        since: float | None = None,
+        until: float | None = None,
+    ) -> list[stream_pb2.ListLogsReply]:
+        """List each cell's logs of current and former instances, which `logs` can read.
+
+        `since` and `until` are Unix times. A cluster of an earlier release raises UNIMPLEMENTED.
+        """
+        request = stream_pb2.ListLogsRequest(domain=domain, lrp_name=lrp_name, app=app)
+        LogPeriod.between(since, until).copy_to(request)
+        return await list_logs(self.connection.cluster, request, self.timeout_s)
 
     def exec(
         self,

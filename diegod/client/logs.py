@@ -10,8 +10,16 @@ from collections.abc import AsyncIterator, Callable
 
 from diegod.client.interfaces import Cluster, NoResponseError, begun_within
 from diegod.models.errors import DomainError, Reason
+from diegod.models.logs.period import LogPeriod
+from diegod.models.timestamps import nanoseconds
 from diegod.v1.record_pb2 import Task
-from diegod.v1.stream_pb2 import LogChunk, ReadLogsReply, ReadLogsRequest
+from diegod.v1.stream_pb2 import (
+    ListLogsReply,
+    ListLogsRequest,
+    LogChunk,
+    ReadLogsReply,
+    ReadLogsRequest,
+)
 
 _METHOD = "diegod.v1.LogService/Read"
 _RETRYABLE = (Reason.UNAVAILABLE, Reason.UNKNOWN_OUTCOME)
@@ -20,6 +28,16 @@ _TRIES = 5
 _PAUSE_S = 0.3
 #: A stream that stayed open for this long does not count as a failed attempt.
 _LIVED_S = 60.0
+#: How long a member waits for a cell's list of logs.
+_CELL_TIMEOUT_S = 10.0
+
+
+async def list_logs(
+    cluster: Cluster, request: ListLogsRequest, timeout_s: float
+) -> list[ListLogsReply]:
+    """Return the replies of all cells. Raise DomainError on failure."""
+    replies = cluster.stream("diegod.v1.LogService/List", request)
+    return [reply async for reply in begun_within(replies, timeout_s + _CELL_TIMEOUT_S)]
 
 
 class Logs:
@@ -35,12 +53,13 @@ class Logs:
     async def __aiter__(self) -> AsyncIterator[LogChunk]:
         """Yield the log in chunks. Raise DomainError if it cannot be read or resumed."""
         reading, now = _Reading(self._request), asyncio.get_running_loop().time
-        tries_left = _TRIES
+        tries_left, period = _TRIES, LogPeriod.from_request(self._request)
         while True:
             before, began_at = reading.bytes_read, now()
             try:
                 async for chunk in self._unseen(reading):
-                    yield chunk
+                    if period.includes(nanoseconds(chunk.at)):  # an earlier release sends all
+                        yield chunk
                 return
             except NoResponseError:
                 raise

@@ -38,6 +38,8 @@ SCOPES: Mapping[str, SettingScope] = {
     "network.mesh_port": _PROXIES,
     "router": _PROXIES,
     "cell.router": SettingScope(("cell",), needs_restart=True),
+    "cell.kept_output_days": SettingScope(("cell",), needs_restart=True),
+    "cell.kept_output_mb": SettingScope(("cell",), needs_restart=True),
     MIRRORS: SettingScope(("cell",)),
     "cell.images.insecure": SettingScope(("cell",)),
     "alerts.to": SettingScope(("brain",), is_secret=True),

@@ -412,6 +412,11 @@ class CellSettings:
         rules.whole_number(0, 2**32 - 1),
         "the maximum sum of `max_pids` over all containers; 0: no limit",
     )
+    kept_output_days: int = setting(
+        7,
+        rules.whole_number(1, 3650),
+        "how many days the log of a removed instance is retained after its last line",
+    )
     kept_output_mb: int = setting(
         2048,
         rules.whole_number(1, 2**32 - 1),

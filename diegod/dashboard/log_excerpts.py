@@ -7,13 +7,13 @@ from diegod.dashboard.apps import ShownApp
 from diegod.dashboard.board import Board
 from diegod.dashboard.log_lines import printable
 from diegod.deploy.apps.crash_logs import crash_excerpt
-from diegod.deploy.logs.containers import logged_instances
-from diegod.deploy.lookup.apps import process_type
+from diegod.deploy.logs.containers import replaced_instances
+from diegod.deploy.logs.sources import app_source
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models.errors import DomainError
 from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.timestamps import seconds
-from diegod.v1.app_pb2 import Release
+from diegod.v1.app_pb2 import GetAppReply, Release
 from diegod.v1.record_pb2 import ActualLrp, Task
 from diegod.views.records import instance_note
 
@@ -57,10 +57,10 @@ class LogExcerpts:
         task = await or_none(self._client.tasks.get(guid)) if guid else None
         if task and task.failed and seconds(task.created_at) >= seconds(failed.created_at):
             return (await self._excerpt(task))[1]
-        _, previous = await logged_instances(
-            self._client, [*shown.processes.values()], process_type
-        )
-        for _, row in previous:
+        app = GetAppReply(app=shown.app, lrps=shown.processes.values())
+        async for _, row in replaced_instances(
+            self._client, await app_source(self._client, app), 1
+        ):
             exception, lines = await self._excerpt(row)
             if exception:
                 return lines

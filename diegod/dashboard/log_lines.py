@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from diegod.models.logs.splitting import LineSplitter
 from diegod.models.timestamps import seconds
 from diegod.v1.stream_pb2 import LogChunk
 
@@ -36,6 +37,9 @@ class LineBuffer:
     _lines: list[ShownLine] = field(default_factory=list)
     _omitted: int = 0
     _notes: list[str] = field(default_factory=list)
+    #: The unfinished lines that a carriage return has updated, by writer and stream.
+    progress: dict[tuple[int, int], ShownLine] = field(default_factory=dict)
+    _taken_progress: list[ShownLine] = field(default_factory=list)
 
     def add(self, line: ShownLine) -> None:
         if self.search.casefold() in line.text.casefold():
@@ -51,6 +55,9 @@ class LineBuffer:
         self._trim()
         taken = {"lines": self._lines, "omitted": self._omitted, "notes": self._notes}
         self._lines, self._omitted, self._notes = [], 0, []
+        if (progress := [*self.progress.values()]) != self._taken_progress:
+            self._taken_progress = progress
+            return {**taken, "progress": progress}
         return taken if any(taken.values()) else None
 
     def _trim(self) -> None:
@@ -64,25 +71,33 @@ class LineWriter:
 
     buffer: LineBuffer
     container: str
-    _partial: dict[int, LogChunk] = field(default_factory=dict)  # by stream
+    _splitter: LineSplitter = field(default_factory=LineSplitter)
 
     def write(self, chunk: LogChunk) -> None:
-        data = self._partial.pop(chunk.stream, LogChunk()).data + chunk.data
-        *lines, rest = data.split(b"\n")
-        if len(rest) > _LINE_BYTES_MAX:
-            lines.append(rest)
-        elif rest:
-            self._partial[chunk.stream] = LogChunk(stream=chunk.stream, data=rest, at=chunk.at)
-        for line in lines:
+        for line in self._splitter.feed(chunk):
             self._add(chunk, line)
+        key, unfinished = (id(self), chunk.stream), self._splitter.unfinished(chunk.stream)
+        self.buffer.progress.pop(key, None)
+        del unfinished[: max(0, unfinished.rstrip(b"\r").rfind(b"\r"))]
+        if len(unfinished) > _LINE_BYTES_MAX:
+            self._add(chunk, bytes(unfinished))
+            unfinished.clear()
+        elif b"\r" in unfinished:
+            text = _latest_text(bytes(unfinished))
+            self.buffer.progress[key] = ShownLine(seconds(chunk.at), self.container, text)
 
     def close(self) -> None:
-        while self._partial:
-            _, chunk = self._partial.popitem()
-            self._add(chunk, chunk.data)
+        for chunk, line in self._splitter.finish():
+            self.buffer.progress.pop((id(self), chunk.stream), None)
+            self._add(chunk, line)
 
     def _add(self, chunk: LogChunk, line: bytes) -> None:
-        text = printable(line.decode(errors="replace"))
+        text = _latest_text(line)
         for start in range(0, len(text) or 1, _LINE_BYTES_MAX):
             part = text[start : start + _LINE_BYTES_MAX]
             self.buffer.add(ShownLine(seconds(chunk.at), self.container, part))
+
+
+def _latest_text(line: bytes) -> str:
+    """Text after a carriage return replaces the line, as in a progress bar."""
+    return printable(line.rstrip(b"\r").rpartition(b"\r")[2].decode(errors="replace"))

@@ -448,6 +448,11 @@ _ROWS: Iterable[Method] = (
         CLIENTS | MEMBERS, None, permission=UserAccess.DOMAIN_READER, repeatable=True,
         reply_stream=True, served_by="bbs cell", outlives_record=True,
     ),
+    Method(
+        "diegod.v1.LogService/List", stream_pb2.ListLogsRequest, stream_pb2.ListLogsReply,
+        CLIENTS | MEMBERS, 30.0, permission=UserAccess.DOMAIN_READER, repeatable=True,
+        reply_stream=True, served_by="bbs cell",
+    ),
     Method(  # its handler limits the reply to the user's domains
         "diegod.v1.AccessLogService/Read", access_log_pb2.ReadAccessLogsRequest,
         access_log_pb2.ReadAccessLogsReply, CLIENTS, 10.0, permission=UserAccess.ANY_USER,

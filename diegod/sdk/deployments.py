@@ -3,6 +3,7 @@
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from pathlib import Path
 
 from diegod.deploy.apps.changes import roll_back
@@ -21,10 +22,11 @@ from diegod.deploy.compose.volume_removal import VolumeRemoval, remove_volumes, 
 from diegod.deploy.documents.apply import apply_documents
 from diegod.deploy.documents.files import read_documents
 from diegod.deploy.errors import DeployError
+from diegod.deploy.logs.containers import find_logs
 from diegod.deploy.logs.follower import LogFollower
-from diegod.deploy.logs.scopes import LrpScope
+from diegod.deploy.logs.selection import LogSelection, grep_pattern
+from diegod.deploy.logs.sources import lrp_source
 from diegod.deploy.lookup.workloads import find_lrp
-from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.errors import Reason
 from diegod.models.network.routes import convert_to_ascii
@@ -175,19 +177,23 @@ class Deployments:
         *,
         follow: bool = False,
         tail: int | None = None,
+        since: datetime | Duration | None = None,
+        until: datetime | Duration | None = None,
+        grep: str = "",
     ) -> None:
         """Pass the logs of an LRP to `write`, in pieces, each with the name of its instance.
 
-        `follow` continues across restarts and updates, until the LRP is removed.
+        `follow` continues across restarts and updates, until the LRP is removed. `since` and
+        `until` are times, or durations before now. `grep` is a regular expression. With any of
+        these three, the logs of replaced instances are included. Missing logs cause a warning.
         """
-        client = self._caller.connected
-        found = await find_lrp(client, service, "logs")
-        follower = LogFollower(self._caller, client, lambda name: _Writer(name, write), tail)
-        if follow:
-            await follower.follow([LrpScope(found.desired_lrp.process_guid)])
-            return
-        await follower.read([(instance_ref(row), row) for row in found.instances])
-        if follower.incomplete:
+        client, now = self._caller.connected, self._caller.clock.wall()
+        period = _unix_time("since", since, now), _unix_time("until", until, now)
+        selection = LogSelection(tail, *period, grep_pattern(grep))
+        source = lrp_source(await find_lrp(client, service, "logs"))
+        follower = LogFollower(self._caller, client, lambda name: _Writer(name, write), selection)
+        await follower.show(await find_logs(client, source, selection), follow=follow)
+        if follower.incomplete and not follow:
             why = f"the logs of {follower.incomplete} instances are incomplete"
             raise DeployError(Reason.UNAVAILABLE, why)
 
@@ -202,6 +208,12 @@ class _Writer:
 
     def close(self) -> None:
         pass
+
+
+def _unix_time(name: str, moment: datetime | Duration | None, now: float) -> float | None:
+    if isinstance(moment, datetime):
+        return moment.timestamp()
+    return None if moment is None else now - milliseconds(name, moment) / 1000
 
 
 def _project(

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x64iegod/v1/stream.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x80\x02\n\x0fReadLogsRequest\x12\x13\n\ttask_guid\x18\x01 \x01(\tH\x00\x12\x17\n\rinstance_guid\x18\x02 \x01(\tH\x00\x12\x0e\n\x06\x66ollow\x18\x03 \x01(\x08\x12\x12\n\ntail_lines\x18\x04 \x01(\r\x12+\n\x07streams\x18\x05 \x03(\x0e\x32\x1a.diegod.v1.LogChunk.Stream\x12\x0f\n\x07\x63\x65ll_id\x18\x07 \x01(\t\x12\x13\n\x0bresume_from\x18\x06 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x08 \x01(\x04\x12\x1b\n\x13\x66ormer_process_guid\x18\t \x01(\t\x12\x14\n\x0c\x66ormer_index\x18\n \x01(\rB\x04\n\x02of\"\x98\x01\n\x08LogChunk\x12*\n\x06stream\x18\x01 \x01(\x0e\x32\x1a.diegod.v1.LogChunk.Stream\x12\x0c\n\x04\x64\x61ta\x18\x02 \x01(\x0c\x12&\n\x02\x61t\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"*\n\x06Stream\x12\n\n\x06STDOUT\x10\x00\x12\n\n\x06STDERR\x10\x01\x12\x08\n\x04\x43\x45LL\x10\x02\"T\n\rReadLogsReply\x12#\n\x06\x63hunks\x18\x01 \x03(\x0b\x32\x13.diegod.v1.LogChunk\x12\r\n\x05place\x18\x02 \x01(\t\x12\x0f\n\x07has_gap\x18\x03 \x01(\x08\x32L\n\nLogService\x12>\n\x04Read\x12\x1a.diegod.v1.ReadLogsRequest\x1a\x18.diegod.v1.ReadLogsReply0\x01\x42\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x64iegod/v1/stream.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xed\x02\n\x0fReadLogsRequest\x12\x13\n\ttask_guid\x18\x01 \x01(\tH\x00\x12\x17\n\rinstance_guid\x18\x02 \x01(\tH\x00\x12\x0e\n\x06\x66ollow\x18\x03 \x01(\x08\x12\x12\n\ntail_lines\x18\x04 \x01(\r\x12+\n\x07streams\x18\x05 \x03(\x0e\x32\x1a.diegod.v1.LogChunk.Stream\x12\x0f\n\x07\x63\x65ll_id\x18\x07 \x01(\t\x12\x13\n\x0bresume_from\x18\x06 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x08 \x01(\x04\x12\x1b\n\x13\x66ormer_process_guid\x18\t \x01(\t\x12\x14\n\x0c\x66ormer_index\x18\n \x01(\r\x12)\n\x05since\x18\x0b \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12)\n\x05until\x18\x0c \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x15\n\rlisted_domain\x18\r \x01(\tB\x04\n\x02of\"\x98\x01\n\x08LogChunk\x12*\n\x06stream\x18\x01 \x01(\x0e\x32\x1a.diegod.v1.LogChunk.Stream\x12\x0c\n\x04\x64\x61ta\x18\x02 \x01(\x0c\x12&\n\x02\x61t\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"*\n\x06Stream\x12\n\n\x06STDOUT\x10\x00\x12\n\n\x06STDERR\x10\x01\x12\x08\n\x04\x43\x45LL\x10\x02\"T\n\rReadLogsReply\x12#\n\x06\x63hunks\x18\x01 \x03(\x0b\x32\x13.diegod.v1.LogChunk\x12\r\n\x05place\x18\x02 \x01(\t\x12\x0f\n\x07has_gap\x18\x03 \x01(\x08\"\xad\x01\n\x0fListLogsRequest\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\x10\n\x08lrp_name\x18\x02 \x01(\t\x12\x0b\n\x03\x61pp\x18\x03 \x01(\t\x12\x15\n\rinstance_guid\x18\x04 \x01(\t\x12)\n\x05since\x18\x05 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12)\n\x05until\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"k\n\x08LogOwner\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\x14\n\x0cprocess_guid\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0c\n\x04name\x18\x04 \x01(\t\x12\x0b\n\x03\x61pp\x18\x05 \x01(\t\x12\x0f\n\x07service\x18\x06 \x01(\t\"\xc5\x01\n\x0bRetainedLog\x12\"\n\x05owner\x18\x01 \x01(\x0b\x32\x13.diegod.v1.LogOwner\x12\x15\n\rinstance_guid\x18\x02 \x01(\t\x12\x0f\n\x07\x63\x65ll_id\x18\x03 \x01(\t\x12,\n\x08\x66irst_at\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12+\n\x07last_at\x18\x05 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0f\n\x07\x64\x65leted\x18\x06 \x01(\x08\"\xbb\x01\n\rListLogsReply\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x33\n\x08\x63overage\x18\x02 \x01(\x0e\x32!.diegod.v1.ListLogsReply.Coverage\x12$\n\x04logs\x18\x03 \x03(\x0b\x32\x16.diegod.v1.RetainedLog\">\n\x08\x43overage\x12\x0c\n\x08\x43OMPLETE\x10\x00\x12\x0f\n\x0bUNREACHABLE\x10\x01\x12\x13\n\x0f\x45\x41RLIER_RELEASE\x10\x02\x32\x8c\x01\n\nLogService\x12>\n\x04Read\x12\x1a.diegod.v1.ReadLogsRequest\x1a\x18.diegod.v1.ReadLogsReply0\x01\x12>\n\x04List\x12\x1a.diegod.v1.ListLogsRequest\x1a\x18.diegod.v1.ListLogsReply0\x01\x42\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,13 +34,23 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\022diegod/v1;diegodv1'
   _globals['_READLOGSREQUEST']._serialized_start=71
-  _globals['_READLOGSREQUEST']._serialized_end=327
-  _globals['_LOGCHUNK']._serialized_start=330
-  _globals['_LOGCHUNK']._serialized_end=482
-  _globals['_LOGCHUNK_STREAM']._serialized_start=440
-  _globals['_LOGCHUNK_STREAM']._serialized_end=482
-  _globals['_READLOGSREPLY']._serialized_start=484
-  _globals['_READLOGSREPLY']._serialized_end=568
-  _globals['_LOGSERVICE']._serialized_start=570
-  _globals['_LOGSERVICE']._serialized_end=646
+  _globals['_READLOGSREQUEST']._serialized_end=436
+  _globals['_LOGCHUNK']._serialized_start=439
+  _globals['_LOGCHUNK']._serialized_end=591
+  _globals['_LOGCHUNK_STREAM']._serialized_start=549
+  _globals['_LOGCHUNK_STREAM']._serialized_end=591
+  _globals['_READLOGSREPLY']._serialized_start=593
+  _globals['_READLOGSREPLY']._serialized_end=677
+  _globals['_LISTLOGSREQUEST']._serialized_start=680
+  _globals['_LISTLOGSREQUEST']._serialized_end=853
+  _globals['_LOGOWNER']._serialized_start=855
+  _globals['_LOGOWNER']._serialized_end=962
+  _globals['_RETAINEDLOG']._serialized_start=965
+  _globals['_RETAINEDLOG']._serialized_end=1162
+  _globals['_LISTLOGSREPLY']._serialized_start=1165
+  _globals['_LISTLOGSREPLY']._serialized_end=1352
+  _globals['_LISTLOGSREPLY_COVERAGE']._serialized_start=1290
+  _globals['_LISTLOGSREPLY_COVERAGE']._serialized_end=1352
+  _globals['_LOGSERVICE']._serialized_start=1355
+  _globals['_LOGSERVICE']._serialized_end=1495
 # @@protoc_insertion_point(module_scope)

@@ -34,6 +34,9 @@ class ReadLogsRequest(_message.Message):
     ATTEMPT_FIELD_NUMBER: _builtins.int
     FORMER_PROCESS_GUID_FIELD_NUMBER: _builtins.int
     FORMER_INDEX_FIELD_NUMBER: _builtins.int
+    SINCE_FIELD_NUMBER: _builtins.int
+    UNTIL_FIELD_NUMBER: _builtins.int
+    LISTED_DOMAIN_FIELD_NUMBER: _builtins.int
     task_guid: _builtins.str
     instance_guid: _builtins.str
     follow: _builtins.bool
@@ -49,10 +52,18 @@ class ReadLogsRequest(_message.Message):
     former_process_guid: _builtins.str
     """The LRP and index that the instance had. If its row no longer exists, their story determines its domain."""
     former_index: _builtins.int
+    listed_domain: _builtins.str
+    """The domain in which List returned the instance. Its cell must confirm that"""
     @_builtins.property
     def streams(self) -> _containers.RepeatedScalarFieldContainer[Global___LogChunk.Stream.ValueType]:
         """Empty: STDOUT and STDERR"""
 
+    @_builtins.property
+    def since(self) -> _timestamp_pb2.Timestamp:
+        """Only output of this period, including both bounds. A cell of an earlier release sends all output."""
+
+    @_builtins.property
+    def until(self) -> _timestamp_pb2.Timestamp: ...
     def __init__(
         self,
         *,
@@ -66,10 +77,13 @@ class ReadLogsRequest(_message.Message):
         attempt: _builtins.int = ...,
         former_process_guid: _builtins.str = ...,
         former_index: _builtins.int = ...,
+        since: _timestamp_pb2.Timestamp | None = ...,
+        until: _timestamp_pb2.Timestamp | None = ...,
+        listed_domain: _builtins.str = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["instance_guid", b"instance_guid", "of", b"of", "since", b"since", "task_guid", b"task_guid", "until", b"until"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempt", b"attempt", "cell_id", b"cell_id", "follow", b"follow", "former_index", b"former_index", "former_process_guid", b"former_process_guid", "instance_guid", b"instance_guid", "of", b"of", "resume_from", b"resume_from", "streams", b"streams", "tail_lines", b"tail_lines", "task_guid", b"task_guid"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempt", b"attempt", "cell_id", b"cell_id", "follow", b"follow", "former_index", b"former_index", "former_process_guid", b"former_process_guid", "instance_guid", b"instance_guid", "listed_domain", b"listed_domain", "of", b"of", "resume_from", b"resume_from", "since", b"since", "streams", b"streams", "tail_lines", b"tail_lines", "task_guid", b"task_guid", "until", b"until"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_of: _TypeAlias = _typing.Literal["task_guid", "instance_guid"]  # noqa: Y015
     _WhichOneofArgType_of: _TypeAlias = _typing.Literal["of", b"of"]  # noqa: Y015
@@ -145,3 +159,171 @@ class ReadLogsReply(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ReadLogsReply: _TypeAlias = ReadLogsReply  # noqa: Y015
+
+@_typing.final
+class ListLogsRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    LRP_NAME_FIELD_NUMBER: _builtins.int
+    APP_FIELD_NUMBER: _builtins.int
+    INSTANCE_GUID_FIELD_NUMBER: _builtins.int
+    SINCE_FIELD_NUMBER: _builtins.int
+    UNTIL_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    """Empty: "default" """
+    lrp_name: _builtins.str
+    """Only the logs of the LRP with this name in the domain"""
+    app: _builtins.str
+    """Only the logs of this app"""
+    instance_guid: _builtins.str
+    """Only the log of this instance"""
+    @_builtins.property
+    def since(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def until(self) -> _timestamp_pb2.Timestamp: ...
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        lrp_name: _builtins.str = ...,
+        app: _builtins.str = ...,
+        instance_guid: _builtins.str = ...,
+        since: _timestamp_pb2.Timestamp | None = ...,
+        until: _timestamp_pb2.Timestamp | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["since", b"since", "until", b"until"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "domain", b"domain", "instance_guid", b"instance_guid", "lrp_name", b"lrp_name", "since", b"since", "until", b"until"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListLogsRequest: _TypeAlias = ListLogsRequest  # noqa: Y015
+
+@_typing.final
+class LogOwner(_message.Message):
+    """The workload that wrote a log, as it was defined at that time."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    PROCESS_GUID_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    APP_FIELD_NUMBER: _builtins.int
+    SERVICE_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    process_guid: _builtins.str
+    index: _builtins.int
+    name: _builtins.str
+    """Its name in its domain"""
+    app: _builtins.str
+    service: _builtins.str
+    """Its name in its Compose project"""
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        process_guid: _builtins.str = ...,
+        index: _builtins.int = ...,
+        name: _builtins.str = ...,
+        app: _builtins.str = ...,
+        service: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "domain", b"domain", "index", b"index", "name", b"name", "process_guid", b"process_guid", "service", b"service"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___LogOwner: _TypeAlias = LogOwner  # noqa: Y015
+
+@_typing.final
+class RetainedLog(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    OWNER_FIELD_NUMBER: _builtins.int
+    INSTANCE_GUID_FIELD_NUMBER: _builtins.int
+    CELL_ID_FIELD_NUMBER: _builtins.int
+    FIRST_AT_FIELD_NUMBER: _builtins.int
+    LAST_AT_FIELD_NUMBER: _builtins.int
+    DELETED_FIELD_NUMBER: _builtins.int
+    instance_guid: _builtins.str
+    """Empty if `deleted` is set"""
+    cell_id: _builtins.str
+    deleted: _builtins.bool
+    """The cell has deleted the owner's logs between these times"""
+    @_builtins.property
+    def owner(self) -> Global___LogOwner: ...
+    @_builtins.property
+    def first_at(self) -> _timestamp_pb2.Timestamp:
+        """When the container started. Unset: unknown"""
+
+    @_builtins.property
+    def last_at(self) -> _timestamp_pb2.Timestamp:
+        """When it last wrote output"""
+
+    def __init__(
+        self,
+        *,
+        owner: Global___LogOwner | None = ...,
+        instance_guid: _builtins.str = ...,
+        cell_id: _builtins.str = ...,
+        first_at: _timestamp_pb2.Timestamp | None = ...,
+        last_at: _timestamp_pb2.Timestamp | None = ...,
+        deleted: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["first_at", b"first_at", "last_at", b"last_at", "owner", b"owner"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "deleted", b"deleted", "first_at", b"first_at", "instance_guid", b"instance_guid", "last_at", b"last_at", "owner", b"owner"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RetainedLog: _TypeAlias = RetainedLog  # noqa: Y015
+
+@_typing.final
+class ListLogsReply(_message.Message):
+    """Each cell of the cluster has at least one reply."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    class _Coverage:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _CoverageEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[ListLogsReply._Coverage.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        COMPLETE: ListLogsReply._Coverage.ValueType  # 0
+        UNREACHABLE: ListLogsReply._Coverage.ValueType  # 1
+        """The cell is missing, or did not respond"""
+        EARLIER_RELEASE: ListLogsReply._Coverage.ValueType  # 2
+        """An earlier release stored logs of the period, and did not record their owners"""
+
+    class Coverage(_Coverage, metaclass=_CoverageEnumTypeWrapper): ...
+    COMPLETE: ListLogsReply.Coverage.ValueType  # 0
+    UNREACHABLE: ListLogsReply.Coverage.ValueType  # 1
+    """The cell is missing, or did not respond"""
+    EARLIER_RELEASE: ListLogsReply.Coverage.ValueType  # 2
+    """An earlier release stored logs of the period, and did not record their owners"""
+
+    CELL_ID_FIELD_NUMBER: _builtins.int
+    COVERAGE_FIELD_NUMBER: _builtins.int
+    LOGS_FIELD_NUMBER: _builtins.int
+    cell_id: _builtins.str
+    coverage: Global___ListLogsReply.Coverage.ValueType
+    @_builtins.property
+    def logs(self) -> _containers.RepeatedCompositeFieldContainer[Global___RetainedLog]: ...
+    def __init__(
+        self,
+        *,
+        cell_id: _builtins.str = ...,
+        coverage: Global___ListLogsReply.Coverage.ValueType = ...,
+        logs: _abc.Iterable[Global___RetainedLog] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "coverage", b"coverage", "logs", b"logs"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListLogsReply: _TypeAlias = ListLogsReply  # noqa: Y015

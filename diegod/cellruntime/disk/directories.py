@@ -3,11 +3,12 @@
     DATA/containers/HANDLE/container.log     while the container exists
     DATA/logs/HANDLE.log                     afterwards
     DATA/stories/HANDLE.log                  the container's story; removed with its log
+    DATA/log_owners/                         the owner of each log (`logs/catalog.py`)
 
 A long log consists of several files (`logs/parts.py`). Each file is hard-linked into `logs` before
 the container is destroyed, so neither a reader that follows the log nor a process that writes its
-last line is affected. A log is retained for a day, and a task's log for as long as the BBS has the
-task's record. When all logs together exceed a size limit, the oldest are removed.
+last line is affected. An instance's log is retained for `keep_s`, and a task's log for as long as
+the BBS has the task's record. When all logs together exceed a size limit, the oldest are removed.
 """
 
 import os
@@ -17,15 +18,19 @@ from contextlib import suppress
 from pathlib import Path
 
 from diegod.cellruntime.concurrency.batched_calls import BatchedCalls
+from diegod.cellruntime.core.keys import instance_handle
 from diegod.cellruntime.images.tools import free_bytes
 from diegod.cellruntime.interfaces import RunBlocking
 from diegod.cellruntime.logs import parts as log_parts
+from diegod.cellruntime.logs.catalog import LogCatalog
 from diegod.cellruntime.logs.last_output import last_lines
 from diegod.contracts.log_format import LOG_FILE
+from diegod.v1.stream_pb2 import ListLogsRequest, RetainedLog
 
-#: How long a container's logs are retained after it exits. A task's logs are also retained for as
-#: long as its record exists.
-KEEP_S = 24 * 3600.0
+#: How long an instance's log is retained after its last line, unless `kept_output_days` is set.
+KEEP_S = 7 * 24 * 3600.0
+#: Users cannot read the log of a task without a record, so it must not displace other logs.
+_DELETED_TASK_KEEP_S = 24 * 3600.0
 TOTAL_BYTES_MAX = 2 * 1024**3  # `kept_output_mb` unless it is set
 #: A log goes on in a new file when the present one is as long as this.
 PART_BYTES = 16 * 1024**2
@@ -35,6 +40,7 @@ LOG_KEEP_BYTES = 64 * 1024**2
 #: rotated, because readers resume by offset.
 STORY_BYTES_MAX = 64 * 1024
 _SUFFIX = ".log"
+_INSTANCE_PREFIX = instance_handle("")
 
 
 class FileDirectories:
@@ -53,6 +59,7 @@ class FileDirectories:
         self._containers = data / "containers"
         self._logs = data / "logs"
         self._stories = data / "stories"
+        self.catalog = LogCatalog(data / "log_owners", self._last_write_ns)
         self._run_blocking = run_blocking
         self._short_calls = BatchedCalls(run_blocking)
         self._removals = BatchedCalls(run_blocking)  # a large folder must not hold up a start
@@ -117,6 +124,23 @@ class FileDirectories:
             for path in folder.glob(f"{prefix}*{_SUFFIX}")
         ]
         return sorted({*here, *kept})
+
+    def instance_logs(self, request: ListLogsRequest) -> list[RetainedLog]:
+        """Return the matching logs and deletions, and those of the period that have no owner."""
+        guid = request.instance_guid
+        handles = [instance_handle(guid)] if guid else self.logged_handles(_INSTANCE_PREFIX)
+        return [*self.catalog.select(request, handles)]
+
+    def has_container(self, handle: str) -> bool:
+        return (self._containers / handle).exists()
+
+    def _last_write_ns(self, handle: str) -> int | None:
+        for log in (self._containers / handle / LOG_FILE, self._retained_log(handle)):
+            with suppress(FileNotFoundError):
+                status = log.stat()
+                if status.st_size or log_parts.numbered_parts(log):
+                    return status.st_mtime_ns
+        return None
 
     def _retained_log(self, handle: str) -> Path:
         return self._logs / f"{handle}{_SUFFIX}"
@@ -185,10 +209,15 @@ class FileDirectories:
 
     def _prune(self, wall_s: float, recorded: Collection[str] | None) -> None:
         for last_write, handle in list(self._retained_handles()):
-            is_old = wall_s - last_write > self._keep_s
+            is_instance = handle.startswith(_INSTANCE_PREFIX)
+            is_old = wall_s - last_write > (self._keep_s if is_instance else _DELETED_TASK_KEEP_S)
             if is_old and recorded is not None and _task_prefix(handle) not in recorded:
                 self._remove(handle)
         self._prune_by_size()
+        self.catalog.prune(
+            wall_s - self._keep_s,
+            lambda each: bool(self.has_container(each) or self.log_path(each)),
+        )
 
     def _prune_by_size(self) -> None:
         """The oldest go first."""
@@ -219,6 +248,8 @@ class FileDirectories:
 
     def _remove(self, handle: str) -> None:
         """A log takes its story along."""
+        if handle.startswith(_INSTANCE_PREFIX):
+            self.catalog.record_deletion(handle)
         log_parts.remove(self._retained_log(handle))
         self._story(handle).unlink(missing_ok=True)
 

@@ -9,11 +9,15 @@ defines the line format, and `reader.py` turns lines into replies.
 import os
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import suppress
+from datetime import datetime
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from diegod.cellruntime.logs.parts import OpenPart, opened_after
 from diegod.contracts.log_format import FULL, PARTIAL, RecordFields, fields_of
+from diegod.models.logs.period import ALL_TIME, LogPeriod
+from diegod.models.timestamps import NS_PER_S
 
 BLOCK_BYTES = 64 * 1024
 #: Parts that are kept open for a reader who is behind: their disk is not free before.
@@ -36,7 +40,17 @@ class LogLines:
         tail_lines: int,
         streams: Collection[bytes],
         begin: LogPlace | None = None,
+        *,
+        period: LogPeriod = ALL_TIME,
+        follow: bool = True,
     ) -> None:
+        """Blocks that are outside `period` are skipped. The caller filters the remaining lines.
+
+        Without `follow`, the log ends where it did at the first read.
+        """
+        self._period = period
+        self._follow = follow
+        self._end: LogPlace | None = None
         self._find = find
         self._tail_lines = tail_lines
         self._streams = streams
@@ -59,8 +73,10 @@ class LogLines:
         """The next complete lines of the streams that are wanted; none: there are no more yet."""
         self._open_newer()
         while self._parts:
-            if block := self._parts[0].file.read(BLOCK_BYTES):
+            if block := self._read_block():
                 *lines, self._rest = (self._rest + block).split(b"\n")
+                if lines and self._is_outside_period(lines[0], lines[-1]):
+                    continue
                 wanted = [r for r in map(fields_of, lines) if r and r.stream in self._streams]
             elif len(self._parts) > 1:  # it was complete before the next one was opened
                 wanted = self.last()
@@ -82,6 +98,30 @@ class LogLines:
         for part in self._parts:
             part.file.close()
 
+    def _read_block(self) -> bytes:
+        number, file = self._parts[0]
+        if self._end is not None and number == self._end.part:
+            return file.read(max(0, min(BLOCK_BYTES, self._end.offset - file.tell())))
+        return file.read(BLOCK_BYTES)
+
+    def _is_outside_period(self, first: bytes, last: bytes) -> bool:
+        """Each block is checked, because a binary search fails after the clock was set back."""
+        if self._period == ALL_TIME:
+            return False
+        first_ns, last_ns = _time_ns(first), _time_ns(last)
+        if not 0 < first_ns <= last_ns:
+            return False
+        # The records of the two streams can be slightly out of order.
+        return not self._period.overlaps(first_ns - NS_PER_S, last_ns + NS_PER_S)
+
+    def _lacks_start_of_period(self) -> bool:
+        number, file = self._parts[0]
+        if number == 1:
+            return False
+        first_ns = _time_ns(file.readline(BLOCK_BYTES))
+        file.seek(0)
+        return not 0 < first_ns < self._period.since_ns
+
     def _move_to_next_part(self) -> None:
         before = self._parts.popleft()
         before.file.close()
@@ -90,7 +130,7 @@ class LogLines:
 
     def _open_newer(self) -> None:
         while len(self._parts) < _OPEN_PARTS_MAX and (log := self._find()) is not None:
-            if self._parts and _is_same(log, self._parts[-1]):
+            if self._parts and (not self._follow or _is_same(log, self._parts[-1])):
                 return
             newer = opened_after(log, self._last_number)
             if newer is None:
@@ -105,22 +145,33 @@ class LogLines:
 
     def _seek_to_start(self) -> None:
         first = self._parts[0]
-        if self._begin is not None and first.number == self._begin.part:
-            first.file.seek(self._begin.offset)
-        elif self._tail_lines and self._begin is None:
-            self._go_to_tail()
-        else:
-            self.has_gap = first.number > 1
-
-    def _go_to_tail(self) -> None:
         files = JoinedFiles([part.file for part in self._parts])
-        offset = tail_offset(files, self._tail_lines, self._streams)
+        if not self._follow:
+            self._end = LogPlace(self._last_number, files.sizes[-1])
+        offset = 0
+        if self._begin is not None and first.number == self._begin.part:
+            self._seek(self._begin.offset)
+            return
+        if self._tail_lines and self._begin is None:
+            offset = tail_offset(files, self._tail_lines, self._streams)
+        self._seek(offset)
+        self.has_gap = offset == 0 and self._lacks_start_of_period()
+
+    def _seek(self, offset: int) -> None:
         while len(self._parts) > 1 and offset >= (size := _size(self._parts[0].file)):
             offset -= size
             self._parts.popleft().file.close()
         for part in self._parts:  # the search has left each somewhere
             part.file.seek(0)
         self._parts[0].file.seek(offset)
+
+
+def _time_ns(record: bytes) -> int:
+    """Return the time of a record to about a microsecond, or 0 if it is damaged."""
+    with suppress(ValueError):
+        at = datetime.fromisoformat(record.partition(b" ")[0].decode())
+        return int(at.timestamp() * NS_PER_S)
+    return 0
 
 
 def _is_same(log: Path, part: OpenPart) -> bool:
@@ -142,16 +193,16 @@ class JoinedFiles:
 
     def __init__(self, files: Sequence[SeekableFile]) -> None:
         self._files = files
-        self._sizes = [_size(file) for file in files]
+        self.sizes = [_size(file) for file in files]
         self._position = 0
 
     def seek(self, offset: int, whence: int = os.SEEK_SET, /) -> int:
-        self._position = offset + (sum(self._sizes) if whence == os.SEEK_END else 0)
+        self._position = offset + (sum(self.sizes) if whence == os.SEEK_END else 0)
         return self._position
 
     def read(self, size: int, /) -> bytes:
         data, begin = b"", 0
-        for file, length in zip(self._files, self._sizes, strict=True):
+        for file, length in zip(self._files, self.sizes, strict=True):
             within = self._position - begin
             if size and 0 <= within < length:
                 file.seek(within)

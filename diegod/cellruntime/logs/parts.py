@@ -43,13 +43,21 @@ def complete_part(log: Path) -> None:
 
 
 def drop_old_parts(log: Path, keep_bytes: int) -> None:
-    """Remove what lies further back than `keep_bytes`. The newest complete part always stays."""
+    """Remove the parts before the last `keep_bytes`.
+
+    With 0, an empty file replaces the newest part, so the numbers continue and show the gap.
+    """
     newer_bytes = 0
-    for path in reversed(numbered_parts(log).values()):
-        if newer_bytes >= keep_bytes:
+    for age, path in enumerate(reversed(numbered_parts(log).values())):
+        if newer_bytes < keep_bytes:
+            newer_bytes += path.stat().st_size
+        elif age:
             path.unlink(missing_ok=True)
         else:
-            newer_bytes += path.stat().st_size
+            with suppress(OSError):  # the disk is full, or the container was just removed
+                if not path.samefile(log):
+                    path.unlink()
+                    path.touch()
 
 
 def keep_also(log: Path, kept: Path) -> None:
@@ -100,7 +108,8 @@ def opened_after(log: Path, number: int) -> list[OpenPart] | None:
     parts: list[OpenPart] = []
     for older in (n for n in numbered if number < n < own):
         with suppress(FileNotFoundError):  # removed as too old
-            parts.append(OpenPart(older, numbered[older].open("rb")))
+            if numbered[older].stat().st_size:
+                parts.append(OpenPart(older, numbered[older].open("rb")))
     if own > number:
         return [*parts, OpenPart(own, current)]
     current.close()

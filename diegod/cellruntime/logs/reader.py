@@ -18,6 +18,8 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from diegod.cellruntime.interfaces import RunBlocking
 from diegod.cellruntime.logs.lines import LogLines, LogPlace
 from diegod.contracts.log_format import RecordFields, data_of
+from diegod.models.logs.period import ALL_TIME, LogPeriod
+from diegod.models.timestamps import nanoseconds
 from diegod.v1.stream_pb2 import LogChunk
 
 #: Of data in one reply, and in one chunk.
@@ -52,8 +54,13 @@ class LogReader:
     """Reads the output, and merges the story into it; each may be missing."""
 
     def __init__(
-        self, output: LogLines | None, story: LogLines | None, run_blocking: RunBlocking
+        self,
+        output: LogLines | None,
+        story: LogLines | None,
+        run_blocking: RunBlocking,
+        period: LogPeriod = ALL_TIME,
     ) -> None:
+        self._period = period
         self._output = output
         self._story = story
         self._run_blocking = run_blocking
@@ -69,7 +76,7 @@ class LogReader:
         try:
             while True:
                 lines = await self._run_blocking(self._next)
-                replies = list(_replies(lines))
+                replies = list(_replies(lines, self._period))
                 for count, chunks in enumerate(replies, start=1):
                     self.place = self._place() if count == len(replies) else ""
                     yield chunks
@@ -77,7 +84,8 @@ class LogReader:
                     continue
                 if is_over or await_more is None:
                     self.place = ""
-                    for chunks in _replies(self._output.last() if self._output else []):
+                    last = self._output.last() if self._output else []
+                    for chunks in _replies(last, self._period):
                         yield chunks
                     return
                 is_over = await await_more()  # and read once more: it may have written meanwhile
@@ -121,11 +129,11 @@ def _at(line: RecordFields) -> int:
     return at.ToNanoseconds()
 
 
-def _replies(lines: list[RecordFields]) -> Iterator[list[LogChunk]]:
+def _replies(lines: list[RecordFields], period: LogPeriod) -> Iterator[list[LogChunk]]:
     """Chunks of these lines, gathered up to the size of a reply."""
     reply: list[LogChunk] = []
     size = 0
-    for chunk in _chunks(lines):
+    for chunk in chunks_of(lines, period):
         if size + len(chunk.data) > REPLY_BYTES_MAX and reply:
             yield reply
             reply, size = [], 0
@@ -135,11 +143,16 @@ def _replies(lines: list[RecordFields]) -> Iterator[list[LogChunk]]:
         yield reply
 
 
-def _chunks(lines: list[RecordFields]) -> Iterator[LogChunk]:
+def chunks_of(lines: list[RecordFields], period: LogPeriod) -> Iterator[LogChunk]:
     """What was written at one moment to one stream is one chunk, however many lines it has."""
     for (moment, stream), together in groupby(lines, key=itemgetter(0, 1)):
         at = Timestamp()
-        at.FromJsonString(moment.decode())
+        try:
+            at.FromJsonString(moment.lstrip(b"\0").decode())  # a power cut can leave zeros
+        except ValueError:
+            continue
+        if not period.includes(nanoseconds(at)):
+            continue
         data = b"".join(map(data_of, together))
         for start in range(0, len(data), REPLY_BYTES_MAX):
             part = data[start : start + REPLY_BYTES_MAX]

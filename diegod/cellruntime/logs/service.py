@@ -15,12 +15,21 @@ from diegod.cellruntime.interfaces import RunBlocking
 from diegod.cellruntime.logs.lines import LogLines, LogPlace
 from diegod.cellruntime.logs.reader import STREAMS, LogReader, places_of
 from diegod.models.errors import DomainError, Reason
+from diegod.models.logs.period import LogPeriod
 from diegod.security.identity import Principal
-from diegod.v1.stream_pb2 import LogChunk, ReadLogsReply, ReadLogsRequest
+from diegod.v1.stream_pb2 import (
+    ListLogsReply,
+    ListLogsRequest,
+    LogChunk,
+    ReadLogsReply,
+    ReadLogsRequest,
+    RetainedLog,
+)
 
 #: How long a follower sleeps at most before it looks whether there is more.
 POLL_S = 0.1
 _OUTPUT = (LogChunk.STDOUT, LogChunk.STDERR)
+_LOGS_PER_REPLY = 1000
 _GUID = re.compile(r"[A-Za-z0-9_-]{1,128}")
 
 
@@ -45,6 +54,8 @@ class LogFiles(Protocol):
 
     def logged_handles(self, prefix: str) -> list[str]: ...
 
+    def instance_logs(self, request: ListLogsRequest) -> list[RetainedLog]: ...
+
 
 class LogService:
     def __init__(
@@ -55,8 +66,23 @@ class LogService:
         self._files = files
         self._run_blocking = run_blocking
 
-    def handlers(self) -> dict[str, Callable[..., AsyncIterator[ReadLogsReply]]]:
-        return {"diegod.v1.LogService/Read": self.read}
+    def handlers(self) -> dict[str, Callable[..., AsyncIterator[ReadLogsReply | ListLogsReply]]]:
+        return {"diegod.v1.LogService/Read": self.read, "diegod.v1.LogService/List": self.list_logs}
+
+    async def list_logs(
+        self, request: ListLogsRequest, caller: Principal
+    ) -> AsyncIterator[ListLogsReply]:
+        if request.instance_guid and not _GUID.fullmatch(request.instance_guid):
+            raise DomainError(Reason.INVALID_REQUEST, "instance_guid: is not a valid guid")
+        found = await self._run_blocking(lambda: self._files.instance_logs(request))
+        logs = [each for each in found if each.owner.domain]
+        for start in range(0, len(logs) or 1, _LOGS_PER_REPLY):
+            reply = ListLogsReply(cell_id=self._cell_id, logs=logs[start : start + _LOGS_PER_REPLY])
+            for log in reply.logs:
+                log.cell_id = self._cell_id
+            if len(logs) < len(found):
+                reply.coverage = ListLogsReply.EARLIER_RELEASE
+            yield reply
 
     async def read(
         self, request: ReadLogsRequest, caller: Principal
@@ -75,16 +101,29 @@ class LogService:
         reader = self._reader(handle, request)
         async for chunks in reader.read(await_more if request.follow else None):
             yield ReadLogsReply(chunks=chunks, place=reader.place, has_gap=reader.take_gap())
+        if reader.take_gap():  # no output of the period is left
+            yield ReadLogsReply(has_gap=True)
 
     def _reader(self, handle: str, request: ReadLogsRequest) -> LogReader:
         wanted = {STREAMS[stream] for stream in request.streams or _OUTPUT if stream in STREAMS}
         story = {STREAMS[LogChunk.CELL]}
         files, tail = self._files, request.tail_lines
         of_output, of_story = _places(request.resume_from)
-        output = LogLines(lambda: files.log_path(handle), tail, wanted, of_output)
+        period = LogPeriod.from_request(request)
+        output = LogLines(
+            lambda: files.log_path(handle),
+            tail,
+            wanted,
+            of_output,
+            period=period,
+            follow=request.follow,
+        )
         told = LogLines(lambda: files.story_path(handle), tail, story, of_story)
         return LogReader(
-            output if wanted - story else None, told if wanted & story else None, self._run_blocking
+            output if wanted - story else None,
+            told if wanted & story else None,
+            self._run_blocking,
+            period,
         )
 
     async def _handle(self, request: ReadLogsRequest) -> str:

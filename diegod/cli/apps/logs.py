@@ -1,31 +1,36 @@
 """`diegod app logs`: prints the logs of an app's processes, its build or its release command."""
 
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from diegod.cli.apps.group import AppArgument, app
 from diegod.cli.terminal.errors import NO_ANSWER, NOT_FOUND, USAGE, CliError
-from diegod.cli.terminal.log_flags import LogFlags
+from diegod.cli.terminal.log_flags import LogFlags, SearchFlags
 from diegod.cli.terminal.log_lines import LogStyle
-from diegod.cli.terminal.moments import since_s
 from diegod.cli.terminal.output import prefixed
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.naming import app_name
-from diegod.deploy.logs.containers import last_task, logged_instances
+from diegod.deploy.logs.containers import FoundLogs, find_logs
 from diegod.deploy.logs.follower import LogFollower
-from diegod.deploy.logs.scopes import AppScope
+from diegod.deploy.logs.selection import LogSelection
+from diegod.deploy.logs.sources import app_source, last_task
 from diegod.deploy.lookup.apps import find_app, find_process, process_type
 from diegod.deploy.texts import task_result
 from diegod.models.hints.printable import one_line
+from diegod.v1.app_pb2 import GetAppReply
 from diegod.v1.record_pb2 import Task
+
+if TYPE_CHECKING:
+    from diegod.client import Client
 
 
 @verb(app, "logs", finds_names=True)
 async def logs(
     session: Session,
     flags: LogFlags,
+    search: SearchFlags,
     name: AppArgument = "",
     process: Annotated[
         str,
@@ -39,21 +44,13 @@ async def logs(
     release: Annotated[
         bool, typer.Option("--release", help="Print the log of the last release command.")
     ] = False,
-    timestamps: Annotated[
-        bool, typer.Option("-t", "--timestamps", help="Print the time of each line, in UTC.")
-    ] = False,
-    since: Annotated[
-        str,
-        typer.Option(
-            "--since", metavar="TIME", help="Omit earlier lines: 30m, or 2026-01-02T13:23:37Z."
-        ),
-    ] = "",
 ) -> None:
     """Print the logs of an app.
 
     The logs of all instances are merged by time, with those of the instances that they replaced,
     such as the previous release or a failed one. --tail applies to each instance. --follow
-    continues across restarts and pushes, until the app is removed.
+    continues across restarts and pushes, until the app is removed. --since, --until and --grep read
+    the retained logs of all releases.
 
     Examples:
         # Follow the workers, from their last 20 lines
@@ -64,30 +61,22 @@ async def logs(
     """
     if bool(process) + build + release > 1:
         raise CliError("specify only one of --process, --build and --release", USAGE)
-    first = since_s(since, session.clock.wall()) if since else 0.0
+    selection = search.selection(session.clock.wall(), flags.tail or None)
     async with session.client() as client:
         found = await find_app(client, app_name(name))
-        lrps = [find_process(found, process)] if process else list(found.lrps)
-        # The last instance of a failed release may have been stopped before its first line.
-        depth = 3 if found.app.last_release > found.app.current_release else 1
-        current, previous = (
-            ([], [])
-            if build or release
-            else await logged_instances(client, lrps, process_type, depth=depth)
-        )
-        labels = [f"{process_type(lrp)}/{max(lrp.instances - 1, 0)}" for lrp in lrps]
-        widths = map(len, [*labels, *(label for label, _ in previous)])
-        style = LogStyle(None if build or release else max(widths, default=0), timestamps, first)
-        output = LogFollower(session, client, prefixed(style), flags.tail or None)
         if build or release:
+            output = LogFollower(
+                session, client, prefixed(LogStyle(None, search.timestamps)), selection
+            )
             await _copy_task(output, await last_task(client, found.app, build=build), flags)
-        elif flags.follow:
-            await output.read(previous)
-            await output.follow([AppScope(found.app.name, found.app.domain, process)])
-            session.say(f"app {found.app.name} was removed")
         else:
-            await output.read([*previous, *current])
-            if not (previous or current):
+            logs = await _instance_logs(client, found, process, selection)
+            style = LogStyle(_label_width(logs), search.timestamps)
+            output = LogFollower(session, client, prefixed(style), selection)
+            if await output.show(logs, follow=flags.follow):
+                session.say(f"app {found.app.name} was removed")
+                return
+            if not (logs.labels or selection.is_search):
                 hint = "For a failed push, use --build or --release"
                 session.say(f"{process or found.app.name} has no instances. {hint}")
             if found.app.last_release > found.app.current_release:
@@ -96,6 +85,25 @@ async def logs(
                     session.say(one_line(f"release {last.number} failed: {last.failure_reason}"))
     if output.incomplete and not flags.follow:
         raise CliError("the logs of some containers are incomplete", NO_ANSWER)
+
+
+async def _instance_logs(
+    client: "Client", found: GetAppReply, process: str, selection: LogSelection
+) -> FoundLogs:
+    # The last instance of a failed release may have been stopped before its first line.
+    depth = 3 if found.app.last_release > found.app.current_release else 1
+    source = await app_source(client, found, process)
+    logs = await find_logs(client, source, selection, previous=depth)
+    if process and not (logs.labels or logs.notices):
+        find_process(found, process)  # rejects an unknown type
+    return logs
+
+
+def _label_width(logs: FoundLogs) -> int:
+    """It also fits the instances that have not started yet."""
+    lrps = [each.desired_lrp for each in logs.source.lrps]
+    labels = [f"{process_type(lrp)}/{max(lrp.instances - 1, 0)}" for lrp in lrps]
+    return max(map(len, [*labels, *logs.labels]), default=0)
 
 
 async def _copy_task(output: LogFollower, task: Task, flags: LogFlags) -> None:

@@ -26,9 +26,10 @@ from diegod.deploy.compose.deployment import DeployOptions
 from diegod.deploy.compose.former_tasks import keep_tasks_during_upgrade
 from diegod.deploy.compose.health_wait import wait_until_healthy
 from diegod.deploy.compose.image_versions import ImagePolicy
-from diegod.deploy.compose.logs import prefix_width, read_project_logs
+from diegod.deploy.compose.logs import prefix_width, project_source
 from diegod.deploy.compose.selected_project import loaded_model, selected_project
 from diegod.deploy.logs.follower import LogFollower
+from diegod.deploy.logs.selection import LogSelection
 from diegod.models import limits
 from diegod.models.hints.printable import one_line
 from diegod.specs.compose.project import ComposeProject
@@ -197,12 +198,13 @@ async def _attach(session: Session, project: str, services: list[str], since: fl
     async with session.client() as client:
         deployed = (await deployed_project(client, project)).only(services)
         output = LogFollower(
-            session, client, prefixed(LogStyle(prefix_width(deployed), since=since))
+            session, client, prefixed(LogStyle(prefix_width(deployed))), LogSelection(since=since)
         )
+        source = project_source(deployed)
         with suppress(NotImplementedError, RuntimeError, ValueError):  # not on the main thread
             loop.add_signal_handler(signal.SIGINT, interrupted.set)
         session.say("attached to the logs. Ctrl-C stops the services; use -d to leave them running")
-        following = asyncio.create_task(read_project_logs(output, deployed, follow=True))
+        following = asyncio.create_task(output.follow(source.scopes, source.tasks))
         waiting = asyncio.create_task(interrupted.wait())
         try:
             await asyncio.wait((following, waiting), return_when=asyncio.FIRST_COMPLETED)

@@ -1,22 +1,25 @@
 """`diegod lrp logs`: prints the logs of an LRP's instances."""
 
+from contextlib import closing
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from diegod.cli.lrp.group import app
 from diegod.cli.terminal.errors import NO_ANSWER, NOT_FOUND, USAGE, CliError
-from diegod.cli.terminal.log_flags import LogFlags
-from diegod.cli.terminal.output import RawLog, copy_output, labelled
+from diegod.cli.terminal.log_flags import LogFlags, SearchFlags
+from diegod.cli.terminal.output import labelled, unlabelled
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
-from diegod.deploy.logs.follower import LogFollower
+from diegod.deploy.logs.containers import FoundLogs, find_logs
+from diegod.deploy.logs.follower import LogFollower, LogWriter, read_log
 from diegod.deploy.logs.previous import previous_instances
-from diegod.deploy.logs.scopes import LrpScope
+from diegod.deploy.logs.sources import lrp_source
 from diegod.deploy.lookup.refs import split_instance
 from diegod.deploy.lookup.workloads import find_lrp
 from diegod.deploy.texts import instance_ref, instances_in_order
 from diegod.v1.lrp_pb2 import GetLrpReply
+from diegod.v1.record_pb2 import ActualLrp
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -39,6 +42,7 @@ async def logs(
         typer.Argument(metavar="NAME[/INDEX]", help="LRP name, or one instance, such as web/0."),
     ],
     flags: LogFlags,
+    search: SearchFlags,
     previous: PreviousOption = False,
 ) -> None:
     """Print the logs of an LRP or of one instance.
@@ -60,7 +64,7 @@ async def logs(
     name, index = split_instance(ref)
     async with session.client() as client:
         await print_logs(
-            session, client, await find_lrp(client, name), index, flags, previous=previous
+            session, client, await find_lrp(client, name), index, flags, search, previous=previous
         )
 
 
@@ -77,18 +81,51 @@ async def print_logs(
     lrp: GetLrpReply,
     index: int | None,
     flags: LogFlags,
+    search: SearchFlags,
     *,
     previous: bool,
 ) -> None:
     """Print the logs of the instance with this index, or of all instances if it is None."""
-    guid, tail = lrp.desired_lrp.process_guid, flags.tail or None
-    if flags.follow:
-        is_single = index is not None or lrp.desired_lrp.instances == 1
-        reader = LogFollower(
-            session, client, (lambda _: RawLog()) if is_single else labelled(), tail
-        )
-        await reader.follow([LrpScope(guid, index)])
-        return
+    selection = search.selection(session.clock.wall(), flags.tail or None)
+    source, timestamps = lrp_source(lrp, index), search.timestamps
+    if flags.follow or (selection.is_search and not previous):
+        found = await find_logs(client, source, selection)
+    else:
+        rows = await _latest_instances(client, lrp, index, previous=previous)
+        if len(rows) == 1:
+            with closing(unlabelled(timestamps=timestamps)) as writer:
+                await read_log(
+                    session,
+                    client,
+                    rows[0],
+                    selection,
+                    writer.write,
+                    follow=False,
+                    prefix="diegod: ",
+                )
+            return
+        found = FoundLogs(source, [(instance_ref(row), row) for row in rows])
+    is_single = index is not None or (lrp.desired_lrp.instances == 1 and len(found.labels) <= 1)
+    width = 0 if flags.follow else max(map(len, found.labels), default=0)
+
+    def open_writer(name: str) -> LogWriter:
+        if is_single and selection.is_search:
+            return labelled(None, timestamps=timestamps)(name)
+        if is_single and flags.follow:
+            return unlabelled(timestamps=timestamps)
+        return labelled(width, timestamps=timestamps)(name)
+
+    reader = LogFollower(session, client, open_writer, selection)
+    await reader.show(found, follow=flags.follow)
+    if (failed := reader.incomplete) and not flags.follow:
+        count = len(found.current) + len(found.replaced)
+        raise CliError(f"the logs of {failed} of {count} instances are incomplete", NO_ANSWER)
+
+
+async def _latest_instances(
+    client: "Client", lrp: GetLrpReply, index: int | None, *, previous: bool
+) -> list[ActualLrp]:
+    guid = lrp.desired_lrp.process_guid
     rows = instances_in_order([row for row in lrp.instances if index in (None, row.index)])
     if previous:
         rows = await previous_instances(client, guid, rows, index)
@@ -96,12 +133,4 @@ async def print_logs(
         what = "previous instance" if previous else "instance"
         ref = guid if index is None else f"{guid}/{index}"
         raise CliError(f"no {what} found for {ref}. See diegod lrp ps {guid}", NOT_FOUND)
-    if len(rows) == 1:
-        await copy_output(client.logs(rows[0], tail_lines=flags.tail))
-        return
-    reader = LogFollower(
-        session, client, labelled(max(len(instance_ref(row)) for row in rows)), tail
-    )
-    await reader.read([(instance_ref(row), row) for row in rows])
-    if failed := reader.incomplete:
-        raise CliError(f"the logs of {failed} of {len(rows)} instances are incomplete", NO_ANSWER)
+    return rows

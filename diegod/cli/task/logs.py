@@ -1,29 +1,39 @@
 """Prints the logs of a task, or of all elements of a task array in order of index."""
 
+from contextlib import closing
+
 from diegod.cli.terminal.errors import FAILED, CliError
-from diegod.cli.terminal.log_flags import LogFlags
-from diegod.cli.terminal.output import copy_output, labelled
+from diegod.cli.terminal.log_flags import LogFlags, SearchFlags
+from diegod.cli.terminal.output import labelled, unlabelled
 from diegod.cli.terminal.session import Session
 from diegod.client import Client
+from diegod.deploy.logs.follower import LogWriter, read_log
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.v1.record_pb2 import Task
 
 
-async def print_task_logs(session: Session, client: Client, task: Task, flags: LogFlags) -> None:
+async def print_task_logs(
+    session: Session, client: Client, task: Task, flags: LogFlags, search: SearchFlags
+) -> None:
+    selection = search.selection(session.clock.wall(), flags.tail or None)
+
+    async def copy(of: Task, writer: LogWriter, prefix: str) -> None:
+        with closing(writer):
+            await read_log(
+                session, client, of, selection, writer.write, follow=flags.follow, prefix=prefix
+            )
+
     if not task.HasField("array"):
-        await copy_output(client.logs(task, follow=flags.follow, tail_lines=flags.tail))
+        await copy(task, unlabelled(timestamps=search.timestamps), "diegod: ")
         return
     unreadable = 0
     async for element in client.tasks.elements(task, follow=flags.follow):
         if not element.cell_id:
             continue
-        logs = client.logs(element, follow=flags.follow, tail_lines=flags.tail)
+        name = name_of(element)
         try:
-            writer = labelled()(name_of(element))
-            async for chunk in logs:
-                writer.write(chunk)
-            writer.close()
+            await copy(element, labelled(timestamps=search.timestamps)(name), f"{name}: ")
         except DomainError as error:
             if error.reason not in (Reason.RESOURCE_NOT_FOUND, Reason.CELL_MISSING):
                 raise

@@ -6,7 +6,7 @@ import typer
 
 from diegod.cli.task.group import RefArgument, RefsArgument, app
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
-from diegod.cli.terminal.log_flags import LogFlags
+from diegod.cli.terminal.log_flags import LogFlags, SearchFlags
 from diegod.cli.terminal.render import print_fields, print_json, print_row, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import CellOption, DomainOption, verb
@@ -88,7 +88,7 @@ async def show(session: Session, ref: RefArgument) -> None:
 
 
 @verb(app, "logs", finds_names=True, hidden=True)
-async def logs(session: Session, ref: RefArgument, flags: LogFlags) -> None:
+async def logs(session: Session, ref: RefArgument, flags: LogFlags, search: SearchFlags) -> None:
     """Print the logs of a task.
 
     The task's stdout and stderr are printed unchanged. --follow continues until the task finishes.
@@ -105,7 +105,7 @@ async def logs(session: Session, ref: RefArgument, flags: LogFlags) -> None:
 
     async with session.client() as client:
         task = await find_task(client, ref)
-        await print_task_logs(session, client, task, flags)
+        await print_task_logs(session, client, task, flags, search)
 
 
 @verb(app, "wait", finds_names=True)

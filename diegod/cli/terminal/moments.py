@@ -8,9 +8,17 @@ from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models.hints.printable import one_line
 
 _UNIT = re.compile(r"(?<=\d) ?(?:(s)ec(?:ond)?|(m)in(?:ute)?|(h)(?:ou)?r|(d)ay)s?\b")
+_UNIX_TIME = re.compile(r"[0-9]{1,11}(\.[0-9]{1,9})?")
+_COMPACT_DATE = re.compile(r"20[0-9]{6}")
 
 
-def since_s(text: str, now: float) -> float:
+def log_time_s(flag: str, text: str, now: float) -> float:
+    """Like `since_s`, but also accept a Unix time, as Docker does."""
+    is_unix_time = _UNIX_TIME.fullmatch(text) and not _COMPACT_DATE.fullmatch(text)
+    return float(text) if is_unix_time else since_s(text, now, flag)
+
+
+def since_s(text: str, now: float, flag: str = "--since") -> float:
     """Return seconds since 1970. A timestamp without a zone is in this machine's time zone."""
     if (ago_ms := duration_in_ms(text.strip())) is not None:
         return max(0.0, now - ago_ms / 1000)
@@ -18,7 +26,7 @@ def since_s(text: str, now: float) -> float:
         return max(0.0, datetime.fromisoformat(text.strip()).timestamp())
     except (ValueError, OverflowError, OSError):
         hint = "Use a duration such as 30m, 12h or 7d, or a timestamp such as 2026-12-24T08:00"
-        raise CliError(f"--since: {one_line(text)} is not a valid time. {hint}", USAGE) from None
+        raise CliError(f"{flag}: {one_line(text)} is not a valid time. {hint}", USAGE) from None
 
 
 def parse_moment(flag: str, text: str, now: float) -> datetime:

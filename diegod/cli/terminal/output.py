@@ -3,13 +3,9 @@
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from diegod.cli.terminal.log_lines import LogStyle, PrefixedLines
 from diegod.v1.stream_pb2 import LogChunk
-
-if TYPE_CHECKING:
-    from diegod.client import Logs
 
 
 def write_stream(stream: int, data: bytes) -> None:
@@ -52,17 +48,12 @@ def prefixed(style: LogStyle) -> Callable[[str], LabelledLog]:
     return lambda name: LabelledLog(PrefixedLines(name, style))
 
 
-def labelled(width: int = 0) -> Callable[[str], LabelledLog]:
+def labelled(width: int | None = 0, *, timestamps: bool = False) -> Callable[[str], LabelledLog]:
     """Return writers that put the container's name before each line of both streams."""
-    style = LogStyle(width, separator="  ")
+    style = LogStyle(width, timestamps, separator="  ")
     return lambda name: LabelledLog(PrefixedLines(name, style), keeps_streams=True)
 
 
-async def copy_output(logs: "Logs") -> None:
-    """Copy the log of one container unchanged. Raises DomainError if it cannot be read."""
-    has_warned = False
-    async for chunk in logs:
-        if logs.has_gap and not has_warned:
-            has_warned = True
-            print("diegod: earlier log output has been deleted", file=sys.stderr, flush=True)
-        write_stream(chunk.stream, chunk.data)
+def unlabelled(*, timestamps: bool) -> RawLog | LabelledLog:
+    """Return the writer for the only container of a command."""
+    return labelled(None, timestamps=True)("") if timestamps else RawLog()

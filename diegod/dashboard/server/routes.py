@@ -58,13 +58,19 @@ async def _logs(viewer: Viewer, request: web.Request) -> web.StreamResponse:
     kind, ref = request.match_info["kind"], request.match_info["ref"]
     if kind not in logs.KINDS:
         raise web.HTTPNotFound
+    try:
+        selection = logs.parse_selection(request.query)
+    except DomainError as error:
+        return as_json({"error": error.message}, status=400)
     buffer, stream = LineBuffer(request.query.get("q", "")), await begin_events(request)
-    reading = asyncio.create_task(logs.read_logs(viewer.client, viewer.clock, kind, ref, buffer))
+    reading = asyncio.create_task(
+        logs.read_logs(viewer.client, viewer.clock, kind, ref, selection, buffer)
+    )
     is_done, sent_at = False, viewer.clock.monotonic()
     try:
         while not is_done:
             is_done = bool((await asyncio.wait([reading], timeout=_FRAME_S))[0])
-            taken = buffer.take() if is_done or not buffer.search else None
+            taken = buffer.take() if is_done or not selection.is_search else None
             if taken or viewer.clock.monotonic() > sent_at + _HEARTBEAT_S:
                 await send(stream, taken or {})
                 sent_at = viewer.clock.monotonic()

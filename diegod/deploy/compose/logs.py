@@ -1,27 +1,31 @@
-"""Reads or follows the logs of a Compose project's containers."""
+"""Describes the logs of a Compose project's containers."""
 
-from diegod.deploy.compose.deployed import DeployedProject, service_of
-from diegod.deploy.logs.follower import LogFollower
+from collections.abc import Sequence
+
+from diegod.deploy.compose.deployed import DeployedProject, is_one_off, service_of
 from diegod.deploy.logs.scopes import ServiceScope
-from diegod.deploy.texts import instances_in_order
-from diegod.v1.record_pb2 import ActualLrp, Task
+from diegod.deploy.logs.sources import LogSource
+from diegod.v1.stream_pb2 import LogOwner
 
 
-async def read_project_logs(
-    reader: LogFollower, deployed: DeployedProject, *, follow: bool, index: int | None = None
-) -> None:
-    """`index` selects one instance of each service."""
-    jobs = [(f"{service_of(task)}-1", task) for task in deployed.jobs]
+def project_source(
+    deployed: DeployedProject,
+    services: Sequence[str] = (),
+    index: int | None = None,
+    *,
+    all_runs: bool = False,
+) -> LogSource:
+    """`index` selects one instance of each service. `all_runs` includes earlier runs of jobs."""
+
+    def label_of(owner: LogOwner) -> str:
+        is_selected = owner.service in services if services else owner.service
+        return f"{owner.service}-{owner.index + 1}" if is_selected else ""
+
+    tasks = deployed.tasks if all_runs else deployed.jobs
+    jobs = [(f"{service_of(task)}-1", task) for task in tasks if not is_one_off(task)]
     lrps = [each.desired_lrp for each in deployed.lrps]
     scopes = [ServiceScope(lrp.process_guid, index, service=service_of(lrp)) for lrp in lrps]
-    if follow:
-        await reader.follow(scopes, jobs)
-        return
-    containers: list[tuple[str, ActualLrp | Task]] = [each for each in jobs if each[1].cell_id]
-    for scope, reply in zip(scopes, deployed.lrps, strict=True):
-        started = [row for row in reply.instances if row.cell_id or row.last_cell_id]
-        containers += [(n, row) for row in instances_in_order(started) if (n := scope.name_of(row))]
-    await reader.read(containers)
+    return LogSource(deployed.name, deployed.lrps, scopes, label_of, jobs, index)
 
 
 def prefix_width(deployed: DeployedProject) -> int:

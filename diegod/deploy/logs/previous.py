@@ -2,6 +2,8 @@
 
 from typing import TYPE_CHECKING
 
+from diegod.models.logs.period import ALL_TIME, LogPeriod
+from diegod.models.timestamps import nanoseconds
 from diegod.v1.record_pb2 import ActualLrp, Transition
 
 if TYPE_CHECKING:
@@ -31,10 +33,20 @@ def previous_of(story: list[Transition], now: ActualLrp | None) -> ActualLrp | N
     return next((row for row in earlier_of(story) if row.instance_guid != present), None)
 
 
-def earlier_of(story: list[Transition]) -> list[ActualLrp]:
-    """Return the instances of a story that have run on a cell, the latest first."""
+def earlier_of(story: list[Transition], period: LogPeriod = ALL_TIME) -> list[ActualLrp]:
+    """Return the instances of a story that ran on a cell during the period, the latest first."""
     cells: dict[str, str] = {}
     for line in reversed(story):
         if line.state.partition(" ")[0] in _RAN and line.cell_id and line.instance_guid:
             cells.setdefault(line.instance_guid, line.cell_id)
-    return [ActualLrp(instance_guid=guid, last_cell_id=cell) for guid, cell in cells.items()]
+    first_ns = {line.instance_guid: nanoseconds(line.at) for line in reversed(story)}
+    # The transition that ends an instance can have the guid of its replacement.
+    last_ns = {
+        line.instance_guid: nanoseconds(following.at)
+        for line, following in zip(story, [*story[1:], *story[-1:]], strict=True)
+    }
+    return [
+        ActualLrp(instance_guid=guid, last_cell_id=cell)
+        for guid, cell in cells.items()
+        if period.overlaps(first_ns[guid], last_ns[guid])
+    ]

@@ -7,10 +7,10 @@ from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.models.errors import Reason
 from diegod.models.hints.did_you_mean import closest
-from diegod.models.network.workload_names import name_of
 from diegod.specs.apps.procfile import WEB
 from diegod.v1.app_pb2 import GetAppReply, Release
 from diegod.v1.record_pb2 import DesiredLrp
+from diegod.v1.stream_pb2 import LogOwner
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -38,9 +38,9 @@ def usable_release(found: GetAppReply) -> Release:
     return found.current_release if found.app.current_release else found.draft_release
 
 
-def process_type(lrp: DesiredLrp) -> str:
+def process_type(lrp: DesiredLrp | LogOwner) -> str:
     """The inverse of `models.lifecycle.apps.lrp_name`."""
-    name = name_of(lrp)
+    name = lrp.name or lrp.process_guid
     return WEB if name == lrp.app else name.removeprefix(f"{lrp.app}-")
 
 

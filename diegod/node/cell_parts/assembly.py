@@ -67,6 +67,7 @@ from diegod.rpc.traffic import TrafficReports
 from diegod.world import Clock, Ids
 
 _MIB = 1024 * 1024
+_DAY_S = 24 * 3600.0
 _ALL_PORTS = range(1, 65_536)
 #: Through these every other directory can be reached.
 _KERNEL_DIRECTORIES = ("/proc", "/sys", "/dev")
@@ -123,7 +124,10 @@ class AssembledCell:
     def _add_agent(self, backends: Mapping[str, ContainerBackend]) -> None:
         settings, data, clock = self.settings, self.data, self.clock
         kept_bytes = settings.cell.kept_output_mb * _MIB
-        self._directories = FileDirectories(data, _in_thread, total_bytes_max=kept_bytes)
+        keep_s = settings.cell.kept_output_days * _DAY_S
+        self._directories = FileDirectories(
+            data, _in_thread, keep_s=keep_s, total_bytes_max=kept_bytes
+        )
         self._actions = make_actions(settings, data, clock, _in_thread, self.bbs)
         self.mesh = make_mesh(settings, self.bbs)
         self.services = make_services(settings, self.owner, data, self.bbs, self.mesh, clock)
@@ -152,6 +156,7 @@ class AssembledCell:
             sockets=KernelSockets(self.services.is_container) if sys.platform == "linux" else None,
             host_paths=HostPaths(self._described, protected),
             host_guard=HostGuard(guarded, partial(listening_ports_in, _ALL_PORTS)),
+            log_observers=(self._directories.catalog.add,),
         )
         self.agent: Agent = Agent(self._described, self.bbs, backends, host, parts)
 
@@ -246,6 +251,7 @@ class AssembledCell:
         uploads = make_uploads(self.settings, self.data, self.agent, self.bbs)
         return [
             *(self._image_copies.keep, self._volume_copies.keep, uploads.keep),
+            partial(self._directories.catalog.keep_writing, _in_thread),
             *(self._cleaner.keep_watching, self._traffic.keep, self._builds.keep_cleaning),
             *(self._backups.keep, self._refills.keep, self._unsaved.keep_checking),
             *(self._databases.keep_reading, self._history.keep_recording),

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 
 from diegod.models.errors import Problem
 from diegod.models.hints.did_you_mean import unknown
+from diegod.models.logs.owners import COMPOSE_SERVICE_TAG
 from diegod.models.validation import admission
 from diegod.specs.compose.builds import BUILD_FIELDS, share_builds
 from diegod.specs.compose.checks import CHECK_FIELDS, set_default_check
@@ -58,7 +59,7 @@ from diegod.v1.definition_pb2 import Dependency, LrpDefinition, TaskDefinition, 
 from diegod.world.text_files import is_blank
 
 #: Marks what is of a project, so that what has gone from its file is found.
-PROJECT_TAG, SERVICE_TAG = "compose.project", "compose.service"
+PROJECT_TAG, SERVICE_TAG = "compose.project", COMPOSE_SERVICE_TAG
 #: The ports of routers that the file itself asks for: another file may take them back.
 PORTS_TAG = "compose.ports"
 #: Of a service whose ports are those that its image exposes.

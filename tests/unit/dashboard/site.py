@@ -32,7 +32,7 @@ from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.lrp_pb2 import GetTrafficReply, ListInstancesReply, ListLrpsReply, LrpHistoryReply
 from diegod.v1.record_pb2 import App, Change, LrpVersion, Task
 from diegod.v1.secret_pb2 import ListSecretsReply
-from diegod.v1.stream_pb2 import LogChunk, ReadLogsReply
+from diegod.v1.stream_pb2 import ListLogsReply, LogChunk, ReadLogsReply
 from diegod.v1.task_pb2 import GetTaskReply, ListSchedulesReply, ListTasksReply
 from diegod.v1.user_pb2 import ListUsersReply
 from diegod.v1.volume_pb2 import ListVolumesReply
@@ -85,6 +85,7 @@ def a_cluster() -> FakeCluster:
             "LrpService/List": [ListLrpsReply(desired_lrps=[records.an_lrp_row()])],
             "TaskService/List": [ListTasksReply()],
             "TaskScheduleService/List": [ListSchedulesReply()],
+            "LogService/List": [ListLogsReply(cell_id="cell-1")],
             "LogService/Read": [ReadLogsReply(chunks=output)],
         },
         watched=[

@@ -10,6 +10,7 @@ from diegod.cli.terminal.session import Session
 from diegod.deploy.logs import follower
 from diegod.deploy.logs.previous import previous_of
 from diegod.deploy.logs.scopes import LrpScope
+from diegod.deploy.logs.selection import LogSelection
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.event_pb2 import WatchReply
 from diegod.v1.record_pb2 import ActualLrp, Change, Transition
@@ -78,7 +79,7 @@ class Client:
             await asyncio.sleep(0)
         yield WatchReply(changes=[Change(verb=Change.REMOVED, desired_lrp=an_lrp_row())])
 
-    def logs(self, row, *, follow, tail_lines):
+    def logs(self, row, *, follow, tail_lines, since, until):
         return Logs(self, row.instance_guid, tail_lines)
 
 
@@ -90,7 +91,7 @@ def written(monkeypatch):
 
 def a_follower(client, written, tail=None):
     writer = SimpleNamespace(write=lambda chunk: written.append(chunk.data), close=lambda: None)
-    return follower.LogFollower(Session(), client, lambda name: writer, tail)
+    return follower.LogFollower(Session(), client, lambda name: writer, LogSelection(tail))
 
 
 async def test_a_new_instance_is_followed_from_its_first_line_however_late_that_comes(written):

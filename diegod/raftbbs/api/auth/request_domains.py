@@ -13,7 +13,7 @@ from diegod.raftbbs.core.resources.scoped_names import lrp_in, task_in
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.methods import Method, method
 from diegod.v1.lrp_pb2 import DesireLrpRequest, GetLrpRequest
-from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
+from diegod.v1.record_pb2 import ActualLrp
 from diegod.v1.stream_pb2 import ReadLogsRequest
 from diegod.v1.task_pb2 import DesireTaskRequest, GetTaskRequest
 
@@ -35,8 +35,8 @@ def domains_of(state: StateView, called: Method, request: Any) -> Iterator[str]:
     if isinstance(request, GetTaskRequest) and request.in_domain:
         yield from _domain_of(task_in(state, request.in_domain, request.task_guid))
         return
-    if isinstance(request, ReadLogsRequest) and (lrp := _former_lrp(state, request)):
-        yield from _domain_of(lrp)
+    if isinstance(request, ReadLogsRequest) and (domain := _log_domain(state, request)):
+        yield domain
         return
     leaves = called.outlives_record and not goes_on(request)
     described = getattr(request, "definition", None) or getattr(request, "release", None)
@@ -71,15 +71,20 @@ def goes_on(about: Any) -> bool:
     return bool(getattr(about, "goes_on", False))
 
 
-def _former_lrp(state: StateView, request: ReadLogsRequest) -> DesiredLrp | None:
-    """Return the LRP of a replaced instance, such as a crashed one, if its story proves that."""
+def _log_domain(state: StateView, request: ReadLogsRequest) -> str:
+    """Return the domain of an instance that may have been replaced, or "" without a proof.
+
+    The proof is the LRP's story, or the cell's record, which `LogRelay` checks before it reads.
+    """
     guid = request.instance_guid
+    if guid and request.listed_domain:
+        return request.listed_domain
     if not guid or not request.former_process_guid or state.actual_lrp(guid) is not None:
-        return None
+        return ""
     if (lrp := state.desired_lrp(request.former_process_guid)) is None:
-        return None
+        return ""
     story = state.story(ActualLrp(process_guid=lrp.process_guid, index=request.former_index))
-    return lrp if any(each.instance_guid == guid for each in story) else None
+    return next(_domain_of(lrp)) if any(each.instance_guid == guid for each in story) else ""
 
 
 def _lrp(state: StateView, process_guid: str) -> Any:

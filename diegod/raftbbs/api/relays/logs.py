@@ -1,16 +1,22 @@
-"""LogService on a member: finds the cell that has the logs, and relays its stream."""
+"""LogService on a member: lists the logs of all cells, and relays a log from its cell."""
 
+import asyncio
 from collections.abc import AsyncIterator
 
+from diegod.models.errors import DomainError, Reason
+from diegod.models.timestamps import nanoseconds
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.api.relays.container_location import locate_container
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.rpc.methods import method
 from diegod.security.identity import Principal
-from diegod.v1.stream_pb2 import ReadLogsReply, ReadLogsRequest
+from diegod.v1.record_pb2 import Cell
+from diegod.v1.stream_pb2 import ListLogsReply, ListLogsRequest, ReadLogsReply, ReadLogsRequest
 
 READ = "diegod.v1.LogService/Read"
+LIST = "diegod.v1.LogService/List"
+_LIST_TIMEOUT_S = 10.0
 
 
 class LogRelay:
@@ -21,16 +27,54 @@ class LogRelay:
         self._dialer = dialer
 
     def handlers(self) -> Handlers:
-        return {READ: self.read}
+        return {READ: self.read, LIST: self.list_logs}
 
     async def read(
         self, request: ReadLogsRequest, caller: Principal
     ) -> AsyncIterator[ReadLogsReply]:
         await self._handle.read(stale=False)
         cell = locate_container(self._handle, request, "has no logs")
+        if request.instance_guid and request.listed_domain:
+            await self._require_listed(cell, request)
         with self._handle.state() as state:
             # A cell shortens long guids, so only the attempt tells two such tasks apart.
             task = state.task(request.task_guid)
             request.attempt = task.attempt if task is not None else 0
         async for reply in self._dialer.stream(cell.address, method(READ), request, None):
             yield reply
+
+    async def list_logs(
+        self, request: ListLogsRequest, caller: Principal
+    ) -> AsyncIterator[ListLogsReply]:
+        await self._handle.read(stale=False)
+        with self._handle.state() as state:
+            cells = [*state.scan(Cell)]
+        for replies in await asyncio.gather(*(self._list_cell(cell, request) for cell in cells)):
+            for reply in replies:
+                yield reply
+
+    async def _list_cell(self, cell: Cell, request: ListLogsRequest) -> list[ListLogsReply]:
+        coverage = ListLogsReply.UNREACHABLE
+        if cell.state == Cell.PRESENT:
+            try:
+                return await self._query(cell, request)
+            except DomainError as error:
+                if error.reason is Reason.INVALID_REQUEST:
+                    raise
+                if error.reason is Reason.UNIMPLEMENTED:
+                    coverage = ListLogsReply.EARLIER_RELEASE
+        elif nanoseconds(cell.since) < nanoseconds(request.since):
+            coverage = ListLogsReply.COMPLETE  # it received no instances during the period
+        return [ListLogsReply(cell_id=cell.cell_id, coverage=coverage)]
+
+    async def _query(self, cell: Cell, request: ListLogsRequest) -> list[ListLogsReply]:
+        replies = self._dialer.stream(cell.address, method(LIST), request, _LIST_TIMEOUT_S)
+        return [reply async for reply in replies]
+
+    async def _require_listed(self, cell: Cell, request: ReadLogsRequest) -> None:
+        """This is a separate call, because a cell of an earlier release ignores `listed_domain`."""
+        guid, domain = request.instance_guid, request.listed_domain
+        replies = await self._query(cell, ListLogsRequest(domain=domain, instance_guid=guid))
+        if not any(reply.logs for reply in replies):
+            why = f"cell {cell.cell_id} has no logs for instance {guid} in domain {domain}"
+            raise DomainError(Reason.RESOURCE_NOT_FOUND, why)

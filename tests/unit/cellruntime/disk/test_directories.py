@@ -120,7 +120,7 @@ async def test_the_output_of_a_task_is_kept_as_long_as_its_record(tmp_path: Path
         (await disk.make(handle) / "container.log").write_bytes(b"x" * 100)
         await disk.discard(handle)
         os.utime(tmp_path / f"logs/{handle}.log", (now, now))
-    later = now + 6 * DAY_S
+    later = now + 8 * DAY_S
     await disk.prune(later, None)  # the BBS has not been asked yet
     assert disk.logged_handles("") == ["l-i-9", "t-job-7", "t-old-job-8"]
     await disk.prune(later, {"t-job-", "t-old-"})

@@ -4,7 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from diegod.cli.terminal.log_lines import LogStyle, PrefixedLines, parse_moment
+from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.log_lines import LogStyle, PrefixedLines
+from diegod.cli.terminal.moments import log_time_s
 from diegod.v1.stream_pb2 import LogChunk
 
 NOW = 1_800_000_000.0
@@ -26,10 +28,11 @@ def test_the_lines_of_two_streams_are_not_mixed():
     ]
 
 
-def test_lines_are_selected_by_their_time():
-    style = LogStyle(timestamps=True, since=60, until=120)
-    chunks = chunk(b"early\n", 59), chunk(b"now\n", 61), chunk(b"late\n", 121)
-    assert printed(style, *chunks) == b"1970-01-01T00:01:01.000000005Z now\n"
+def test_a_line_can_start_with_its_time():
+    assert (
+        printed(LogStyle(timestamps=True), chunk(b"now\n", 61))
+        == b"1970-01-01T00:01:01.000000005Z now\n"
+    )
 
 
 @pytest.mark.parametrize(
@@ -45,12 +48,12 @@ def test_lines_are_selected_by_their_time():
     ],
 )
 def test_a_time_is_relative_or_absolute(text, moment):
-    assert parse_moment(text, NOW) == moment
+    assert log_time_s("--since", text, NOW) == moment
 
 
 @given(st.text(alphabet="0123456789.hms-:TZ+ x", max_size=30))
 def test_any_text_is_a_time_or_a_clear_error(text):
     try:
-        assert isinstance(parse_moment(text, NOW), float)
-    except ValueError as error:
-        assert "is not a time" in str(error)  # noqa: PT017 - either outcome is valid
+        assert isinstance(log_time_s("--since", text, NOW), float)
+    except CliError as error:
+        assert error.status == USAGE  # noqa: PT017 - either outcome is valid
