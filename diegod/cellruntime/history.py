@@ -5,7 +5,7 @@ The BBS retains few releases and versions, so the cell that runs instance 0 of a
 
 import asyncio
 from collections import Counter, defaultdict
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
 import structlog
@@ -19,6 +19,7 @@ from diegod.models.errors import DomainError
 from diegod.models.history.samples import (
     CELL_COLUMNS,
     SAMPLE_S,
+    CpuReading,
     Sample,
     SeriesKey,
     merge_values,
@@ -52,7 +53,7 @@ class CellHistory:
         self._list_events, self._count_connections = list_events, connections
         self._store = HistoryStore(data / "history" / "cell.sqlite", CELL_COLUMNS)
         self._recorder = HistoryRecorder(self._store, clock, self._measure)
-        self._cpu_ns: dict[str, int] = {}  # by handle
+        self._cpu: dict[str, CpuReading] = {}  # by handle
         self._connections = Counter[SeriesKey]()
         self._restarts: list[tuple[str, HistoryEvent]] = []  # not stored yet; with their domains
         self._copied: set[str] = set()  # the instances for which the events of the BBS are stored
@@ -103,21 +104,30 @@ class CellHistory:
     async def _measure(self, elapsed_s: int) -> Mapping[SeriesKey, Sample]:
         await self._store_restarts()
         samples: defaultdict[SeriesKey, Sample] = defaultdict(Counter)
-        rows, cpu_ns = self._rows(), {}
-        async for container, usage in measure(self._agent):
-            cpu_ns[container.handle] = usage.cpu_ns
-            if (row := rows.get(container.handle)) is None:
-                continue
-            used_ns = usage.cpu_ns - self._cpu_ns.get(container.handle, 0)
-            sample = usage_sample(elapsed_s, used_ns, usage.memory_bytes)
-            sample["max_memory_limit_kb"] = container.memory_mb * 1024
-            sample["max_cpu_limit_permille"] = row.needs.resources.cpu_percent * 10
-            merge_values(samples[SeriesKey(row.domain, row.process_guid)], sample.items())
-        self._cpu_ns = {k: n for k, n in self._cpu_ns.items() if k in rows} | cpu_ns
+        if rows := self._rows():
+            async for row, sample in self._measure_instances(rows, elapsed_s):
+                merge_values(samples[SeriesKey(row.domain, row.process_guid)], sample.items())
         before, self._connections = self._connections, Counter(self._count_connections())
         for key, count in (self._connections - before).items():
             samples[key]["connections"] = count
         return samples
+
+    async def _measure_instances(
+        self, rows: Mapping[str, ActualLrp], elapsed_s: int
+    ) -> AsyncIterator[tuple[ActualLrp, Sample]]:
+        """An instance's first sample is its mean since its start, which may precede the agent's."""
+        containers, began_s = self._agent.machine.containers, self._clock.boottime() - elapsed_s
+        self._cpu = {handle: each for handle, each in self._cpu.items() if handle in rows}
+        starts = {each: min(containers[each].started_boottime_s, began_s) for each in rows}
+        guids = {row.instance_guid for row in rows.values()}
+        async for container, usage in measure(self._agent, guids):
+            handle, row = container.handle, rows[container.handle]
+            before = self._cpu.get(handle) or CpuReading(starts[handle], 0)
+            self._cpu[handle] = reading = CpuReading(self._clock.boottime(), usage.cpu_ns)
+            sample = usage_sample(elapsed_s, reading.cores_since(before), usage.memory_bytes)
+            sample["max_memory_limit_kb"] = container.memory_mb * 1024
+            sample["max_cpu_limit_permille"] = row.needs.resources.cpu_percent * 10
+            yield row, sample
 
     def _rows(self) -> dict[str, ActualLrp]:
         containers = self._agent.machine.containers.items()

@@ -36,3 +36,6 @@ def test_from_packages_to_a_service_that_survives_a_reboot(site):
     assert m1.run("diegod task run --on m2 -- echo back").stdout == "back\n"
     until("m2 is back", lambda: "3 PRESENT" in m1.run("diegod status", check=False).stdout, 60)
     assert "<h1>web/" in m1.run(request).stdout
+    history = "diegod stats web --since 1h"
+    until("the restart has its cause", lambda: " reboot " in m1.run(history).stdout, 60)
+    assert "cell m2 has no samples" in m1.run(history).stderr

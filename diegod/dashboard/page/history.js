@@ -51,7 +51,7 @@ export function historyPart(kind, ref, servicesOf = () => [], logs = null) {
   const element = make(
     "section", { class: "history", "aria-label": "History" },
     make("div", { class: "heading" }, make("h2", {}, "History"), choice, make("div", { class: "actions" }, ...buttons)),
-    notice, make("div", { class: "charts" }, ...charts.map((chart) => chart.element)), caption, restarts.element,
+    notice, make("div", { class: "charts" }, ...charts.map((chart) => chart.element)), caption, make("div", {}, restarts.element),
   );
   let [rangeS, period, services, path, source, shown] = [0, null, [], "", null, null];
 

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from diegod.v1 import history_pb2 as diegod_dot_v1_dot_history__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n%diegod/internal/v1/node_history.proto\x12\x12\x64iegod.internal.v1\x1a\x17\x64iegod/v1/history.proto\"\x7f\n\x0cHistoryQuery\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\x15\n\rprocess_guids\x18\x02 \x03(\t\x12\r\n\x05since\x18\x03 \x01(\x03\x12\r\n\x05until\x18\x04 \x01(\x03\x12\x12\n\ninterval_s\x18\x05 \x01(\r\x12\x16\n\x0elists_suspects\x18\x06 \x01(\x08\"\xdc\x02\n\x0bNodeHistory\x12\x0f\n\x07\x63olumns\x18\x01 \x03(\t\x12;\n\tintervals\x18\x02 \x03(\x0b\x32(.diegod.internal.v1.NodeHistory.Interval\x12\x36\n\x08recorded\x18\x03 \x03(\x0b\x32$.diegod.internal.v1.NodeHistory.Span\x12\x10\n\x08\x66irst_at\x18\x04 \x01(\x03\x12\'\n\x06\x65vents\x18\x05 \x03(\x0b\x32\x17.diegod.v1.HistoryEvent\x12\x10\n\x08suspects\x18\x06 \x03(\t\x12,\n\x07\x66\x61ilure\x18\x07 \x01(\x0e\x32\x1b.diegod.v1.HistoryGap.Cause\x1a&\n\x08Interval\x12\n\n\x02\x61t\x18\x01 \x01(\x03\x12\x0e\n\x06values\x18\x02 \x03(\x03\x1a$\n\x04Span\x12\r\n\x05since\x18\x01 \x01(\x03\x12\r\n\x05until\x18\x02 \x01(\x03\"1\n\x18ListHistoryEventsRequest\x12\x15\n\rprocess_guids\x18\x01 \x03(\t2\xbd\x01\n\x12NodeHistoryService\x12J\n\x05Query\x12 .diegod.internal.v1.HistoryQuery\x1a\x1f.diegod.internal.v1.NodeHistory\x12[\n\nListEvents\x12,.diegod.internal.v1.ListHistoryEventsRequest\x1a\x1f.diegod.internal.v1.NodeHistoryB%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n%diegod/internal/v1/node_history.proto\x12\x12\x64iegod.internal.v1\x1a\x17\x64iegod/v1/history.proto\"\x7f\n\x0cHistoryQuery\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\x15\n\rprocess_guids\x18\x02 \x03(\t\x12\r\n\x05since\x18\x03 \x01(\x03\x12\r\n\x05until\x18\x04 \x01(\x03\x12\x12\n\ninterval_s\x18\x05 \x01(\r\x12\x16\n\x0elists_suspects\x18\x06 \x01(\x08\"\xf0\x02\n\x0bNodeHistory\x12\x0f\n\x07\x63olumns\x18\x01 \x03(\t\x12;\n\tintervals\x18\x02 \x03(\x0b\x32(.diegod.internal.v1.NodeHistory.Interval\x12\x36\n\x08recorded\x18\x03 \x03(\x0b\x32$.diegod.internal.v1.NodeHistory.Span\x12\x10\n\x08\x66irst_at\x18\x04 \x01(\x03\x12\'\n\x06\x65vents\x18\x05 \x03(\x0b\x32\x17.diegod.v1.HistoryEvent\x12\x10\n\x08suspects\x18\x06 \x03(\t\x12,\n\x07\x66\x61ilure\x18\x07 \x01(\x0e\x32\x1b.diegod.v1.HistoryGap.Cause\x12\x12\n\nknows_lrps\x18\x08 \x01(\x08\x1a&\n\x08Interval\x12\n\n\x02\x61t\x18\x01 \x01(\x03\x12\x0e\n\x06values\x18\x02 \x03(\x03\x1a$\n\x04Span\x12\r\n\x05since\x18\x01 \x01(\x03\x12\r\n\x05until\x18\x02 \x01(\x03\"1\n\x18ListHistoryEventsRequest\x12\x15\n\rprocess_guids\x18\x01 \x03(\t2\xbd\x01\n\x12NodeHistoryService\x12J\n\x05Query\x12 .diegod.internal.v1.HistoryQuery\x1a\x1f.diegod.internal.v1.NodeHistory\x12[\n\nListEvents\x12,.diegod.internal.v1.ListHistoryEventsRequest\x1a\x1f.diegod.internal.v1.NodeHistoryB%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,13 +36,13 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_HISTORYQUERY']._serialized_start=86
   _globals['_HISTORYQUERY']._serialized_end=213
   _globals['_NODEHISTORY']._serialized_start=216
-  _globals['_NODEHISTORY']._serialized_end=564
-  _globals['_NODEHISTORY_INTERVAL']._serialized_start=488
-  _globals['_NODEHISTORY_INTERVAL']._serialized_end=526
-  _globals['_NODEHISTORY_SPAN']._serialized_start=528
-  _globals['_NODEHISTORY_SPAN']._serialized_end=564
-  _globals['_LISTHISTORYEVENTSREQUEST']._serialized_start=566
-  _globals['_LISTHISTORYEVENTSREQUEST']._serialized_end=615
-  _globals['_NODEHISTORYSERVICE']._serialized_start=618
-  _globals['_NODEHISTORYSERVICE']._serialized_end=807
+  _globals['_NODEHISTORY']._serialized_end=584
+  _globals['_NODEHISTORY_INTERVAL']._serialized_start=508
+  _globals['_NODEHISTORY_INTERVAL']._serialized_end=546
+  _globals['_NODEHISTORY_SPAN']._serialized_start=548
+  _globals['_NODEHISTORY_SPAN']._serialized_end=584
+  _globals['_LISTHISTORYEVENTSREQUEST']._serialized_start=586
+  _globals['_LISTHISTORYEVENTSREQUEST']._serialized_end=635
+  _globals['_NODEHISTORYSERVICE']._serialized_start=638
+  _globals['_NODEHISTORYSERVICE']._serialized_end=827
 # @@protoc_insertion_point(module_scope)

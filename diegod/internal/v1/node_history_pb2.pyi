@@ -110,10 +110,13 @@ class NodeHistory(_message.Message):
     EVENTS_FIELD_NUMBER: _builtins.int
     SUSPECTS_FIELD_NUMBER: _builtins.int
     FAILURE_FIELD_NUMBER: _builtins.int
+    KNOWS_LRPS_FIELD_NUMBER: _builtins.int
     first_at: _builtins.int
     """When it started to record. 0: it has no sample yet"""
     failure: _history_pb2.HistoryGap.Cause.ValueType
     """If set, the other fields are empty"""
+    knows_lrps: _builtins.bool
+    """It has samples of the LRPs, in this period or in another"""
     @_builtins.property
     def columns(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The names of the values of each interval"""
@@ -142,10 +145,11 @@ class NodeHistory(_message.Message):
         events: _abc.Iterable[_history_pb2.HistoryEvent] | None = ...,
         suspects: _abc.Iterable[_builtins.str] | None = ...,
         failure: _history_pb2.HistoryGap.Cause.ValueType = ...,
+        knows_lrps: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["columns", b"columns", "events", b"events", "failure", b"failure", "first_at", b"first_at", "intervals", b"intervals", "recorded", b"recorded", "suspects", b"suspects"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["columns", b"columns", "events", b"events", "failure", b"failure", "first_at", b"first_at", "intervals", b"intervals", "knows_lrps", b"knows_lrps", "recorded", b"recorded", "suspects", b"suspects"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -50,8 +50,8 @@ def merge_history(
     reply.until.seconds = period.until
     stored = (event for node in cells.values() for event in node.events)
     reply.events.extend(_distinct([*stored, *events], period))
-    # The downtime of a cell that ran none of the LRPs in this period does not affect them.
-    cells = {k: each for k, each in cells.items() if is_machine or each.intervals or each.failure}
+    # The downtime of a cell that has run none of the LRPs does not affect them.
+    cells = {k: each for k, each in cells.items() if is_machine or each.knows_lrps or each.failure}
     gaps = [[*_gaps("cell", cells, period)], [*_gaps("router", routers, period)]]
     usage, traffic = _intervals(cells, gaps[0], period), _intervals(routers, gaps[1], period)
     reply.gaps.extend(sorted(gaps[0] + gaps[1], key=_gap_rank)[:_GAPS_MAX])

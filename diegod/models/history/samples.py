@@ -74,13 +74,22 @@ def is_maximum(column: str) -> bool:
 
 def merge_values(into: Sample, values: Iterable[tuple[str, int]]) -> None:
     for name, value in values:
-        if value:
+        if value > 0:
             into[name] = max(into[name], value) if is_maximum(name) else into[name] + value
 
 
-def usage_sample(elapsed_s: int, cpu_ns: int, memory_bytes: int) -> Sample:
-    """Return the sample of an instance or a machine that used `cpu_ns` in the elapsed time."""
-    cpu_ms, memory_kb = round(max(0, cpu_ns) / 1e6), memory_bytes // 1024
+class CpuReading(NamedTuple):
+    at_s: float  # exact, unlike the times of a sample
+    used_ns: int
+
+    def cores_since(self, earlier: "CpuReading") -> float:
+        elapsed_s = self.at_s - earlier.at_s
+        return (self.used_ns - earlier.used_ns) / 1e9 / elapsed_s if elapsed_s > 0 else 0.0
+
+
+def usage_sample(elapsed_s: int, cores: float, memory_bytes: int) -> Sample:
+    """Return the sample of an instance or a machine that used this many cores on average."""
+    cpu_ms, memory_kb = round(max(0, cores) * elapsed_s * 1000), memory_bytes // 1024
     return Counter(
         running_s=elapsed_s,
         cpu_ms=cpu_ms,

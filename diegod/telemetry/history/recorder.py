@@ -13,7 +13,14 @@ from contextlib import suppress
 import structlog
 
 from diegod.internal.v1.node_history_pb2 import HistoryQuery, NodeHistory
-from diegod.models.history.samples import MACHINE, SAMPLE_S, Sample, SeriesKey, usage_sample
+from diegod.models.history.samples import (
+    MACHINE,
+    SAMPLE_S,
+    CpuReading,
+    Sample,
+    SeriesKey,
+    usage_sample,
+)
 from diegod.telemetry.history.store import HistoryStore, HistoryStoreError
 from diegod.telemetry.host_usage import host_usage
 from diegod.v1.history_pb2 import HistoryGap
@@ -33,7 +40,7 @@ class HistoryRecorder:
     def __init__(self, store: HistoryStore, clock: Clock, measure: MeasureSamples) -> None:
         self._store, self._clock, self._measure = store, clock, measure
         self._sampled_at = 0  # 0: the next measurement is only the baseline of the counters
-        self._host_cpu_ns = 0
+        self._cpu = CpuReading(0, 0)
         self._problem = ""
 
     async def keep_recording(self) -> None:
@@ -76,10 +83,12 @@ class HistoryRecorder:
     def _measure_machine(self, elapsed_s: int) -> Sample:
         sample: Sample = Counter()
         if host := host_usage():
-            sample = usage_sample(elapsed_s, host.cpu_ns - self._host_cpu_ns, host.memory_bytes)
+            before, self._cpu = self._cpu, CpuReading(self._clock.monotonic(), host.cpu_ns)
+            cpus = os.cpu_count() or 1
+            cores = min(cpus, self._cpu.cores_since(before))  # the kernel counts in ticks
+            sample = usage_sample(elapsed_s, cores, host.memory_bytes)
             sample["max_memory_limit_kb"] = host.memory_bytes_max // 1024
-            sample["max_cpu_limit_permille"] = 1000 * (os.cpu_count() or 1)
-            self._host_cpu_ns = host.cpu_ns
+            sample["max_cpu_limit_permille"] = 1000 * cpus
         with suppress(OSError):  # the store creates the directory
             disk = shutil.disk_usage(self._store.path.parents[1])
             sample["max_disk_kb"] = disk.used // 1024

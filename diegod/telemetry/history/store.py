@@ -42,10 +42,10 @@ CREATE TABLE IF NOT EXISTS events (
 CREATE TABLE IF NOT EXISTS recorded (since INTEGER PRIMARY KEY, until);
 CREATE TABLE IF NOT EXISTS trimmed (interval_s INTEGER PRIMARY KEY, until);
 """
-_SELECTED = """series IN (
-    SELECT id FROM series
-    WHERE domain = :domain AND process_guid IN (SELECT value FROM json_each(:guids))
-)"""
+_SELECTED = """
+SELECT id FROM series
+WHERE domain = :domain AND process_guid IN (SELECT value FROM json_each(:guids))
+"""
 _INSERT = """
 INSERT INTO samples (interval_s, at, series, {names}) VALUES (?, ?, ?{marks})
 ON CONFLICT (interval_s, at, series) DO UPDATE SET {updates}
@@ -53,11 +53,13 @@ ON CONFLICT (interval_s, at, series) DO UPDATE SET {updates}
 #: With a list of times, SQLite looks up each row. With a range, it would read those of all LRPs.
 _INTERVALS = """
 SELECT at, {totals} FROM samples
-WHERE interval_s = :interval_s AND at IN (SELECT value FROM json_each(:times)) AND {selected}
+WHERE interval_s = :interval_s AND at IN (SELECT value FROM json_each(:times))
+    AND series IN ({selected})
 GROUP BY at
 """
 _EVENTS = """
-SELECT message FROM events WHERE {selected} AND kind = :kind AND at >= :since AND at < :until
+SELECT message FROM events
+WHERE series IN ({selected}) AND kind = :kind AND at >= :since AND at < :until
 ORDER BY at DESC LIMIT {count}
 """
 _RECORDED = """
@@ -140,6 +142,7 @@ class HistoryStore:
             }
             [first_at] = db.execute("SELECT min(since) FROM recorded").fetchone()
             found = NodeHistory(columns=self._columns, first_at=first_at)
+            found.knows_lrps = bool(db.execute(_SELECTED, values).fetchall())
             for at, *totals in db.execute(self._select, values):
                 found.intervals.add(at=at, values=totals)
             for start, end in db.execute(_RECORDED + "ORDER BY recorded.since", values):

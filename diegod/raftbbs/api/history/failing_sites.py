@@ -7,8 +7,11 @@ import asyncio
 from collections.abc import Sequence
 from itertools import chain, zip_longest
 
+import structlog
+
 from diegod.internal.v1.node_history_pb2 import HistoryQuery
 from diegod.models import limits
+from diegod.models.errors import DomainError
 from diegod.models.history.failing import QUIET_S, ErrorStreak
 from diegod.models.history.merging import DEPLOYMENTS, merge_history
 from diegod.models.history.samples import RETENTION_S, SAMPLE_S, period_of
@@ -26,6 +29,8 @@ _RECENT_S = 3600
 #: The start of a longer failure is searched in these periods, which have ever longer intervals.
 _EARLIER_S = (6 * 3600, 2 * 86_400, RETENTION_S)
 
+_log = structlog.get_logger(__name__)
+
 
 class FailingSiteWatch:
     def __init__(self, handle: MemberHandle, routers: RouterStreams, clock: Clock) -> None:
@@ -34,7 +39,10 @@ class FailingSiteWatch:
     async def keep_checking(self) -> None:
         while True:
             await asyncio.sleep(SAMPLE_S)
-            await self.check()
+            try:
+                await self.check()
+            except (DomainError, ValueError) as error:  # such as a router's value out of range
+                _log.warning("sites.check_failed", why=str(error))
 
     async def check(self) -> None:
         """Only the leader has connected routers, so the other members find nothing."""

@@ -201,5 +201,6 @@ ingress:
   is_partial: false
   earlier_router_ids: []
   floating_addresses: []
+  failing_sites: []
 replicated_volumes: []
 databases: []

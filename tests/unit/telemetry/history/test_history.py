@@ -109,13 +109,20 @@ def test_a_missing_machine_is_never_zero(new_store, cause):
     ]
 
 
+def test_only_a_cell_that_has_run_the_lrp_causes_a_notice(new_store):
+    own, other = cells = [new_store(CELL_COLUMNS), new_store(CELL_COLUMNS)]
+    add(own, 0, 10, usage_sample(10, 0, MB))
+    add(other, 0, 10)
+    assert [each.node_id for each in read(100, 200, cells=cells).gaps] == ["n0"]
+
+
 def test_instances_add_up_and_a_moved_one_counts_once(new_store):
     first, second = cells = [new_store(CELL_COLUMNS), new_store(CELL_COLUMNS)]
-    add(first, 0, 30, usage_sample(30, 3 * 10**9, 100 * MB))
-    add(second, 30, 60, usage_sample(30, 3 * 10**9, 100 * MB))
+    add(first, 0, 30, usage_sample(30, 0.1, 100 * MB))
+    add(second, 30, 60, usage_sample(30, 0.1, 100 * MB))
     add(first, 30, 60)
-    add(first, 60, 120, usage_sample(60, 6 * 10**9, 100 * MB))
-    add(second, 60, 120, usage_sample(60, 18 * 10**9, 300 * MB))
+    add(first, 60, 120, usage_sample(60, 0.1, 100 * MB))
+    add(second, 60, 120, usage_sample(60, 0.3, 300 * MB))
     history = read(0, 120, cells=cells, now=DAY)
     assert column(history, "memory_bytes") == [100 * MB, 400 * MB]
     assert column(history, "cpu_percent") == [10, 40]
@@ -199,7 +206,9 @@ async def test_a_failed_measurement_or_a_frozen_process_leaves_a_gap(new_store):
             raise RuntimeError("a plugin fails")
         return {WEB: traffic(elapsed_s)}
 
-    recorder = HistoryRecorder(store, SimpleNamespace(wall=lambda: START + now), measure)
+    recorder = HistoryRecorder(
+        store, SimpleNamespace(wall=lambda: START + now, monotonic=lambda: now), measure
+    )
     for now in (0, 10, 20, 30, 50, 120, 130):  # noqa: B007
         await recorder.record()
     assert column(read(0, 130, routers=[store]), "requests") == [
