@@ -136,6 +136,7 @@ def task_card(task: Task) -> Card:
         "ended": seconds(task.completed_at),
         "result": task_result(task),
         "schedule": task.schedule_name,
+        "is_dispatched": bool(task.schedule_name) and not task.HasField("slot"),
     }
 
 

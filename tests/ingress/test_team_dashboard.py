@@ -376,6 +376,44 @@ def test_the_actions_of_a_service_a_task_and_a_cell(team, tmp_path):
     team.site.run("backup", "off")
 
 
+async def test_an_operator_of_one_domain_sets_a_key_runs_a_job_and_opens_a_cell(team, tab):
+    key = "-----BEGIN KEY-----\nit's <b>\n\n-----END KEY-----\n"
+    run_service(team, "keyed", "shop")
+    await team.sign_in(tab, "ann", "lrp/keyed")
+    await tab.click("Set a variable", "main")
+    await tab.type("dialog [name=variable]", "KEY")
+    await tab.type("dialog [name=value]", key)
+    await tab.click("Set a variable", "dialog")
+    await tab.shows("dialog", "Done.", within_s=WAIT_S)
+    await tab.click("Close")
+    printed = team.site.run("exec", "-d", "shop", "keyed", "--", "sh", "-c", 'printf %s "$KEY"')
+    assert printed.out == key
+
+    def task(script):
+        action = {"run": {"path": "sh", "args": ["-c", script]}}
+        return {"rootfs": f"docker://{IMAGE}", "action": action}
+
+    failing = task("seq 200; echo '<b>no table</b>' >&2; exit 3")
+    mail = task("true") | {"depends_on": [{"task": "dump"}]}
+    steps = [{"name": "dump", "task": failing}, {"name": "mail", "task": mail}]
+    for name, fields in (("report", {"task": failing}), ("export", {"steps": steps})):
+        spec = {"kind": "task_schedule", "name": name, "domain": "shop", **fields}
+        team.site.run("apply", "-", given=json.dumps(spec).encode())
+        await team.open(tab, f"schedule/{name}")
+        await tab.shows("h1", name)
+        await tab.click("Run now", "main")
+        await tab.shows("dialog", "Failed", "last 100 lines", "<b>no table</b>", within_s=WAIT_S)
+        await tab.click("Close")
+        await team.open(tab, "schedules")
+        row = f'tr:has([href="#/schedule/{name}"])'
+        await tab.shows(row, " ago", "failed", f"{name}-dispatched-")
+
+    run_service(team, "neighbour", "blog")
+    [cell] = [e["cell_id"] for e in records(team, "ps") if e.get("process_guid") == "neighbour"]
+    await team.open(tab, f"cell/{cell}")
+    assert "not allowed" not in await tab.shows("main", "Details", "Story")
+
+
 def test_the_actions_of_an_app_and_a_project(team, tmp_path):
     cookie = team.cookie(team.proof_of("ann"))
 

@@ -19,7 +19,7 @@ from diegod.deploy.lookup.workloads import find_lrp
 from diegod.deploy.texts import instances_text, task_result
 from diegod.deploy.waiting.drain import DRAIN_DEADLINE_S, wait_until_empty
 from diegod.deploy.waiting.lrps import wait_until_up
-from diegod.models.errors import Reason
+from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.backup_pb2 import BackupProgress
@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 
 #: The values that are whole numbers.
 NUMBERS = ("instances", "release", "version")
+_OUTPUT_LINES = 100
 
 
 @dataclass(frozen=True)
@@ -140,12 +141,33 @@ async def _stop_project(call: ActionCall) -> None:
 
 
 async def _dispatch(call: ActionCall) -> None:
-    task = (await call.client.schedules.dispatch(call.name, cause="diegod task dispatch")).task
-    call.caller.note(f"task {task.task_guid} was created")
-    task = await call.client.tasks.wait(task.task_guid)
-    if task.failed:
-        raise DeployError(Reason.FAILED, f"task {task.task_guid} failed: {task_result(task)}")
-    call.caller.note(f"task {task.task_guid} has succeeded")
+    """A schedule with steps creates a task for each, and the reply has only the last one."""
+    steps = [each.task_guid for each in (await call.client.schedules.get(call.name)).steps] or [""]
+    last = (await call.client.schedules.dispatch(call.name, cause="diegod task dispatch")).task
+    call.caller.note(f"task {last.task_guid} was created")
+    prefix, failures = last.task_guid.removesuffix(steps[-1]), []
+    for step in steps:
+        task = await call.client.tasks.wait(prefix + step)
+        await _show_output(call, task)
+        if task.failed:
+            failures.append(f"task {task.task_guid} failed: {task_result(task)}")
+        else:
+            call.caller.note(f"task {task.task_guid} has succeeded")
+    if failures:
+        raise DeployError(Reason.FAILED, failures[0], failures[1:])
+
+
+async def _show_output(call: ActionCall, task: Task) -> None:
+    if not task.cell_id:
+        return
+    try:
+        lines = (await call.client.logs(task, tail_lines=_OUTPUT_LINES + 1).text()).splitlines()
+    except DomainError as error:
+        call.caller.note(f"cannot read the output of task {task.task_guid}: {error.message}")
+        return
+    if len(lines) > _OUTPUT_LINES:
+        call.caller.note(f"these are the last {_OUTPUT_LINES} lines. The task's page has the rest")
+    call.caller.note("\n".join(lines[-_OUTPUT_LINES:]))
 
 
 async def _cancel(call: ActionCall) -> None:

@@ -77,9 +77,12 @@ function openDialog(offer) {
   if (!offer.warning && !inputs.length) run();
 }
 
+// The value of a variable can be empty, or have line breaks, which an <input> replaces with spaces.
 function inputOf({ name, label, is_number: isNumber }, value = "") {
-  const kind = isNumber ? { type: "number", min: 0 } : { type: "text", spellcheck: "false", autocapitalize: "off" };
-  const input = make("input", { name, value, autocomplete: "off", required: name !== "value" && "", ...kind });
+  const common = { name, autocomplete: "off", spellcheck: "false", autocapitalize: "off" };
+  const input = name === "value"
+    ? make("textarea", { ...common, rows: 4 }, value)
+    : make("input", { ...common, value, required: "", ...(isNumber ? { type: "number", min: 0 } : { type: "text" }) });
   make("label", {}, label, input);
   return input;
 }

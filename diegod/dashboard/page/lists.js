@@ -101,7 +101,27 @@ function list(kind, caption, columns, inTheirOrder, isMeant = () => true, isFilt
 export const instances = (isMeant) => list("instance", "Instances", instanceColumns([], (row) => row.note), byName, isMeant);
 export const cells = () => list("cell", "Cells", cellColumns, byName);
 export const tasks = (isMeant) => list("task", "Tasks", taskColumns, latestFirst, isMeant);
-export const schedules = () => list("schedule", "Schedules", scheduleColumns, byName);
+
+// A schedule records only the runs of its cron expression. Those of "Run now" are known from their tasks.
+export function schedules() {
+  const table = liveTable("Schedules", scheduleColumns, nothing.schedule);
+  return {
+    element: table.element,
+    update() {
+      const rows = new Map(all("schedule"));
+      for (const task of all("task").values()) {
+        const row = task.is_dispatched && rows.get(task.schedule);
+        if (row && task.domain === row.domain && task.created >= row.last) rows.set(row.name, { ...row, ...lastRun(task) });
+      }
+      table.update([...rows.values()].sort(byName), (row) => row.name);
+    },
+  };
+}
+
+function lastRun({ name, created, ended, failed, result }) {
+  const outcome = failed ? "failed" : ended ? "succeeded" : "unfinished";
+  return { last: created, task: name, outcome, failed, note: failed ? result : "" };
+}
 
 export function allInstances() {
   const table = instances();
