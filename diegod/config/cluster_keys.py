@@ -45,6 +45,7 @@ SCOPES: Mapping[str, SettingScope] = {
     "alerts.to": SettingScope(("brain",), is_secret=True),
     "bbs.backup": SettingScope(("bbs",)),
     "telemetry.log_to": SettingScope(ROLES),
+    "telemetry.container_logs_to": SettingScope(("cell",)),
     "telemetry.log_format": SettingScope(ROLES),
     "telemetry.log_level": SettingScope(ROLES),
 }

@@ -6,6 +6,7 @@ A rule raises ValueError with the expected form. The caller adds the file, line 
 import ipaddress
 import re
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import PurePath
 from types import MappingProxyType
@@ -179,6 +180,16 @@ def log_target(value: Any) -> str:
         known = "stderr, journald, syslog, syslog://HOST:PORT, file:/DIRECTORY, http://LOKI:3100"
         raise ValueError(f"{shown(value)} is not one of {known}")
     return value
+
+
+def container_log_target(value: Any) -> str:
+    """The local syslog socket is excluded: journald would count its lines as diegod's own."""
+    if isinstance(value, str) and (not value or _LOG_TARGET.fullmatch(value)):
+        with suppress(ValueError):
+            parts = urlsplit(value)
+            if not value or (parts.scheme != "file" and parts.hostname and parts.port != 0):
+                return value
+    raise ValueError(f"{shown(value)} is not one of syslog://HOST:PORT, http://LOKI:3100")
 
 
 def any_alert_address(value: Any) -> str:

@@ -566,6 +566,11 @@ class TelemetrySettings:
         "the destination of diegod's own log. Under systemd, stderr goes to the journal. "
         "file:/DIRECTORY writes one file per role",
     )
+    container_logs_to: str = setting(
+        "",
+        rules.container_log_target,
+        "a syslog or Loki server to which cells also send the logs of containers; empty: none",
+    )
     log_format: str = setting(
         "json",
         rules.one_of("json", "console"),

@@ -22,7 +22,6 @@ from diegod.http.blocking_client import (
     HttpRequest,
     RequestFailedError,
     any_address,
-    is_success,
     send,
 )
 
@@ -72,9 +71,13 @@ class _Syslog(_ToStderr, SysLogHandler):
     append_nul = False
 
 
-def _syslog(target: str, name: str) -> logging.Handler:
+def syslog_address(target: str) -> tuple[str, int]:
     parts = urlsplit(target)
-    place = (parts.hostname or "", parts.port or _SYSLOG_PORT) if parts.hostname else _SYSLOG
+    return parts.hostname or "", parts.port or _SYSLOG_PORT
+
+
+def _syslog(target: str, name: str) -> logging.Handler:
+    place = syslog_address(target) if urlsplit(target).hostname else _SYSLOG
     handler = _Syslog(place, SysLogHandler.LOG_DAEMON)
     handler.ident = f"diegod-{name}: "
     return handler
@@ -114,7 +117,7 @@ class LokiHandler(_ToStderr):
 
     def __init__(self, url: str, name: str) -> None:
         super().__init__()
-        self._url = f"{url.rstrip('/')}/loki/api/v1/push"
+        self._url = url
         self._labels: dict[str, str] = {"job": "diegod", "role": name, "host": socket.gethostname()}
         self._lines: deque[tuple[str, str, str]] = deque(maxlen=_LINES_KEPT)
         self._ended = threading.Event()
@@ -150,14 +153,18 @@ class LokiHandler(_ToStderr):
             }
             for level in sorted({level for level, _, _ in lines})
         ]
-        body = json.dumps({"streams": streams}).encode()
-        headers = {"Content-Type": "application/json"}
-        request = HttpRequest(
-            "POST", self._url, headers, Body(io.BytesIO(body), len(body)), use_proxy=True
-        )
         try:
-            with send(request, any_address, timeout_s=_ANSWER_S) as response:
-                # Loki never accepts lines that it has rejected with 400, such as ones too old.
-                return is_success(response) or response.status == HTTPStatus.BAD_REQUEST
+            status = push_to_loki(self._url, streams)
         except RequestFailedError:
             return False
+        # Loki never accepts lines that it has rejected with 400, such as ones too old.
+        return status < HTTPStatus.MULTIPLE_CHOICES or status == HTTPStatus.BAD_REQUEST
+
+
+def push_to_loki(url: str, streams: Sequence[dict[str, object]]) -> int:
+    """Return the status of the response. Raises RequestFailedError."""
+    body = json.dumps({"streams": streams}).encode()
+    url, headers = f"{url.rstrip('/')}/loki/api/v1/push", {"Content-Type": "application/json"}
+    request = HttpRequest("POST", url, headers, Body(io.BytesIO(body), len(body)), use_proxy=True)
+    with send(request, any_address, timeout_s=_ANSWER_S) as response:
+        return response.status

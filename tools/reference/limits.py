@@ -45,6 +45,8 @@ PARTS = {
         ("diegod.cellruntime.disk.directories", "KEEP_S"),
         ("diegod.cellruntime.disk.directories", "LOG_KEEP_BYTES"),
         ("diegod.cellruntime.disk.directories", "STORY_BYTES_MAX"),
+        ("diegod.cellruntime.logs.catalog", "DELETIONS_KEEP_S"),
+        ("diegod.cellruntime.logs.forwarding", "WAITING_LOGS_MAX"),
         ("diegod.cellruntime.container_access.service", "PROGRAMS_MAX"),
         ("diegod.cellruntime.container_access.service", "FORWARDS_MAX"),
         ("diegod.cellruntime.container_access.service", "RECONNECT_TIMEOUT_S"),

@@ -22,6 +22,7 @@ _ALLOWED = {
     rules.cluster_name: "up to 63 characters of a–z 0–9 -, starting with a letter",
     rules.node_id: "up to 128 characters of a–z 0–9 . _ -",
     rules.host_folder: '`{ path = "/PATH" }`',
+    rules.container_log_target: "syslog://HOST:PORT, http://LOKI:3100",
     rules.log_target: "stderr, journald, syslog, syslog://HOST:PORT, file:/DIRECTORY, http://LOKI:3100",
     rules.alert_address: "address without a password",
     rules.tag: "tag of up to 128 visible ASCII characters",

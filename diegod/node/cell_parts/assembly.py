@@ -26,6 +26,7 @@ from diegod.cellruntime.images.service import ImageService
 from diegod.cellruntime.images.store import ImageStore
 from diegod.cellruntime.images.tools import free_bytes
 from diegod.cellruntime.layers.store import LayerStore
+from diegod.cellruntime.logs.forwarding import ContainerLogForwarder
 from diegod.cellruntime.logs.service import LogService
 from diegod.cellruntime.parts import AgentHost, CellParts
 from diegod.cellruntime.process_backend.processes import boot_id
@@ -96,6 +97,7 @@ class AssembledCell:
         self.bbs = RingClient(self.client)
         self._add_images(live)
         self._add_volumes()
+        self._add_logs(live)
         self._add_agent(backends)
         self._add_server()
         self._add_alarms()
@@ -121,13 +123,22 @@ class AssembledCell:
             self.data / "volumes", records, self.ids, _in_thread, drivers, self.cell_id
         )
 
-    def _add_agent(self, backends: Mapping[str, ContainerBackend]) -> None:
-        settings, data, clock = self.settings, self.data, self.clock
+    def _add_logs(self, live: LiveValue[Settings]) -> None:
+        settings, data = self.settings, self.data
         kept_bytes = settings.cell.kept_output_mb * _MIB
         keep_s = settings.cell.kept_output_days * _DAY_S
         self._directories = FileDirectories(
             data, _in_thread, keep_s=keep_s, total_bytes_max=kept_bytes
         )
+        self._forwarder = ContainerLogForwarder(
+            self.cell_id, self._directories, data / "forwarded_logs.json", self.clock.wall
+        )
+        target = live.select(lambda each: each.telemetry.container_logs_to)
+        target.on_change(self._forwarder.set_target)
+        self._forwarder.set_target(target.current)
+
+    def _add_agent(self, backends: Mapping[str, ContainerBackend]) -> None:
+        settings, data, clock = self.settings, self.data, self.clock
         self._actions = make_actions(settings, data, clock, _in_thread, self.bbs)
         self.mesh = make_mesh(settings, self.bbs)
         self.services = make_services(settings, self.owner, data, self.bbs, self.mesh, clock)
@@ -156,7 +167,7 @@ class AssembledCell:
             sockets=KernelSockets(self.services.is_container) if sys.platform == "linux" else None,
             host_paths=HostPaths(self._described, protected),
             host_guard=HostGuard(guarded, partial(listening_ports_in, _ALL_PORTS)),
-            log_observers=(self._directories.catalog.add,),
+            log_observers=(self._directories.catalog.add, self._forwarder.add),
         )
         self.agent: Agent = Agent(self._described, self.bbs, backends, host, parts)
 
@@ -252,6 +263,7 @@ class AssembledCell:
         return [
             *(self._image_copies.keep, self._volume_copies.keep, uploads.keep),
             partial(self._directories.catalog.keep_writing, _in_thread),
+            self._forwarder.keep_forwarding,
             *(self._cleaner.keep_watching, self._traffic.keep, self._builds.keep_cleaning),
             *(self._backups.keep, self._refills.keep, self._unsaved.keep_checking),
             *(self._databases.keep_reading, self._history.keep_recording),

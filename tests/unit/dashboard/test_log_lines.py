@@ -1,9 +1,12 @@
 """The lines that the dashboard makes of containers' logs."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from diegod.dashboard.log_lines import LINES_MAX, LineBuffer, LineWriter
+from diegod.dashboard.logs import parse_selection
+from diegod.models.errors import DomainError, Reason
 from diegod.v1.stream_pb2 import LogChunk
 
 
@@ -42,3 +45,22 @@ def test_the_latest_lines_of_all_containers_are_retained_in_order():
     taken = buffer.take()
     assert [line.at for line in taken["lines"]] == [*range(4 * LINES_MAX, 5 * LINES_MAX)]
     assert (taken["omitted"], buffer.take()) == (4 * LINES_MAX, None)
+
+
+def test_a_progress_line_shows_its_latest_text_before_its_newline():
+    buffer = LineBuffer()
+    writer = LineWriter(buffer, "web/0")
+    for data, latest in ((b"10%\r", "10%"), (b"20%\r" * 5000 + b"30%", "30%")):
+        writer.write(LogChunk(data=data))
+        taken = buffer.take()
+        assert (taken["lines"], [line.text for line in taken["progress"]]) == ([], [latest])
+    writer.write(LogChunk(data=b"\rdone\r\n"))
+    taken = buffer.take()
+    assert ([line.text for line in taken["lines"]], taken["progress"]) == (["done"], [])
+
+
+@pytest.mark.parametrize("query", [{"since": "nan"}, {"until": "x"}, {"since": "2", "until": "1"}])
+def test_an_invalid_period_is_rejected(query):
+    with pytest.raises(DomainError) as raised:
+        parse_selection(query)
+    assert raised.value.reason is Reason.INVALID_REQUEST

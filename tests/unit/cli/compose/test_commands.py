@@ -142,6 +142,8 @@ def test_down_v_deletes_only_what_docker_would_delete(cluster, run):
         ("up --scale nope=2", 2, "nope"),
         ("logs --tail few", 2, "--tail"),
         ("logs --since yesterday", 2, "--since"),
+        ("logs --since 1h --until 2h", 2, "--until"),
+        ("logs --grep (", 2, "--grep"),
         ("exec web sh", 125, "not running"),
         ("exec web -it sh", 125, "options before"),
         ("run -p 80:80 web", 125, "cannot publish ports"),

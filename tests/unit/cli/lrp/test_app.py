@@ -4,11 +4,11 @@ import pytest
 
 from diegod.deploy.waiting import progress
 from diegod.models.errors import DomainError, Reason
-from diegod.v1.event_pb2 import WatchReply
+from diegod.v1.event_pb2 import StoryReply, WatchReply
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressRouter
 from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply, RemoveLrpReply
 from diegod.v1.record_pb2 import ActualLrp, Change
-from diegod.v1.stream_pb2 import LogChunk, ReadLogsReply
+from diegod.v1.stream_pb2 import ListLogsReply, LogChunk, ReadLogsReply
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.records import an_instance, an_lrp_row, the_lrp
 from tests.unit.client.fake_cluster import FakeCluster
@@ -227,6 +227,32 @@ def test_what_one_instance_can_not_say_takes_nothing_from_the_others(
         "web/1: it ran on cell cell-9, which is missing\n"
         "diegod: the logs of 1 of 3 instances are incomplete\n"
     )
+
+
+@pytest.mark.parametrize(
+    ("listed", "lines", "notice"),
+    [
+        (ListLogsReply(cell_id="c9"), [], ""),
+        (ListLogsReply(cell_id="c9", coverage="EARLIER_RELEASE"), ["former"], "earlier release"),
+        (ListLogsReply(cell_id="c9", coverage="UNREACHABLE"), ["former"], "is missing"),
+        (ListLogsReply(cell_id="c9", logs=[{"deleted": True}]), [], "kept_output_days"),
+        (ListLogsReply(cell_id="c8"), [], "cell was removed"),
+        (DomainError(Reason.UNIMPLEMENTED, ""), ["former", "i0"], "earlier release"),
+    ],
+)
+def test_a_search_reports_missing_logs_and_falls_back_to_stories(empty, run, listed, lines, notice):
+    ran = {"state": "RUNNING", "instance_guid": "former", "cell_id": "c9"}
+    empty.calls |= {
+        "LrpService/Get": the_lrp(),
+        "EventService/Story": StoryReply(transitions=[ran]),
+    }
+    empty.streams = {
+        "LogService/List": [listed, ListLogsReply(cell_id="cell-1")],
+        "LogService/Read": lambda request: a_log(request.instance_guid.encode()),
+    }
+    result = run("lrp", "logs", "web/0", "--grep", ".")
+    assert (result.status, result.text.split()) == (0, lines)
+    assert notice in result.err if notice else not result.err
 
 
 def test_logs_of_an_instance_that_is_not_there(empty: FakeCluster, run: Run) -> None:

@@ -6,10 +6,16 @@ from typing import Any
 
 from diegod.internal.v1.command_pb2 import ExpireCell, PlaceTask, StartTask
 from diegod.models.errors import DomainError, Reason
-from diegod.raftbbs.api.relays.logs import READ, LogRelay
+from diegod.raftbbs.api.relays.logs import LIST, READ, LogRelay
 from diegod.rpc.methods import Method
 from diegod.security.identity import Principal, Role
-from diegod.v1.stream_pb2 import LogChunk, ReadLogsReply, ReadLogsRequest
+from diegod.v1.stream_pb2 import (
+    ListLogsReply,
+    ListLogsRequest,
+    LogChunk,
+    ReadLogsReply,
+    ReadLogsRequest,
+)
 from diegod.v1.task_pb2 import DesireTaskRequest
 from tests.unit.raftbbs.bbs import (
     ANN,
@@ -112,3 +118,20 @@ async def test_a_missing_cell_is_not_dialled(tmp_path: Path) -> None:
         replies = LogRelay(bbs.handle, cell).read(REQUEST, ANN)
         assert await refusal_of_stream(replies) is Reason.CELL_MISSING, "no other member knows more"
         assert cell.asked == []
+        (listed,) = await collected(LogRelay(bbs.handle, cell).list_logs(ListLogsRequest(), ANN))
+        assert (listed.cell_id, listed.coverage) == ("c1", ListLogsReply.UNREACHABLE)
+        later = ListLogsRequest(since={"seconds": 2**33})
+        (listed,) = await collected(LogRelay(bbs.handle, cell).list_logs(later, ANN))
+        assert (listed.coverage, cell.asked) == (ListLogsReply.COMPLETE, [])
+
+
+async def test_a_cell_of_an_earlier_release_cannot_confirm_a_domain(tmp_path: Path) -> None:
+    async with running(tmp_path / "m1") as bbs:
+        await started(bbs)
+        cell = ScriptedCell([], DomainError(Reason.UNIMPLEMENTED, "unknown method"))
+        relay = LogRelay(bbs.handle, cell)
+        (listed,) = await collected(relay.list_logs(ListLogsRequest(), ANN))
+        assert listed.coverage == ListLogsReply.EARLIER_RELEASE
+        request = ReadLogsRequest(instance_guid="i9", cell_id="c1", listed_domain="blog")
+        assert await refusal_of_stream(relay.read(request, ANN)) is Reason.UNIMPLEMENTED
+        assert {name for _, name, _ in cell.asked} == {LIST}
