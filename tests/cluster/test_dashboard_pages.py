@@ -6,14 +6,15 @@ from collections.abc import AsyncIterator
 import pytest
 from aiohttp import web
 
+from diegod.dashboard.log_lines import LINES_MAX
 from diegod.dashboard.server import application
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG
 from diegod.v1.container_pb2 import GetUsageReply
-from diegod.v1.event_pb2 import StoryReply
+from diegod.v1.event_pb2 import StoryReply, WatchReply
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
 from diegod.v1.record_pb2 import ActualLrp, Rollout, Transition
-from diegod.v1.stream_pb2 import LogChunk, ReadLogsReply
+from diegod.v1.stream_pb2 import ListLogsReply, LogChunk, ReadLogsReply
 from diegod.v1.volume_pb2 import ListVolumesReply
 from tests.cluster.browser import Tab
 from tests.cluster.test_dashboard import MARKUP
@@ -123,6 +124,54 @@ async def test_the_page_reloads_if_a_file_fails_to_load(tab: Tab, monkeypatch, f
         is_styled = "getComputedStyle(document.body).marginTop == '0px'"
         await tab.until(f"{is_styled} && {TEXT}.includes('No volumes')")
     assert not failing
+
+
+async def show_logs(tab: Tab) -> None:
+    """Replace the page with the logs of one instance, as the variable `part`."""
+    await tab.value("""import(new URL("logs.js", document.querySelector("script[src]").src))
+    .then(({ logPart }) => {
+      window.part = logPart(() => [["Logs", "lrp/web/0"], ["Build", "task/nightly-report"]]);
+      part.element.addEventListener("periodcleared", () => (window.isCleared = true));
+      document.querySelector("main").replaceChildren(part.element);
+      window.added = 0;
+      new MutationObserver((all) => all.forEach((each) => (added += each.addedNodes.length)))
+        .observe(document.querySelector(".logs"), { childList: true });
+      part.update({});
+    })""")
+
+
+async def test_the_logs_of_a_period_have_a_search_and_all_notices(tab: Tab, site: Site) -> None:
+    texts = {100: b"early\n", 200: b"first\n", 300: b"second\n", 400: b"late\n"}
+    chunks = [LogChunk(data=data, at={"seconds": at}) for at, data in texts.items()]
+    log = {"owner": {"process_guid": "web"}, "instance_guid": "former"}
+    site.cluster.streams["LogService/Read"] = [ReadLogsReply(chunks=chunks, has_gap=True)]
+    site.cluster.streams["LogService/List"] = [
+        ListLogsReply(cell_id="cell-1", logs=[log]),
+        ListLogsReply(cell_id=MARKUP, coverage=ListLogsReply.UNREACHABLE),
+    ]
+    await show_logs(tab)
+    await tab.click("Build")
+    await tab.value("part.showPeriod({ since: 150, until: 350.5 })")
+    await tab.shows("main", "first", "2 lines in this period", MARKUP, "has been deleted")
+    await tab.type("input[type=search]", "E")
+    await tab.enter()
+    await tab.shows("main", "second", "1 line matches")
+    await tab.click("Back to live logs")
+    await tab.until(f"window.isCleared && !/Back to live|deleted|matches/.test({TEXT})")
+
+
+async def test_a_burst_of_lines_is_trimmed_and_progress_is_replaced(tab: Tab, site: Site) -> None:
+    def reply(data: bytes) -> ReadLogsReply:
+        return ReadLogsReply(chunks=[LogChunk(data=data)])
+
+    burst = reply(b"".join(b"line %d\n" % number for number in range(20_000)))
+    site.cluster.streams["LogService/Read"] = [burst, reply(b"10%\r"), 0.3, reply(b"20%\r"), 600.0]
+    rows = [{"desired_lrp": records.an_lrp_row()}, {"actual_lrp": records.an_instance()}]
+    site.cluster.watched = [WatchReply(rows=rows, rows_end=True)]
+    await show_logs(tab)
+    await tab.shows("main", "line 19999", "20%", "earlier lines not shown")
+    assert "10%" not in await tab.value(TEXT)
+    assert await tab.value("added") <= LINES_MAX + 2
 
 
 async def test_an_empty_page_names_the_command_to_run(tab: Tab, site: Site) -> None:

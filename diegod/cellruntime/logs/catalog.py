@@ -60,14 +60,15 @@ class LogCatalog:
     def flush(self) -> None:
         """Store the new records. After an error, such as a full disk, the next call retries."""
         with self._lock:
+            records = self._records  # the first use loads them, and must hold the lock
             while self._added:
                 handle, log = self._added.popleft()
-                if handle not in self._records:
+                if handle not in records:
                     self._set(handle, log)
             try:
                 for name in [*self._unwritten]:
                     self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-                    (self._directory / ".new").write_bytes(self._records[name])
+                    (self._directory / ".new").write_bytes(records[name])
                     (self._directory / ".new").replace(self._directory / name)
                     self._unwritten.remove(name)
             except OSError as error:
