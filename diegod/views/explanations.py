@@ -232,11 +232,10 @@ async def _cell(
     rows = [Explained(cell_id, state, "", around.of_cell(status, now))]
     instances = await client.lrps.instances(cell_id=cell_id)
     replies = await _replies_of(client, sorted({row.process_guid for row in instances}))
-    listed = {} if all(replies.values()) else {e.process_guid: e for e in await client.lrps.list()}
     for instance in sorted(instances, key=lambda row: (row.process_guid, row.index)):
         reply = replies[instance.process_guid]
-        lrp = reply.desired_lrp if reply is not None else listed.get(instance.process_guid)
-        others = reply.instances if reply is not None else [instance]
+        lrp = reply.desired_lrp if reply is not None else None
+        others = reply.instances if reply is not None and reply.instances else [instance]
         theirs = around.of_instance(instance, lrp, others, now)
         rows.append(Explained(instance_ref(instance), instance_state(instance), cell_id, theirs))
     for task in await client.tasks.list(cell_id=cell_id):
@@ -247,21 +246,27 @@ async def _cell(
 
 
 async def _replies_of(client: "Client", guids: Sequence[str]) -> dict[str, GetLrpReply | None]:
+    """An LRP of another user's domain has only the fields that its list shows, and no instances."""
+
+    async def read(guid: str) -> GetLrpReply | None:
+        try:
+            return await or_none(client.lrps.get(guid))
+        except DomainError as error:
+            if error.reason is not Reason.PERMISSION_DENIED:
+                raise
+            denied.add(guid)
+            return None
+
+    denied: set[str] = set()
     replies: list[GetLrpReply | None] = []
     for first in range(0, len(guids), _CONCURRENT_READS):
         batch = guids[first : first + _CONCURRENT_READS]
-        replies += await asyncio.gather(*(_visible_lrp(client, guid) for guid in batch))
-    return dict(zip(guids, replies, strict=True))
-
-
-async def _visible_lrp(client: "Client", guid: str) -> GetLrpReply | None:
-    """Return None for an LRP that does not exist or belongs to another user's domain."""
-    try:
-        return await or_none(client.lrps.get(guid))
-    except DomainError as error:
-        if error.reason is not Reason.PERMISSION_DENIED:
-            raise
-        return None
+        replies += await asyncio.gather(*map(read, batch))
+    found = dict(zip(guids, replies, strict=True))
+    for lrp in await client.lrps.list() if denied else ():
+        if lrp.process_guid in denied:
+            found[lrp.process_guid] = GetLrpReply(desired_lrp=lrp)
+    return found
 
 
 def placing_cause(story: list[Transition]) -> str:

@@ -393,7 +393,7 @@ async def test_an_operator_of_one_domain_sets_a_key_runs_a_job_and_opens_a_cell(
         action = {"run": {"path": "sh", "args": ["-c", script]}}
         return {"rootfs": f"docker://{IMAGE}", "action": action}
 
-    failing = task("seq 200; echo '<b>no table</b>' >&2; exit 3")
+    failing = task("seq 200; echo '<b>no table</b>'; exit 3")
     mail = task("true") | {"depends_on": [{"task": "dump"}]}
     steps = [{"name": "dump", "task": failing}, {"name": "mail", "task": mail}]
     for name, fields in (("report", {"task": failing}), ("export", {"steps": steps})):

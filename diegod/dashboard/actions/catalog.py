@@ -150,7 +150,7 @@ async def _dispatch(call: ActionCall) -> None:
         task = await call.client.tasks.wait(prefix + step)
         await _show_output(call, task)
         if task.failed:
-            failures.append(f"task {task.task_guid} failed: {task_result(task)}")
+            failures.append(f"task {task.task_guid}: {task_result(task)}")
         else:
             call.caller.note(f"task {task.task_guid} has succeeded")
     if failures:
