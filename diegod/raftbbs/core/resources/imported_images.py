@@ -17,7 +17,7 @@ from diegod.models.errors import Reason
 from diegod.models.limits import DOMAIN_BUILT_IMAGES_MAX, DOMAIN_LAYERS_MAX, IMPORTED_IMAGES_MAX
 from diegod.models.timestamps import NS_PER_S, seconds, set_stamp
 from diegod.raftbbs.core.decision import Decision, RecordRemoved, RecordsKept, Refused
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import (
     BBS,
@@ -126,7 +126,9 @@ def remove(view: View, command: c.RemoveImage, context: CommandContext) -> Decis
             Reason.RESOURCE_CONFLICT,
             f"the image cannot be removed: it is still named {image.names[0]}",
         )
-    if is_recent(image, context.at_ns / NS_PER_S):
+    is_pruned = command.HasField("stored_at") and command.stored_at == image.since
+    is_pruned = is_pruned and view.cluster_format() >= FORMAT_6
+    if not is_pruned and is_recent(image, context.at_ns / NS_PER_S):
         return Refused(Reason.RESOURCE_CONFLICT, "the layer or image was stored recently")
     return RecordRemoved(image, context.revision)
 

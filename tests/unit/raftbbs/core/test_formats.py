@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from diegod.internal.v1.command_pb2 import Command, DesireTask, RaiseFormat
+from diegod.internal.v1.command_pb2 import Command, DesireTask, KeepImage, RaiseFormat, RemoveImage
 from diegod.models.settings.keys import PUBLISH_ALL
 from diegod.raftbbs.core.formats import is_private_by_default
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
@@ -83,3 +83,19 @@ def test_format_5_closes_nothing_in_an_upgraded_cluster(tmp_path, has_lrps, sett
     changes = board.entry(_to(5)).changes
     assert is_private_by_default(board.state()) is is_private
     assert len(changes) == (has_lrps and not setting)
+
+
+@pytest.mark.parametrize(("cluster_format", "reason"), [(5, "ResourceConflict"), (6, "")])
+def test_a_recent_image_is_pruned_from_format_6(tmp_path, cluster_format, reason) -> None:
+    board, digest, times = (
+        ReplicaBoard.open(tmp_path, cluster_format=cluster_format),
+        "sha256:1",
+        [],
+    )
+    for _ in range(2):
+        board.later(1)
+        board.say("user/ann", keep_image=KeepImage(image={"digest": digest, "built_domain": "d"}))
+        times.append(board.state().imported_image(digest).since)
+    removals = (RemoveImage(digest=digest, stored_at=each) for each in (None, *times))
+    reasons = [board.say("user/ann", remove_image=each).reason for each in removals]
+    assert reasons == ["ResourceConflict", "ResourceConflict", reason]
