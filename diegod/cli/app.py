@@ -59,6 +59,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
             "Show live resource usage, or 14 days of history",
         ),
         ("top", "container_access.top", "Show live resource usage, busiest first"),
+        ("df", "df", "Show what uses each cell's disk, and how to free it"),
         ("events", "observe.events", "Show or follow the cluster's events"),
         ("audit", "observe.audit", "Show the audit log of changes made by users"),
         ("simulate", "observe.simulate", "Simulate where the scheduler would place a workload"),

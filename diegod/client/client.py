@@ -15,6 +15,7 @@ from diegod.client.brains import Brains
 from diegod.client.cells import Cells
 from diegod.client.connect import Connection, connect
 from diegod.client.credentials import UserCredentials
+from diegod.client.disks import Disks
 from diegod.client.domains import Domains
 from diegod.client.forwarded_connection import ForwardedConnection
 from diegod.client.history import MetricsHistory
@@ -49,8 +50,8 @@ class Client:
     """A client for one cluster. Use it as an async context manager, or call `close`.
 
     Operations are grouped by resource in the attributes `tasks`, `lrps`, `schedules`, `domains`,
-    `cells`, `images`, `imported_images`, `registries`, `secrets`, `volumes`, `users`, `audit`,
-    `credentials`, `machines`, `members`, `ingress`, `brains`, `stories` and `apps`.
+    `cells`, `disks`, `images`, `imported_images`, `registries`, `secrets`, `volumes`, `users`,
+    `audit`, `credentials`, `machines`, `members`, `ingress`, `brains`, `stories` and `apps`.
     """
 
     def __init__(
@@ -117,6 +118,7 @@ class Client:
         self.lrps = Lrps(connection.cluster, ids, timeout_s)
         self.apps = Apps(connection.cluster, ids, timeout_s)
         self.cells = Cells(connection.cluster, ids, timeout_s)
+        self.disks = Disks(connection.cluster, timeout_s)
         self.images = ClusterImages(connection.cluster, timeout_s)
         self.backups = OffsiteBackups(connection.cluster, timeout_s)
         self.registries = Registries(connection.cluster, ids, timeout_s)

@@ -126,11 +126,13 @@ class ImportedImages:
         tell: Tell = _ignore_progress,
         *,
         previous: str = "",
+        app: str = "",
     ) -> api.ImportedImage:
         """Upload a layer from `diegod.client.file_layers`, unless a connected cell has it.
 
         Workloads of the layer's domain can then mount it by its digest. The cluster removes it
-        when no definition uses it, but not within an hour of this call.
+        when no definition uses it, but not within an hour of this call. If it is the source code
+        of `app`, a prune can remove it as soon as that app is unlocked.
 
         Only the blobs that the receiving cell lacks are sent. That cell is one that stores the
         layer with the digest `previous`, or else the domain's newest layer.
@@ -158,6 +160,7 @@ class ImportedImages:
             cause=cause,
             domain=layer.domain,
             is_layer=True,
+            app=app,
         )
         reply: api.KeepImageReply = await self._call("Keep", request)
         return reply.image

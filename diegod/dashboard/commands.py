@@ -81,6 +81,7 @@ def of_cell(cell: Cell) -> Iterator[Command]:
     if cell.state == Cell.MISSING:
         yield "remove it if it is permanently lost", ("cell", "rm", cell_id)
         return
+    yield "show what uses its disk", ("df", "--cell", cell_id)
     if cell.cordoned or cell.HasField("drain"):
         yield "resume scheduling", ("cell", "uncordon", cell_id)
     else:

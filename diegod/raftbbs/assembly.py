@@ -49,6 +49,7 @@ from diegod.raftbbs.api.relays.brain import BrainRelay
 from diegod.raftbbs.api.relays.cached_images import CachedImages
 from diegod.raftbbs.api.relays.containers import ContainerRelay
 from diegod.raftbbs.api.relays.dashboard import DashboardRelay
+from diegod.raftbbs.api.relays.disks import DiskService
 from diegod.raftbbs.api.relays.logs import LogRelay
 from diegod.raftbbs.api.relays.router_streams import RouterStreams
 from diegod.raftbbs.api.relays.usage import UsageOfCells
@@ -283,6 +284,7 @@ def handlers(
     return {
         **images.handlers(),
         **CachedImages(handle, images, dialer).handlers(),
+        **DiskService(handle, dialer, wall).handlers(),
         **RegistryService(handle, images).handlers(),
         **ImportedImageService(handle, dialer, wall).handlers(),
         **SecretService(handle).handlers(),

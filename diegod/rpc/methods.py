@@ -12,6 +12,7 @@ from typing import Any
 from diegod.internal.v1 import (
     backup_member_pb2,
     blob_pb2,
+    cell_disk_pb2,
     command_pb2,
     dashboard_pb2,
     database_status_pb2,
@@ -32,6 +33,7 @@ from diegod.v1 import (
     cell_pb2,
     cluster_pb2,
     container_pb2,
+    disk_pb2,
     domain_pb2,
     event_pb2,
     history_pb2,
@@ -523,6 +525,24 @@ _ROWS: Iterable[Method] = (
         "diegod.v1.ImageService/Pull", image_pb2.PullImageRequest, image_pb2.PullImageReply,
         CLIENTS | MEMBERS, None, permission=UserAccess.ANY_OPERATOR, repeatable=True,
         reply_stream=True, served_by="bbs cell", is_transfer=True,
+    ),
+    Method(  # not repeatable, for the same reason as RemoveCached
+        "diegod.v1.DiskService/Measure", disk_pb2.MeasureDisksRequest, disk_pb2.MeasureDisksReply,
+        CLIENTS, 180.0, permission=UserAccess.ANY_USER, repeatable=False,
+    ),
+    Method(
+        "diegod.v1.DiskService/Prune", disk_pb2.PruneDisksRequest, disk_pb2.PruneDisksReply,
+        CLIENTS, 180.0, permission=UserAccess.ANY_OPERATOR, repeatable=False, leader_only=True,
+    ),
+    Method(
+        "diegod.internal.v1.CellDiskService/Measure", cell_disk_pb2.CellDiskRequest,
+        disk_pb2.CellDisk, MEMBERS, 150.0, repeatable=False, served_by="cell",
+        request_bytes_max=BULK_BYTES_MAX,
+    ),
+    Method(
+        "diegod.internal.v1.CellDiskService/Prune", cell_disk_pb2.CellDiskRequest,
+        disk_pb2.PrunedDisk, MEMBERS, 150.0, repeatable=False, served_by="cell",
+        request_bytes_max=BULK_BYTES_MAX,
     ),
     _write(
         f"{_REGISTRY}/Login", registry_pb2.LoginRequest, registry_pb2.LoginReply, UserAccess.ADMIN,

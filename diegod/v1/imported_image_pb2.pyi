@@ -106,7 +106,7 @@ class KeepImageRequest(_message.Message):
     is_layer: _builtins.bool
     """It is a file layer of `domain`, which has no name"""
     app: _builtins.str
-    """If set, it is an image that was built for this app of `domain`, and has no name"""
+    """If set, it is a built image or the source code of this app of `domain`, and has no name"""
     def __init__(
         self,
         *,
@@ -270,7 +270,7 @@ class ImportedImage(_message.Message):
     built_domain: _builtins.str
     """If set, it is a built image, which only this domain's workloads can run. It has no names"""
     app: _builtins.str
-    """For a built image: the app that it was first built for, if any"""
+    """The app that it was first built or uploaded for, if any"""
     @_builtins.property
     def names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Full names, such as docker.io/library/app:latest. Empty: other images have taken them over"""

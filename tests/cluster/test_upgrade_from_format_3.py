@@ -23,6 +23,7 @@ from diegod.v1.definition_pb2 import (
     LrpDefinition,
     TaskScheduleDefinition,
 )
+from diegod.v1.disk_pb2 import DiskPart
 from diegod.v1.imported_image_pb2 import KeepImageRequest
 from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import Volume
@@ -290,6 +291,8 @@ async def test_an_upgrade_from_format_3(mixed):
         await _check_names_are_rejected(admin, "upgrade every BBS member")
         await _check_newer_fields_are_rejected(admin)
         await _check_traffic_changes_are_rejected(admin)
+        for cells in (await admin.disks.measure(), await admin.disks.prune([DiskPart.IMAGES])):
+            assert [each.cell_id for each in cells if each.error] == ["cell-old"]
         with pytest.raises(DomainError, match="task arrays need cluster format 4"):
             await admin.tasks.run(rootfs="preloaded:busybox", argv=["true"], array="1-3")
     assert too_new.value.reason is Reason.INVALID_REQUEST

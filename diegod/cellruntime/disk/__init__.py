@@ -1,1 +1,1 @@
-"""The cell's disk: container directories, usage limits and garbage collection."""
+"""The cell's disk: container directories, measurements, usage limits and garbage collection."""

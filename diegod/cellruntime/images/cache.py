@@ -133,6 +133,11 @@ class ImageCache:
     def blob_names(self, image: Image) -> Collection[str]:
         return self._kept[_hex(image.digest)].record.blobs
 
+    def paths_of(self, digest: str) -> list[Path]:
+        """Return the directory of a cached image, and its blobs."""
+        blobs = (self.blobs / "sha256" / each for each in self._kept[_hex(digest)].record.blobs)
+        return [self._folder / "ready" / _hex(digest), *blobs]
+
     def shared_blob(self, digest: str, repository: str, *, is_authorized: bool) -> Path | None:
         """The file, if a peer may fetch it. `is_authorized`: the registry has admitted the peer."""
         for kept in self._kept.values():

@@ -8,7 +8,7 @@ those that are no longer listed or used.
 import asyncio
 import itertools
 import os
-from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -81,6 +81,16 @@ class FoundImage:
     manifest: ImageManifest
     document: bytes
     holders: Sequence[ImageHolder]  # empty: it is here
+
+
+@dataclass(frozen=True)
+class StoredImages:
+    """The state of this cell's copies, by digest."""
+
+    records: Mapping[str, ImportedImage]  # of the complete cluster
+    removed: set[str]  # the BBS no longer lists them
+    needed: set[str]  # a container uses them, or they are set aside
+    set_aside: set[str]  # without those that a container uses
 
 
 class ImageCopies:
@@ -196,6 +206,20 @@ class ImageCopies:
         if failures:
             raise failures[0]
 
+    async def survey(self) -> StoredImages:
+        """The BBS is read last, so an image that arrives meanwhile does not appear as removed."""
+        recorded = await self._run_blocking(self._kept.recorded)
+        now, listed = self._clock.wall(), await self._bbs.list()
+        records = {each.digest: each for each in listed.images}
+        removed = recorded - records.keys()
+        aside = removed  # a member of release 0.3 does not report restores
+        if listed.epoch:
+            aside = {
+                *await self._run_blocking(lambda: self._kept.set_aside(removed, listed.epoch, now))
+            }
+        held = {each.digest for each in self._cache().cached() if each.holders}
+        return StoredImages(records, removed, held | aside, aside - held)
+
     def _follow_epoch(
         self, here: Collection[str], listed: ListImportedImagesReply, now: float
     ) -> None:
@@ -204,6 +228,7 @@ class ImageCopies:
             return
         known = {(each.digest, listed.epoch) for each in listed.images if each.digest in here}
         self._kept.set_epoch([digest for digest, _ in known - self._marked], listed.epoch)
+        self._kept.note_recorded([digest for digest, _ in known])
         self._marked, before = known, self._set_aside
         unlisted = set(here).difference(each.digest for each in listed.images)
         self._set_aside = self._kept.set_aside(unlisted, listed.epoch, now)

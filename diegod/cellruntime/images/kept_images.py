@@ -10,6 +10,7 @@ Does not belong here: which cell should store which image (`image_copies.py`), a
 
 import hashlib
 import itertools
+import math
 import os
 import threading
 from collections import Counter
@@ -31,6 +32,7 @@ class ImportedImageStore:
         self._folder = folder
         self._numbers = itertools.count(1)
         self._arriving: Counter[str] = Counter()  # blobs that an image under way counts on
+        self._unrecorded: set[str] = set()  # stored images whose records may still be on their way
         #: Cleaning must not remove a blob between the check that it exists and its image's entry.
         self._lock = threading.Lock()
         self._counting = threading.Lock()  # never held for long: the event loop takes it
@@ -59,7 +61,7 @@ class ImportedImageStore:
     @contextmanager
     def arriving(self, found: ImageManifest) -> Iterator[None]:
         """What it consists of stays meanwhile, though no image here has it yet."""
-        names = {_hex(blob.digest) for blob in found.blobs}
+        names = {_hex(found.digest), *(_hex(blob.digest) for blob in found.blobs)}
         with self._counting:
             self._arriving.update(names)
         try:
@@ -87,6 +89,7 @@ class ImportedImageStore:
         arriving.add(document)
         arriving.finish()
         with self._lock:
+            self._unrecorded.add(found.digest)
             self._marker(found.digest).touch()
         sync_folder(self._folder / "images")
         return found.digest
@@ -157,15 +160,41 @@ class ImportedImageStore:
                     found[digest] = float(until)
         return found
 
+    def note_recorded(self, digests: Collection[str]) -> None:
+        """The BBS has, or had, a record of these images. Does not block."""
+        self._unrecorded.difference_update(digests)
+
+    def recorded(self) -> set[str]:
+        """Return the images that the BBS has listed since they were last stored."""
+        found = set()
+        for digest in self.digests():
+            with suppress(FileNotFoundError):
+                if self._marker(digest).stat().st_size:
+                    found.add(digest)
+        return found - self._unrecorded
+
+    def manifests(self) -> Iterator[ImageManifest]:
+        """Omits an image that is corrupt, or was just removed."""
+        for digest in self.digests():
+            with suppress(FileNotFoundError, InvalidImageError):
+                yield read_manifest(self.document(digest))
+
+    def remove(self, digests: Collection[str]) -> None:
+        """Remove these images now, unless they were stored again, and all unreferenced blobs."""
+        with self._lock:
+            for digest in set(digests) - self._unrecorded:
+                self._marker(digest).unlink(missing_ok=True)
+            self._clean(-math.inf, math.inf)
+
     def _marker(self, digest: str) -> Path:
         return self._folder / "images" / _hex(digest)
 
     def clean(self, unwanted_since: float) -> None:
         """Remove images that nobody has wanted since then, and what belongs to none."""
         with self._lock:
-            self._clean(unwanted_since)
+            self._clean(unwanted_since, unwanted_since)
 
-    def _clean(self, unwanted_since: float) -> None:
+    def _clean(self, unwanted_since: float, blobs_before: float) -> None:
         needed: set[str] = set()
         for path in (self._folder / "images").iterdir():
             if path.stat().st_mtime < unwanted_since:
@@ -177,7 +206,7 @@ class ImportedImageStore:
         for path in (self.blobs / "sha256").iterdir():
             if path.name in needed or path.name in self._arriving:
                 continue
-            if path.stat().st_mtime < unwanted_since:
+            if path.stat().st_mtime < blobs_before:
                 path.unlink()
 
     def remove_corrupt(self, found: ImageManifest) -> bool:

@@ -191,6 +191,9 @@ class ImageStore:
         """All that are here."""
         return self._cache.images()
 
+    def paths_of(self, digest: str) -> list[Path]:
+        return self._cache.paths_of(digest)
+
     def shared_blob(self, digest: str, repository: str, *, is_authorized: bool) -> Path | None:
         """The file, if another cell may fetch it."""
         return self._cache.shared_blob(digest, repository, is_authorized=is_authorized)

@@ -59,6 +59,10 @@ class LayerStore:
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._has_changed = asyncio.Event()
 
+    @property
+    def cache(self) -> ImageCache:
+        return self._cache
+
     async def open(self, handles: Collection[str]) -> None:
         """`handles`: the containers that still exist."""
         await self._cache.open()

@@ -222,6 +222,10 @@ class CellVolumes:
             return False
         return await self._run_blocking(partial(self._markers.read, folder_id)) is not None
 
+    def unused_directories(self) -> list[Path]:
+        """Return the data that `alarms` reports."""
+        return [self._markers.place(folder_id) for folder_id in self._unused]
+
     def alarms(self) -> Iterator[Alarm]:
         """The disk or the BBS was restored, or a backup has replaced the data of a missing cell."""
         for folder_id, marker in islice(self._unused.items(), _ALARMS_MAX):

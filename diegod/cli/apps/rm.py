@@ -38,7 +38,7 @@ async def rm(
     """Remove an app with its releases, processes and schedules.
 
     Volumes, secrets and databases are not removed, but the app's database roles are disabled. Asks
-    for confirmation on a terminal.
+    for confirmation on a terminal. To free the disk space of its releases now: diegod image prune
 
     Examples:
         # Remove a preview from a pipeline

@@ -30,7 +30,7 @@ _COMMANDS = {
     "login": "diegod registry login",
     "logout": "diegod registry logout",
     "info": "diegod status",
-    "system": "diegod status, or diegod image prune",
+    "system": "diegod status, diegod df, or diegod image prune",
     "swarm": "diegod init, and diegod join",
     "network": "--network NAME when you run a container. A network needs no other command",
     "help": "diegod -h, or diegod COMMAND -h",

@@ -121,7 +121,9 @@ async def _upload(app: LockedApp, source: SourceTree) -> str:
             report(sent, total)
 
         previous = app.lock.app.source_layer
-        await app.client.imported_images.add_layer(layer, app.cause, show, previous=previous)
+        await app.client.imported_images.add_layer(
+            layer, app.cause, show, previous=previous, app=app.name
+        )
     if not sent_bytes:
         app.detail("The cluster already has them")
     elif sent_bytes < source.size:

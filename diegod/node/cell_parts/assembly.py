@@ -18,6 +18,9 @@ from diegod.cellruntime.containers.host_paths import HostPaths
 from diegod.cellruntime.containers.socket_table import KernelSockets
 from diegod.cellruntime.disk.directories import FileDirectories
 from diegod.cellruntime.disk.disk_gc import DiskCleaner
+from diegod.cellruntime.disk.image_space import ImageSpace
+from diegod.cellruntime.disk.layout import CellLayout
+from diegod.cellruntime.disk.service import CellDiskService
 from diegod.cellruntime.history import CellHistory
 from diegod.cellruntime.images.image_copies import ImageCopies
 from diegod.cellruntime.images.imported import ImportService
@@ -65,6 +68,7 @@ from diegod.rpc.revocation import CallerRules
 from diegod.rpc.ring import RingClient
 from diegod.rpc.server import Server
 from diegod.rpc.traffic import TrafficReports
+from diegod.v1.disk_pb2 import DiskPart
 from diegod.world import Clock, Ids
 
 _MIB = 1024 * 1024
@@ -211,6 +215,7 @@ class AssembledCell:
             ImportService(
                 cell_id, self._imported, images.free_space, _in_thread, images.shared_blob
             ),
+            self._disk_service(),
             self._volume_copies,
             CellPingService(self._described, clock, self.services.reached_cells),
             self._backups,
@@ -241,6 +246,20 @@ class AssembledCell:
         for source in (self._replication, self._volumes, self._image_copies, self._unsaved):
             alarms.add_source(source.alarms)
         alarms.add_source(self._databases.alarms)
+
+    def _disk_service(self) -> CellDiskService:
+        node_data, backends = Path(self.settings.node.data_dir), self.settings.cell.backends
+        return CellDiskService(
+            CellLayout(self.cell_id, self.data, node_data, backends),
+            ImageSpace(self._images, self._layers, self._imported, self._image_copies, _in_thread),
+            self._volume_records,
+            self._volumes.unused_directories,
+            {
+                DiskPart.BUILD_CACHES: (self._builds.free_space, self._actions.free_space),
+                DiskPart.LOGS: (self._directories.free_space,),
+            },
+            _in_thread,
+        )
 
     def _check_disk(self) -> str:
         reserve_for_start(self.data, self.settings.cell.min_free_disk_mb)

@@ -65,7 +65,9 @@ def disk_alarms(directory: Path, problem: str, is_full: bool) -> Iterator[Alarm]
         command = f"mount -o remount,rw {shlex.quote(mount)}"
         yield Alarm(kind="disk", what=what, fix=fix, command=command)
     elif is_full:
-        yield Alarm(kind="disk", what=what, fix=f"delete files on {mount}, or enlarge it")
+        yield Alarm(
+            kind="disk", what=what, fix=f"delete files on {mount} (see `diegod df`), or enlarge it"
+        )
     else:
         fix = f"check `df -i {mount}` for free inodes, and `dmesg` for disk errors that need fsck"
         yield Alarm(kind="disk", what=what, fix=fix)

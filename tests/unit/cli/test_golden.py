@@ -12,6 +12,7 @@ import pytest
 from diegod.v1.brain_pb2 import ExplainReply
 from diegod.v1.cell_pb2 import ControlCellReply, GetCellReply, ListCellsReply
 from diegod.v1.cluster_pb2 import RekeyReply, RemoveMemberReply, TransferLeadershipReply
+from diegod.v1.disk_pb2 import CellDisk, DiskPart, MeasureDisksReply
 from diegod.v1.domain_pb2 import ListDomainsReply, UpsertDomainReply
 from diegod.v1.event_pb2 import WatchReply
 from diegod.v1.image_pb2 import ImageUser, ListCachedImagesReply
@@ -56,8 +57,23 @@ _BLOCKED = PeerProblem(
     uses_host_ports=True,
     udp_port=8473,
 )
+_SIZES = {"size_bytes": 1 << 30, "reclaimable_bytes": 1 << 29}
+_DISK = CellDisk(
+    cell_id="cell-1",
+    size_bytes=40 << 30,
+    free_bytes=24 << 30,
+    reserved_bytes=2 << 30,
+    remainder_bytes=10 << 30,
+    parts=[
+        DiskPart(kind="RELEASES", **_SIZES),
+        DiskPart(kind="SET_ASIDE_VOLUMES", volume="db", set_aside_id="1-a", **_SIZES),
+        DiskPart(kind="SET_ASIDE_VOLUMES", path="/srv/my data/volumes/f1", **_SIZES),
+        DiskPart(kind="SET_ASIDE_IMAGES", **_SIZES),
+    ],
+)
 
 COMMANDS = {
+    "df": ["df", "--cell=cell-1"],
     "task-ls": ["task", "ls"],
     "task-show": ["task", "show", "nightly-report"],
     "task-cancel": ["task", "cancel", "nightly-report"],
@@ -149,6 +165,7 @@ def answering(cluster: FakeCluster) -> FakeCluster:
         "TaskScheduleService/Dispatch": DispatchTaskReply(task=records.a_task("nightly-x")),
         "DomainService/List": ListDomainsReply(domains=[records.a_domain()]),
         "DomainService/Upsert": UpsertDomainReply(domain=records.a_domain().domain),
+        "DiskService/Measure": MeasureDisksReply(cells=[_DISK]),
         "ImportedImageService/List": ListImportedImagesReply(),
         "ImageService/ListCached": ListCachedImagesReply(
             images=[

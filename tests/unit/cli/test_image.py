@@ -4,7 +4,9 @@ import json
 
 import pytest
 
+from diegod.models.errors import DomainError, Reason
 from diegod.v1 import image_pb2 as api
+from diegod.v1.cluster_pb2 import GetVersionReply
 from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.records import a_cached_image
@@ -20,6 +22,8 @@ def cells(cluster: FakeCluster) -> FakeCluster:
     silent = api.UnheardCell(cell_id="cell-3", reason="it is gone")
     cluster.calls = {
         "ImportedImageService/List": ListImportedImagesReply(),
+        "ClusterService/GetVersion": GetVersionReply(),
+        "DiskService/Prune": DomainError(Reason.UNIMPLEMENTED, "an earlier release"),
         "ImageService/ListCached": api.ListCachedImagesReply(
             images=[used, free, other], unheard=[silent]
         ),
@@ -60,6 +64,7 @@ def test_prune_takes_what_nothing_runs_on(cells: FakeCluster, run: Run) -> None:
     assert result.status == 0
     removed = [json.loads(line)["cell_id"] for line in result.text.splitlines()]
     assert removed == ["cell-1", "cell-2"]
+    assert "diegod upgrade" in result.err
 
 
 def test_pull_tells_each_step_once_and_fails_with_a_cell(cluster: FakeCluster, run: Run) -> None:

@@ -71,7 +71,7 @@ class ImportedImageService:
         )
         if request.is_layer:
             self._require_domain(caller, request.domain, "is_layer", "file layers")
-            image.layer_domain = request.domain
+            image.layer_domain, image.app = request.domain, request.app
             await self._remove_unused(caller, request)  # first, in case the domain is at its limit
         elif request.app:
             self._require_domain(caller, request.domain, "app", "built images")

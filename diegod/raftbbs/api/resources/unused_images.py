@@ -2,18 +2,20 @@
 
 import asyncio
 import re
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 
 import structlog
 
 from diegod.internal.v1.command_pb2 import Command, RemoveImage
 from diegod.models.errors import DomainError
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
-from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.core.apps.records import tasks_of
+from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.resources.imported_images import is_recent
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.app_pb2 import Release
-from diegod.v1.record_pb2 import App
+from diegod.v1.imported_image_pb2 import ImportedImage
+from diegod.v1.record_pb2 import App, Task
 
 _COLLECT_EVERY_S = 600.0
 _DIGEST = re.compile(rb"sha256:[0-9a-f]{64}")
@@ -23,21 +25,54 @@ _log = structlog.get_logger("bbs")
 
 async def unused_digests(state: StateView, now: float) -> Collection[str]:
     """Return the digests that are in no definition, task, app or release."""
-    left = {
-        image.digest.encode()
-        for image in state.imported_images()
-        if not image.names and not is_recent(image, now)
+    old = (each for each in state.imported_images() if not is_recent(each, now))
+    return [each.digest for each in await _unreferenced(state, old)]
+
+
+async def prunable_images(
+    state: StateView, now: float, domains: Collection[str]
+) -> list[ImportedImage]:
+    """Return the unused images of these domains (empty: of all), without the delays for apps.
+
+    A push stores its source and its image while it holds the app's lock, so only what is newer than
+    a lock can still await its definition. The completed tasks of an app retain nothing.
+    """
+    apps = list(state.scan(App))
+    locks = [(app.domain, app.lock.since.ToNanoseconds()) for app in apps if app.HasField("lock")]
+
+    def is_candidate(image: ImportedImage) -> bool:
+        domain, since_ns = image.built_domain or image.layer_domain, image.since.ToNanoseconds()
+        if domains and domain not in domains:
+            return False
+        if not is_recent(image, now):
+            return True
+        is_awaited = any(domain == locked and since_ns >= at_ns for locked, at_ns in locks)
+        return bool(image.app) and not is_awaited and state.cluster_format() >= FORMAT_6
+
+    completed = {
+        state.tables.tasks.number(state.transaction, task.task_guid)
+        async for task in unhurried(task for app in apps for task in tasks_of(state, app))
+        if task.state == Task.COMPLETED
     }
-    tables = state.tables
+    return await _unreferenced(state, filter(is_candidate, state.imported_images()), completed)
+
+
+async def _unreferenced(
+    state: StateView, images: Iterable[ImportedImage], ignored_tasks: Collection[bytes | None] = ()
+) -> list[ImportedImage]:
+    unnamed = {each.digest.encode(): each for each in images if not each.names}
+    left, tables = set(unnamed), state.tables
+    of_tasks = (tables.task_definitions, tables.tasks.rows)
     for table in (
         *(tables.of(Release).rows, tables.of(App).rows),
         *(tables.lrp_definitions, tables.schedule_definitions, tables.schedule_task_definitions),
-        *(tables.task_definitions, tables.tasks.rows),
+        *of_tasks,
     ):
         if left:
-            async for _, stored in unhurried(state.transaction.scan(table)):
-                left.difference_update(_DIGEST.findall(stored))
-    return sorted(digest.decode() for digest in left)
+            async for key, stored in unhurried(state.transaction.scan(table)):
+                if key not in ignored_tasks or table not in of_tasks:
+                    left.difference_update(_DIGEST.findall(stored))
+    return [unnamed[digest] for digest in sorted(left)]
 
 
 async def keep_collecting_images(handle: MemberHandle, wall: Callable[[], float]) -> None:

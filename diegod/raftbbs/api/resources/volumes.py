@@ -96,7 +96,7 @@ class VolumeService:
     ) -> api.ListVolumesReply:
         await self._handle.read(request.stale)
         async with self._handle.snapshot() as state:
-            found = (await _statuses(state, with_users=caller.role is not Role.CELL)).values()
+            found = (await volume_statuses(state, with_users=caller.role is not Role.CELL)).values()
             add_backup_plan(state, found, self._wall())
             if caller.role is Role.CELL:
                 _tell_addresses(state, found)
@@ -117,7 +117,7 @@ class VolumeService:
         """Refused while something uses it, unless there is nothing left to be used."""
         await self._handle.read(stale=False)
         async with self._handle.snapshot() as state:
-            status = (await _statuses(state, request.name)).get(request.name)
+            status = (await volume_statuses(state, request.name)).get(request.name)
             is_shared = status is not None and status.volume.shared
             removed_by = remover(state, status.volume) if status and is_shared else ""
             is_lost = status is not None and _is_lost(state, status)
@@ -254,7 +254,7 @@ def _refuse_used(status: api.VolumeStatus) -> None:
         )
 
 
-async def _statuses(
+async def volume_statuses(
     state: StateView, name: str = "", *, with_users: bool = True
 ) -> Mapping[str, api.VolumeStatus]:
     """Return all volumes, or the named one. Finding their users reads every LRP and task."""

@@ -130,5 +130,5 @@ def _no_disk(kinds: Set[str], load: MemberLoad, limits: LoadLimits) -> str:
     return (
         f"the leader has {load.free_disk_bytes // MB} MB of free disk space, but new tasks and "
         f"LRPs require {limits.free_disk_bytes // MB} MB: free some disk space, for example with "
-        "diegod image prune, or by removing an app or a volume"
+        "diegod image prune, or by removing an app or a volume (see diegod df)"
     )

@@ -314,3 +314,20 @@ async def test_a_holder_with_a_spoiled_copy_does_not_make_the_image_damaged(
     with pytest.raises(ImageAttemptError, match="cell c0") as failed:
         await copies.bring(await copies.find(ring.image.digest), tmp_path, tmp_path)
     assert (failed.value.fault, failed.value.is_transient) == (ImageFault.UNREACHABLE, True)
+
+
+async def test_a_prune_retains_new_uploads_and_images_that_a_restore_forgot(ring):
+    cell, stored = ring.cells["c0"], ring.image.digest
+    await cell.take(MANIFEST, CONFIG, LAYER)
+    await cell.copies.check()
+    ring.image.digest = digest(b"another image")
+    assert (await cell.copies.survey()).removed == {stored}
+    ring.epoch += 1
+    assert (await cell.copies.survey()).needed == {stored}
+
+    await cell.take(MANIFEST)  # it is uploaded again, and has no record yet
+    cell.kept.remove([stored])
+    assert (cell.kept.has(stored), (await cell.copies.survey()).removed) == (True, set())
+    cell.kept.note_recorded([stored])
+    cell.kept.remove([stored])
+    assert not list(cell.kept.blobs.glob("*/*"))

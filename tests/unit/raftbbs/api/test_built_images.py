@@ -99,6 +99,25 @@ async def test_an_app_retains_its_releases_and_its_source(teams, monkeypatch):
     assert await collected(teams) == []
 
 
+async def test_a_prune_retains_what_may_await_its_definition(teams):
+    async def pruned(caller):
+        await teams.call(caller, "DiskService/Prune", kinds=["RELEASES"])
+        return await listed(teams, ADMIN)
+
+    expire = c.ExpireCell(cell_id=C1.id, incarnation=1)
+    await teams.bbs.member.submit([c.Command(by="bbs/m1", expire_cell=expire)])
+    await upload(teams, A)
+    await keep(teams, SHOP, D)  # Compose uploads files without a lock
+    app = (await teams.call(SHOP, "AppService/Lock", create=True, purpose="push", **WEB)).app
+    await upload(teams, B)
+    assert await pruned(BLOG) == [A, B, D]
+    assert await pruned(SHOP) == [B, D]
+    await teams.call(SHOP, "AppService/Unlock", token=app.lock.token, **WEB)
+    assert await pruned(SHOP) == [D]
+    [disk] = (await teams.call(SHOP, "DiskService/Measure")).cells
+    assert (bool(disk.error), disk.HasField("size_bytes")) == (True, False)
+
+
 async def test_tasks_and_lrp_versions_retain_their_images(teams, monkeypatch):
     for digest in (A, B):
         await upload(teams, digest)
