@@ -13,7 +13,7 @@ from diegod.deploy.logs.containers import find_logs
 from diegod.deploy.logs.follower import LogFollower
 from diegod.deploy.logs.scopes import LrpScope
 from diegod.deploy.logs.selection import LogSelection
-from diegod.deploy.logs.sources import LogSource, app_source, last_task, lrp_source
+from diegod.deploy.logs.sources import WorkloadLogs, app_source, last_task, lrp_source
 from diegod.deploy.lookup.refs import split_instance
 from diegod.models import limits
 from diegod.models.errors import DomainError, Reason
@@ -54,10 +54,10 @@ async def read_logs(
     await follower.show(found, follow=not selection.is_search)
 
 
-async def _source(client: "Client", kind: str, ref: str, selection: LogSelection) -> LogSource:
+async def _source(client: "Client", kind: str, ref: str, selection: LogSelection) -> WorkloadLogs:
     """Each branch starts with a request that the BBS rejects for a user of another domain."""
     if kind == "task":
-        return LogSource(tasks=[("", await client.tasks.get(ref))])
+        return WorkloadLogs(tasks=[("", await client.tasks.get(ref))])
     if kind == "lrp":
         guid, index = split_instance(ref)
         return lrp_source(await client.lrps.get(guid), index)
@@ -74,7 +74,7 @@ async def _source(client: "Client", kind: str, ref: str, selection: LogSelection
     found = await client.apps.get(name, domain=domain)
     if kind == "app":
         return await app_source(client, found)
-    return LogSource(tasks=[("", await last_task(client, found.app, build=kind == "build"))])
+    return WorkloadLogs(tasks=[("", await last_task(client, found.app, build=kind == "build"))])
 
 
 @dataclass

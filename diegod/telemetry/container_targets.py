@@ -4,8 +4,7 @@ It shares no queue, thread or socket with `log_targets`, so it cannot displace d
 """
 
 import socket
-import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from http import HTTPStatus
 from typing import NamedTuple
 
@@ -35,11 +34,13 @@ class ContainerLine(NamedTuple):
     text: bytes
 
 
-def send_lines(target: str, cell_id: str, lines: Sequence[ContainerLine]) -> str:
-    """Return why they must be sent again, or ""."""
+def send_lines(
+    target: str, cell_id: str, lines: Sequence[ContainerLine], pause: Callable[[float], object]
+) -> str:
+    """Return why they must be sent again, or "". `pause` waits for a number of seconds."""
     try:
         if target.startswith("syslog"):
-            _send_to_syslog(target, cell_id, lines)
+            _send_to_syslog(target, cell_id, lines, pause)
             return ""
         status = push_to_loki(target, _loki_streams(cell_id, lines))
     except (OSError, ValueError, RequestFailedError) as error:
@@ -51,7 +52,9 @@ def send_lines(target: str, cell_id: str, lines: Sequence[ContainerLine]) -> str
     return ""
 
 
-def _send_to_syslog(target: str, cell_id: str, lines: Sequence[ContainerLine]) -> None:
+def _send_to_syslog(
+    target: str, cell_id: str, lines: Sequence[ContainerLine], pause: Callable[[float], object]
+) -> None:
     """The format is RFC 5424. A connected socket reports a closed port."""
     family, kind, _, _, address = socket.getaddrinfo(
         *syslog_address(target), type=socket.SOCK_DGRAM
@@ -69,7 +72,7 @@ def _send_to_syslog(target: str, cell_id: str, lines: Sequence[ContainerLine]) -
                 sender.send(header + text[start : start + _SYSLOG_TEXT_BYTES_MAX])
                 sent += 1
                 if sent % _BURST_DATAGRAMS == 0:
-                    time.sleep(_BURST_PAUSE_S)
+                    pause(_BURST_PAUSE_S)
         if code := sender.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(code, "the syslog server is unreachable")
 

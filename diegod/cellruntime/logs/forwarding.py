@@ -7,9 +7,8 @@ are its buffer. It stores its positions, so it resumes after a restart of the ce
 import asyncio
 import json
 import threading
-import time
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import closing, suppress
 from contextvars import copy_context
 from dataclasses import dataclass, field
@@ -26,6 +25,7 @@ from diegod.models.logs.splitting import LineSplitter
 from diegod.models.timestamps import NS_PER_S, nanoseconds
 from diegod.telemetry.container_targets import ContainerLine, send_lines
 from diegod.v1.stream_pb2 import LogChunk, LogOwner, RetainedLog
+from diegod.world import Clock
 
 #: Logs that wait for an unavailable syslog or Loki target. The oldest ones are skipped.
 WAITING_LOGS_MAX = 10_000
@@ -34,7 +34,7 @@ _BATCH_BYTES = 256 * 1024
 _LINE_OVERHEAD_BYTES = 32
 _POLL_S = 1.0
 _STOP_S = 2.0
-#: After each batch, the thread pauses for this multiple of its CPU time, because it holds the GIL.
+#: After each batch, the thread pauses for this multiple of its duration, because it holds the GIL.
 _PAUSE_FACTOR = 4
 
 _log = structlog.get_logger(__name__)
@@ -63,10 +63,9 @@ class _Cursor:
 
 
 class ContainerLogForwarder:
-    def __init__(
-        self, cell_id: str, files: ForwardedFiles, positions: Path, wall: Callable[[], float]
-    ) -> None:
-        self._cell_id, self._files, self._positions, self._wall = cell_id, files, positions, wall
+    def __init__(self, cell_id: str, files: ForwardedFiles, positions: Path, clock: Clock) -> None:
+        self._cell_id, self._files, self._positions, self._clock = cell_id, files, positions, clock
+        self._stop = threading.Event()
         self._target = ""
         self._since: float | None = None  # when forwarding was enabled
         self._added: deque[tuple[str, RetainedLog]] = deque()
@@ -78,7 +77,7 @@ class ContainerLogForwarder:
 
     def set_target(self, target: str) -> None:
         """An empty target disables forwarding. Output of that time is never sent."""
-        self._since = (self._since or self._wall()) if target else None
+        self._since = (self._since or self._clock.wall()) if target else None
         self._target = target
 
     def add(self, handle: str, log: RetainedLog) -> None:
@@ -86,23 +85,20 @@ class ContainerLogForwarder:
 
     async def keep_forwarding(self) -> None:
         """The thread is a daemon, so a target that hangs cannot prevent the cell's exit."""
-        stop = threading.Event()
-        thread = threading.Thread(target=copy_context().run, args=(self._run, stop), daemon=True)
+        thread = threading.Thread(target=copy_context().run, args=(self._run,), daemon=True)
         thread.start()
         try:
             await asyncio.Event().wait()
         finally:
-            stop.set()
+            self._stop.set()
             await asyncio.to_thread(thread.join, _STOP_S)
 
-    def _run(self, stop: threading.Event) -> None:
+    def _run(self) -> None:
         pause_s = 0.0
-        while not stop.wait(pause_s):
-            started_s = time.thread_time()
-            has_more = self.forward()
-            pause_s = (time.thread_time() - started_s) * _PAUSE_FACTOR + (
-                0 if has_more else _POLL_S
-            )
+        while not self._stop.wait(pause_s):
+            started_s, pause_s = self._clock.monotonic(), _POLL_S
+            if self.forward():
+                pause_s = min(_POLL_S, (self._clock.monotonic() - started_s) * _PAUSE_FACTOR)
 
     def forward(self) -> bool:
         """Send one batch. Return whether more lines are waiting. Blocking."""
@@ -113,7 +109,11 @@ class ContainerLogForwarder:
                 self._batch = []
             elif not self._batch:
                 has_more = self._fill_batch(LogPeriod.between(since, None))
-            problem = send_lines(target, self._cell_id, self._batch) if self._batch else ""
+            problem = (
+                send_lines(target, self._cell_id, self._batch, self._stop.wait)
+                if self._batch
+                else ""
+            )
             if not problem:
                 self._finish_batch()
             self._store(since)

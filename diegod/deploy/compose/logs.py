@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from diegod.deploy.compose.deployed import DeployedProject, is_one_off, service_of
 from diegod.deploy.logs.scopes import ServiceScope
-from diegod.deploy.logs.sources import LogSource
+from diegod.deploy.logs.sources import WorkloadLogs
 from diegod.v1.stream_pb2 import LogOwner
 
 
@@ -14,7 +14,7 @@ def project_source(
     index: int | None = None,
     *,
     all_runs: bool = False,
-) -> LogSource:
+) -> WorkloadLogs:
     """`index` selects one instance of each service. `all_runs` includes earlier runs of jobs."""
 
     def label_of(owner: LogOwner) -> str:
@@ -25,7 +25,7 @@ def project_source(
     jobs = [(f"{service_of(task)}-1", task) for task in tasks if not is_one_off(task)]
     lrps = [each.desired_lrp for each in deployed.lrps]
     scopes = [ServiceScope(lrp.process_guid, index, service=service_of(lrp)) for lrp in lrps]
-    return LogSource(deployed.name, deployed.lrps, scopes, label_of, jobs, index)
+    return WorkloadLogs(deployed.name, deployed.lrps, scopes, label_of, jobs, index)
 
 
 def prefix_width(deployed: DeployedProject) -> int:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.logs.previous import earlier_of
 from diegod.deploy.logs.selection import LogSelection
-from diegod.deploy.logs.sources import LogSource
+from diegod.deploy.logs.sources import WorkloadLogs
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.texts import instances_in_order
 from diegod.models import limits
@@ -36,7 +36,7 @@ _NOTICES = {
 
 @dataclass
 class FoundLogs:
-    source: LogSource
+    source: WorkloadLogs
     current: Labelled = field(default_factory=list)
     replaced: Labelled = field(default_factory=list)
     notices: list[str] = field(default_factory=list)
@@ -47,7 +47,7 @@ class FoundLogs:
 
 
 async def find_logs(
-    client: "Client", source: LogSource, selection: LogSelection, *, previous: int = 0
+    client: "Client", source: WorkloadLogs, selection: LogSelection, *, previous: int = 0
 ) -> FoundLogs:
     """Return all logs of a search, and otherwise those of the latest instances.
 
@@ -68,7 +68,7 @@ async def find_logs(
 
 
 async def replaced_instances(
-    client: "Client", source: LogSource, depth: int | None, period: LogPeriod = ALL_TIME
+    client: "Client", source: WorkloadLogs, depth: int | None, period: LogPeriod = ALL_TIME
 ) -> AsyncIterator[tuple[str, ActualLrp]]:
     """Yield the last `depth` replaced instances in the story of each index. None: all."""
     for each in source.lrps:
@@ -88,7 +88,7 @@ async def replaced_instances(
                 yield source.label_of(log_owner(lrp, index)), row
 
 
-def _current_instances(source: LogSource) -> Iterator[tuple[str, ActualLrp]]:
+def _current_instances(source: WorkloadLogs) -> Iterator[tuple[str, ActualLrp]]:
     for lrp in source.lrps:
         for row in instances_in_order([*lrp.instances]):
             if source.index in (None, row.index) and (row.cell_id or row.last_cell_id):

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True)
-class LogSource:
+class WorkloadLogs:
     domain: str = ""  # empty: it has only tasks
     lrps: Sequence[GetLrpReply] = ()
     scopes: Sequence[LogScope] = ()
@@ -32,13 +32,13 @@ class LogSource:
     app: str = ""
 
 
-def lrp_source(found: GetLrpReply, index: int | None = None) -> LogSource:
+def lrp_source(found: GetLrpReply, index: int | None = None) -> WorkloadLogs:
     lrp = found.desired_lrp
     scopes = [LrpScope(lrp.process_guid, index)]
-    return LogSource(lrp.domain, [found], scopes, index=index, lrp_name=name_of(lrp))
+    return WorkloadLogs(lrp.domain, [found], scopes, index=index, lrp_name=name_of(lrp))
 
 
-async def app_source(client: "Client", found: GetAppReply, process: str = "") -> LogSource:
+async def app_source(client: "Client", found: GetAppReply, process: str = "") -> WorkloadLogs:
     """`process` selects one process type, which a release may have removed."""
 
     def label_of(owner: LogOwner) -> str:
@@ -51,7 +51,7 @@ async def app_source(client: "Client", found: GetAppReply, process: str = "") ->
             rows = await client.lrps.instances(process_guid=lrp.process_guid)
             lrps.append(GetLrpReply(desired_lrp=lrp, instances=rows))
     scopes = [AppScope(app.name, app.domain, process)]
-    return LogSource(app.domain, lrps, scopes, label_of, app=app.name)
+    return WorkloadLogs(app.domain, lrps, scopes, label_of, app=app.name)
 
 
 async def last_task(client: "Client", row: App, *, build: bool) -> Task:

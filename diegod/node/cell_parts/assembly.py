@@ -135,7 +135,7 @@ class AssembledCell:
             data, _in_thread, keep_s=keep_s, total_bytes_max=kept_bytes
         )
         self._forwarder = ContainerLogForwarder(
-            self.cell_id, self._directories, data / "forwarded_logs.json", self.clock.wall
+            self.cell_id, self._directories, data / "forwarded_logs.json", self.clock
         )
         target = live.select(lambda each: each.telemetry.container_logs_to)
         target.on_change(self._forwarder.set_target)

@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+from types import SimpleNamespace
 
 import pytest
 from aiohttp import web
@@ -22,7 +23,9 @@ def files(tmp_path):
 @pytest.fixture
 def start(files, tmp_path):
     def start(target, now, *guids):
-        forwarder = ContainerLogForwarder("c1", files, tmp_path / "sent.json", lambda: now)
+        forwarder = ContainerLogForwarder(
+            "c1", files, tmp_path / "sent.json", SimpleNamespace(wall=lambda: now)
+        )
         forwarder.set_target(target)
         for guid in guids:
             forwarder.add(f"l-{guid}", a_log(guid))
