@@ -21,7 +21,6 @@ from diegod.dashboard.cards import (
     task_card,
 )
 from diegod.dashboard.volume_rows import backed_up_volume
-from diegod.models.history.failing import failing_text
 from diegod.models.lifecycle.canaries import canary_revision
 from diegod.status.services import ServiceState
 from diegod.v1.history_pb2 import FailingSite
@@ -113,7 +112,7 @@ class Board:
         self._instances: dict[str, dict[str, ActualLrp]] = {}  # by process and guid
         self._by_guid: dict[str, ActualLrp] = {}
         self._loads: defaultdict[str, Counter[str]] = defaultdict(Counter)  # by cell
-        self._site_errors: dict[str, str] = {}  # by process guid
+        self.failing_sites: Mapping[str, FailingSite] = {}  # by process guid
         self.is_large = False
         self._idle_tasks: dict[str, None] = {}  # the latest last
         self._backups: dict[str, Task] = {}  # also those that are too old to have a card
@@ -160,12 +159,10 @@ class Board:
         self._set_all(SCHEDULE, {each.name: schedule_card(each, now) for each in schedules})
 
     def set_failing_sites(self, sites: Iterable[FailingSite]) -> None:
-        before, self._site_errors = (
-            self._site_errors,
-            {e.process_guid: failing_text(e) for e in sites},
-        )
-        for guid, _ in before.items() ^ self._site_errors.items():
-            self._note((LRP, guid))
+        before, self.failing_sites = self.failing_sites, {e.process_guid: e for e in sites}
+        for guid in {*before, *self.failing_sites}:
+            if before.get(guid) != self.failing_sites.get(guid):
+                self._note((LRP, guid))
 
     def set_cluster(self, card: Mapping[str, Any]) -> None:
         self._put((CLUSTER, ""), card)
@@ -188,8 +185,8 @@ class Board:
         if row is None:
             return None
         if name not in self._lrp_cards:
-            color, errors = self._colors.of(key), self._site_errors.get(key, "")
-            self._lrp_cards[name] = lrp_card(row, self.instances_of(key), color, errors)
+            color, site = self._colors.of(key), self.failing_sites.get(key)
+            self._lrp_cards[name] = lrp_card(row, self.instances_of(key), color, site)
         return self._lrp_cards[name]
 
     @property

@@ -9,6 +9,7 @@ from typing import Any
 
 from diegod.dashboard.crashes import crash_groups
 from diegod.deploy.texts import instance_ref, port_mappings, task_result
+from diegod.models.history.failing import failing_text
 from diegod.models.lifecycle.canaries import is_canary
 from diegod.models.lifecycle.instance_counts import instance_counts
 from diegod.models.lifecycle.instance_health import EXITED, health_label
@@ -18,6 +19,7 @@ from diegod.models.network.workload_names import guid_of, name_of
 from diegod.models.schedules.slots import next_slot
 from diegod.models.timestamps import seconds
 from diegod.status.services import ServiceState, service_state, why_unreachable
+from diegod.v1.history_pb2 import FailingSite
 from diegod.v1.record_pb2 import (
     ActualLrp,
     Cell,
@@ -72,16 +74,16 @@ def _instance_note(row: ActualLrp) -> str:
 
 
 def lrp_card(
-    row: DesiredLrp, instances: Collection[ActualLrp], color: int, errors: str = ""
+    row: DesiredLrp, instances: Collection[ActualLrp], color: int, site: FailingSite | None = None
 ) -> Card:
-    """A row of the watch has no counts. `errors` describes its failing site, if any."""
+    """A row of the watch has no counts. `site` is set if many of its requests fail."""
     counted = DesiredLrp()
     counted.CopyFrom(row)
     counted.counts.CopyFrom(instance_counts(instances))
     state = service_state(row, instances)
-    if errors and state is ServiceState.RUNNING:
-        state = ServiceState.FAILING
     cause = why_unreachable(row, instances) or _first_note(instances)
+    if site and state is ServiceState.RUNNING:
+        state, cause = ServiceState.FAILING, failing_text(site)
     return {
         "name": row.process_guid,
         "label": _label(row),
@@ -92,7 +94,7 @@ def lrp_card(
         "note": lrp_note(row),
         "state": state,
         "is_failing": state.is_failure,
-        "cause": errors if state is ServiceState.FAILING else cause,
+        "cause": cause,
         "app": row.app,
         "deployed": seconds(row.rollout.began_at) or seconds(row.created_at),
         "canaries": _canaries(row, instances),

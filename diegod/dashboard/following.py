@@ -111,12 +111,12 @@ class ClusterFollower:
         if user.role != User.ADMIN:  # only an admin can follow this advice
             health.findings = [e for e in health.findings if e.kind != "isolation_recommended"]
         own = {guid: row for guid, row in board.lrps.items() if has_domain(user, row.domain)}
+        board.set_failing_sites(health.ingress.failing_sites)
         short = self._short.settled(reply, board.why_short, now, board.failing())
         found = alarms(health, (e for e in short if e.about in own), domains, own.values(), now)
         apps = await self._apps.read(user)
         duration = self.clock.monotonic() - began_at
         found = await self._with_logs(found, apps)
-        board.set_failing_sites(health.ingress.failing_sites)
         board.set_schedules(schedules, now)
         board.set_cluster(_summary(reply) | {"alarms": [each.form(self.context) for each in found]})
         return duration
@@ -145,7 +145,10 @@ class ClusterFollower:
     async def _explained(self, alarm: DashboardAlarm) -> DashboardAlarm:
         """The lines replace the output that a crash's reason quotes."""
         concern, lrp = alarm.concern, self.board.lrps.get(alarm.concern.about, DesiredLrp())
-        if lines := await self._excerpts.of_lrp(concern.about):
+        site = self.board.failing_sites.get(lrp.process_guid)
+        if site and concern.about not in self.board.failing():
+            lines = await self._excerpts.of_site(site)
+        elif lines := await self._excerpts.of_lrp(concern.about):
             concern = replace(concern, text=concern.text.partition("; last output: ")[0])
         page = f"app/{lrp.domain}/{lrp.app}" if lrp.app else alarm.page
         return replace(alarm, concern=concern, page=page, lines=lines)

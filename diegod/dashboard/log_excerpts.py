@@ -1,6 +1,7 @@
 """Reads the log lines that explain a failure, for the list of problems."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from diegod.dashboard.apps import ShownApp
@@ -12,9 +13,12 @@ from diegod.deploy.logs.sources import app_source
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models.errors import DomainError
 from diegod.models.lifecycle.instance_health import has_crashed
+from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds
 from diegod.v1.app_pb2 import GetAppReply, Release
+from diegod.v1.history_pb2 import FailingSite
 from diegod.v1.record_pb2 import ActualLrp, Task
+from diegod.v1.stream_pb2 import RetainedLog
 from diegod.views.records import instance_note
 
 if TYPE_CHECKING:
@@ -23,13 +27,14 @@ if TYPE_CHECKING:
 _READ_LINES = 200
 _SHOWN_LINES = 12
 _LINE_CHARS_MAX = 300
+_SITE_LOGS_MAX = 5
 _TIMEOUT_S = 3.0
 
 
 class LogExcerpts:
     def __init__(self, client: "Client", board: Board) -> None:
         self._client, self._board = client.with_timeout(_TIMEOUT_S), board
-        #: By an LRP's guid or an app's page, with the revision or release that the lines belong to.
+        #: By an LRP's guid or an app's page, with the revision, release or time of the lines.
         self._known: dict[str, tuple[int, Sequence[str]]] = {}
 
     def retain(self, pages: set[str]) -> None:
@@ -44,6 +49,26 @@ class LogExcerpts:
                 lines = (await self._excerpt(row))[1] or lines
                 self._known[guid] = (row.provenance.revision, lines)
         return lines
+
+    async def of_site(self, site: FailingSite) -> Sequence[str]:
+        """Return an exception since the failure began. Its instance may have been replaced."""
+        guid, since = site.process_guid, site.since.seconds
+        if self._known.get(guid, (0, ()))[0] != since:
+            with suppress(DomainError):  # the next poll tries again
+                self._known[guid] = since, await self._of_site(site)
+        return self._known.get(guid, (0, ()))[1]
+
+    async def _of_site(self, site: FailingSite) -> Sequence[str]:
+        name = name_of(self._board.lrps[site.process_guid])
+        replies = await self._client.list_logs(site.domain, lrp_name=name, since=site.since.seconds)
+        logs = [log for reply in replies for log in reply.logs if not log.deleted]
+        latest: Sequence[str] = ()
+        for log in sorted(logs, key=lambda log: -seconds(log.last_at))[:_SITE_LOGS_MAX]:
+            exception, lines = await self._excerpt(log)
+            if exception:
+                return lines
+            latest = latest or lines
+        return latest
 
     async def of_release(self, shown: ShownApp, failed: Release) -> Sequence[str]:
         page = f"app/{shown.key}"
@@ -66,7 +91,9 @@ class LogExcerpts:
                 return lines
         return ()
 
-    async def _excerpt(self, container: ActualLrp | Task) -> tuple[str, Sequence[str]]:
+    async def _excerpt(
+        self, container: ActualLrp | Task | RetainedLog
+    ) -> tuple[str, Sequence[str]]:
         try:
             text = await self._client.logs(container, tail_lines=_READ_LINES).text()
         except DomainError:  # the problem is listed without lines

@@ -171,7 +171,9 @@ async def check_dashboard(dev, directory, began_at):
         async with chromium(directory / "profile") as tab:
             await tab.resize(1280, 900)
             await tab.open(serving.stdout.readline().decode().strip())
-            await tab.shows("#alarms", began, "after release 2", within_s=WAIT_S)
+            await tab.shows(
+                "#alarms", began, "after release 2", "ZeroDivisionError", within_s=WAIT_S
+            )
             await tab.shows("[aria-label=Apps]", "failing", within_s=WAIT_S)
             await tab.click("shop", "#alarms")
             shown = ("release 2", "shop/0", "crash: ", "router router-1 has no samples")

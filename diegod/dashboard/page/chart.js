@@ -6,6 +6,7 @@ const HEIGHT = 140;
 const MARGIN = { top: 18, right: 4, bottom: 22, left: 54 };
 const DAY_S = 86400;
 const TICKS_S = [10, 30, 60, 120, 300, 900, 1800, 3600, 3 * 3600, 6 * 3600, 12 * 3600, DAY_S, 2 * DAY_S, 4 * DAY_S];
+const MARKS_NAMED = 10;
 const LABEL_WIDTH = 60;
 const dayText = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" });
 const minuteText = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
@@ -39,21 +40,22 @@ function timeTicks(since, until, count) {
   return ticks;
 }
 
-// A dashed line for each deployment. If their labels would overlap, the later one is shown.
+// A dashed line for each deployment. Close ones share a line, and the latest of them has the label.
 function markElements(marks, x, right) {
   let free = Infinity;
-  return marks.toReversed().map(({ at, name, subject, text }) => {
+  return [...Map.groupBy(marks.toReversed(), ({ at }) => Math.round(x(at) / 3)).values()].map((group) => {
+    const [{ at, name }] = group;
     const middle = Math.min(x(at), right - LABEL_WIDTH / 2);
     const label = middle <= free ? draw("text", { x: middle, y: 10 }, name) : "";
     if (label) free = middle - LABEL_WIDTH;
-    const title = draw("title", {}, `${subject} ${name}, ${moment(at)}: ${text}`.trim());
+    const title = draw("title", {}, group.slice(0, MARKS_NAMED).map((each) => `${each.subject} ${each.name}, ${moment(each.at)}: ${each.text}`.trim()).join("\n"));
     return draw("g", { class: "mark" }, title, draw("line", { x1: x(at), x2: x(at), y1: 13, y2: HEIGHT - MARGIN.bottom }), label);
   });
 }
 
 // Draws a response of `view/history`. `lines`: { field, label, look, isOptional }. `limit` is a field too.
 // `least`: the lowest top of the axis, so that noise stays flat. `role`: the nodes that measure it.
-export function lineChart({ title, lines, format, least, limit, role = "cell", isBinary, hasBars, onSelect }) {
+export function lineChart({ title, lines, format, least, limit, limitOf, role = "cell", isBinary, hasBars, onSelect }) {
   const bottom = HEIGHT - MARGIN.bottom;
   const band = { y: MARGIN.top, height: bottom - MARGIN.top };
   const [content, cursor] = [draw("g"), draw("rect", { class: "cursor", ...band })];
@@ -90,7 +92,7 @@ export function lineChart({ title, lines, format, least, limit, role = "cell", i
         draw("g", { class: "times" }, draw("line", { x1: x(at), x2: x(at), y1: bottom, y2: bottom + 4 }), draw("text", { x: x(at), y: HEIGHT - 4 }, label))),
       ...markElements(data.marks, x, right),
       ...shown.toReversed().map(({ field, look }) => draw("path", { class: `line ${look}`, d: hasBars ? bars(data.series[field]) : pathOf(middles, data.series[field], x, y) })),
-      top ? level("limit", top, draw("text", { x: MARGIN.left + 2, y: y(top) + 12 }, `limit ${format(top)}`)) : "",
+      top ? level("limit", top, draw("text", { x: MARGIN.left + 2, y: y(top) + 12 }, `limit ${format(top)} ${limitOf}`)) : "",
       known.length ? "" : draw("text", { class: "empty", x: (MARGIN.left + right) / 2, y: HEIGHT / 2 }, "no data"),
     );
     point(pointedAt, anchorAt);

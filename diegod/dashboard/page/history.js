@@ -33,9 +33,11 @@ const OF_SERVICES = [
 
 // `servicesOf(row)` returns [name, guid] of each LRP. `logs` is the `logPart` of the page, if any.
 export function historyPart(kind, ref, servicesOf = () => [], logs = null) {
-  const charts = (kind === "cell" ? OF_MACHINE : OF_SERVICES).map((each) => lineChart({ ...each, onSelect: select }));
+  const charts = (kind === "cell" ? OF_MACHINE : OF_SERVICES).map((each) => lineChart({ ...each, limitOf: kind === "cell" ? "" : "per instance", onSelect: select }));
+  const [address, query = ""] = location.hash.split("?");
   const buttons = RANGES.map(([title, lengthS]) => button(title, () => {
     rangeS = lengthS;
+    history.replaceState(null, "", `${address}?since=${title}`);
     select(null);
   }));
   const choice = make("select", { "aria-label": "Service", hidden: "" });
@@ -53,7 +55,8 @@ export function historyPart(kind, ref, servicesOf = () => [], logs = null) {
     make("div", { class: "heading" }, make("h2", {}, "History"), choice, make("div", { class: "actions" }, ...buttons)),
     notice, make("div", { class: "charts" }, ...charts.map((chart) => chart.element)), caption, make("div", {}, restarts.element),
   );
-  let [rangeS, period, services, path, source, shown] = [0, null, [], "", null, null];
+  let rangeS = new Map(RANGES).get(new URLSearchParams(query).get("since"));
+  let [period, services, path, source, shown] = [null, [], "", null, null];
 
   function select(chosen) {
     if (chosen || period) logs?.showPeriod(chosen);

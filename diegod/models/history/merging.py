@@ -61,12 +61,16 @@ def merge_history(
         at = event.at.seconds - event.at.seconds % period.interval_s
         if event.kind in _RESTARTS_FROM_BBS and at in usage:
             usage[at].sample["restarts"] += 1
+    has_all_cells = not any(each.failure for each in cells.values())
     filled = [(reply.points.add(at={"seconds": at}), usage[at], traffic[at]) for at in usage]
     for point, of_cells, of_routers in [*filled, (reply.total, _total(usage), _total(traffic))]:
         point.is_partial = of_cells.is_partial or of_routers.is_partial
         _set_usage(point, of_cells.sample)
         if not is_machine:
             _set_counts(point, of_cells, of_routers)
+            # A cell records the crashes of its downtime afterwards, so only its absence hides some.
+            if of_cells.sample["restarts"] or (of_cells.sample["running_s"] and has_all_cells):
+                point.restarts = of_cells.sample["restarts"]
     return reply
 
 
@@ -154,8 +158,6 @@ def _set_usage(point: HistoryPoint, sample: Sample) -> None:
 
 def _set_counts(point: HistoryPoint, cells: _Interval, routers: _Interval) -> None:
     traffic = routers.sample
-    if cells.sample["restarts"] or (cells.sample["running_s"] and not cells.is_partial):
-        point.restarts = cells.sample["restarts"]
     if (connections := cells.count("connections")) is not None:
         point.connections_per_second = round(connections / cells.measured_s, 4)
     if routers.count("requests") is not None:
