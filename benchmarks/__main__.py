@@ -13,7 +13,7 @@ _SECTIONS = (
     *("writes", "tasks", "sandbox", "first_container", "instances", "docker", "at_rest"),
     *("convergence", "dashboard", "lost", "machine", "ring", "scheduler", "slices", "images"),
     *("nginx", "push", "builds", "router", "services", "many_services", "rotation", "failover"),
-    *("database", "scale"),
+    *("database", "history", "scale"),
 )
 #: The sections with another function. Except for `scale`, they run only when they are named.
 _FUNCTIONS = {
@@ -36,6 +36,7 @@ _MINUTES = {
     "failover_times": 10,
     "pgbench": 9,
     "database": 5,
+    "history": 9,
     "push": 10,
     "builds": 10,
     "many_services_full": 5,

@@ -21,7 +21,7 @@ from tests.cluster.router_process import router
 from tests.cluster.waiting import until
 
 _TURNS = 3
-_HOST = "web.test"
+HOST = "web.test"
 _PLAIN = """
 defaults
     mode http
@@ -49,7 +49,7 @@ def _lines(*, with_baselines: bool) -> Iterator[str]:
     with ExitStack() as stack:
         dev = stack.enter_context(running_dev())
         directory = dev.terminal.home
-        app = _start_nginx(dev, directory)
+        app = start_nginx(dev, directory)
         ours = stack.enter_context(router(dev, directory, *free_ports(1)))
         ports = {"router": ours.port}
         if with_baselines:
@@ -59,14 +59,14 @@ def _lines(*, with_baselines: bool) -> Iterator[str]:
             else:
                 yield "Traefik is not in PATH"
         for port in ports.values():
-            until("the proxy answers", lambda: wrk.answers(port, _HOST))  # noqa: B023
+            until("the proxy answers", lambda: wrk.answers(port, HOST))  # noqa: B023
         (directory / "post.lua").write_text('wrk.method = "POST"\nwrk.body = "{}"\n')
         yield from _compared("GET", ports)
         yield from _compared("POST", ports, "-s", str(directory / "post.lua"))
 
 
 def _compared(method: str, ports: Mapping[str, int], *options: str) -> Iterator[str]:
-    command = ["wrk", "-c16", "-H", f"Host: {_HOST}", *options]
+    command = ["wrk", "-c16", "-H", f"Host: {HOST}", *options]
     turns = [
         {name: wrk.measure(command, f"127.0.0.1:{port}").per_s for name, port in ports.items()}
         for _ in range(_TURNS)
@@ -78,9 +78,9 @@ def _compared(method: str, ports: Mapping[str, int], *options: str) -> Iterator[
         yield figure(f"{method}, router / {name}", ratio, "×")
 
 
-def _start_nginx(dev: Dev, directory: Path) -> str:
+def start_nginx(dev: Dev, directory: Path) -> str:
     """Return the address to which the router connects."""
-    spec = wrk.nginx_spec(directory) | {"routes": {"http": [{"hostname": _HOST}]}}
+    spec = wrk.nginx_spec(directory) | {"routes": {"http": [{"hostname": HOST}]}}
     (directory / "web.json").write_text(json.dumps(spec))
     dev.run("apply", str(directory / "web.json"), timeout_s=120).succeeded()
     net = dev.run("lrp", "ps", "web", "-o", "json").succeeded().record["net_info"]
@@ -98,7 +98,7 @@ def _plain(directory: Path, app: str) -> Iterator[int]:
 @contextmanager
 def _traefik(directory: Path, app: str) -> Iterator[int]:
     [port], file = free_ports(1), directory / "traefik.yml"
-    routers = {"web": {"rule": f"Host(`{_HOST}`)", "service": "web"}}
+    routers = {"web": {"rule": f"Host(`{HOST}`)", "service": "web"}}
     services = {"web": {"loadBalancer": {"servers": [{"url": f"http://{app}"}]}}}
     file.write_text(json.dumps({"http": {"routers": routers, "services": services}}))
     with _running(
