@@ -32,7 +32,6 @@ from diegod.cellruntime.containers.secret_renewal import SecretRenewal
 from diegod.cellruntime.containers.secrets import ContainerSecrets
 from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core import instructions as i
-from diegod.cellruntime.core.container import Container
 from diegod.cellruntime.core.keys import InstanceKey, task_handle_prefix
 from diegod.cellruntime.core.lifecycle import BUSY, LEAVING, MAY_RUN, NOT_STARTED, State
 from diegod.cellruntime.core.machine import CellMachine
@@ -58,7 +57,6 @@ from diegod.cellruntime.volumes.upkeep import Loop, VolumeUpkeep
 from diegod.cellruntime.volumes.users import DirectoryUsers
 from diegod.contracts.adapters import as_host_repair
 from diegod.contracts.backend import BackendError, ContainerBackend, ReopensLog
-from diegod.internal.v1.command_pb2 import Outcome
 from diegod.models.definitions.features import CACHE_MOUNTS, OUTPUT_IMAGES
 from diegod.models.logs.owners import log_owner
 from diegod.models.network.host_port import host_of
@@ -148,8 +146,7 @@ class Agent:
         )
         self._log = _log.bind()  # once: else for each line, also one that is left out
         self._counters = ContainerCounters()
-        #: Receives each reply of the BBS to a container's report.
-        self.on_reply: Callable[[Container, Outcome], None] = lambda container, outcome: None
+        self.on_event: Callable[[e.Event], None] = lambda event: None  # for the history
         self._rotation = LogRotation(host.directories, self._writer_of)
         self._events: deque[e.Event] = deque()
         self._something = asyncio.Event()
@@ -475,8 +472,7 @@ class Agent:
         self._something.set()
 
     def _handle(self, event: e.Event) -> None:
-        if isinstance(event, e.Answered) and event.handle in self.machine.containers:
-            self.on_reply(self.machine.containers[event.handle], event.outcome)
+        self.on_event(event)
         instructions = self.machine.handle(event, self._clock.monotonic())
         self._log_story(event)
         if isinstance(event, e.RowsListed):  # recovered containers now have their definitions

@@ -12,8 +12,8 @@ import structlog
 
 from diegod.cellruntime.agent import Agent
 from diegod.cellruntime.container_access.usage import measure
-from diegod.cellruntime.core.container import Container
-from diegod.internal.v1.command_pb2 import Outcome
+from diegod.cellruntime.core import events as e
+from diegod.cellruntime.core.shutdown import INTERRUPTED
 from diegod.internal.v1.node_history_pb2 import HistoryQuery, NodeHistory
 from diegod.models.errors import DomainError
 from diegod.models.history.samples import (
@@ -31,7 +31,7 @@ from diegod.security.identity import Principal
 from diegod.telemetry.history.recorder import HistoryRecorder
 from diegod.telemetry.history.store import HistoryStore, HistoryStoreError
 from diegod.v1.history_pb2 import HistoryEvent
-from diegod.v1.record_pb2 import ActualLrp
+from diegod.v1.record_pb2 import ActualLrp, PlacementObstacle
 from diegod.world import Clock
 
 _CAUSE_CHARACTERS_MAX = 500
@@ -57,7 +57,7 @@ class CellHistory:
         self._connections = Counter[SeriesKey]()
         self._restarts: list[tuple[str, HistoryEvent]] = []  # not stored yet; with their domains
         self._copied: set[str] = set()  # the instances for which the events of the BBS are stored
-        agent.on_reply = self._note_restart
+        agent.on_event = self._note_restart
 
     def handlers(self) -> Handlers:
         return {"diegod.internal.v1.NodeHistoryService/Query": self.query}
@@ -73,25 +73,32 @@ class CellHistory:
         await self._store_restarts()
         await self._recorder.close(with_sample=False)
 
-    def _note_restart(self, container: Container, outcome: Outcome) -> None:
-        row, verdict = outcome.actual_lrp, container.verdict
-        if outcome.reason or outcome.unchanged or verdict is None:
-            return
-        if has_crashed(row):
-            kind, cause = HistoryEvent.CRASH, row.crash_reason
-        elif verdict.host_shut_down and row.state == ActualLrp.UNCLAIMED:
-            kind, cause = HistoryEvent.REBOOT, verdict.reason
+    def _note_restart(self, event: e.Event) -> None:
+        """A reply can be lost, and the watch can skip changes, so both count. The store
+        recognizes a repeated event by its time."""
+        if isinstance(event, e.InstanceChanged):
+            row = event.instance
+        elif isinstance(event, e.Answered) and not event.outcome.reason:
+            row = event.outcome.actual_lrp
         else:
             return
-        event = HistoryEvent(
+        # The BBS replaces an instance without a crash if its host shuts down or has no capacity.
+        is_replaced = isinstance(event, e.Answered) and row.state == ActualLrp.UNCLAIMED
+        if has_crashed(row):
+            kind, cause = HistoryEvent.CRASH, row.crash_reason
+        elif is_replaced and row.placement_obstacle != PlacementObstacle.NO_ROOM:
+            kind, cause = HistoryEvent.REBOOT, INTERRUPTED
+        else:
+            return
+        restart = HistoryEvent(
             kind=kind,
+            at=row.since,
             process_guid=row.process_guid,
             number=row.index,
             text=cause[:_CAUSE_CHARACTERS_MAX],
             cell_id=self._agent.machine.state.facts.cell_id,
         )
-        event.at.FromMilliseconds(int(self._clock.wall() * 1000))
-        self._restarts.append((row.domain, event))
+        self._restarts.append((row.domain, restart))
 
     async def _store_restarts(self) -> None:
         events, self._restarts = self._restarts, []

@@ -38,4 +38,4 @@ def test_from_packages_to_a_service_that_survives_a_reboot(site):
     assert "<h1>web/" in m1.run(request).stdout
     history = "diegod stats web --since 1h"
     until("the restart has its cause", lambda: " reboot " in m1.run(history).stdout, 60)
-    assert "cell m2 has no samples" in m1.run(history).stderr
+    until("the gap has a notice", lambda: "cell m2 has no samples" in m1.run(history).stderr, 60)

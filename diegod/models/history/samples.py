@@ -53,6 +53,12 @@ class HistoryPeriod(NamedTuple):
     until: int
     interval_s: int
 
+    @property
+    def is_valid(self) -> bool:
+        """`period_of` may add an interval at each end."""
+        length_s_max = (_POINTS_MAX + 2) * self.interval_s
+        return self.interval_s in RETENTION_BY_INTERVAL and self.until - self.since <= length_s_max
+
 
 def period_of(since: float, until: float, now: float) -> HistoryPeriod:
     """Choose the shortest interval that is still retained, and extend the period to whole ones."""

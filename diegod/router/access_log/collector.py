@@ -4,7 +4,6 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Sequence
 from pathlib import Path
-from random import Random
 from typing import Protocol, runtime_checkable
 
 import structlog
@@ -20,6 +19,7 @@ from diegod.router.access_log.pipe import LogPipe
 from diegod.router.access_log.response_times import ResponseTimes
 from diegod.v1.access_log_pb2 import AccessLogLine, RouterAccessLog
 from diegod.world import Clock, Ids
+from diegod.world.ids import SeededIds
 
 #: Lines are read in batches, which costs far less than reading each line when it arrives.
 _BATCH_S = 0.05
@@ -40,7 +40,7 @@ class AccessLog:
         self._buffers = RouteBuffers()
         self._forwarder = LogForwarder(forwarded_per_s, self._name_instance)
         self._instance_names = InstanceNames()
-        sampling = Random(self._run_id)  # noqa: S311 - it protects nothing
+        sampling = SeededIds(self._run_id)  # `ids` makes a system call for each number
         self.response_times = ResponseTimes(self._instance_names.lrp_of, sampling)
         self._dropped_by_pid: dict[int, int] = {}
         self._dropped_lines = 0

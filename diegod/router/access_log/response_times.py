@@ -2,19 +2,19 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
-from random import Random
 
 from diegod.models.history.samples import Sample, add_responses
 from diegod.router.access_log.log_format import parse_timing
+from diegod.world import Ids
 
 #: Of the lines of one route that arrive together. Each of the chosen lines stands for several.
 _PARSED_LINES_MAX = 32
 
 
 class ResponseTimes:
-    def __init__(self, lrp_of: Callable[[str], str], random: Random) -> None:
+    def __init__(self, lrp_of: Callable[[str], str], ids: Ids) -> None:
         """`lrp_of` returns the process guid for an instance guid, or ""."""
-        self._lrp_of, self._random = lrp_of, random
+        self._lrp_of, self._ids = lrp_of, ids
         self._histograms: defaultdict[str, Sample] = defaultdict(Counter)
         self.total_ms = Counter[str]()  # by process guid; `take` does not reset it
 
@@ -23,7 +23,7 @@ class ResponseTimes:
         size = -(-len(lines) // _PARSED_LINES_MAX)
         for start in range(0, len(lines), size):
             group = lines[start : start + size]
-            timing = parse_timing(self._random.choice(group))
+            timing = parse_timing(group[int(self._ids.uniform(0, len(group))) % len(group)])
             if timing and (guid := self._lrp_of(timing.instance_guid)):
                 count = timing.requests * len(group)
                 add_responses(self._histograms[guid], timing.duration_ms, count)

@@ -17,6 +17,7 @@ from diegod.models.history.samples import (
     MACHINE,
     SAMPLE_S,
     CpuReading,
+    HistoryPeriod,
     Sample,
     SeriesKey,
     usage_sample,
@@ -66,6 +67,8 @@ class HistoryRecorder:
             self._report(error)
 
     async def query(self, query: HistoryQuery) -> NodeHistory:
+        if not HistoryPeriod(query.since, query.until, query.interval_s).is_valid:
+            return NodeHistory(failure=HistoryGap.UNREADABLE)
         try:
             return await asyncio.to_thread(self._store.query, query)
         except HistoryStoreError as error:

@@ -114,14 +114,17 @@ class HistoryStore:
                 self._expired_at = until
 
     def add_events(self, events: Iterable[tuple[str, HistoryEvent]]) -> None:
-        """Each event comes with its domain. One that is already stored is replaced."""
+        """Each event comes with its domain. A new restart is also counted in the samples."""
         with self._transaction() as db:
             for domain, each in events:
                 series = _series(db, SeriesKey(domain, each.process_guid))
                 at = each.at.ToMilliseconds() / 1000
                 row = (series, each.kind, at, each.number, each.SerializeToString())
-                db.execute("INSERT OR REPLACE INTO events VALUES (?, ?, ?, ?, ?)", row)
-                if each.kind in (HistoryEvent.CRASH, HistoryEvent.REBOOT):  # outlasts the event
+                if each.kind not in (HistoryEvent.CRASH, HistoryEvent.REBOOT):
+                    db.execute("INSERT OR REPLACE INTO events VALUES (?, ?, ?, ?, ?)", row)
+                elif db.execute(
+                    "INSERT OR IGNORE INTO events VALUES (?, ?, ?, ?, ?)", row
+                ).rowcount:
                     counted = self._rows(int(at), int(at) + 1, series, Counter(restarts=1))
                     db.executemany(self._insert, counted)
 

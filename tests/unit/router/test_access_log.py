@@ -5,7 +5,6 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
-from random import Random
 from typing import Any
 
 import pytest
@@ -20,6 +19,7 @@ from diegod.router.access_log import pipe
 from diegod.router.access_log.response_times import ResponseTimes
 from diegod.router.haproxy_emitter import HaproxyEmitter
 from diegod.v1.access_log_pb2 import AccessLogFilter, AccessLogLine, RouterAccessLog
+from diegod.world.ids import SeededIds
 from tests.unit.router.real_proxy import asked, last_response, needs_haproxy, program
 
 pytestmark = needs_haproxy
@@ -243,7 +243,7 @@ async def test_a_slow_response_is_not_averaged_with_earlier_ones(
 
 
 def test_a_sample_of_the_lines_stands_for_all_of_them() -> None:
-    times = ResponseTimes(lambda instance: "web", Random(1))
+    times = ResponseTimes(lambda instance: "web", SeededIds(1))
     for _ in range(100):
         times.add([b"5\t4\tweb-0\t-", b"800\t-1\tweb-1\t16"] * 320)
     times.add([b"", b"x\ty\tz\t-"])
