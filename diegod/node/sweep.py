@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
+from diegod.cellruntime.disk.directories import FileDirectories
 from diegod.cellruntime.records.store import FileRecords
 from diegod.config.errors import ConfigError
 from diegod.config.load import load_settings
@@ -47,6 +48,7 @@ async def sweep(config: Path) -> None:
                 await backend.close()
         await stop_replication(settings, data)
         await _record_shutdown(data)
+        await _retain_logs(data)
         shutil.rmtree(data / "containers", ignore_errors=True)
         directory_lock.mark_clean(data)
     finally:
@@ -59,6 +61,13 @@ async def _record_shutdown(data: Path) -> None:
     with suppress(OSError):  # a full disk must not keep anything from being removed
         started = (each for each in await records.load() if each.boot_id)
         await records.change({each.handle: replace(each, boot_id="swept") for each in started})
+
+
+async def _retain_logs(data: Path) -> None:
+    directories = FileDirectories(data, lambda function: asyncio.to_thread(function))
+    with suppress(OSError):  # a full disk must not keep anything from being removed
+        for container in data.glob("containers/*"):
+            await directories.keep_log(container.name)
 
 
 async def sweep_all(configs: list[Path]) -> list[str]:

@@ -158,3 +158,14 @@ def test_a_setting_forwards_new_lines(dev):
         dev.run("task", "run", "--name", "hello", "--", "echo", "hi").succeeded()
         assert server.recv(999).endswith(b" default.hello 0 stdout - hi")
         dev.run("config", "unset", key).succeeded()
+
+
+def test_a_stopped_dev_cluster_retains_the_logs_of_its_containers(tmp_path_factory):
+    terminal = new_terminal(tmp_path_factory.mktemp("stop"))
+    with dev_cluster(terminal, "exec", "--cells", "1") as first:
+        first.run("lrp", "run", "talk", "--", "sh", "-c", "echo up; exec sleep 600").succeeded()
+        until("the first line", lambda: first.run("logs", "talk").out)
+        first.interrupt()
+        with dev_cluster(terminal, "exec", "--cells", "1") as second:
+            words = ("logs", "talk", "--since", "1h")
+            assert until("both lines", lambda: second.run(*words).out.count("up\n") == 2, 60)
