@@ -1,5 +1,6 @@
 """`diegod df` and the commands that it prints, after real pushes."""
 
+import asyncio
 import os
 import shlex
 from pathlib import Path
@@ -58,6 +59,13 @@ def test_prune_frees_old_releases_and_removed_apps_at_once(cluster, app):
         app.set_version(str(number))
         (app.directory / "f.bin").write_bytes(os.urandom(5 * MB))
         app.push("-n", "0").succeeded()
+
+    async def are_copied():
+        async with dev.client() as client:
+            images = (await client.imported_images.overview(with_layers=True)).images
+        return all(len(each.cell_ids) == 2 for each in images)
+
+    until("no copy is in progress", lambda: asyncio.run(are_copied()), WAIT_S)
     for disk in disks(dev):
         assert total_mb(disk["parts"]) == pytest.approx(du_mb(dev, disk["cell_id"]), abs=1)
 
