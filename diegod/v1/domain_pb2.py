@@ -26,7 +26,7 @@ from diegod.v1 import definition_pb2 as diegod_dot_v1_dot_definition__pb2
 from diegod.v1 import record_pb2 as diegod_dot_v1_dot_record__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x64iegod/v1/domain.proto\x12\tdiegod.v1\x1a\x1a\x64iegod/v1/definition.proto\x1a\x16\x64iegod/v1/record.proto\"\x8e\x02\n\x13UpsertDomainRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\r\n\x05ttl_s\x18\x03 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\x12\'\n\x06\x65gress\x18\x05 \x01(\x0b\x32\x17.diegod.v1.DomainEgress\x12%\n\x05quota\x18\x06 \x01(\x0b\x32\x16.diegod.v1.DomainQuota\x12\x16\n\x0ekeep_freshness\x18\x07 \x01(\x08\x12\x15\n\radd_hostnames\x18\x08 \x03(\t\x12\x18\n\x10remove_hostnames\x18\t \x03(\t\x12\x1c\n\x04jobs\x18\n \x03(\x0b\x32\x0e.diegod.v1.Job\"6\n\x11UpsertDomainReply\x12!\n\x06\x64omain\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Domain\"z\n\x16SetDomainAccessRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\x12-\n\x06\x63hange\x18\x04 \x01(\x0b\x32\x1d.diegod.v1.DomainAccessChange\"9\n\x14SetDomainAccessReply\x12!\n\x06\x64omain\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Domain\"\xf6\x01\n\x12\x44omainAccessChange\x12:\n\tisolation\x18\x01 \x01(\x0e\x32\'.diegod.v1.DomainAccessChange.Isolation\x12\'\n\tadd_rules\x18\x02 \x03(\x0b\x32\x14.diegod.v1.AllowRule\x12*\n\x0cremove_rules\x18\x03 \x03(\x0b\x32\x14.diegod.v1.AllowRule\x12\x15\n\rreplace_rules\x18\x04 \x01(\x08\"8\n\tIsolation\x12\r\n\tUNCHANGED\x10\x00\x12\x06\n\x02ON\x10\x01\x12\x07\n\x03OFF\x10\x02\x12\x0b\n\x07\x44\x45\x46\x41ULT\x10\x03\"\x8f\x01\n\x15SetMaintenanceRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\x12\x10\n\x08hostname\x18\x04 \x01(\t\x12\x0c\n\x04path\x18\x05 \x01(\t\x12\x0f\n\x07\x65nabled\x18\x06 \x01(\x08\x12\x12\n\nallow_from\x18\x07 \x03(\t\"K\n\x13SetMaintenanceReply\x12!\n\x06\x64omain\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Domain\x12\x11\n\tunchanged\x18\x02 \x01(\x08\"#\n\x12ListDomainsRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\"}\n\x10ListDomainsReply\x12(\n\x07\x64omains\x18\x01 \x03(\x0b\x32\x17.diegod.v1.DomainStatus\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12-\n\rdefault_quota\x18\x03 \x01(\x0b\x32\x16.diegod.v1.DomainQuota\"H\n\x13RemoveDomainRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"%\n\x11RemoveDomainReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"\xec\x01\n\x0c\x44omainStatus\x12!\n\x06\x64omain\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Domain\x12\r\n\x05\x66resh\x18\x02 \x01(\x08\x12\x0c\n\x04lrps\x18\x03 \x01(\r\x12\r\n\x05tasks\x18\x04 \x01(\r\x12.\n\x10would_be_removed\x18\x05 \x03(\x0b\x32\x14.diegod.v1.ActualLrp\x12%\n\x05quota\x18\x06 \x01(\x0b\x32\x16.diegod.v1.DomainQuota\x12$\n\x04used\x18\x07 \x01(\x0b\x32\x16.diegod.v1.DomainQuota\x12\x10\n\x08isolated\x18\x08 \x01(\x08\x32\x88\x03\n\rDomainService\x12\x46\n\x06Upsert\x12\x1e.diegod.v1.UpsertDomainRequest\x1a\x1c.diegod.v1.UpsertDomainReply\x12O\n\tSetAccess\x12!.diegod.v1.SetDomainAccessRequest\x1a\x1f.diegod.v1.SetDomainAccessReply\x12R\n\x0eSetMaintenance\x12 .diegod.v1.SetMaintenanceRequest\x1a\x1e.diegod.v1.SetMaintenanceReply\x12\x42\n\x04List\x12\x1d.diegod.v1.ListDomainsRequest\x1a\x1b.diegod.v1.ListDomainsReply\x12\x46\n\x06Remove\x12\x1e.diegod.v1.RemoveDomainRequest\x1a\x1c.diegod.v1.RemoveDomainReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x64iegod/v1/domain.proto\x12\tdiegod.v1\x1a\x1a\x64iegod/v1/definition.proto\x1a\x16\x64iegod/v1/record.proto\"\x8e\x02\n\x13UpsertDomainRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\r\n\x05ttl_s\x18\x03 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\x12\'\n\x06\x65gress\x18\x05 \x01(\x0b\x32\x17.diegod.v1.DomainEgress\x12%\n\x05quota\x18\x06 \x01(\x0b\x32\x16.diegod.v1.DomainQuota\x12\x16\n\x0ekeep_freshness\x18\x07 \x01(\x08\x12\x15\n\radd_hostnames\x18\x08 \x03(\t\x12\x18\n\x10remove_hostnames\x18\t \x03(\t\x12\x1c\n\x04jobs\x18\n \x03(\x0b\x32\x0e.diegod.v1.Job\"6\n\x11UpsertDomainReply\x12!\n\x06\x64omain\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Domain\"z\n\x16SetDomainAccessRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\x12-\n\x06\x63hange\x18\x04 \x01(\x0b\x32\x1d.diegod.v1.DomainAccessChange\"9\n\x14SetDomainAccessReply\x12!\n\x06\x64omain\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Domain\"\x9a\x02\n\x12\x44omainAccessChange\x12:\n\tisolation\x18\x01 \x01(\x0e\x32\'.diegod.v1.DomainAccessChange.Isolation\x12\'\n\tadd_rules\x18\x02 \x03(\x0b\x32\x14.diegod.v1.AllowRule\x12*\n\x0cremove_rules\x18\x03 \x03(\x0b\x32\x14.diegod.v1.AllowRule\x12\x15\n\rreplace_rules\x18\x04 \x01(\x08\x12\x15\n\x08\x63onfined\x18\x05 \x01(\x08H\x00\x88\x01\x01\"8\n\tIsolation\x12\r\n\tUNCHANGED\x10\x00\x12\x06\n\x02ON\x10\x01\x12\x07\n\x03OFF\x10\x02\x12\x0b\n\x07\x44\x45\x46\x41ULT\x10\x03\x42\x0b\n\t_confined\"\x8f\x01\n\x15SetMaintenanceRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\x12\x10\n\x08hostname\x18\x04 \x01(\t\x12\x0c\n\x04path\x18\x05 \x01(\t\x12\x0f\n\x07\x65nabled\x18\x06 \x01(\x08\x12\x12\n\nallow_from\x18\x07 \x03(\t\"K\n\x13SetMaintenanceReply\x12!\n\x06\x64omain\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Domain\x12\x11\n\tunchanged\x18\x02 \x01(\x08\"#\n\x12ListDomainsRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\"}\n\x10ListDomainsReply\x12(\n\x07\x64omains\x18\x01 \x03(\x0b\x32\x17.diegod.v1.DomainStatus\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12-\n\rdefault_quota\x18\x03 \x01(\x0b\x32\x16.diegod.v1.DomainQuota\"H\n\x13RemoveDomainRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"%\n\x11RemoveDomainReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"\xec\x01\n\x0c\x44omainStatus\x12!\n\x06\x64omain\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Domain\x12\r\n\x05\x66resh\x18\x02 \x01(\x08\x12\x0c\n\x04lrps\x18\x03 \x01(\r\x12\r\n\x05tasks\x18\x04 \x01(\r\x12.\n\x10would_be_removed\x18\x05 \x03(\x0b\x32\x14.diegod.v1.ActualLrp\x12%\n\x05quota\x18\x06 \x01(\x0b\x32\x16.diegod.v1.DomainQuota\x12$\n\x04used\x18\x07 \x01(\x0b\x32\x16.diegod.v1.DomainQuota\x12\x10\n\x08isolated\x18\x08 \x01(\x08\x32\x88\x03\n\rDomainService\x12\x46\n\x06Upsert\x12\x1e.diegod.v1.UpsertDomainRequest\x1a\x1c.diegod.v1.UpsertDomainReply\x12O\n\tSetAccess\x12!.diegod.v1.SetDomainAccessRequest\x1a\x1f.diegod.v1.SetDomainAccessReply\x12R\n\x0eSetMaintenance\x12 .diegod.v1.SetMaintenanceRequest\x1a\x1e.diegod.v1.SetMaintenanceReply\x12\x42\n\x04List\x12\x1d.diegod.v1.ListDomainsRequest\x1a\x1b.diegod.v1.ListDomainsReply\x12\x46\n\x06Remove\x12\x1e.diegod.v1.RemoveDomainRequest\x1a\x1c.diegod.v1.RemoveDomainReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -43,23 +43,23 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SETDOMAINACCESSREPLY']._serialized_start=542
   _globals['_SETDOMAINACCESSREPLY']._serialized_end=599
   _globals['_DOMAINACCESSCHANGE']._serialized_start=602
-  _globals['_DOMAINACCESSCHANGE']._serialized_end=848
-  _globals['_DOMAINACCESSCHANGE_ISOLATION']._serialized_start=792
-  _globals['_DOMAINACCESSCHANGE_ISOLATION']._serialized_end=848
-  _globals['_SETMAINTENANCEREQUEST']._serialized_start=851
-  _globals['_SETMAINTENANCEREQUEST']._serialized_end=994
-  _globals['_SETMAINTENANCEREPLY']._serialized_start=996
-  _globals['_SETMAINTENANCEREPLY']._serialized_end=1071
-  _globals['_LISTDOMAINSREQUEST']._serialized_start=1073
-  _globals['_LISTDOMAINSREQUEST']._serialized_end=1108
-  _globals['_LISTDOMAINSREPLY']._serialized_start=1110
-  _globals['_LISTDOMAINSREPLY']._serialized_end=1235
-  _globals['_REMOVEDOMAINREQUEST']._serialized_start=1237
-  _globals['_REMOVEDOMAINREQUEST']._serialized_end=1309
-  _globals['_REMOVEDOMAINREPLY']._serialized_start=1311
-  _globals['_REMOVEDOMAINREPLY']._serialized_end=1348
-  _globals['_DOMAINSTATUS']._serialized_start=1351
-  _globals['_DOMAINSTATUS']._serialized_end=1587
-  _globals['_DOMAINSERVICE']._serialized_start=1590
-  _globals['_DOMAINSERVICE']._serialized_end=1982
+  _globals['_DOMAINACCESSCHANGE']._serialized_end=884
+  _globals['_DOMAINACCESSCHANGE_ISOLATION']._serialized_start=815
+  _globals['_DOMAINACCESSCHANGE_ISOLATION']._serialized_end=871
+  _globals['_SETMAINTENANCEREQUEST']._serialized_start=887
+  _globals['_SETMAINTENANCEREQUEST']._serialized_end=1030
+  _globals['_SETMAINTENANCEREPLY']._serialized_start=1032
+  _globals['_SETMAINTENANCEREPLY']._serialized_end=1107
+  _globals['_LISTDOMAINSREQUEST']._serialized_start=1109
+  _globals['_LISTDOMAINSREQUEST']._serialized_end=1144
+  _globals['_LISTDOMAINSREPLY']._serialized_start=1146
+  _globals['_LISTDOMAINSREPLY']._serialized_end=1271
+  _globals['_REMOVEDOMAINREQUEST']._serialized_start=1273
+  _globals['_REMOVEDOMAINREQUEST']._serialized_end=1345
+  _globals['_REMOVEDOMAINREPLY']._serialized_start=1347
+  _globals['_REMOVEDOMAINREPLY']._serialized_end=1384
+  _globals['_DOMAINSTATUS']._serialized_start=1387
+  _globals['_DOMAINSTATUS']._serialized_end=1623
+  _globals['_DOMAINSERVICE']._serialized_start=1626
+  _globals['_DOMAINSERVICE']._serialized_end=2018
 # @@protoc_insertion_point(module_scope)

@@ -114,7 +114,7 @@ class SetDomainAccessRequest(_message.Message):
     CHANGE_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     domain: _builtins.str
-    """The domain that receives the connections"""
+    """The domain to change. For an allow rule, it receives the connections"""
     cause: _builtins.str
     @_builtins.property
     def change(self) -> Global___DomainAccessChange: ...
@@ -156,7 +156,7 @@ Global___SetDomainAccessReply: _TypeAlias = SetDomainAccessReply  # noqa: Y015
 
 @_typing.final
 class DomainAccessChange(_message.Message):
-    """A change to the access that the containers of other domains have to a domain."""
+    """A change to the access between a domain and the other domains."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -183,9 +183,12 @@ class DomainAccessChange(_message.Message):
     ADD_RULES_FIELD_NUMBER: _builtins.int
     REMOVE_RULES_FIELD_NUMBER: _builtins.int
     REPLACE_RULES_FIELD_NUMBER: _builtins.int
+    CONFINED_FIELD_NUMBER: _builtins.int
     isolation: Global___DomainAccessChange.Isolation.ValueType
     replace_rules: _builtins.bool
     """Remove all rules that are not in `add_rules`"""
+    confined: _builtins.bool
+    """Close all other domains to the containers of this one. Unset: unchanged"""
     @_builtins.property
     def add_rules(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.AllowRule]: ...
     @_builtins.property
@@ -199,12 +202,15 @@ class DomainAccessChange(_message.Message):
         add_rules: _abc.Iterable[_record_pb2.AllowRule] | None = ...,
         remove_rules: _abc.Iterable[_record_pb2.AllowRule] | None = ...,
         replace_rules: _builtins.bool = ...,
+        confined: _builtins.bool | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_confined", b"_confined", "confined", b"confined"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["add_rules", b"add_rules", "isolation", b"isolation", "remove_rules", b"remove_rules", "replace_rules", b"replace_rules"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_confined", b"_confined", "add_rules", b"add_rules", "confined", b"confined", "isolation", b"isolation", "remove_rules", b"remove_rules", "replace_rules", b"replace_rules"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__confined: _TypeAlias = _typing.Literal["confined"]  # noqa: Y015
+    _WhichOneofArgType__confined: _TypeAlias = _typing.Literal["_confined", b"_confined"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__confined) -> _WhichOneofReturnType__confined | None: ...
 
 Global___DomainAccessChange: _TypeAlias = DomainAccessChange  # noqa: Y015
 

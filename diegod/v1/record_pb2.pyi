@@ -2699,11 +2699,14 @@ class Domain(_message.Message):
     ALLOW_RULES_FIELD_NUMBER: _builtins.int
     JOBS_FIELD_NUMBER: _builtins.int
     MAINTENANCE_FIELD_NUMBER: _builtins.int
+    CONFINED_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
     ttl_s: _builtins.int
     """0: always fresh"""
     isolated: _builtins.bool
     """It is closed to the containers of other domains. Unset: as `[network] isolate_domains` specifies"""
+    confined: _builtins.bool
+    """For its containers, every other domain is isolated"""
     @_builtins.property
     def fresh_until(self) -> _timestamp_pb2.Timestamp: ...
     @_builtins.property
@@ -2746,10 +2749,11 @@ class Domain(_message.Message):
         allow_rules: _abc.Iterable[Global___AllowRule] | None = ...,
         jobs: _abc.Iterable[Global___Job] | None = ...,
         maintenance: _abc.Iterable[Global___RouteMaintenance] | None = ...,
+        confined: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_isolated", b"_isolated", "fresh_until", b"fresh_until", "isolated", b"isolated", "provenance", b"provenance", "quota", b"quota"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_isolated", b"_isolated", "allow_rules", b"allow_rules", "domain", b"domain", "egress_rules", b"egress_rules", "fresh_until", b"fresh_until", "hostnames", b"hostnames", "isolated", b"isolated", "jobs", b"jobs", "maintenance", b"maintenance", "provenance", b"provenance", "quota", b"quota", "ttl_s", b"ttl_s"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_isolated", b"_isolated", "allow_rules", b"allow_rules", "confined", b"confined", "domain", b"domain", "egress_rules", b"egress_rules", "fresh_until", b"fresh_until", "hostnames", b"hostnames", "isolated", b"isolated", "jobs", b"jobs", "maintenance", b"maintenance", "provenance", b"provenance", "quota", b"quota", "ttl_s", b"ttl_s"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__isolated: _TypeAlias = _typing.Literal["isolated"]  # noqa: Y015
     _WhichOneofArgType__isolated: _TypeAlias = _typing.Literal["_isolated", b"_isolated"]  # noqa: Y015
@@ -2913,10 +2917,11 @@ class NetworkPolicy(_message.Message):
     DOMAINS_FIELD_NUMBER: _builtins.int
     CLOSED_HOST_PORTS_FIELD_NUMBER: _builtins.int
     CLOSED_PUBLISHED_PORTS_FIELD_NUMBER: _builtins.int
+    PORTS_CLOSED_TO_CONFINED_FIELD_NUMBER: _builtins.int
     isolate_by_default: _builtins.bool
     @_builtins.property
     def domains(self) -> _containers.RepeatedCompositeFieldContainer[Global___Domain]:
-        """Only `domain`, `isolated` and `allow_rules` are set"""
+        """Only `domain`, `isolated`, `confined` and `allow_rules` are set"""
 
     @_builtins.property
     def closed_host_ports(self) -> _containers.RepeatedCompositeFieldContainer[Global___CellPort]:
@@ -2926,6 +2931,10 @@ class NetworkPolicy(_message.Message):
     def closed_published_ports(self) -> _containers.RepeatedCompositeFieldContainer[Global___CellPublishedPort]:
         """The published ports of the same instances. Sent only to cells"""
 
+    @_builtins.property
+    def ports_closed_to_confined(self) -> _containers.RepeatedCompositeFieldContainer[Global___CellPublishedPort]:
+        """The fixed and published host ports of all other instances, which are closed only to confined domains. Sent only to cells, while a domain is confined"""
+
     def __init__(
         self,
         *,
@@ -2933,10 +2942,11 @@ class NetworkPolicy(_message.Message):
         domains: _abc.Iterable[Global___Domain] | None = ...,
         closed_host_ports: _abc.Iterable[Global___CellPort] | None = ...,
         closed_published_ports: _abc.Iterable[Global___CellPublishedPort] | None = ...,
+        ports_closed_to_confined: _abc.Iterable[Global___CellPublishedPort] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["closed_host_ports", b"closed_host_ports", "closed_published_ports", b"closed_published_ports", "domains", b"domains", "isolate_by_default", b"isolate_by_default"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["closed_host_ports", b"closed_host_ports", "closed_published_ports", b"closed_published_ports", "domains", b"domains", "isolate_by_default", b"isolate_by_default", "ports_closed_to_confined", b"ports_closed_to_confined"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

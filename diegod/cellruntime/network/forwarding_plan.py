@@ -182,24 +182,29 @@ class ForwardingPlan:
     def judge_access(self, flow: TrackedFlow) -> FlowAction:
         """Cut a connection that the policy forbids, and release one that it permits again."""
         container = self._containers.get(ipv4_of(flow.source))
-        if container is None or not self._is_checked(flow):
+        is_confined = container is not None and container.scope.domain in self._policy.confined
+        if container is None or not self._is_checked(flow, is_confined=is_confined):
             is_permitted = True
         else:
             number, port = self._numbers[container.scope], NetworkPort(flow.protocol, flow.port)
-            is_permitted = permissions.is_permitted(self.elements, number, flow.destination, port)
+            is_permitted = permissions.is_permitted(
+                self.elements, number, flow.destination, port, is_confined=is_confined
+            )
         if flow.mark == ruleset.CUT_MARK:
             return FlowAction.FORGET if is_permitted else FlowAction.KEEP
         return FlowAction.KEEP if is_permitted else FlowAction.CUT
 
-    def _is_checked(self, flow: TrackedFlow) -> bool:
+    def _is_checked(self, flow: TrackedFlow, *, is_confined: bool) -> bool:
         """Whether the chain `from_container` sends this connection to `check`."""
         if flow.port == _DNS_PORT and ip_address(flow.target).is_loopback:
             return False  # a query to the cell's DNS server
         if _host(flow.destination) in self.elements:
             fixed = _guarded_host_port(flow.destination, flow.port)
             port = NetworkPort(flow.protocol, flow.port)
-            published = permissions.guarded_published(flow.destination, port)
-            is_listed = fixed in self.elements or published in self.elements
+            guards = [ruleset.GUARDED_PUBLISHED]
+            guards += [ruleset.GUARDED_IF_CONFINED] if is_confined else []
+            published = (permissions.guarded_published(g, flow.destination, port) for g in guards)
+            is_listed = any(each in self.elements for each in (fixed, *published))
             return is_listed or any(flow.port in ports for ports in self._guarded)
         address = ip_address(flow.destination)
         return any(address in each for each in (SERVICE_RANGE, *self._subnets))
@@ -246,6 +251,7 @@ class ForwardingPlan:
         outdated.domains |= changed_domains(before, after)
         if (
             policy.isolates_any != self._policy.isolates_any
+            or policy.confined != self._policy.confined
             or before.isolate_by_default != after.isolate_by_default
         ):
             outdated.domains.update(each.domain for each in directory.services.values())
@@ -282,9 +288,13 @@ class ForwardingPlan:
                 yield Element(peers, path.ip)
 
     def _of_published(self) -> Iterator[Element]:
-        for closed in self._policy_message.closed_published_ports:
-            if way := self._ways.get(closed.cell_id):
-                yield from permissions.of_published(self._numbers, closed, way.hosts)
+        guarded = {ruleset.GUARDED_PUBLISHED: self._policy_message.closed_published_ports}
+        if any(scope.domain in self._policy.confined for scope in self._numbers):
+            guarded[ruleset.GUARDED_IF_CONFINED] = self._policy_message.ports_closed_to_confined
+        for guard, ports in guarded.items():
+            for closed in ports:
+                if way := self._ways.get(closed.cell_id):
+                    yield from permissions.of_published(guard, self._numbers, closed, way.hosts)
 
     def _update_scopes(self, resolvers: Mapping[Scope, str], outdated: _Outdated) -> bool:
         """Return whether a scope or its DNS server has changed."""
@@ -350,6 +360,8 @@ class ForwardingPlan:
             yield Element(ruleset.HAIRPINS, f"{address} . {address}")
             for ip in (address, ipv6_of(address)) if self._topology.has_ipv6 else (address,):
                 yield Element(ruleset.set_for(ruleset.SCOPES, ip), ip, str(self._numbers[scope]))
+                if scope.domain in self._policy.confined:
+                    yield Element(ruleset.set_for(ruleset.CONFINED, ip), ip)
                 if container.is_internal:
                     yield Element(ruleset.set_for(ruleset.INTERNAL, ip), ip)
             if resolver := self._resolvers[scope]:

@@ -44,46 +44,50 @@ def of_addresses(
     policy: AccessPolicy, scopes: ScopeNumbers, callee: Callee, addresses: Iterable[str]
 ) -> Iterator[Element]:
     public = policy.public_ports(callee)
-    accesses = [(number, policy.access(scope, callee)) for scope, number in scopes.items()]
+    accesses = [(scope, number, policy.access(scope, callee)) for scope, number in scopes.items()]
     for address in addresses:
         yield from (_public(address, port) for port in public)
-        for number, access in accesses:
+        for scope, number, access in accesses:
             if access.is_complete:
                 yield Element(ruleset.OPEN, f"{number} . {address}")
             elif access.rule is AccessRule.NO_SHARED_NETWORK and public:
                 yield Element(ruleset.CLOSED, f"{number} . {address}")
             else:
-                yield from (_open(number, address, port) for port in access.ports - public)
+                ports = access.ports if scope.domain in policy.confined else access.ports - public
+                yield from (_open(number, address, port) for port in ports)
 
 
 def of_published(
-    scopes: ScopeNumbers, closed: CellPublishedPort, hosts: Sequence[str]
+    guard: str, scopes: ScopeNumbers, closed: CellPublishedPort, hosts: Sequence[str]
 ) -> Iterator[Element]:
-    """A published port of an isolated domain is open only to that domain's containers."""
+    """Add a published port to the set `guard`, and open it to the containers of its own domain."""
     claim = claim_of(closed.port)
     numbers = [number for scope, number in scopes.items() if scope.domain == closed.domain]
     for host in (
         each for each in hosts if claim.host_ip in ("", each, "::" if ":" in each else "")
     ):
         for port in (NetworkPort(UDP if claim.udp else TCP, each) for each in claim.numbers):
-            yield guarded_published(host, port)
+            yield guarded_published(guard, host, port)
             yield from (_open(number, host, port) for number in numbers)
 
 
-def guarded_published(address: str, port: NetworkPort) -> Element:
+def guarded_published(guard: str, address: str, port: NetworkPort) -> Element:
     return Element(
-        ruleset.set_for(ruleset.GUARDED_PUBLISHED, address),
+        ruleset.set_for(guard, address),
         f"{address} . {port.protocol} . {port.number}",
     )
 
 
-def is_permitted(elements: Elements, number: int, address: str, port: NetworkPort) -> bool:
+def is_permitted(
+    elements: Elements, number: int, address: str, port: NetworkPort, *, is_confined: bool = False
+) -> bool:
     """Return what the chain `check` decides about a connection from this scope."""
     if Element(ruleset.OPEN, f"{number} . {address}") in elements:
         return True
     if Element(ruleset.CLOSED, f"{number} . {address}") in elements:
         return False
-    return _public(address, port) in elements or _open(number, address, port) in elements
+    is_public = not is_confined and _public(address, port) in elements
+    return is_public or _open(number, address, port) in elements
 
 
 def _of_exposure(service: Service, placed: Sequence[PlacedInstance]) -> Iterator[Element]:
@@ -101,9 +105,12 @@ def _of_host_ports(
 ) -> Iterator[Element]:
     """A host port is open to those who may connect to the container port behind it."""
     public = policy.public_ports(callee)
-    accesses = [(number, policy.access(scope, callee)) for scope, number in scopes.items()]
+    accesses = [(scope, policy.access(scope, callee)) for scope in scopes]
+    own = [scope for scope in scopes if scope.domain == callee.scope.domain]
     for port in callee.declared:
-        numbers = [number for number, access in accesses if access.permits(port)]
+        callers = [scope for scope, access in accesses if access.permits(port)]
+        if port in public:
+            callers = [scope for scope in (*callers, *own) if scope.domain in policy.confined]
         for each in placed:
             if not (host_port := each.host_port(port.number)):
                 continue
@@ -111,8 +118,7 @@ def _of_host_ports(
             for host in each.way.hosts:
                 if port in public:
                     yield _public(host, at)
-                else:
-                    yield from (_open(number, host, at) for number in numbers)
+                yield from (_open(scopes[scope], host, at) for scope in callers)
 
 
 def _public(address: str, port: NetworkPort) -> Element:

@@ -26,6 +26,7 @@ SCOPES = "scopes"  # address -> the number of its scope
 RESOLVERS = "resolvers"  # address -> the address of its DNS server
 HAIRPINS = "hairpins"  # address . the same address
 INTERNAL = "internal"  # the addresses of those that must not connect to the outside
+CONFINED = "confined"  # the addresses of those to which PUBLIC_PORTS does not apply
 PROBES = "probes"  # the addresses of the probe endpoints, which reach only PROBE_PORT
 PROBE_PORT = 9997
 # The machines of the cluster.
@@ -34,6 +35,7 @@ HOSTS = "hosts"  # every address at which host ports listen
 GUARDED_PORTS = "guarded_ports"  # the host ports that need a permission
 GUARDED_HOST_PORTS = "guarded_host_ports"  # address . port: fixed ports need it only on their cell
 GUARDED_PUBLISHED = "guarded_published"  # address . protocol . port: the same for published ports
+GUARDED_IF_CONFINED = "guarded_if_confined"  # address . protocol . port: the same, for CONFINED
 VXLAN_PEERS, VXLAN_PEERS_6 = "vxlan_peers", "vxlan_peers6"
 # The filter for outsiders.
 PRIVATE_PORTS = "private_ports"  # host ports of this cell that only the next two sets may use
@@ -72,11 +74,13 @@ _SETS = {
     HAIRPINS: "set type ipv4_addr . ipv4_addr",
     PROBES: "set type ipv4_addr",
     INTERNAL: "set type ipv4_addr",
+    CONFINED: "set type ipv4_addr",
     SUBNETS: "set type ipv4_addr; flags interval",
     HOSTS: "set type ipv4_addr",
     GUARDED_PORTS: "set type inet_service; flags interval",
     GUARDED_HOST_PORTS: "set type ipv4_addr . inet_service",
     GUARDED_PUBLISHED: "set type ipv4_addr . inet_proto . inet_service",
+    GUARDED_IF_CONFINED: "set type ipv4_addr . inet_proto . inet_service",
     VXLAN_PEERS: "set type ipv4_addr",
     VXLAN_PEERS_6: "set type ipv6_addr",
     PRIVATE_PORTS: "set type inet_service",
@@ -104,6 +108,7 @@ _SETS = {
 _DUAL_STACK = (
     SCOPES,
     INTERNAL,
+    CONFINED,
     HOSTS,
     MACHINES,
     CLIENTS,
@@ -111,6 +116,7 @@ _DUAL_STACK = (
     PRIVATE_HOST_PORTS,
     GUARDED_HOST_PORTS,
     GUARDED_PUBLISHED,
+    GUARDED_IF_CONFINED,
     OPEN_PORTS,
     PUBLIC_PORTS,
 )
@@ -246,7 +252,7 @@ def _nat_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
             f"ct mark set ip saddr map @{SCOPES}",
             f"ct mark . ip daddr @{OPEN} return",
             f"ct mark . ip daddr @{CLOSED} goto refuse",
-            f"{_DESTINATION} @{PUBLIC_PORTS} return",
+            f"ip saddr != @{CONFINED} {_DESTINATION} @{PUBLIC_PORTS} return",
             f"ct mark . {_DESTINATION} @{OPEN_PORTS} return",
             "goto refuse",
         ],
@@ -259,6 +265,7 @@ def _nat_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
             f"{_TCP_OR_UDP} th dport @{GUARDED_PORTS} goto to_container",
             f"{_TCP_OR_UDP} ip daddr . th dport @{GUARDED_HOST_PORTS} goto to_container",
             f"{_DESTINATION} @{GUARDED_PUBLISHED} goto to_container",
+            f"ip saddr @{CONFINED} {_DESTINATION} @{GUARDED_IF_CONFINED} goto to_container",
         ],
     )
     yield (
@@ -319,7 +326,7 @@ def _ipv6_chains() -> Iterator[tuple[str, list[str]]]:
     yield (
         "check6",
         [
-            f"{destination} @{PUBLIC_PORTS}6 return",
+            f"ip6 saddr != @{CONFINED}6 {destination} @{PUBLIC_PORTS}6 return",
             "ct mark set 0",
             f"ct mark set ip6 saddr map @{SCOPES}6",
             f"ct mark . {destination} @{OPEN_PORTS}6 ct mark set 0 return",
@@ -333,6 +340,7 @@ def _ipv6_chains() -> Iterator[tuple[str, list[str]]]:
             f"{_TCP_OR_UDP} th dport @{GUARDED_PORTS} goto check6",
             f"{_TCP_OR_UDP} ip6 daddr . th dport @{GUARDED_HOST_PORTS}6 goto check6",
             f"{destination} @{GUARDED_PUBLISHED}6 goto check6",
+            f"ip6 saddr @{CONFINED}6 {destination} @{GUARDED_IF_CONFINED}6 goto check6",
         ],
     )
     yield (

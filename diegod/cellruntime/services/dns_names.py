@@ -188,8 +188,12 @@ class ClusterNames:
         before, after = self._policy_message, directory.policy
         if before is after:
             return set()
+        confined = self._policy.confined
         self._policy_message, self._policy = after, AccessPolicy(after)
-        if before.isolate_by_default != after.isolate_by_default:
+        if (
+            before.isolate_by_default != after.isolate_by_default
+            or confined != self._policy.confined
+        ):
             return set(directory.services)
         return {
             g for domain in changed_domains(before, after) for g in directory.services_in(domain)

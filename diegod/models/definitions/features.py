@@ -12,7 +12,7 @@ from diegod.models.network.reachability import is_shared
 from diegod.models.network.workload_names import distinct_name
 from diegod.v1.container_pb2 import ExecBeginning
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
-from diegod.v1.record_pb2 import Cell
+from diegod.v1.record_pb2 import Cell, Domain, PlacementNeeds
 
 Definition = TaskDefinition | LrpDefinition
 
@@ -80,6 +80,8 @@ PORT_FILTER = "port-filter"
 SHARED_NETWORKS = "shared-networks"
 #: The cell stores a `VOLUME` of the image in the volume that is mounted above it.
 NESTED_IMAGE_VOLUMES = "nested-image-volumes"
+#: The cell applies `Domain.confined`.
+CONFINED_DOMAINS = "confined-domains"
 #: The brain stops the instances of a plain volume for a move.
 VOLUME_MOVES = "volume-moves"
 
@@ -209,7 +211,7 @@ CELL_FEATURES = frozenset(
         VOLUME_REFILLS,
         *_PREDICATE_BY_FEATURE,
         *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS, PORT_FILTER),
-        *(DETACHED_EXEC, FILE_CONTENT, NESTED_IMAGE_VOLUMES),
+        *(DETACHED_EXEC, FILE_CONTENT, NESTED_IMAGE_VOLUMES, CONFINED_DOMAINS),
     }
 )
 ROUTER_FEATURES = frozenset({*_FEATURE_BY_ROUTE_FIELD.values(), CANARY_SHARE})
@@ -234,6 +236,12 @@ def used_by(definition: Definition) -> list[str]:
         feature for feature, is_used in _PREDICATE_BY_FEATURE.items() if is_used(definition)
     )
     return sorted(used)
+
+
+def needed_for_placement(needs: PlacementNeeds, domain: Domain | None) -> tuple[str, ...]:
+    """Return the features that a cell needs for a workload of this domain."""
+    is_confined = domain is not None and domain.confined
+    return (*needs.features, CONFINED_DOMAINS) if is_confined else tuple(needs.features)
 
 
 def used_by_exec(begin: ExecBeginning) -> list[str]:

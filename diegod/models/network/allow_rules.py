@@ -16,6 +16,8 @@ def changed_access(domain: Domain, change: DomainAccessChange) -> Domain:
         result.ClearField("isolated")
     elif change.isolation in (DomainAccessChange.ON, DomainAccessChange.OFF):
         result.isolated = change.isolation == DomainAccessChange.ON
+    if change.HasField("confined"):
+        result.confined = change.confined
     keys = set() if change.replace_rules else {*map(_key, domain.allow_rules)}
     keys = keys.difference(map(_key, change.remove_rules)).union(map(_key, change.add_rules))
     del result.allow_rules[:]

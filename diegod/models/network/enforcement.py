@@ -4,6 +4,7 @@ Isolation is enforced on the cell of the container that opens a connection. So i
 enforce isolation, the containers on that cell can reach every domain.
 """
 
+from diegod.models.definitions.features import CONFINED_DOMAINS
 from diegod.v1.record_pb2 import Cell, NetworkNode
 
 
@@ -20,9 +21,15 @@ def can_isolate(cell: Cell, node: NetworkNode | None) -> bool:
     return node is not None and has_joined(cell, node) and not node.cannot_isolate
 
 
+def can_confine(cell: Cell, node: NetworkNode | None) -> bool:
+    return can_isolate(cell, node) and CONFINED_DOMAINS in cell.features
+
+
 def isolation_obstacle(cell: Cell, node: NetworkNode | None) -> tuple[str, str]:
-    """Return the reason and the fix for a cell that cannot enforce isolation."""
+    """Return the reason and the fix for a cell that cannot enforce isolation or confinement."""
     remove = f"remove it: diegod cell drain {cell.cell_id}, then diegod cell rm {cell.cell_id}"
+    if can_isolate(cell, node):
+        return "its version of diegod has no confined domains", f"upgrade it, or {remove}"
     if node is not None and has_joined(cell, node):
         fix = "use only the runc or docker backend on it and fix what diegod doctor reports there"
         return node.cannot_isolate, f"{fix}, or {remove}"

@@ -83,6 +83,7 @@ class AccessRule(Enum):
     OPEN_DOMAIN = "open_domain"  # another domain that is not isolated: its declared ports
     ALLOW_RULE = "allow_rule"  # another domain: what its allow rules add
     ISOLATED = "isolated"  # another domain: nothing
+    CONFINED = "confined"  # another domain, because the caller's is confined: nothing
 
 
 @dataclass(frozen=True)
@@ -125,7 +126,8 @@ class AccessPolicy:
         for domain in policy.domains:
             for rule in domain.allow_rules:
                 self._rules.setdefault((rule.from_domain, domain.domain), []).append(rule)
-        self.isolates_any = self._default or any(self._isolated.values())
+        self.confined = frozenset(d.domain for d in policy.domains if d.confined)
+        self.isolates_any = self._default or any(self._isolated.values()) or bool(self.confined)
         self._allowing: dict[str, list[str]] = {}
         for from_domain, to_domain in self._rules:
             self._allowing.setdefault(from_domain, []).append(to_domain)
@@ -141,23 +143,26 @@ class AccessPolicy:
         return (from_domain, to_domain) in self._rules
 
     def public_ports(self, callee: Callee) -> frozenset[NetworkPort]:
-        """Return the ports that the containers of every other domain may connect to."""
+        """Return the ports that the containers of other domains may connect to, unless confined."""
         return frozenset() if self.is_isolated(callee.scope.domain) else callee.declared
 
     def access(self, caller: Scope, callee: Callee) -> NetworkAccess:
         domain = callee.scope.domain
         is_own = caller.domain == domain
-        if share_network(caller, callee.scope) and (is_own or not self.is_isolated(domain)):
+        is_confined = caller.domain in self.confined
+        is_closed = is_confined or self.is_isolated(domain)
+        if share_network(caller, callee.scope) and (is_own or not is_closed):
             return NetworkAccess(AccessRule.SHARED_NETWORK)
         if is_own:
             return NetworkAccess(AccessRule.NO_SHARED_NETWORK)
-        public = self.public_ports(callee)
+        public = frozenset() if is_closed else callee.declared
         rules = self._rules.get((caller.domain, domain), ())
         allowed = public.union(*(_allowed_by(rule, callee) for rule in rules))
         if allowed != public:
             return NetworkAccess(AccessRule.ALLOW_RULE, allowed)
-        is_isolated = self.is_isolated(domain)
-        return NetworkAccess(AccessRule.ISOLATED if is_isolated else AccessRule.OPEN_DOMAIN, public)
+        if is_closed:
+            return NetworkAccess(AccessRule.CONFINED if is_confined else AccessRule.ISOLATED)
+        return NetworkAccess(AccessRule.OPEN_DOMAIN, public)
 
 
 def changed_domains(before: NetworkPolicy, after: NetworkPolicy) -> set[str]:

@@ -56,13 +56,14 @@ def placeable_cell(view: View, cell_id: str, incarnation: int) -> Refused | None
     return None
 
 
-def unsuitable_cell(view: View, cell_id: str, needs: PlacementNeeds) -> Refused | None:
+def unsuitable_cell(view: View, cell_id: str, needs: PlacementNeeds, domain: str) -> Refused | None:
     """Checked here as well as by the brain, because a brain of an earlier release does not."""
-    if not (needs.features or needs.restricted_domain) or view.cluster_format() < FORMAT_4:
+    needed = features.needed_for_placement(needs, view.domain(domain))
+    if not (needed or needs.restricted_domain) or view.cluster_format() < FORMAT_4:
         return None
     cell = view.cell(cell_id) or Cell()
     why = features.missing_features_reason(
-        features.cell_features(cell), needs.features
+        features.cell_features(cell), needed
     ) or host_access.denial_reason(cell, needs.rootfs_provider, host_access.access_of(needs))
     if not why:
         return None

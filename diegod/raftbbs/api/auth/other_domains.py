@@ -71,7 +71,9 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
         "name domain size_mb cell_id folders removing created_at driver shared provenance origin "
         "replicas max_loss_ms"
     ),
-    r.Domain: _fields("domain ttl_s fresh_until hostnames isolated maintenance provenance"),
+    r.Domain: _fields(
+        "domain ttl_s fresh_until hostnames isolated confined maintenance provenance"
+    ),
     r.RouteMaintenance: _fields("hostname path since"),
     r.App: _fields("name domain current_release created_at expires_at removing provenance"),
     r.Setting: _fields("key domain cell_id provenance"),

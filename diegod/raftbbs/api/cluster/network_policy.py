@@ -13,7 +13,12 @@ def network_policy(state: StateView) -> NetworkPolicy:
     """Reads all domains. The service feed adds `closed_host_ports`."""
     policy = NetworkPolicy(isolate_by_default=bool(isolating_members(state)))
     for row in state.scan(Domain):
-        if row.HasField("isolated") or row.allow_rules:
+        if row.HasField("isolated") or row.allow_rules or row.confined:
             isolated = row.isolated if row.HasField("isolated") else None
-            policy.domains.add(domain=row.domain, isolated=isolated, allow_rules=row.allow_rules)
+            policy.domains.add(
+                domain=row.domain,
+                isolated=isolated,
+                allow_rules=row.allow_rules,
+                confined=row.confined,
+            )
     return policy

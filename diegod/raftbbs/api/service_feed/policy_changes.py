@@ -3,10 +3,12 @@
 Building it reads all domains, so frequent changes, such as marking one fresh, must not cause that.
 """
 
+from collections.abc import Iterator
+
 from diegod.models.network.published_ports import is_loopback
 from diegod.models.network.reachability import AccessPolicy
 from diegod.v1.definition_pb2 import PublishedPort
-from diegod.v1.record_pb2 import ActualLrp, Change, Domain, NetworkPolicy
+from diegod.v1.record_pb2 import ActualLrp, CellPublishedPort, Change, Domain, NetworkPolicy
 
 
 class PolicyChanges:
@@ -41,14 +43,28 @@ class PolicyChanges:
         for _, (domain, cell_id, published) in sorted(self._published.items()):
             for each in published if access.is_isolated(domain) else ():
                 policy.closed_published_ports.add(cell_id=cell_id, domain=domain, port=each)
+        if access.confined:
+            policy.ports_closed_to_confined.extend(
+                each for each in self._host_ports() if not access.is_isolated(each.domain)
+            )
         return policy
+
+    def _host_ports(self) -> Iterator[CellPublishedPort]:
+        for _, (domain, cell_id, published) in sorted(self._published.items()):
+            for port in published:
+                yield CellPublishedPort(cell_id=cell_id, domain=domain, port=port)
+        for domain, cell_id, numbers in sorted(self._fixed_ports.values()):
+            for port in (
+                PublishedPort(host_port=n, udp=udp) for n in numbers for udp in (False, True)
+            ):
+                yield CellPublishedPort(cell_id=cell_id, domain=domain, port=port)
 
     def _note_domain(self, row: Domain, *, is_removed: bool) -> bool:
         before = self._rules.pop(row.domain, None)
         isolated = row.isolated if row.HasField("isolated") else None
         rules = [(each.from_domain, each.service, each.port) for each in row.allow_rules]
-        if not is_removed and (rules or isolated is not None):
-            self._rules[row.domain] = (isolated, rules)
+        if not is_removed and (rules or row.confined or isolated is not None):
+            self._rules[row.domain] = (isolated, row.confined, rules)
         return before != self._rules.get(row.domain)
 
     def _note_instance(self, row: ActualLrp, *, is_removed: bool) -> bool:

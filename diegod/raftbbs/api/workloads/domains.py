@@ -20,7 +20,7 @@ from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
 from diegod.raftbbs.api.workloads.paused_repairs import kept_while_stale
 from diegod.raftbbs.core.cluster.isolation_default import isolating_members
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_6
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
@@ -106,6 +106,11 @@ class DomainService:
             raise DomainError(
                 Reason.INVALID_STATE_TRANSITION,
                 "domain isolation needs cluster format 4: upgrade every BBS member first",
+            )
+        if request.change.confined and not self._handle.has_format(FORMAT_6):
+            raise DomainError(
+                Reason.INVALID_STATE_TRANSITION,
+                "a confined domain needs cluster format 6: upgrade every BBS member first",
             )
         await self._handle.read(stale=False)
         with self._handle.state() as state:

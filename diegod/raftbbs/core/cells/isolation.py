@@ -2,11 +2,17 @@
 
 A domain cannot be isolated while such a cell exists. If one appears later, the BBS sets its
 `unhealthy_reason`, so that brains of every release place no new workloads on it.
+A cell that lacks only confinement is not blocked: see `features.needed_for_placement`.
 """
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
-from diegod.models.network.enforcement import can_isolate, has_joined, isolation_obstacle
+from diegod.models.network.enforcement import (
+    can_confine,
+    can_isolate,
+    has_joined,
+    isolation_obstacle,
+)
 from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.cluster.isolation_default import isolating_members
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed
@@ -19,13 +25,16 @@ _NAMED_MAX = 5
 
 
 def isolates_any(view: View) -> bool:
-    return bool(isolating_members(view)) or any(row.isolated for row in view.scan(Domain))
+    return bool(isolating_members(view)) or any(
+        row.isolated or row.confined for row in view.scan(Domain)
+    )
 
 
-def isolation_refusal(view: View) -> Refused | None:
+def isolation_refusal(view: View, *, confines: bool = False) -> Refused | None:
     """Reject isolation if any cell cannot enforce it. A missing cell may still run containers."""
     cells = ((cell, view.get(NetworkNode, cell.cell_id)) for cell in view.scan(Cell))
-    unable = [(cell, node) for cell, node in cells if not can_isolate(cell, node)]
+    can_enforce = can_confine if confines else can_isolate
+    unable = [(cell, node) for cell, node in cells if not can_enforce(cell, node)]
     if not unable:
         return None
     reason, fix = isolation_obstacle(*unable[0])

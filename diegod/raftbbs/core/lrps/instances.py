@@ -52,7 +52,7 @@ def place(view: View, command: c.PlaceInstance, context: CommandContext) -> Deci
         return refusal
     if refusal := placeable_cell(view, command.cell_id, command.cell_incarnation):
         return refusal
-    if refusal := unsuitable_cell(view, command.cell_id, row.needs):
+    if refusal := unsuitable_cell(view, command.cell_id, row.needs, row.domain):
         return refusal
     if refusal := _beside_another_writer(view, row, command.cell_id):
         return refusal

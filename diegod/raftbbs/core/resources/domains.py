@@ -20,7 +20,7 @@ from diegod.raftbbs.core.decision import (
     created,
     removed,
 )
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_6
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import USER, Carried, CommandRule, RecordKind
 from diegod.raftbbs.core.resources.jobs import merged_jobs
@@ -53,6 +53,7 @@ def upsert_domain(view: View, command: c.UpsertDomain, context: CommandContext) 
         if old is not None:
             domain.allow_rules.extend(old.allow_rules)
             domain.maintenance.extend(old.maintenance)
+            domain.confined = old.confined
             if old.HasField("isolated"):
                 domain.isolated = old.isolated
         domain.jobs.extend(merged_jobs(view, old, command.jobs))
@@ -66,7 +67,7 @@ def upsert_domain(view: View, command: c.UpsertDomain, context: CommandContext) 
 
 
 def set_access(view: View, command: c.SetDomainAccess, context: CommandContext) -> Decision:
-    """Change a domain's isolation and allow rules. Its freshness does not change."""
+    """Change a domain's isolation, confinement and allow rules. Its freshness does not change."""
     old = view.domain(command.domain)
     before = old or Domain(domain=command.domain)
     if missing := missing_rules(before, command.change):
@@ -76,6 +77,8 @@ def set_access(view: View, command: c.SetDomainAccess, context: CommandContext) 
             f'allow rule "{rule}" not found: diegod domain show {command.domain} lists the rules',
         )
     domain = changed_access(before, command.change)
+    if view.cluster_format() < FORMAT_6:
+        domain.confined = False
     if old is not None and domain == old:
         return Unchanged(old)
     if len(domain.allow_rules) > DOMAIN_ALLOW_RULES_MAX:
@@ -84,7 +87,9 @@ def set_access(view: View, command: c.SetDomainAccess, context: CommandContext) 
             f"a domain can have at most {DOMAIN_ALLOW_RULES_MAX} allow rules: "
             "omit the service or the port to cover more with one rule",
         )
-    if domain.isolated and not before.isolated and (refusal := isolation_refusal(view)):
+    isolates = domain.isolated and not before.isolated
+    confines = domain.confined and not before.confined
+    if (isolates or confines) and (refusal := isolation_refusal(view, confines=confines)):
         return refusal
     return _stored(old, domain, context)
 
@@ -146,6 +151,12 @@ def remove_domain(view: View, command: c.RemoveDomain, context: CommandContext) 
     domain = view.domain(command.domain)
     if domain is None:
         return not_found("domain", command.domain)
+    if domain.confined:
+        return Refused(
+            Reason.INVALID_STATE_TRANSITION,
+            f"domain {domain.domain} is confined, and removing its record would open other domains "
+            f"to it. First run: diegod domain isolate {domain.domain} --off --no-confine",
+        )
     if domain.isolated:
         return Refused(
             Reason.INVALID_STATE_TRANSITION,
@@ -164,7 +175,7 @@ def remove_domain(view: View, command: c.RemoveDomain, context: CommandContext) 
 def _on_new_epoch(domain: Domain, opening: Opening, revision: int) -> Carried:
     """The domain becomes stale. It retains everything but its freshness."""
     has_rules = domain.egress_rules or domain.hostnames or domain.allow_rules or domain.jobs
-    has_settings = domain.HasField("quota") or domain.HasField("isolated")
+    has_settings = domain.HasField("quota") or domain.HasField("isolated") or domain.confined
     if not (has_rules or has_settings or domain.maintenance):
         return Carried.DROPPED
     domain.ttl_s = domain.ttl_s or 1

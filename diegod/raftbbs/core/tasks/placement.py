@@ -24,7 +24,7 @@ def place(view: View, command: c.PlaceTask, context: CommandContext) -> Decision
         return refusal
     if refusal := placeable_cell(view, command.cell_id, command.cell_incarnation):
         return refusal
-    if refusal := unsuitable_cell(view, command.cell_id, task.needs):
+    if refusal := unsuitable_cell(view, command.cell_id, task.needs, task.domain):
         return refusal
     task.placed_cell_id = command.cell_id
     task.attempt = context.revision

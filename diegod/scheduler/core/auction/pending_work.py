@@ -13,6 +13,7 @@ from itertools import chain
 from typing import Any
 
 from diegod.contracts.strategy import Work
+from diegod.models.definitions.features import needed_for_placement
 from diegod.models.definitions.host_access import access_of
 from diegod.models.definitions.volume_locations import volume_needs
 from diegod.models.network.published_ports import claims_of
@@ -37,7 +38,7 @@ from diegod.scheduler.core.snapshot import (
     is_wanted,
     pids_of,
 )
-from diegod.v1.record_pb2 import ActualLrp, PlacementNeeds, Task
+from diegod.v1.record_pb2 import ActualLrp, Domain, PlacementNeeds, Task
 
 _NO_TAGS: list[str] = []
 #: Shared by all workloads, because an empty set is larger than a `Work`.
@@ -118,7 +119,7 @@ def turn(work_item: PendingWork) -> Turn:
 
 def pending_task(snapshot: ClusterSnapshot, task: Task) -> PendingWork:
     work_item = PendingWork(
-        _work(TASK, task.task_guid, 0, task.needs),
+        _work(TASK, task.task_guid, 0, task.needs, snapshot.domains.get(task.domain)),
         task.task_guid,
         task.provenance.revision,
         task.needs.strategy,
@@ -142,6 +143,7 @@ def pending_instances(snapshot: ClusterSnapshot, process_guid: str) -> list[Pend
     blames = any(map(keeps_failing, rows)) and may_blame_cells(snapshot, process_guid)
     work_items = [
         pending_instance(
+            snapshot,
             row,
             waits_for,
             [cell_id for at, cell_id in leaving if at == row.index],
@@ -156,14 +158,19 @@ def pending_instances(snapshot: ClusterSnapshot, process_guid: str) -> list[Pend
 
 
 def pending_instance(
-    row: ActualLrp, waits_for: str = "", leaving: Iterable[str] = (), *, blames_cells: bool = False
+    snapshot: ClusterSnapshot,
+    row: ActualLrp,
+    waits_for: str = "",
+    leaving: Iterable[str] = (),
+    *,
+    blames_cells: bool = False,
 ) -> PendingWork:
     """Build the auction item for an instance.
 
     `leaving` lists the cells that the instance is being preempted from. The item excludes those
     cells.
     """
-    work = _work("lrp", row.process_guid, row.index, row.needs)
+    work = _work("lrp", row.process_guid, row.index, row.needs, snapshot.domains.get(row.domain))
     if others := tuple(f"cell != {cell_id}" for cell_id in leaving):
         work = replace(work, constraints=work.constraints + others)
     if blames_cells and keeps_failing(row):
@@ -181,7 +188,7 @@ def pending_instance(
     )
 
 
-def _work(kind: str, guid: str, index: int, needs: PlacementNeeds) -> Work:
+def _work(kind: str, guid: str, index: int, needs: PlacementNeeds, domain: Domain | None) -> Work:
     return Work(
         kind=kind,
         guid=guid,
@@ -202,7 +209,7 @@ def _work(kind: str, guid: str, index: int, needs: PlacementNeeds) -> Work:
         pids=pids_of(needs.resources),
         host_ports=tuple(needs.host_ports),
         published_ports=claims_of(needs.published_ports) if needs.published_ports else (),
-        features=tuple(needs.features),
+        features=needed_for_placement(needs, domain),
         host_access=access_of(needs),
         grants=needed_grants(needs),
     )

@@ -103,7 +103,9 @@ def explain_instance(
     row, placement = rows[0], None
     waits_for = instances_wait_for(snapshot, desired)
     if row.state != ActualLrp.CRASHED:
-        work_item = pending_instance(row, blames_cells=may_blame_cells(snapshot, process_guid))
+        work_item = pending_instance(
+            snapshot, row, blames_cells=may_blame_cells(snapshot, process_guid)
+        )
         work_item = on_owners_cell(snapshot, work_item, row.needs.network_of)
         waits_for = waits_for or work_item.waits_for
         placement = _placement(snapshot, row, work_item, rules, now)

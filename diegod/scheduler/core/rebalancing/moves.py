@@ -103,6 +103,7 @@ class _Planner:
         movable: dict[str, list[ActualLrp]],
         volumes: Mapping[str, VolumeNeed],
     ) -> None:
+        self._snapshot = snapshot
         self._volumes = volumes
         self._rules = rules
         self._cells = CellTable.of(snapshot, now)
@@ -273,7 +274,7 @@ class _Planner:
         auction, the old instance is left out of its LRP's instance counts. It still uses capacity,
         because it runs until the new instance does.
         """
-        work_item, cells = pending_instance(instance), self._cells
+        work_item, cells = pending_instance(self._snapshot, instance), self._cells
         work = work_item.work
         self._count(row, work, -1)
         plan = run_auction([work_item], cells, self._rules)

@@ -74,7 +74,9 @@ def claims(snapshot: ClusterSnapshot, cells: CellTable) -> dict[str, int]:
             found[guid] = row
             task = snapshot.pending.get(guid)
             waiting = (
-                pending_task(snapshot, task) if task else pending_instance(snapshot.unclaimed[guid])
+                pending_task(snapshot, task)
+                if task
+                else pending_instance(snapshot, snapshot.unclaimed[guid])
             )
             cells.hold(row, waiting.work)
     return found
@@ -148,7 +150,7 @@ def _movers(
         if (found := _choose_movers(snapshot, table.cell_ids[row], lacks[row], work_item.priority))
     ]
     for movers in sorted(sets, key=len):
-        if _fit_elsewhere(movers, rules, cells):
+        if _fit_elsewhere(snapshot, movers, rules, cells):
             return movers
     return ()
 
@@ -182,8 +184,10 @@ def _preemptible(snapshot: ClusterSnapshot, cell_id: str, priority: int) -> Iter
             yield from (row for row in rows if row.cell_id == cell_id)
 
 
-def _fit_elsewhere(movers: Sequence[ActualLrp], rules: PlacementRules, cells: Cells) -> bool:
-    batch = [pending_instance(row, leaving=[row.cell_id]) for row in movers]
+def _fit_elsewhere(
+    snapshot: ClusterSnapshot, movers: Sequence[ActualLrp], rules: PlacementRules, cells: Cells
+) -> bool:
+    batch = [pending_instance(snapshot, row, leaving=[row.cell_id]) for row in movers]
     return not run_auction(batch, cells(), rules).rejections
 
 

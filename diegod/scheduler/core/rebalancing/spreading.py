@@ -82,7 +82,7 @@ def crowding(snapshot: ClusterSnapshot, rules: PlacementRules, guid: str) -> Cro
 
 def _choice(snapshot: ClusterSnapshot, rules: PlacementRules, row: ActualLrp) -> str:
     """Return the cell that the auction would choose for the instance now, or "" if none."""
-    plan = run_auction([pending_instance(row)], CellTable.of(snapshot), rules)
+    plan = run_auction([pending_instance(snapshot, row)], CellTable.of(snapshot), rules)
     return plan.placements[0].cell_id if plan.placements else ""
 
 

@@ -71,6 +71,7 @@ class ClusterView:
     directory: ServiceDirectory = field(default_factory=ServiceDirectory)
     plan: ForwardingPlan = field(default_factory=ForwardingPlan)
     cells: tuple = (1, 2, 3)
+    has_ipv6: bool = False
 
     def receive(self, *rows, **fields):
         """Apply a reply of the service feed, and return the updated plan."""
@@ -89,9 +90,12 @@ class ClusterView:
         return plan
 
     def inputs(self):
-        paths = {f"cell-{number}": path_to(node(number)) for number in self.cells}
+        paths = {
+            f"cell-{number}": path_to(node(number, host_addresses=[f"fd07::{number}"]))
+            for number in self.cells
+        }
         ips = {path.ip: path.ip for path in paths.values()}
-        topology = Topology("192.168.7.1", paths, dict(self.reaches), ips)
+        topology = Topology("192.168.7.1", paths, dict(self.reaches), ips, self.has_ipv6)
         resolvers = {each.scope: "127.1.1.1" for each in self.containers}
         return self.directory, topology, self.containers, resolvers
 

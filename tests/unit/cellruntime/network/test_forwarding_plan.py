@@ -31,6 +31,12 @@ def isolated(*rules):
     return NetworkPolicy(domains=[Domain(domain="shop", isolated=True, allow_rules=rules)])
 
 
+def confined(*rules):
+    return NetworkPolicy(
+        domains=[Domain(domain="blog", confined=True), Domain(domain="shop", allow_rules=rules)]
+    )
+
+
 def test_only_ready_instances_are_balanced_but_all_have_their_own_address():
     view = ClusterView()
     view.receive(
@@ -172,6 +178,10 @@ def test_an_isolated_lrp_on_host_port_53_cuts_no_queries_to_the_cells_dns_server
         (container(2, "blog", ["edge"]), NetworkPolicy(), [80]),
         (container(2, "blog", ["shop/default"]), NetworkPolicy(), [80]),
         (container(2, "blog", ["shop/edge"]), isolated(), []),
+        (container(2, "blog", ["shop/edge"]), confined(), []),
+        (container(2, "blog"), confined(AllowRule(from_domain="blog")), [80]),
+        (container(2, "blog"), confined(AllowRule(from_domain="blog", port=9)), [9]),
+        (container(2, "wiki"), confined(), [80]),
         (container(2, "blog", ["shop/edge"]), isolated(AllowRule(from_domain="blog", port=9)), [9]),
     ],
 )
@@ -204,6 +214,7 @@ def random_changes(view, chance, count):
             case 5:
                 rules = [AllowRule(from_domain="blog", port=chance.choice([0, 9]))]
                 fields = {"policy": chance.choice([NetworkPolicy(), isolated(), isolated(*rules)])}
+                fields["policy"].domains.add(domain="blog", confined=chance.random() < 0.4)
                 fields["policy"].isolate_by_default = chance.random() < 0.2
             case 6:
                 task = TaskAddress(task_guid=guid, cell_id=f"cell-{cell}", networks=networks)

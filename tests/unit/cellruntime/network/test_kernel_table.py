@@ -15,6 +15,7 @@ from diegod.cellruntime.network.service_counts import ServiceCounts
 from diegod.cellruntime.network.table import KernelTable
 from diegod.cellruntime.network.tunnels import tunnel_names
 from diegod.contracts.network import BridgeNetwork
+from diegod.models.network.container_ipv6 import ipv6_of
 from diegod.models.network.traffic import RequestCounts
 from tests.namespaces import new_namespace, source_seen
 from tests.unit.cellruntime.network.cluster_view import (
@@ -25,7 +26,7 @@ from tests.unit.cellruntime.network.cluster_view import (
     instance,
     service,
 )
-from tests.unit.cellruntime.network.test_forwarding_plan import isolated, random_changes
+from tests.unit.cellruntime.network.test_forwarding_plan import confined, isolated, random_changes
 
 pytestmark = pytest.mark.root
 
@@ -89,7 +90,8 @@ def any_host(request, host):
 
 
 def is_refused(client, address, port):
-    with client.socket(socket.SOCK_STREAM) as connection:
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    with client.socket(socket.SOCK_STREAM, family=family) as connection:
         connection.settimeout(5)
         try:
             connection.connect((address, port))
@@ -137,6 +139,37 @@ def test_isolation_resets_an_open_connection(any_host, address, first):
             speaker.send(b"?")
             with pytest.raises(ConnectionResetError):
                 speaker.recv(1)
+
+
+@pytest.mark.parametrize("address", ["192.168.7.1", "fd07::1"])
+def test_a_confined_domain_reaches_no_host_port_of_another_domain(host, address):
+    callers, gateway = {slot: host.container(slot) for slot in (2, 3)}, ipv6_of(BRIDGE.gateway)
+    host.namespace.run(
+        f"ip address add {gateway}/64 dev dg1 nodad;"
+        "ip address add 192.168.7.1 dev dg1; ip address add fd07::1 dev dg1 nodad"
+    )
+    for slot, inside in callers.items():
+        inside.run(
+            f"ip address add {ipv6_of(f'10.48.1.{slot}')}/64 dev eth0 nodad;"
+            f"ip -6 route add default via {gateway}"
+        )
+    policy = confined()
+    for domain, port in (("shop", 7000), ("blog", 7001)):
+        policy.ports_closed_to_confined.add(
+            cell_id="cell-1", domain=domain, port={"host_port": port}
+        )
+    view = ClusterView([container(2, "wiki"), container(3, "blog")], has_ipv6=True)
+    own = service("own", "blog", "240.0.16.0"), instance(1, 6, guid="own")
+    host.write(view.receive(service(), instance(1, 5), *own, policy=policy))
+    refused = set()
+    for port in (443, 7000, 7001, 61005, 61006):
+        with host.namespace.socket(socket.SOCK_STREAM, family=socket.AF_INET6) as listener:
+            listener.bind(("", port))
+            listener.listen()
+            refused |= {
+                (slot, port) for slot in callers if is_refused(callers[slot], address, port)
+            }
+    assert refused == {(3, 7000), (3, 61005)}
 
 
 def test_a_udp_flow_moves_when_its_instance_is_gone(any_host):

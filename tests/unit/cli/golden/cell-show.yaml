@@ -41,6 +41,7 @@ cell:
   features:
   - action-trees
   - cache-mounts
+  - confined-domains
   - container-options
   - detached-exec
   - drain-timeout

@@ -15,6 +15,7 @@ domain:
   allow_rules: []
   jobs: []
   maintenance: []
+  confined: false
 fresh: true
 lrps: 1
 tasks: 2

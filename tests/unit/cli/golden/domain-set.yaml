@@ -14,3 +14,4 @@ isolated:
 allow_rules: []
 jobs: []
 maintenance: []
+confined: false

@@ -171,8 +171,10 @@ network:
         port: 0
       jobs: []
       maintenance: []
+      confined: false
     closed_host_ports: []
     closed_published_ports: []
+    ports_closed_to_confined: []
   problems:
   - cell_id: cell-1
     peer_cell_id: cell-2

@@ -47,10 +47,11 @@ async def until(bbs: Bbs, condition: Callable[[StateView], object]) -> None:
 async def test_only_an_admin_changes_access(tmp_path: Path) -> None:
     async with two_teams(tmp_path / "m1") as teams:
         current = {"isolation": Access.ON, "add_rules": [FROM_WIKI], "replace_rules": True}
-        stored = (await set_access(teams, ADMIN, **current)).domain
+        stored = (await set_access(teams, ADMIN, confined=True, **current)).domain
         for caller in (BLOG, SHOP, BOTH, EVERY):
             for change in (
                 {"isolation": Access.OFF},
+                {"confined": False},
                 {"isolation": Access.DEFAULT},
                 {"add_rules": [FROM_BLOG]},
                 {"remove_rules": [FROM_WIKI]},

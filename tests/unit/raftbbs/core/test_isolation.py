@@ -6,7 +6,7 @@ import pytest
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.cluster.domain_freshness import is_fresh
-from diegod.models.definitions.features import CELL_FEATURES
+from diegod.models.definitions.features import CELL_FEATURES, CONFINED_DOMAINS
 from diegod.models.errors import Reason
 from diegod.models.limits import DOMAIN_ALLOW_RULES_MAX
 from diegod.raftbbs.api.cluster.network_policy import network_policy
@@ -165,3 +165,37 @@ def test_nothing_is_stored_before_format_4(tmp_path: Path) -> None:
     default = c.SetIsolationDefault(isolate_domains=True, member_ids=["m1"])
     assert board.say("bbs/m1", set_isolation_default=default).reason == Reason.INVALID_REQUEST
     assert network_policy(board.state()) == NetworkPolicy()
+
+
+def test_only_an_explicit_change_removes_confinement(board: ReplicaBoard) -> None:
+    change(board, confined=True)
+    board.say(ANN, upsert_domain=c.UpsertDomain(domain="shop", quota={"instances": 0}))
+    change(board, isolation=Access.DEFAULT, replace_rules=True)
+    removal = board.say(ANN, remove_domain=c.RemoveDomain(domain="shop"))
+    assert removal.reason == Reason.INVALID_STATE_TRANSITION
+    restore(board)
+    assert [*network_policy(board.state()).domains] == [Domain(domain="shop", confined=True)]
+    change(board, confined=False)
+    assert not network_policy(board.state()).domains
+
+
+def test_format_5_ignores_confinement_like_an_earlier_member(tmp_path: Path) -> None:
+    board = ReplicaBoard.open(tmp_path, cluster_format=5)
+    row = change(board, isolation=Access.ON, confined=True).domain
+    assert (row.isolated, row.confined) == (True, False)
+
+
+def test_a_cell_without_confinement_gets_only_other_domains(board: ReplicaBoard) -> None:
+    change(board.with_brain(), confined=True)
+    assert register(board, "not-joined").blocked_by_isolation
+    join(board, "not-joined")
+    join(board, "c1")
+    assert not register(board, features=sorted(CELL_FEATURES - {CONFINED_DOMAINS})).unhealthy_reason
+    assert change(board, "blog", confined=True).reason == Reason.INVALID_STATE_TRANSITION
+    for name in ("shop", "blog"):
+        revision = board.say(
+            ANN, desire_task={"task": {"task_guid": name, "domain": name}}
+        ).revision
+        place = c.PlaceTask(task_guid=name, row_revision=revision, cell_id="c1", cell_incarnation=1)
+        reason = board.say("brain/b1", place_task=place).reason
+        assert reason == (Reason.RESOURCE_CONFLICT if name == "shop" else "")

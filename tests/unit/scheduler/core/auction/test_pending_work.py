@@ -4,8 +4,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from diegod.contracts.strategy import Work
+from diegod.models.definitions.features import CONFINED_DOMAINS
 from diegod.scheduler.core.auction.pending_work import ordered, pending_work
 from diegod.scheduler.core.auction.work_item import PendingWork
+from diegod.v1.record_pb2 import Domain
 from tests.unit.scheduler.core.worlds import BrainWorld
 
 
@@ -46,6 +48,19 @@ def test_unwanted_and_outdated_instances_are_not_pending() -> None:
     world.actors.scale("web", 1)
     world.actors.lrp("old", 1, definition="v2")
     assert titles(pending_work(world.snapshot(), world.board.now)) == ["web/0", "backup"]
+
+
+def test_the_workloads_of_a_confined_domain_need_the_cell_feature() -> None:
+    world = BrainWorld()
+    world.actors.lrp("web")
+    world.actors.task("backup")
+    world.converge()
+    snapshot = world.snapshot()
+    for each in pending_work(snapshot, world.board.now):
+        assert not each.work.features
+        snapshot.domains[each.domain] = Domain(domain=each.domain, confined=True)
+    pending = pending_work(snapshot, world.board.now)
+    assert [each.work.features for each in pending] == [(CONFINED_DOMAINS,)] * 2
 
 
 def test_placed_workloads_are_not_pending() -> None:
