@@ -102,16 +102,24 @@ class Domains:
         return reply.domain
 
     async def isolate(
-        self, domain: str, isolated: bool | None = True, cause: str = ""
+        self,
+        domain: str,
+        isolated: bool | None = True,
+        cause: str = "",
+        *,
+        confined: bool | None = None,
     ) -> record_pb2.Domain:
         """Close a domain to the containers of other domains, and return the domain. Admins only.
 
         False opens it, and None makes it follow `[network] isolate_domains`. Isolation is rejected
         while a cell cannot enforce it.
+
+        `confined=True` also closes all other domains to this domain's containers. False removes
+        that restriction, and None leaves it unchanged.
         """
         change = domain_pb2.DomainAccessChange
         isolation = {True: change.ON, False: change.OFF, None: change.DEFAULT}[isolated]
-        return await self.set_access(domain, change(isolation=isolation), cause)
+        return await self.set_access(domain, change(isolation=isolation, confined=confined), cause)
 
     async def allow(
         self,
@@ -147,6 +155,9 @@ class Domains:
                 raise
             message = "the BBS does not support domain isolation: upgrade every BBS member first"
             raise DomainError(Reason.UNIMPLEMENTED, message) from None
+        if change.confined and not reply.domain.confined:  # an earlier release ignores the field
+            message = f"the BBS did not confine domain {domain}: upgrade every BBS member first"
+            raise DomainError(Reason.UNIMPLEMENTED, message)
         return reply.domain
 
     async def list(self) -> list[domain_pb2.DomainStatus]:

@@ -4,7 +4,12 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import copy
 
 from diegod.models.definitions.features import PORT_FILTER
-from diegod.models.network.enforcement import can_isolate, has_joined, isolation_obstacle
+from diegod.models.network.enforcement import (
+    can_confine,
+    can_isolate,
+    has_joined,
+    isolation_obstacle,
+)
 from diegod.models.network.exposure import EXPOSURE_FORMAT, has_public_address
 from diegod.models.network.reachability import AccessPolicy
 from diegod.status.peer_findings import NetworkFinding, named, peer_findings
@@ -120,7 +125,8 @@ def _unrouted(cell_id: str, subnet: ContainerSubnet) -> tuple[str, str]:
 def _unenforced_isolation(
     network: GetNetworkReply, cells: Sequence[Cell], nodes: Mapping[str, NetworkNode]
 ) -> Iterator[NetworkFinding]:
-    if not AccessPolicy(network.policy).isolates_any:
+    policy = AccessPolicy(network.policy)
+    if not policy.isolates_any:
         return
     for cell in cells:
         if not can_isolate(cell, nodes.get(cell.cell_id)):
@@ -130,3 +136,10 @@ def _unenforced_isolation(
                 "those that run there can reach isolated domains"
             )
             yield NetworkFinding(ISOLATION, "cannot_isolate", (cell.cell_id,), text, fix, True)
+        elif policy.confined and not can_confine(cell, nodes.get(cell.cell_id)):
+            why, fix = isolation_obstacle(cell, nodes.get(cell.cell_id))
+            text = (
+                f"{cell.cell_id} cannot enforce confinement ({why}). It gets no new workloads of "
+                "confined domains, but those that run there can reach other domains"
+            )
+            yield NetworkFinding(ISOLATION, "cannot_confine", (cell.cell_id,), text, fix, True)

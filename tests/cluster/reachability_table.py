@@ -53,6 +53,7 @@ class Allow(NamedTuple):
 @dataclass
 class Policy:
     isolated: set[str] = field(default_factory=set)
+    confined: set[str] = field(default_factory=set)
     allowed: set[Allow] = field(default_factory=set)
 
 
@@ -99,7 +100,7 @@ def _may_connect(row: Row, policy: Policy) -> bool:
     if caller.domain == callee.domain:
         ours, theirs = (set(each.spec.get("networks", ["default"])) for each in (caller, callee))
         return bool(ours & theirs) or (row.by == HOST_PORT and is_public)  # as in Compose
-    return is_public or any(
+    return (is_public and caller.domain not in policy.confined) or any(
         (rule.from_domain, rule.to_domain) == (caller.domain, callee.domain)
         and not callee.is_task
         and rule.service in ("", callee.name)
@@ -146,6 +147,12 @@ class ReachabilityTable:
     def isolate(self, domain: str, is_on: bool = True) -> None:
         self.site.run("domain", "isolate", domain, *(() if is_on else ("--off",)))
         (self.policy.isolated.add if is_on else self.policy.isolated.discard)(domain)
+
+    def confine(self, domain: str, is_on: bool = True) -> None:
+        self.site.run(
+            "domain", "isolate", domain, "--off", "--confine" if is_on else "--no-confine"
+        )
+        (self.policy.confined.add if is_on else self.policy.confined.discard)(domain)
 
     def allow(self, *rules: Allow) -> None:
         for rule in rules:
@@ -279,8 +286,9 @@ class ReachabilityTable:
                 assert _call(caller, f"{name}.internal", BOTH_PORT) == REFUSED, name
             assert _call(caller, "web.internal", _UNUSED_PORT) == REFUSED
 
-    def check_isolation_cuts_connections(self, domain: str) -> None:
-        """Isolate the domain: open connections from other domains stop, and the others continue."""
+    @contextmanager
+    def cutting_connections_to(self, domain: str, when: str) -> Iterator[None]:
+        """The open connections that the block forbids must stop, and the others must continue."""
         rows = [
             row
             for row in self.rows()
@@ -290,8 +298,8 @@ class ReachabilityTable:
             and _may_connect(row, self.policy)
         ]
         with self.connected(rows) as clients:
-            self.isolate(domain)
-            self.check_soon(f"{domain} is isolated")
+            yield
+            self.check_soon(when)
             cut = {row: each for row, each in clients.items() if not _may_connect(row, self.policy)}
             assert cut
             give_up = time.monotonic() + _APPLY_S
@@ -344,7 +352,15 @@ def check_policies(table: ReachabilityTable) -> None:
     """Check the table under each kind of rule. Afterwards, shop is isolated and has allow rules."""
     table.check_soon("no domain is isolated")
     table.check_unready_services()
-    table.check_isolation_cuts_connections("shop")
+    exception = Allow("news", "shop", "db", TCP_PORT)
+    with table.cutting_connections_to("shop", "news is confined"):
+        table.allow(exception)
+        table.confine("news")
+    table.confine("news", is_on=False)
+    table.disallow(exception)
+    table.check_soon("news is no longer confined")
+    with table.cutting_connections_to("shop", "shop is isolated"):
+        table.isolate("shop")
     whole, one_port = Allow("blog", "shop"), Allow("news", "shop", port=UNDECLARED_PORT)
     table.allow(whole, one_port, Allow("shop", "blog", "editor", UNDECLARED_PORT))
     table.check_soon("a domain and a port are allowed")

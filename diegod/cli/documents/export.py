@@ -36,7 +36,11 @@ async def compose(
         listed = await client.lrps.list(domain=session.domain(domain)) if not names else []
         replies = [await find_lrp(client, ref) for ref in names or ()]
         replies += [await client.lrps.get(lrp.process_guid) for lrp in listed if not lrp.removing]
-        isolated = {each.domain.domain for each in await client.domains.list() if each.isolated}
+        isolated = {
+            each.domain.domain
+            for each in await client.domains.list()
+            if each.isolated or each.domain.confined
+        }
         has_volumes = any(reply.desired_lrp.needs.volumes for reply in replies)
         volumes = await stored_volumes(client) if has_volumes else {}
     found = [reply.desired_lrp for reply in replies]

@@ -34,6 +34,13 @@ async def isolate(
     default: Annotated[
         bool, typer.Option("--default", help="Follow the setting `isolate_domains` of the BBS.")
     ] = False,
+    confine: Annotated[
+        bool | None,
+        typer.Option(
+            "--confine/--no-confine",
+            help="Also close all other domains to this domain's containers. Default: unchanged.",
+        ),
+    ] = None,
 ) -> None:
     """Close a domain to the containers of other domains.
 
@@ -44,12 +51,15 @@ async def isolate(
 
     Examples:
         diegod domain isolate shop
+        diegod domain isolate previews --confine
     """
     if off and default:
         raise CliError("--off and --default cannot be used together", USAGE)
     async with session.client() as client:
         await _warn_of_empty_domains(session, client, name)
-        await client.domains.isolate(name, None if default else not off, "diegod domain isolate")
+        await client.domains.isolate(
+            name, None if default else not off, "diegod domain isolate", confined=confine
+        )
         listed = {status.domain.domain: status for status in await client.domains.list()}
     status = listed.get(name) or DomainStatus(domain=Domain(domain=name))
     source = ", as [network] isolate_domains specifies" if default else ""
@@ -57,6 +67,10 @@ async def isolate(
         session.say(f"domain {name} is {'isolated' if status.isolated else 'open'}{source}")
     else:
         session.say(f"domain {name} follows [network] isolate_domains")
+    if status.domain.confined:
+        session.say(f"domain {name} is confined: it needs an allow rule to reach another domain")
+    elif confine is not None:
+        session.say(f"domain {name} is not confined")
     if session.output not in (Output.TABLE, Output.WIDE):
         print_row(session, domain_view(session.clock.wall()), status)
 

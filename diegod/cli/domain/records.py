@@ -65,6 +65,7 @@ async def show(session: Session, name: NameArgument) -> None:
             ("quota", quota_text(status)),
             *([("host names", " ".join(domain.hostnames))] if domain.hostnames else []),
             ("isolated", isolation_text(status)),
+            *([("confined", "yes")] if domain.confined else []),
             ("last changed by", domain.provenance.by),
             ("cause", domain.provenance.cause),
         ]
@@ -226,8 +227,8 @@ async def rm(
 ) -> int:
     """Delete a domain's record, including its quota.
 
-    Its tasks and LRPs are not removed. An isolated domain must be opened first. On a terminal, the
-    command asks for confirmation.
+    Its tasks and LRPs are not removed. An isolated or confined domain must be opened first. On a
+    terminal, the command asks for confirmation.
     """
     async with session.client() as client:
         status = await find(client, name, "diegod domain rm")

@@ -35,7 +35,7 @@ def domain_view(now: float) -> RecordView[DomainStatus]:
             Column("LRPS", lambda d: str(d.lrps)),
             Column("TASKS", lambda d: str(d.tasks)),
             Column("KEPT", lambda d: str(len(d.would_be_removed) or "")),
-            Column("ISOLATED", lambda d: "yes" if d.isolated else ""),
+            Column("ISOLATED", _isolation_column),
             Column("BY", lambda d: d.domain.provenance.by, wide=True),
             Column("REVISION", lambda d: str(d.domain.provenance.revision or ""), wide=True),
         ],
@@ -57,6 +57,12 @@ def quota_text(status: DomainStatus) -> str:
         f"priority up to {quota.max_priority}" if quota.HasField("max_priority") else "",
     ]
     return ", ".join(part for part in parts if part) or "no limit"
+
+
+def _isolation_column(status: DomainStatus) -> str:
+    if status.domain.confined:
+        return "yes, confined" if status.isolated else "no, confined"
+    return "yes" if status.isolated else ""
 
 
 def isolation_text(status: DomainStatus) -> str:

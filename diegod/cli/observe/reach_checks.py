@@ -6,7 +6,7 @@ from enum import StrEnum
 from ipaddress import IPv4Address
 
 from diegod.models.network.allow_rules import rule_text
-from diegod.models.network.enforcement import can_isolate, isolation_obstacle
+from diegod.models.network.enforcement import can_confine, can_isolate, isolation_obstacle
 from diegod.models.network.reachability import (
     TCP,
     AccessPolicy,
@@ -84,7 +84,7 @@ def reach_checks(
     return [
         by_policy,
         *(
-            _unenforced(connection, network, cells)
+            _unenforced(connection, network, cells, by_policy.rule)
             if by_policy.result is ReachResult.BLOCKED
             else ()
         ),
@@ -137,6 +137,12 @@ def _access(connection: ReachQuestion, access: NetworkAccess, policy: AccessPoli
     fix = f"diegod domain allow {rule_text(theirs.domain, allow)}{needs_port}"
     what = "any port" if port is None else f"port {port_text(port)}"
     others = f". Open: {opened}" if opened else ""
+    if own.domain in policy.confined:
+        text = (
+            f"domain {own.domain} is confined, and no allow rule of domain {theirs.domain} opens "
+            f"{what} of {to.callee.name} to it{others}"
+        )
+        return ReachCheck("access", ReachResult.BLOCKED, AccessRule.CONFINED.value, text, fix)
     if policy.is_isolated(theirs.domain):
         text = (
             f"domain {theirs.domain} is isolated, and no allow rule opens {what} of "
@@ -151,12 +157,13 @@ def _access(connection: ReachQuestion, access: NetworkAccess, policy: AccessPoli
 
 
 def _unenforced(
-    connection: ReachQuestion, network: GetNetworkReply, cells: Mapping[str, Cell]
+    connection: ReachQuestion, network: GetNetworkReply, cells: Mapping[str, Cell], rule: str
 ) -> Iterator[ReachCheck]:
     """A rule that denies the connection has no effect on a cell that cannot enforce it."""
     nodes = {node.cell_id: node for node in network.nodes}
+    can_enforce = can_confine if rule == AccessRule.CONFINED.value else can_isolate
     for cell_id in sorted(connection.source.cell_ids.intersection(cells)):
-        if not can_isolate(cells[cell_id], nodes.get(cell_id)):
+        if not can_enforce(cells[cell_id], nodes.get(cell_id)):
             why, fix = isolation_obstacle(cells[cell_id], nodes.get(cell_id))
             text = (
                 f"{cell_id} does not enforce this rule ({why}), so declared ports work from there"

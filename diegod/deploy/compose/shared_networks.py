@@ -131,9 +131,12 @@ def _notes(
             yield f"{other} is another network with this name. To join it, set `name: {other}`"
     for other in sorted(members - {domain}):
         for caller, callee in ((domain, other), (other, domain)):
-            if policy.is_isolated(callee) and not policy.has_allow_rules(caller, callee):
+            is_confined = caller in policy.confined
+            is_closed = is_confined or policy.is_isolated(callee)
+            if is_closed and not policy.has_allow_rules(caller, callee):
+                why = f"because {caller} is confined" if is_confined else "which is isolated"
                 yield (
-                    f"{caller} cannot connect to {callee}, which is isolated. An admin can allow "
+                    f"{caller} cannot connect to {callee}, {why}. An admin can allow "
                     f"it: diegod domain allow {caller} {callee}"
                 )
 

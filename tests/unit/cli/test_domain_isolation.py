@@ -109,3 +109,18 @@ def test_an_old_bbs_does_not_ignore_the_isolation_of_a_spec(
     result = run("apply", "closed.yaml")
     assert (result.status, cluster.asked("DomainService/Upsert")) == (4, [])
     assert "upgrade every BBS member" in result.err
+
+
+def test_confinement_changes_only_with_its_flag(shop: Domain, run: Run) -> None:
+    assert "is confined" in run("domain", "isolate", "shop", "--confine").err
+    assert "yes, confined" in run("domain", "ls").text
+    assert "confined" in run("domain", "show", "shop").text
+    run("domain", "isolate", "shop", "--off")
+    assert (shop.isolated, shop.confined) == (False, True)
+    run("domain", "isolate", "shop", "--no-confine")
+    assert (shop.isolated, shop.confined) == (True, False)
+
+
+def test_confine_fails_if_the_bbs_ignores_it(shop: Domain, cluster: FakeCluster, run: Run) -> None:
+    cluster.calls["DomainService/SetAccess"] = SetDomainAccessReply(domain=shop)
+    assert run("domain", "isolate", "shop", "--confine").status != 0

@@ -159,6 +159,14 @@ def test_other_domains_reach_declared_ports_unless_isolated(site: Site) -> None:
     assert [*site.stops("shop/db:5432")] == ["isolated", "cannot_isolate"]
 
 
+def test_a_confined_domain_needs_an_allow_rule(site: Site) -> None:
+    site.network.policy.domains.add(domain="blog", confined=True)
+    assert site.stops("db:9") == {}
+    assert site.stops("shop/db")["confined"] == "diegod domain allow blog shop/db"
+    site.network.policy.domains.add(domain="shop").allow_rules.add(from_domain="blog")
+    assert site.stops("shop/db") == {}
+
+
 def test_named_networks(site: Site) -> None:
     site.lrps["db"].networks.append("back")
     fix = "diegod lrp update web --network default --network back"
