@@ -384,6 +384,9 @@ class Executor:
             found = await self._parts.services.variables(work.definition.domain, has_network)
             spec = replace(spec, env={**found, **spec.env}) if found else spec
         spec = self._agent.secrets.given_to(spec)
+        if work.calls_api and self._parts.api_socket is not None:
+            mounts = (*spec.options.mounts, await self._parts.api_socket.mount())
+            spec = replace(spec, options=replace(spec.options, mounts=mounts))
         if not is_plain(work.definition):
             if self._parts.actions is None:
                 raise BackendError("this cell supports only the run action")

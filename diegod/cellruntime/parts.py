@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from diegod.cellruntime.actions.container_setup import ContainerActions
+from diegod.cellruntime.containers.api_socket import ApiSocket
 from diegod.cellruntime.containers.host_access import HostGuard
 from diegod.cellruntime.interfaces import (
     Builds,
@@ -53,6 +54,7 @@ class CellParts:
     sockets: ContainerSockets | None = None
     host_paths: GrantedPaths | None = None
     host_guard: HostGuard | None = None
+    api_socket: ApiSocket | None = None
     #: Each receives the handle and the log of a container that starts or is recovered.
     log_observers: Sequence[Callable[[str, RetainedLog], None]] = ()
 

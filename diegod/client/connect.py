@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from diegod.client.discovery import DiscoveringClient
 from diegod.client.interfaces import Cluster
-from diegod.client.member_paths import ChosenMemberDialer, MemberDialer
+from diegod.client.member_paths import ChosenMemberDialer, MemberDialer, SocketDialer
 from diegod.config.contexts import ClusterTarget, TlsFiles
 from diegod.config.credentials_variable import InlineTls
 from diegod.models.errors import DomainError, Reason
@@ -80,15 +80,15 @@ def _ignore_reload_failure(why: str) -> None:
     """Ignore unusable new certificate files. The old ones are used until they expire."""
 
 
-def connect(target: ClusterTarget) -> Connection:
-    """Create a connection without sending anything yet.
+def connect(target: ClusterTarget, *, socket: str = "") -> Connection:
+    """Create a connection without sending anything yet. A Unix `socket` replaces the addresses.
 
     Raise SecurityError if the client's certificate, key or CA certificate cannot be used.
     """
     clock = SystemClock()
     latest = _identity_source(target, clock)
     grpc = GrpcDialer(lambda: channel_credentials(latest()), latest)
-    dialer = MemberDialer(grpc)
+    dialer = SocketDialer(grpc, socket) if socket else MemberDialer(grpc)
     cluster = ClusterClient(dialer, target.addresses, clock, RandomIds())
     if cache := target.member_cache:
         cluster = DiscoveringClient(dialer, target.addresses, clock, RandomIds(), cache)

@@ -148,3 +148,18 @@ class ChosenMemberDialer(MemberDialer):
                 CallPath(address, headers=((MEMBER, address), (FOLLOWS_LEADER, "1")))
             )
         return self._named(CallPath(relay, headers=((MEMBER, address),)))
+
+
+class SocketDialer(MemberDialer):
+    """A dialer that sends every call through a Unix socket, to a member that forwards it."""
+
+    def __init__(self, grpc: GrpcDialer, socket: str) -> None:
+        super().__init__(grpc)
+        self._path = CallPath(f"unix:{socket}", MEMBER_NAME, headers=())
+        self._names[self._path.address] = MEMBER_NAME
+
+    async def path_to(self, address: str, method: Method) -> CallPath:
+        return self._path
+
+    async def _switch_name(self, failed: CallPath, timeout_s: float) -> bool:
+        return False

@@ -5,14 +5,11 @@ Only the user who runs the cluster can connect: the directory has mode 0700 and 
 
 import asyncio
 import json
-import os
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
-#: The longest path of a unix socket that every system takes (macOS: 104 with its final zero).
-_PATH_BYTES_MAX = 100
+from diegod.world.socket_paths import short_socket_path
 
 #: A request as given, and the reply: {"error": "…"} or whatever the verb answers.
 Answer = Callable[[dict[str, Any]], Awaitable[dict[str, Any]]]
@@ -32,7 +29,7 @@ async def serve(path: Path, answer: Answer) -> asyncio.Server:
         await writer.drain()
         writer.close()
 
-    with _short(path) as address:
+    with short_socket_path(path) as address:
         server = await asyncio.start_unix_server(converse, address)
     path.chmod(0o600)
     return server
@@ -40,7 +37,7 @@ async def serve(path: Path, answer: Answer) -> asyncio.Server:
 
 async def ask(path: Path, request: dict[str, Any]) -> dict[str, Any]:
     try:
-        with _short(path) as address:
+        with short_socket_path(path) as address:
             reader, writer = await asyncio.open_unix_connection(address)
     except (FileNotFoundError, ConnectionRefusedError):
         raise NotRunningError(f"no dev cluster is running in {path.parent.parent}") from None
@@ -51,16 +48,3 @@ async def ask(path: Path, request: dict[str, Any]) -> dict[str, Any]:
         return reply
     finally:
         writer.close()
-
-
-@contextmanager
-def _short(path: Path) -> Iterator[str]:
-    """The same socket, by way of its open folder where the path is too long for one."""
-    if len(os.fsencode(path)) <= _PATH_BYTES_MAX or not os.path.isdir("/proc/self/fd"):
-        yield str(path)
-        return
-    folder = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        yield f"/proc/self/fd/{folder}/{path.name}"
-    finally:
-        os.close(folder)

@@ -1,12 +1,13 @@
 """A client for HAProxy's runtime socket, which returns one response for each command."""
 
 import asyncio
-import os
 import re
 import socket
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
+
+from diegod.world.socket_paths import short_socket_path
 
 _PROMPT = b"\n> "
 _ANSWER_S = 10.0
@@ -52,7 +53,7 @@ class RuntimeConnection:
 @asynccontextmanager
 async def connected(control: Path) -> AsyncIterator[RuntimeConnection]:
     async with _responding():
-        with _short(control) as path:
+        with short_socket_path(control) as path:
             reader, writer = await asyncio.open_unix_connection(path, limit=_ANSWER_BYTES_MAX)
     try:
         connection = RuntimeConnection(reader, writer)
@@ -115,7 +116,7 @@ def is_heard(control: Path) -> bool:
     """Whether a process has this socket, however long it may take to answer."""
     if not control.exists():
         return False
-    with _short(control) as path, socket.socket(socket.AF_UNIX) as probe:
+    with short_socket_path(control) as path, socket.socket(socket.AF_UNIX) as probe:
         probe.setblocking(False)
         try:
             probe.connect(path)
@@ -124,16 +125,6 @@ def is_heard(control: Path) -> bool:
         except OSError:
             return False
         return True
-
-
-@contextmanager
-def _short(control: Path) -> Iterator[str]:
-    """A socket's path has at most 107 bytes. Raises OSError if its folder is not there."""
-    folder = os.open(control.parent, os.O_PATH | os.O_CLOEXEC)
-    try:
-        yield f"/proc/self/fd/{folder}/{control.name}"
-    finally:
-        os.close(folder)
 
 
 @asynccontextmanager

@@ -31,7 +31,7 @@ class ContainerSecrets:
     async def fetch(self, work: ContainerWork, supported: Collection[str]) -> None:
         """Raises BackendError if the BBS denies the secrets or the backend does not support
         them."""
-        if self._bbs is None or not work.definition.secrets:
+        if self._bbs is None or not (work.definition.secrets or work.calls_api):
             return
         key, request = work.key, ReadSecretsRequest()
         if isinstance(key, TaskKey):

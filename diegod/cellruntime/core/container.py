@@ -20,6 +20,7 @@ from diegod.cellruntime.core.lifecycle import State
 from diegod.cellruntime.core.work import ContainerWork, Definition
 from diegod.contracts.backend import Exit, PortSpec
 from diegod.internal.v1.command_pb2 import Command
+from diegod.models.definitions.features import API_SOCKET
 from diegod.models.definitions.host_access import access_of
 from diegod.models.settings.grants import Grant, stored_grants
 from diegod.v1.definition_pb2 import Check, EgressRule, StatusCheck
@@ -163,6 +164,7 @@ class Container:
             network_owner=self.network_owner,
             memory_limit_mb=self.memory_limit_mb,
             grants=self.grants,
+            calls_api=self.row is not None and API_SOCKET in self.row.needs.features,
         )
 
     def record(self, phase: Phase) -> ContainerRecord:

@@ -24,6 +24,7 @@ class ContainerWork:
     network_owner: str = ""  # the handle of the container whose network it shares
     memory_limit_mb: int = 0  # 0: its reservation
     grants: tuple[Grant, ...] = ()  # of its domain on this cell
+    calls_api: bool = False  # see `features.API_SOCKET`
 
     @property
     def handle(self) -> str:

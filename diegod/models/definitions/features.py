@@ -82,6 +82,9 @@ SHARED_NETWORKS = "shared-networks"
 NESTED_IMAGE_VOLUMES = "nested-image-volumes"
 #: The cell applies `Domain.confined`.
 CONFINED_DOMAINS = "confined-domains"
+#: The cell gives a task a credential, and a socket to the BBS. Only the BBS can request this.
+API_SOCKET = "api-socket"
+API_SOCKET_PATH = "/diegod/api/bbs.sock"
 #: The brain stops the instances of a plain volume for a move.
 VOLUME_MOVES = "volume-moves"
 
@@ -211,7 +214,7 @@ CELL_FEATURES = frozenset(
         VOLUME_REFILLS,
         *_PREDICATE_BY_FEATURE,
         *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS, PORT_FILTER),
-        *(DETACHED_EXEC, FILE_CONTENT, NESTED_IMAGE_VOLUMES, CONFINED_DOMAINS),
+        *(DETACHED_EXEC, FILE_CONTENT, NESTED_IMAGE_VOLUMES, CONFINED_DOMAINS, API_SOCKET),
     }
 )
 ROUTER_FEATURES = frozenset({*_FEATURE_BY_ROUTE_FIELD.values(), CANARY_SHARE})

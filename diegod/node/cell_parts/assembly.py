@@ -13,6 +13,7 @@ from diegod.cellruntime.bbs_link.ping import CellPingService
 from diegod.cellruntime.builds.service import CellBuilds
 from diegod.cellruntime.container_access.service import ContainerService
 from diegod.cellruntime.container_access.usage import UsageService
+from diegod.cellruntime.containers.api_socket import ApiSocket
 from diegod.cellruntime.containers.host_access import HostGuard
 from diegod.cellruntime.containers.host_paths import HostPaths
 from diegod.cellruntime.containers.socket_table import KernelSockets
@@ -161,7 +162,9 @@ class AssembledCell:
             boot_id=boot_id(),
         )
         guarded = [*protected, *map(Path, _KERNEL_DIRECTORIES)]
+        self._api_socket = ApiSocket(data / "api", self._member_addresses)
         parts = CellParts(
+            api_socket=self._api_socket,
             images=self._images,
             layers=self._layers,
             builds=self._builds,
@@ -174,6 +177,10 @@ class AssembledCell:
             log_observers=(self._directories.catalog.add, self._forwarder.add),
         )
         self.agent: Agent = Agent(self._described, self.bbs, backends, host, parts)
+
+    def _member_addresses(self) -> list[str]:
+        known = dict.fromkeys([self.client.leader_address, *self.client.addresses])
+        return [self.who.local.get(each, each) for each in known]
 
     def _add_server(self) -> None:
         settings, cell_id, agent, clock = self.settings, self.cell_id, self.agent, self.clock
@@ -282,7 +289,7 @@ class AssembledCell:
         return [
             *(self._image_copies.keep, self._volume_copies.keep, uploads.keep),
             partial(self._directories.catalog.keep_writing, _in_thread),
-            self._forwarder.keep_forwarding,
+            *(self._forwarder.keep_forwarding, self._api_socket.keep_serving),
             *(self._cleaner.keep_watching, self._traffic.keep, self._builds.keep_cleaning),
             *(self._backups.keep, self._refills.keep, self._unsaved.keep_checking),
             *(self._databases.keep_reading, self._history.keep_recording),
