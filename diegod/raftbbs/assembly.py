@@ -30,6 +30,11 @@ from diegod.raftbbs.api.cluster.node_alarms import NodeAlarmService
 from diegod.raftbbs.api.cluster.service import ClusterService
 from diegod.raftbbs.api.cluster.settings import PluginValueCheck, SettingService
 from diegod.raftbbs.api.cluster.settings_rollout import SettingsRollout
+from diegod.raftbbs.api.git.connections import GitConnections
+from diegod.raftbbs.api.git.follower import GitFollower
+from diegod.raftbbs.api.git.guard import DeploymentGuard
+from diegod.raftbbs.api.git.service import GitService
+from diegod.raftbbs.api.git.task_service import GitTaskService
 from diegod.raftbbs.api.history.failing_sites import FailingSiteWatch
 from diegod.raftbbs.api.history.service import HistoryService
 from diegod.raftbbs.api.instance_index import InstanceIndex
@@ -207,6 +212,7 @@ def assemble(
     offsite = OffsiteBackupService(MemberHandle(member), settings, dialer, clock, outside.ids)
     instances, earlier_routers = InstanceIndex(), EarlierRouters(clock.monotonic)
     routers = RouterStreams(MemberHandle(member), earlier_routers)
+    git = GitFollower(GitConnections(MemberHandle(member)), dialer, clock, outside.ids)
 
     def loops() -> list[Coroutine[Any, Any, None]]:
         return [
@@ -229,40 +235,42 @@ def assemble(
             keep_caller_rules(MemberHandle(member), caller_rules),
             Backups(settings, member, clock, live_backup).run(),
             FailingSiteWatch(MemberHandle(member), routers, clock).keep_checking(),
+            git.keep_following(unguarded),
         ]
 
     traffic = TrafficService(MemberHandle(member), clock.monotonic, earlier_routers)
     ingress = IngressService(MemberHandle(member), clock, earlier=earlier_routers)
     dashboard = DashboardRelay(member)
-    api = permissions.guarded(
-        {
-            **handlers(
-                member,
-                dialer,
-                links.up,
-                leases.ttl_s,
-                clock.wall,
-                earlier_routers,
-                check_setting,
-                instances,
-                ingress.get,
-            ),
-            **dashboard.handlers(),
-            **MachineService(MemberHandle(member), clock.wall, links.up, dialer).handlers(),
-            **NetworkNodeService(MemberHandle(member), container_ranges).handlers(),
-            **NodeAlarmService(MemberHandle(member), clock.monotonic).handlers(),
-            **SettingsRollout(MemberHandle(member), clock.monotonic).handlers(),
-            **offsite.handlers(),
-            PROBE: probes.on_probe,
-            **traffic.handlers(),
-            **ingress.handlers(),
-            **LoadService(MemberHandle(member), dialer, traffic, ingress).handlers(),
-            **routers.handlers(),
-            **AccessLogRelay(MemberHandle(member), routers).handlers(),
-            **HistoryService(MemberHandle(member), dialer, routers, clock).handlers(),
-            **NetworkStatusService(MemberHandle(member), clock.monotonic, dialer).handlers(),
-        }
-    )
+    unguarded = {
+        **handlers(
+            member,
+            dialer,
+            links.up,
+            leases.ttl_s,
+            clock.wall,
+            earlier_routers,
+            check_setting,
+            instances,
+            ingress.get,
+        ),
+        **dashboard.handlers(),
+        **MachineService(MemberHandle(member), clock.wall, links.up, dialer).handlers(),
+        **NetworkNodeService(MemberHandle(member), container_ranges).handlers(),
+        **NodeAlarmService(MemberHandle(member), clock.monotonic).handlers(),
+        **SettingsRollout(MemberHandle(member), clock.monotonic).handlers(),
+        **offsite.handlers(),
+        PROBE: probes.on_probe,
+        **traffic.handlers(),
+        **ingress.handlers(),
+        **LoadService(MemberHandle(member), dialer, traffic, ingress).handlers(),
+        **routers.handlers(),
+        **AccessLogRelay(MemberHandle(member), routers).handlers(),
+        **HistoryService(MemberHandle(member), dialer, routers, clock).handlers(),
+        **NetworkStatusService(MemberHandle(member), clock.monotonic, dialer).handlers(),
+        **GitService(git, clock, outside.ids).handlers(),
+        **GitTaskService(git.connections).handlers(),
+    }
+    api = permissions.guarded(DeploymentGuard(git.connections).guarded(unguarded))
     raft: Handlers = {EXCHANGE: gate.exchange, RAFT_PROBE: probes.on_raft_probe}
     return BbsMember(member, log, tables, api, raft, caller_rules, loops, dashboard)
 
@@ -305,7 +313,7 @@ def handlers(
         **CellService(handle, instances).handlers(),
         **EventService(handle).handlers(),
         **StoryService(handle).handlers(),
-        **RingService(handle, ttl_s, dialer, connected).handlers(),
+        **RingService(handle, ttl_s, dialer, connected, wall).handlers(),
         **ServiceWatch(handle, earlier_routers).handlers(),
         **CertificateService(handle).handlers(),
         **RouteUserService(handle).handlers(),

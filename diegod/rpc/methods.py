@@ -36,6 +36,7 @@ from diegod.v1 import (
     disk_pb2,
     domain_pb2,
     event_pb2,
+    git_pb2,
     history_pb2,
     image_pb2,
     imported_image_pb2,
@@ -170,6 +171,7 @@ _SCHEDULE = "diegod.v1.TaskScheduleService"
 _DOMAIN = "diegod.v1.DomainService"
 _LRP = "diegod.v1.LrpService"
 _APP = "diegod.v1.AppService"
+_GIT = "diegod.v1.GitService"
 _VOLUME = "diegod.v1.VolumeService"
 _CELL = "diegod.v1.CellService"
 _CLUSTER = "diegod.v1.ClusterService"
@@ -397,6 +399,34 @@ _ROWS: Iterable[Method] = (
         UserAccess.DOMAIN_READER,
     ),
     _write(
+        f"{_GIT}/Connect", git_pb2.ConnectGitRequest, git_pb2.GitReply, UserAccess.DOMAIN_OPERATOR,
+    ),
+    _write(
+        f"{_GIT}/Disconnect", git_pb2.DisconnectGitRequest, git_pb2.GitReply,
+        UserAccess.DOMAIN_OPERATOR, removes=True,
+    ),
+    _write(
+        f"{_GIT}/SetPreviews", git_pb2.SetGitPreviewsRequest, git_pb2.GitReply, UserAccess.ADMIN,
+    ),
+    Method(  # a repeatable call would be retried after 3 s, but this one waits for the Git server
+        f"{_GIT}/Deploy", git_pb2.DeployGitRequest, git_pb2.GitReply, CLIENTS, 120.0,
+        permission=UserAccess.DOMAIN_OPERATOR, repeatable=False, leader_only=True,
+    ),
+    _write(f"{_GIT}/Get", git_pb2.GetGitRequest, git_pb2.GitReply, UserAccess.DOMAIN_READER),
+    Method(
+        f"{_GIT}/Notify", git_pb2.NotifyGitRequest, git_pb2.NotifyGitReply, DASHBOARDS, 5.0,
+        repeatable=True, leader_only=True, request_bytes_max=2 * MIB,
+    ),
+    _write(f"{_GIT}/GetJob", git_pb2.GetGitJobRequest, git_pb2.GitJob, UserAccess.ANY_OPERATOR),
+    Method(
+        f"{_GIT}/Review", git_pb2.ReviewGitReleaseRequest, git_pb2.ReviewGitReleaseReply, CLIENTS,
+        10.0, permission=UserAccess.ANY_OPERATOR, repeatable=True, request_bytes_max=BULK_BYTES_MAX,
+    ),
+    _write(
+        f"{_GIT}/Report", git_pb2.ReportGitJobRequest, git_pb2.ReportGitJobReply,
+        UserAccess.ANY_OPERATOR,
+    ),
+    _write(
         f"{_APP}/Lock", app_pb2.LockAppRequest, app_pb2.LockAppReply,
         UserAccess.DOMAIN_OPERATOR,
     ),
@@ -498,8 +528,8 @@ _ROWS: Iterable[Method] = (
     ),
     Method(  # a member forwards it in the user's name, so cells need not accept members
         "diegod.v1.ContainerService/Exec", container_pb2.ExecRequest, container_pb2.ExecReply,
-        CLIENTS, None, permission=UserAccess.DOMAIN_OPERATOR, repeatable=False, request_stream=True,
-        reply_stream=True, served_by="bbs cell", outlives_record=True,
+        CLIENTS | MEMBERS, None, permission=UserAccess.DOMAIN_OPERATOR, repeatable=False,
+        request_stream=True, reply_stream=True, served_by="bbs cell", outlives_record=True,
     ),
     Method(
         "diegod.v1.ContainerService/GetUsage", container_pb2.GetUsageRequest,
@@ -889,6 +919,8 @@ DENIED_TO_CREDENTIALS = frozenset(
         f"{_MACHINE}/CreateToken",
         f"{_MACHINE}/KeepAuthority",
         f"{_CLUSTER}/AddMember",
+        f"{_GIT}/Connect",
+        f"{_GIT}/SetPreviews",
         f"{_BACKUP}/SetUp",
         f"{_BACKUP}/ExportRecovery",
     )

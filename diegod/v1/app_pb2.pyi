@@ -63,6 +63,7 @@ class Release(_message.Message):
     SOURCE_IDS_FIELD_NUMBER: _builtins.int
     ROLLOUT_CHECK_FIELD_NUMBER: _builtins.int
     CHANGED_IN_PLACE_FIELD_NUMBER: _builtins.int
+    COMMIT_FIELD_NUMBER: _builtins.int
     app: _builtins.str
     domain: _builtins.str
     number: _builtins.int
@@ -97,6 +98,10 @@ class Release(_message.Message):
     def changed_in_place(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.DesiredLrp]:
         """While it is pending: the earlier state of each LRP that it changed without a new version"""
 
+    @_builtins.property
+    def commit(self) -> Global___GitCommit:
+        """Set if its image was deployed from Git"""
+
     def __init__(
         self,
         *,
@@ -116,14 +121,45 @@ class Release(_message.Message):
         source_ids: _abc.Iterable[_builtins.str] | None = ...,
         rollout_check: _definition_pb2.HttpCheck | None = ...,
         changed_in_place: _abc.Iterable[_record_pb2.DesiredLrp] | None = ...,
+        commit: Global___GitCommit | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["config", b"config", "created_at", b"created_at", "rollout_check", b"rollout_check"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["commit", b"commit", "config", b"config", "created_at", b"created_at", "rollout_check", b"rollout_check"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "builder", b"builder", "by", b"by", "changed_in_place", b"changed_in_place", "config", b"config", "created_at", b"created_at", "description", b"description", "domain", b"domain", "failure_reason", b"failure_reason", "image", b"image", "number", b"number", "request_id", b"request_id", "rollback_of", b"rollback_of", "rollout_check", b"rollout_check", "source_ids", b"source_ids", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "builder", b"builder", "by", b"by", "changed_in_place", b"changed_in_place", "commit", b"commit", "config", b"config", "created_at", b"created_at", "description", b"description", "domain", b"domain", "failure_reason", b"failure_reason", "image", b"image", "number", b"number", "request_id", b"request_id", "rollback_of", b"rollback_of", "rollout_check", b"rollout_check", "source_ids", b"source_ids", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___Release: _TypeAlias = Release  # noqa: Y015
+
+@_typing.final
+class GitCommit(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ID_FIELD_NUMBER: _builtins.int
+    SUBJECT_FIELD_NUMBER: _builtins.int
+    AUTHOR_FIELD_NUMBER: _builtins.int
+    TREE_FIELD_NUMBER: _builtins.int
+    id: _builtins.str
+    subject: _builtins.str
+    author: _builtins.str
+    """As the commit states it, which Git does not verify"""
+    tree: _builtins.str
+    """The hash of the app's directory"""
+    def __init__(
+        self,
+        *,
+        id: _builtins.str = ...,
+        subject: _builtins.str = ...,
+        author: _builtins.str = ...,
+        tree: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["author", b"author", "id", b"id", "subject", b"subject", "tree", b"tree"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___GitCommit: _TypeAlias = GitCommit  # noqa: Y015
 
 @_typing.final
 class AppConfig(_message.Message):

@@ -242,7 +242,7 @@ class Alarm(_message.Message):
     process_guid: _builtins.str
     """For the kind unsaved_data: the affected LRP"""
     domain: _builtins.str
-    """For an alarm about a database: its domain. Users of other domains do not get the alarm"""
+    """For an alarm about a database or an app: its domain. Users of other domains do not get the alarm"""
     def __init__(
         self,
         *,

@@ -3529,6 +3529,7 @@ class App(_message.Message):
     REMOVING_FIELD_NUMBER: _builtins.int
     ROLLOUT_FIELD_NUMBER: _builtins.int
     UNDONE_RELEASE_FIELD_NUMBER: _builtins.int
+    IS_CONNECTED_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     current_release: _builtins.int
@@ -3549,6 +3550,8 @@ class App(_message.Message):
     """Its tasks are being deleted, and then the app is"""
     undone_release: _builtins.int
     """A release that failed after its client was lost. The next unlock clears it"""
+    is_connected: _builtins.bool
+    """It follows a Git repository"""
     @_builtins.property
     def lock(self) -> Global___AppLock:
         """Set while a deployment is in progress, or if its client was lost"""
@@ -3589,10 +3592,11 @@ class App(_message.Message):
         removing: _builtins.bool = ...,
         rollout: Global___AppRollout | None = ...,
         undone_release: _builtins.int = ...,
+        is_connected: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "expires_at", b"expires_at", "lock", b"lock", "provenance", b"provenance", "rollout", b"rollout", "unlocked_at", b"unlocked_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "current_release", b"current_release", "domain", b"domain", "expires_at", b"expires_at", "last_release", b"last_release", "lock", b"lock", "name", b"name", "pending_release", b"pending_release", "provenance", b"provenance", "release_task_guid", b"release_task_guid", "removing", b"removing", "rollout", b"rollout", "source_layer", b"source_layer", "staging_cell_id", b"staging_cell_id", "staging_task_guid", b"staging_task_guid", "undone_release", b"undone_release", "unlocked_at", b"unlocked_at"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "current_release", b"current_release", "domain", b"domain", "expires_at", b"expires_at", "is_connected", b"is_connected", "last_release", b"last_release", "lock", b"lock", "name", b"name", "pending_release", b"pending_release", "provenance", b"provenance", "release_task_guid", b"release_task_guid", "removing", b"removing", "rollout", b"rollout", "source_layer", b"source_layer", "staging_cell_id", b"staging_cell_id", "staging_task_guid", b"staging_task_guid", "undone_release", b"undone_release", "unlocked_at", b"unlocked_at"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

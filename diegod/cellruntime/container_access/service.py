@@ -35,7 +35,7 @@ from diegod.contracts.exec import (
     SupportsFileAccess,
 )
 from diegod.models.errors import DomainError, Reason
-from diegod.security.identity import Principal
+from diegod.security.identity import Principal, Role
 from diegod.v1.container_pb2 import ExecBeginning, ExecReply, ExecRequest
 
 #: How long a `diegod exec` command keeps running after its client disconnects. This allows for a
@@ -163,7 +163,8 @@ class ContainerService:
             start = self._transfer(container, begin) or self._command(container, begin)
             start, handle = _after_pause(container, start), container.handle
         program = ExecSession(begin, start, self._pace, self._reconnect_timeout_s)
-        _log.info("exec.started", handle=handle, what=_describe(begin), by=str(caller))
+        if caller.role is not Role.BBS:  # the leader polls Git repositories each minute
+            _log.info("exec.started", handle=handle, what=_describe(begin), by=str(caller))
         return program
 
     def _detached_session(self, begin: ExecBeginning, caller: Principal) -> DetachedSession:

@@ -17,7 +17,7 @@ from diegod.models.errors import DomainError
 from diegod.models.network.workload_names import name_of
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
-from diegod.specs.databases.definitions import VERSION_TAG
+from diegod.specs.databases.definitions import PREVIEW_TAG, VERSION_TAG
 from diegod.specs.databases.names import volume_name
 from diegod.specs.databases.restores import trial_name
 from diegod.status.database_alarms import DatabaseServer, database_status
@@ -92,7 +92,9 @@ class DatabaseWatch:
 
     def _servers(self) -> Iterator[tuple[str, DatabaseServer]]:
         for handle, (_, definition) in self._users.instances_with_mounts().items():
-            if VERSION_TAG in definition.metric_tags and (row := self._users.active_row(handle)):
+            tags = definition.metric_tags
+            is_watched = VERSION_TAG in tags and PREVIEW_TAG not in tags
+            if is_watched and (row := self._users.active_row(handle)):
                 name, is_ready = name_of(definition), row.state == ActualLrp.RUNNING
                 volume, memory_mb = volume_name(row.domain, name), definition.memory_mb
                 if any(each.volume == volume for each in definition.volume_mounts):

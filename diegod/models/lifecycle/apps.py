@@ -61,8 +61,8 @@ def is_locked(app: App, now: float) -> bool:
 def unreleased_until(app: App) -> float | None:
     """Return the time at which an app that has no release is removed automatically.
 
-    Return None if the app has a release.
+    Return None if the app has a release, or waits for a commit.
     """
-    if app.last_release:
+    if app.last_release or app.is_connected:
         return None
     return max(seconds(app.unlocked_at), seconds(app.lock.expires_at)) + UNRELEASED_RETAINED_S

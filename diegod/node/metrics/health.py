@@ -9,7 +9,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from diegod.config.schema import BackupSettings
-from diegod.models.cluster.alarms import REBOOT_KIND
+from diegod.models.cluster.alarms import DEPLOYMENT_KIND, REBOOT_KIND
 from diegod.models.network.certificate_states import alarm_time
 from diegod.security.credentials import IdentitySource
 from diegod.security.expiry import ExpiryTracker
@@ -77,8 +77,13 @@ def of_member(
             ),
             Figure(
                 "database_alarms",
-                sum(bool(each.domain) for each in member.own_alarms),
+                sum(bool(x.domain) and x.kind != DEPLOYMENT_KIND for x in member.own_alarms),
                 "alarms about the databases of `diegod db`",
+            ),
+            Figure(
+                "deployment_alarms",
+                sum(each.kind == DEPLOYMENT_KIND for each in member.own_alarms),
+                "alarms about deployments from Git, on the leader",
             ),
             Figure(
                 "failing_sites",

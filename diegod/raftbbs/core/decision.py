@@ -14,6 +14,7 @@ from diegod.internal.v1.command_pb2 import (
 )
 from diegod.models.errors import Reason
 from diegod.v1.app_pb2 import Release
+from diegod.v1.git_pb2 import GitConnection
 from diegod.v1.imported_image_pb2 import ImportedImage
 from diegod.v1.machine_pb2 import RemovedMachine
 from diegod.v1.record_pb2 import (
@@ -84,6 +85,7 @@ Record: TypeAlias = (
     | RemovedMachine
     | StoredRouter
     | Release
+    | GitConnection
     | StoredIsolationDefault
 )
 

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from diegod.raftbbs.core import formats
+from diegod.raftbbs.core.apps import git
 from diegod.raftbbs.core.apps import kinds as apps
 from diegod.raftbbs.core.cells import kind as cells
 from diegod.raftbbs.core.cells import network_nodes
@@ -55,6 +56,7 @@ KINDS: tuple[RecordKind[Any], ...] = (
     apps.RELEASE_KIND,
     credentials.KIND,
     backups.KIND,
+    git.KIND,
 )
 
 WATCHED_KINDS = tuple(kind for kind in KINDS if kind.watched)

@@ -10,7 +10,7 @@ from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.declared_settings import all_mounts
 from diegod.specs.databases.credentials import binding_of
 from diegod.v1.app_pb2 import AppConfig
-from diegod.v1.definition_pb2 import HttpRoute
+from diegod.v1.definition_pb2 import HttpRoute, VolumeDefinition
 
 
 def adapt_to_preview(config: AppConfig, original: str, name: str) -> list[str]:
@@ -33,6 +33,22 @@ def adapt_to_preview(config: AppConfig, original: str, name: str) -> list[str]:
     for volume in config.volume_definitions:
         volume.name = f"{name}-{volume.name}"
     return [*dict.fromkeys(notes)]
+
+
+def adapt_to_branch(config: AppConfig, original: str, name: str) -> list[str]:
+    """Like `adapt_to_preview`, in a domain without secrets. The cluster adds the protection."""
+    omitted = {"secrets": config.secrets or config.build.secrets, "schedules": config.schedules}
+    notes = [f"a preview does not get the manifest's {k}" for k, v in omitted.items() if v]
+    del config.secrets[:], config.build.secrets[:], config.schedules[:]
+    for route in config.route_options:
+        route.basic_auth_secret, route.allow_from[:] = "", []
+    for volume in config.volume_definitions:
+        volume.CopyFrom(VolumeDefinition(name=volume.name, size_mb=volume.size_mb))
+    for process in config.processes:
+        process.ClearField("autoscale")
+        if process.instances > 1:
+            process.instances = 1
+    return [*notes, *adapt_to_preview(config, original, name)]
 
 
 def omit_other_bindings(config: AppConfig, name: str) -> list[str]:

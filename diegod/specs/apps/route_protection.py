@@ -42,32 +42,32 @@ def _is_bypassed(old: HttpRoute, before: Routes, after: Routes) -> bool:
     if _is_open(after, old.path) and not _is_open(before, old.path):
         return True
     added = [each for each in _forwarding(after) if same_route(each, before) is None]
-    if any(not is_protected(x) and _serving(before, x.hostname, x.path) == old for x in added):
+    if any(not is_protected(x) and serving_route(before, x.hostname, x.path) == old for x in added):
         return True
     if same_route(old, after) is not None:
         return False
-    if (shorter := _serving(after, old.hostname, old.path)) and not shorter.redirect_to:
+    if (shorter := serving_route(after, old.hostname, old.path)) and not shorter.redirect_to:
         return any(getattr(shorter, name) != getattr(old, name) for name in PROTECTION)
-    successors = [each for each in added if _covers(each, old.path)]
+    successors = [each for each in added if covers(each, old.path)]
     return bool(successors) and not any(map(is_protected, successors))
 
 
 def _is_open(routes: Routes, path: str) -> bool:
     """Whether any client reaches `path` in some way."""
     forwarding = _forwarding(routes)
-    serving = filter(None, (_serving(routes, each.hostname, path) for each in forwarding))
+    serving = filter(None, (serving_route(routes, each.hostname, path) for each in forwarding))
     if routes.tcp or not all(is_protected(each) or each.redirect_to for each in serving):
         return True
     # An automatic host name has the protection of all routes for a path.
-    return not any(is_protected(x) and (x.strip_prefix or _covers(x, path)) for x in forwarding)
+    return not any(is_protected(x) and (x.strip_prefix or covers(x, path)) for x in forwarding)
 
 
-def _serving(routes: Routes, hostname: str, path: str) -> HttpRoute | None:
-    matching = (each for each in routes.http if each.hostname == hostname and _covers(each, path))
+def serving_route(routes: Routes, hostname: str, path: str) -> HttpRoute | None:
+    matching = (each for each in routes.http if each.hostname == hostname and covers(each, path))
     return max(matching, key=lambda each: len(each.path), default=None)
 
 
-def _covers(route: HttpRoute, path: str) -> bool:
+def covers(route: HttpRoute, path: str) -> bool:
     return f"{path.rstrip('/')}/".startswith(f"{route.path.rstrip('/')}/")
 
 

@@ -144,6 +144,14 @@ groups:
           summary: A database has an alarm; run diegod status to see the fix
           runbook: diegod alerts show DiegodDatabaseAtRisk
 
+      - alert: DiegodCommitNotDeployed
+        expr: max(diegod_deployment_alarms) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: An app's newest commit is not deployed; run diegod status to see why
+          runbook: diegod alerts show DiegodCommitNotDeployed
+
       - alert: DiegodVolumeAtRisk
         expr: max by (job) (diegod_volumes_at_risk) > 0
         for: 1m

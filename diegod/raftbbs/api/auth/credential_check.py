@@ -22,7 +22,8 @@ def check_credential(state: StateView, caller: Principal, called: Method) -> Non
             Reason.PERMISSION_DENIED,
             "DIEGOD_CREDENTIALS and diegod login cannot be used to create credentials, "
             "certificates or join tokens, to add members, to set up backups or read their keys, "
-            "or to change users or the CA. Use a context with a user certificate",
+            "to connect a Git repository, or to change users or the CA. "
+            "Use a context with a user certificate",
         )
 
 

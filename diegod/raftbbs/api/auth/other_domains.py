@@ -6,13 +6,13 @@ that is not in `_ENVELOPES` is about the user's own domain, or contains only cou
 facts about the cluster.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 from google.protobuf.message import Message
 
 from diegod.config.cluster_keys import is_file_key
-from diegod.models.cluster.alarms import DATABASE_ALERT, alarm_text
+from diegod.models.cluster.alarms import DATABASE_ALERT, DEPLOYMENT_ALERT, alarm_text
 from diegod.models.definitions.image_owners import visible_names
 from diegod.models.definitions.image_reference import registry_image
 from diegod.models.settings.keys import BASE_IMAGE, DASHBOARD_HOST
@@ -162,6 +162,14 @@ def hide(reply: Any, domains: Collection[str], state: StateView) -> None:
             _hide_record(record, domains, state)
 
 
+def hide_rows(reply: Any, is_foreign: Callable[[Any], bool]) -> None:
+    """Reduce the selected rows of a list or a watch to what another domain sees of them."""
+    for field in _ENVELOPES.get(type(reply), ()):
+        for record in _messages(reply, field):
+            if is_foreign(_row_of(record)):
+                _cut(record)
+
+
 def _hide_alarms(reply: cluster_pb2.GetBbsStatusReply, domains: Collection[str]) -> None:
     visible = {"", *domains}
     hidden = {alarm_text(each) for each in reply.known_alarms if each.domain not in visible}
@@ -170,7 +178,8 @@ def _hide_alarms(reply: cluster_pb2.GetBbsStatusReply, domains: Collection[str])
 
 
 def _is_visible_alert(alert: r.Alert, domains: Collection[str]) -> bool:
-    return alert.name != DATABASE_ALERT or alert.about.rpartition("/")[0] in domains
+    is_private = alert.name in (DATABASE_ALERT, DEPLOYMENT_ALERT)
+    return not is_private or alert.about.rpartition("/")[0] in domains
 
 
 def _hide_network(reply: cluster_pb2.GetNetworkReply, domains: Collection[str]) -> None:

@@ -20,6 +20,7 @@ from diegod.raftbbs.api.auth.credential_check import check_credential
 from diegod.raftbbs.api.auth.redaction import without_secrets
 from diegod.raftbbs.api.auth.request_domains import domains_of, goes_on, subject_of
 from diegod.raftbbs.api.auth.user_certificates import CertificateCheck
+from diegod.raftbbs.api.git.credentials import deployment_scope
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handler, Handlers
@@ -163,11 +164,13 @@ class Permissions:
         if caller.role is not Role.USER:
             return None
         with self._handle.state() as state:
-            if caller.credential_id:
+            user = state.user(caller.id)
+            if scope := deployment_scope(state, caller):
+                user = scope.operator
+            elif caller.credential_id:
                 check_credential(state, caller, called)
             elif caller.certificate_id:
                 self._certificates.require_valid(state, caller)
-            user = state.user(caller.id)
             if user is None:
                 if state.has_users():
                     raise _refusal(f"{caller.id} is not a user of this cluster", _HOW_TO_ADD)

@@ -5,8 +5,10 @@ from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from diegod.internal.v1 import ring_pb2 as api
 from diegod.internal.v1.command_pb2 import Command, Outcome
 from diegod.models.cluster.size import renewal_gather_s, report_gather_s
+from diegod.models.definitions.features import API_SOCKET
 from diegod.models.definitions.image_reference import registry_host
 from diegod.models.errors import DomainError, Reason
+from diegod.raftbbs.api.git.credentials import issue_credential
 from diegod.raftbbs.api.internal.clones import CloneGuard
 from diegod.raftbbs.api.internal.renewal_replies import RenewalReplies
 from diegod.raftbbs.api.member_handle import MemberHandle, refuse_long_words
@@ -36,7 +38,9 @@ class RingService:
         lease_ttl_s: float,
         dialer: Dialer | None = None,
         connected: Callable[[str], bool] = lambda member_id: False,
+        wall: Callable[[], float] = float,
     ) -> None:
+        self._wall = wall
         self._clones = CloneGuard(handle, dialer)
         self._handle = handle
         self._replies = RenewalReplies(handle, connected)
@@ -74,6 +78,9 @@ class RingService:
                     Reason.PERMISSION_DENIED,
                     f"{request.task_guid or request.instance_guid} is not placed on {caller.id}",
                 )
+            task = state.task(request.task_guid)
+            if task and API_SOCKET in task.needs.features and not request.for_headers:
+                return issue_credential(state, task, self._wall())
             if problems := [*unresolved(state, *found)]:
                 raise DomainError(
                     Reason.RESOURCE_NOT_FOUND, "; ".join(each.message for each in problems)

@@ -69,7 +69,7 @@ class AppService:
         }
 
     async def lock(self, request: api.LockAppRequest, caller: Principal) -> api.LockAppReply:
-        key = _key_fields(request.domain, request.name)
+        key = key_fields(request.domain, request.name)
         if request.token:
             command = c.Command(renew_app_lock=c.RenewAppLock(**key, token=request.token))
             return api.LockAppReply(app=(await self._write(caller, request, command)).app)
@@ -87,13 +87,13 @@ class AppService:
             )
 
     async def unlock(self, request: api.UnlockAppRequest, caller: Principal) -> api.UnlockAppReply:
-        unlock = c.UnlockApp(**_key_fields(request.domain, request.name), token=request.token)
+        unlock = c.UnlockApp(**key_fields(request.domain, request.name), token=request.token)
         outcome = await self._write(caller, request, c.Command(unlock_app=unlock))
         return api.UnlockAppReply(revision=outcome.revision)
 
     async def update(self, request: api.UpdateAppRequest, caller: Principal) -> api.UpdateAppReply:
         update = c.UpdateApp(
-            **_key_fields(request.domain, request.name),
+            **key_fields(request.domain, request.name),
             token=request.token,
             expires_in_ms=request.expires_in_ms if request.HasField("expires_in_ms") else None,
             source_layer=request.source_layer,
@@ -114,7 +114,7 @@ class AppService:
         self, request: api.AddReleaseRequest, caller: Principal
     ) -> api.AddReleaseReply:
         given = request.release
-        key = _key_fields(given.domain, given.app)
+        key = key_fields(given.domain, given.app)
         release = api.Release(
             image=given.image,
             config=given.config,
@@ -128,6 +128,8 @@ class AppService:
         if has_app_settings(release.config):
             self._require_app_settings()
         if self._handle.has_format(FORMAT_6):
+            if given.HasField("commit"):
+                release.commit.CopyFrom(given.commit)
             if given.HasField("rollout_check"):
                 release.rollout_check.CopyFrom(given.rollout_check)
             await self._handle.read(stale=False)
@@ -149,7 +151,7 @@ class AppService:
         self, request: api.FinishReleaseRequest, caller: Principal
     ) -> api.FinishReleaseReply:
         finish = c.FinishRelease(
-            **_key_fields(request.domain, request.name),
+            **key_fields(request.domain, request.name),
             token=request.token,
             number=request.number,
             failure_reason=shortened(request.failure_reason),
@@ -159,7 +161,7 @@ class AppService:
 
     async def remove(self, request: api.RemoveAppRequest, caller: Principal) -> api.RemoveAppReply:
         """The brain completes the removal if this call is interrupted."""
-        key = _key_fields(request.domain, request.name)
+        key = key_fields(request.domain, request.name)
         command = c.Command(remove_app=c.RemoveApp(**key, force=request.force))
         outcome = await self._write(caller, request, command)
         while outcome.app.removing:
@@ -257,14 +259,14 @@ def _reject(problems: Iterable[Problem]) -> None:
         raise invalid(found)
 
 
-def _key_fields(domain: str, name: str) -> dict[str, Any]:
+def key_fields(domain: str, name: str) -> dict[str, Any]:
     """Return the fields that identify an app in a command. Raises DomainError."""
     _reject([*rules.domain("domain", domain), *app_name("name", name)])
     return {"domain": domain or DEFAULT_DOMAIN, "name": name}
 
 
 def _existing(state: StateView, domain: str, name: str) -> App:
-    key = _key_fields(domain, name)
+    key = key_fields(domain, name)
     app = records.find_app(state, **key)
     if app is None:
         raise DomainError(*records.app_not_found(**key))

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from diegod.models.definitions import host_access
 from diegod.models.definitions.rows import rootfs_provider
 from diegod.models.errors import DomainError, Reason
+from diegod.raftbbs.api.git.credentials import deployment_scope
 from diegod.raftbbs.core.resources.owners import above_cap, foreign_network, restricted_user
 from diegod.raftbbs.store.state import StateView
 from diegod.security.identity import Principal
@@ -31,7 +32,9 @@ def restrict(
     `definition` has its defaults. `present_priority`: of the work that it replaces, which an admin
     may have set above the cap; an update may keep it.
     """
-    if (user := restricted_user(state, str(caller))) is None:
+    scope = deployment_scope(state, caller)
+    user = scope.operator if scope and state.has_users() else restricted_user(state, str(caller))
+    if user is None:
         return
     refusal = above_cap(state, definition.domain, needs, present_priority) or foreign_network(
         user, definition.networks, _networks_in(state, definition.domain)

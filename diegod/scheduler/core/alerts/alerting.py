@@ -9,7 +9,13 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from diegod.models.cluster.alarms import DATABASE_ALERT, REBOOT_KIND, alarm_text
+from diegod.models.cluster.alarms import (
+    DATABASE_ALERT,
+    DEPLOYMENT_ALERT,
+    DEPLOYMENT_KIND,
+    REBOOT_KIND,
+    alarm_text,
+)
 from diegod.models.history.failing import failing_text
 from diegod.models.network.certificate_states import ALARMING
 from diegod.models.timestamps import NS_PER_S, seconds, stamp
@@ -135,6 +141,8 @@ def _short_text(alarm: Alarm) -> str:
 
 
 def _key_of(alarm: Alarm, member_id: str) -> AlertKey:
+    if alarm.kind == DEPLOYMENT_KIND:
+        return AlertKey(DEPLOYMENT_ALERT, alarm.about)
     if alarm.domain:
         return AlertKey(DATABASE_ALERT, f"{alarm.about} {alarm.kind}")
     if alarm.is_host_fault and alarm.kind == "disk":

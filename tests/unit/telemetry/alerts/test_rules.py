@@ -59,6 +59,9 @@ CASES = {
     "DiegodDatabaseAtRisk": Case(
         {"diegod_database_alarms": "1x9"}, {"diegod_database_alarms": "0x9"}, 2
     ),
+    "DiegodCommitNotDeployed": Case(
+        {"diegod_deployment_alarms": "1x9"}, {"diegod_deployment_alarms": "0x9"}, 2
+    ),
     "DiegodVolumeAtRisk": Case(
         {"diegod_volumes_at_risk": "1x9"}, {"diegod_volumes_at_risk": "0 0 1 0"}, 2
     ),

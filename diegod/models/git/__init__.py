@@ -1,0 +1,1 @@
+"""The rules for following Git repositories."""

@@ -1,0 +1,59 @@
+"""The alarms of an app whose newest commit is not deployed."""
+
+from collections.abc import Iterator
+
+from diegod.models.cluster.alarms import DEPLOYMENT_KIND
+from diegod.models.git.branches import last_attempt
+from diegod.models.lifecycle.apps import app_key
+from diegod.raftbbs.api.git.credentials import access_obstacle, preview_obstacle
+from diegod.raftbbs.api.git.polling import PollStatus
+from diegod.raftbbs.core.apps import records
+from diegod.raftbbs.store.state import StateView
+from diegod.v1.cluster_pb2 import Alarm
+from diegod.v1.git_pb2 import GitConnection, GitDeployment
+from diegod.v1.record_pb2 import App
+
+_ALARM_AFTER_S = 300
+
+
+def git_alarms(
+    state: StateView, connection: GitConnection, poll: PollStatus, now: float
+) -> Iterator[Alarm]:
+    """They are warnings, because the current release continues to serve."""
+    key = app_key(connection.domain, connection.app)
+    for subject, what in _problems(state, connection, poll, now):
+        yield Alarm(
+            kind=DEPLOYMENT_KIND,
+            domain=connection.domain,
+            about=f"{key} {subject}",
+            what=f"app {connection.app}: {what}",
+            is_warning=True,
+        )
+
+
+def _problems(
+    state: StateView, connection: GitConnection, poll: PollStatus, now: float
+) -> Iterator[tuple[str, str]]:
+    for each in connection.preview_branches:
+        if each.HasField("removing_since") and now > each.removing_since.seconds + _ALARM_AFTER_S:
+            why = f"One of them is in use, or on a missing cell: {' '.join(each.owned)}"
+            yield each.app, f"the records of a preview in domain {each.domain} remain. {why}"
+    if not connection.remote.url:
+        return
+    if why := access_obstacle(state, connection) or preview_obstacle(state, connection):
+        yield "access", f"new commits are not deployed: {why}"
+    elif poll.error and now > poll.failing_since + _ALARM_AFTER_S:
+        yield "repository", f"cannot read its repository: {poll.error}"
+    last = last_attempt(connection.branch)
+    if last is None or last.state == GitDeployment.DEPLOYED:
+        return
+    app = records.find_app(state, connection.domain, connection.app) or App()
+    release = records.release_of(state, app, app.current_release)
+    if release is None or release.commit.id != last.commit.id:  # the brain can finish a rollout
+        commit, name = last.commit.id[:7], f"{app.name} -d {app.domain}"
+        log, retry = (
+            f"log: diegod app logs {name} --deployment",
+            f"to retry: diegod app deploy {name}",
+        )
+        why = last.result.failure_reason
+        yield commit, f"commit {commit} is not deployed ({log if last.task_guid else retry}): {why}"

@@ -1,0 +1,126 @@
+"""The leader's loop that polls the connections, starts their deployments and removes previews."""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+
+import structlog
+
+from diegod.models.errors import DomainError, Reason
+from diegod.models.git.branches import all_branches, running_deployment
+from diegod.raftbbs.api.git import steps
+from diegod.raftbbs.api.git.alarms import git_alarms
+from diegod.raftbbs.api.git.connections import GitConnections
+from diegod.raftbbs.api.git.credentials import access_obstacle
+from diegod.raftbbs.api.git.polling import GitPolling
+from diegod.raftbbs.api.git.preview_removal import remove_owned
+from diegod.raftbbs.api.member_handle import unhurried
+from diegod.rpc.dialer import Dialer
+from diegod.rpc.handlers import Handlers
+from diegod.security.identity import Principal, Role
+from diegod.v1.cluster_pb2 import Alarm
+from diegod.v1.git_pb2 import GitConnection
+from diegod.world import Clock, Ids
+
+_POLL_EVERY_S = 60.0
+#: The shortest time between the polls that a domain's webhooks cause.
+_SOON_S = 1.0
+_IDLE_S, _BUSY_S = 5.0, 0.5
+_ALARMS_MAX = 100
+
+_log = structlog.get_logger("bbs")
+
+
+class GitFollower:
+    def __init__(self, connections: GitConnections, dialer: Dialer, clock: Clock, ids: Ids) -> None:
+        self.connections, self._handle = connections, connections.handle
+        self.polling = GitPolling(connections, dialer, clock, ids)
+        self._clock, self._ids = clock, ids
+        self._soon: set[tuple[str, str]] = set()
+        #: The polls in progress or in their pause, by domain and interval.
+        self._polls: dict[tuple[str, float], asyncio.Task[None]] = {}
+        self._alarms: list[Alarm] = []
+        self._handle.member.alarm_sources.append(lambda: self._alarms)
+
+    def poll_soon(self, domain: str, app: str) -> None:
+        self._soon.add((domain, app))
+        self.connections.changed.set()
+
+    async def keep_following(self, api: Handlers) -> None:
+        try:
+            while True:
+                self.connections.changed.clear()
+                is_busy = await self._review(api)
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(_BUSY_S if is_busy else _IDLE_S):
+                        await self.connections.changed.wait()
+        finally:
+            for each in self._polls.values():
+                each.cancel()
+
+    async def _review(self, api: Handlers) -> bool:
+        """Return whether anything is in progress."""
+        found: list[GitConnection] = []
+        if self._handle.member.leadership.leads:
+            async with self._handle.snapshot() as state:
+                found = [each async for each in unhurried(state.scan(GitConnection))]
+        alarms: list[Alarm] = []
+        polled: dict[str, list[GitConnection]] = {}
+        for each in found:
+            await asyncio.sleep(0)
+            with self._handle.state() as state:
+                alarms += git_alarms(state, each, self.polling.status(each), self._clock.wall())
+                if each.remote.url and not access_obstacle(state, each):
+                    polled.setdefault(each.domain, []).append(each)
+            try:
+                await self.advance(each, api)
+            except DomainError as error:
+                if error.reason is not Reason.RESOURCE_CONFLICT:
+                    _log.info(
+                        "git.step_failed", domain=each.domain, app=each.app, why=error.message
+                    )
+        self._alarms = alarms[:_ALARMS_MAX]
+        self._start_polls(polled)
+        branches = (branch for each in found for branch in all_branches(each))
+        return bool(self._soon) or any(map(running_deployment, branches))
+
+    async def advance(self, connection: GitConnection, api: Handlers) -> None:
+        """Raises DomainError."""
+        member, now = self._handle.member, self._clock.wall()
+        async with self.connections.changing(connection.domain, connection.app) as save:
+            known = [each for each in all_branches(save.connection) if each.head]
+            with self._handle.state() as state:
+                steps.settle(state, save, now)
+                quota_mb = member.quotas.default.memory_mb
+                steps.start_next(state, save, self._ids.new_id, now, quota_mb)
+        if not all(each.head for each in known):  # a deployment was superseded
+            self.poll_soon(connection.domain, connection.app)
+        for branch in save.connection.preview_branches:
+            if branch.HasField("removing_since"):
+                user = Principal(
+                    member.identity.cluster_name, Role.USER, connection.connected_by.name
+                )
+                with suppress(DomainError):  # it is repeated, and causes an alarm if it lasts
+                    await remove_owned(self._handle, api, user, branch)
+
+    def _start_polls(self, by_domain: dict[str, list[GitConnection]]) -> None:
+        """A webhook has its own poll, so that it does not wait for a slow server of another app."""
+        keys = {(each.domain, each.app) for some in by_domain.values() for each in some}
+        self._soon &= keys
+        self.polling.statuses = {k: v for k, v in self.polling.statuses.items() if k in keys}
+        for key in [key for key, task in self._polls.items() if task.done()]:
+            self._polls.pop(key).result()
+        for domain, connections in by_domain.items():
+            soon = [each for each in connections if (domain, each.app) in self._soon]
+            for some, interval_s in ((soon, _SOON_S), (connections, _POLL_EVERY_S)):
+                if some and (domain, interval_s) not in self._polls:
+                    self._soon.difference_update((domain, each.app) for each in some)
+                    poll = self._poll(some, interval_s)
+                    self._polls[domain, interval_s] = asyncio.create_task(poll)
+
+    async def _poll(self, connections: Sequence[GitConnection], interval_s: float) -> None:
+        next_at = self._clock.monotonic() + interval_s
+        with suppress(DomainError):  # the next leader polls again
+            await self.polling.poll(connections)
+        await asyncio.sleep(next_at - self._clock.monotonic())
+        self.connections.changed.set()

@@ -1,0 +1,54 @@
+"""Describes a deployment to its task."""
+
+from diegod.internal.v1.command_pb2 import StoredSecret
+from diegod.models.git.branches import last_attempt
+from diegod.raftbbs.api.git.credentials import GitScope
+from diegod.raftbbs.core.apps import records
+from diegod.raftbbs.core.resources.scoped_names import lrp_in
+from diegod.raftbbs.store.state import StateView
+from diegod.specs.apps.bindings import app_bindings
+from diegod.specs.databases.engines import ENGINES
+from diegod.specs.databases.names import secret_name
+from diegod.specs.git.flags import preview_job
+from diegod.v1.app_pb2 import AppConfig, Release
+from diegod.v1.git_pb2 import GitJob
+from diegod.v1.record_pb2 import App, DesiredLrp
+
+
+def usable_config(state: StateView, app: App) -> AppConfig:
+    """Return the configuration of the current release, or else that of the last attempt."""
+    release = records.release_of(state, app, app.current_release) or records.draft_of(state, app)
+    return (release or Release()).config
+
+
+def deployment_job(state: StateView, scope: GitScope) -> GitJob:
+    connection, branch, deployment = scope
+    job = GitJob(
+        remote=connection.remote,
+        source=connection.source,
+        request=deployment.request,
+        commit=deployment.commit.id,
+        domain=branch.domain,
+        app=branch.app,
+    )
+    last = last_attempt(branch)
+    if last and job.source.path and not deployment.HasField("request"):
+        job.unchanged_tree = last.commit.tree
+    if not scope.is_preview:
+        job.flags.CopyFrom(connection.flags)
+        return job
+    domain, name = connection.domain, connection.app
+    config = usable_config(state, records.find_app(state, domain, name) or App())
+    engines = {
+        database: engine.name
+        for database in app_bindings(config, name)
+        for version in (state.secret(domain, secret_name(database)) or StoredSecret()).versions[-1:]
+        for engine in ENGINES
+        if engine.data_format in version.values
+    }
+    routes = (lrp_in(state, domain, name) or DesiredLrp()).routes
+    job.MergeFrom(preview_job(connection.previews, branch, config, routes, engines))
+    job.preview_of, job.source.branch = name, branch.name
+    job.source.variables.clear()
+    job.source.variables.update(connection.previews.variables)
+    return job

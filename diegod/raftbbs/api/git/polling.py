@@ -1,0 +1,145 @@
+"""Polls repositories from the leader, by running a command in their domain's poller.
+
+The results are in memory. Only a changed branch is stored, so an idle poll writes nothing.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import dataclass
+
+from google.protobuf.message import DecodeError
+
+from diegod.models import limits
+from diegod.models.cluster.epochs import epoch_of
+from diegod.models.errors import DomainError, Reason
+from diegod.models.git.branches import POLLER, observe
+from diegod.models.git.remotes import COMMIT_ID, is_branch_name
+from diegod.models.hints.invisible_characters import in_one_line
+from diegod.raftbbs.api.git.connections import GitConnections
+from diegod.raftbbs.api.relays.container_location import locate_container
+from diegod.raftbbs.core.resources.scoped_names import lrp_in
+from diegod.rpc.dialer import Dialer
+from diegod.rpc.methods import method
+from diegod.specs.git.workloads import POLL_COMMAND
+from diegod.v1.container_pb2 import ExecBeginning, ExecRequest
+from diegod.v1.git_pb2 import GitConnection, GitPoll, GitPolls
+from diegod.world import Clock, Ids
+
+_EXEC = method("diegod.v1.ContainerService/Exec")
+#: The input of one command must fit the 512 KiB that a cell buffers.
+_BATCH = 20
+_TIMEOUT_S = 100.0
+_OUTPUT_BYTES_MAX = 8 << 20
+
+
+@dataclass
+class PollStatus:
+    started: float = -1.0  # monotonic: when the poll with this result started
+    at: float = 0.0
+    error: str = ""
+    failing_since: float = 0.0
+    is_readable: bool = False
+
+
+class GitPolling:
+    def __init__(self, connections: GitConnections, dialer: Dialer, clock: Clock, ids: Ids) -> None:
+        self._connections, self._handle = connections, connections.handle
+        self._dialer, self._clock, self._ids = dialer, clock, ids
+        self.statuses: dict[tuple[str, str], PollStatus] = {}
+
+    def status(self, connection: GitConnection) -> PollStatus:
+        return self.statuses.setdefault((connection.domain, connection.app), PollStatus())
+
+    async def poll(self, connections: Sequence[GitConnection]) -> None:
+        """They are in one domain. Raises DomainError if a result cannot be stored."""
+        for first in range(0, len(connections), _BATCH):
+            batch, started = connections[first : first + _BATCH], self._clock.monotonic()
+            for connection, result in zip(batch, await self._results(batch), strict=True):
+                await self._apply(connection, result, started)
+
+    async def _apply(self, polled: GitConnection, result: GitPoll, started: float) -> None:
+        async with self._connections.changing(polled.domain, polled.app) as save:
+            status, now = self.status(polled), self._clock.wall()
+            if started < status.started or _query(save.connection) != _query(polled):
+                return
+            status.failing_since = status.failing_since if status.error else now
+            status.started, status.at, status.error = started, now, _error_of(result, polled)
+            status.is_readable = not result.error
+            if not status.error:
+                with self._handle.state() as state:
+                    observe(save.connection, result, epoch_of(state.counters().revision), now)
+
+    async def _results(self, batch: Sequence[GitConnection]) -> Sequence[GitPoll]:
+        given = GitPolls(polls=map(_query, batch)).SerializeToString()
+        try:
+            async with asyncio.timeout(_TIMEOUT_S):
+                results = GitPolls.FromString(await self._run(batch[0].domain, given)).polls
+            if len(results) == len(batch):
+                return results
+            why = "its output is incomplete"
+        except DomainError as error:
+            why = error.message
+        except (TimeoutError, DecodeError):
+            why = "it has not responded"
+        return [GitPoll(error=f"the LRP {POLLER} cannot poll: {why}")] * len(batch)
+
+    async def _run(self, domain: str, given: bytes) -> bytes:
+        begin = ExecBeginning(
+            instance_guid=self._instance(domain),
+            conversation_id=self._ids.new_id(),
+            command=POLL_COMMAND,
+        )
+        address = locate_container(self._handle, begin, "is not running").address
+        received: asyncio.Queue[int] = asyncio.Queue()
+
+        async def requests() -> AsyncIterator[ExecRequest]:
+            yield ExecRequest(begin=begin)
+            yield ExecRequest(number=1, input=given)
+            yield ExecRequest(number=2, input_ends=True)
+            while True:
+                yield ExecRequest(received=await received.get())
+
+        output, errors, status = bytearray(), b"", 0
+        async for reply in self._dialer.duplex(address, _EXEC, requests(), _TIMEOUT_S):
+            output += reply.output[: _OUTPUT_BYTES_MAX - len(output)]
+            errors = (errors + reply.errors + reply.end.failure.encode())[-200:]
+            status |= reply.end.exit_status
+            if reply.number:
+                received.put_nowait(reply.number)
+        if status:
+            why = f"exit status {status} {errors.decode(errors='replace')}"
+            raise DomainError(Reason.FAILED, why)
+        return bytes(output)
+
+    def _instance(self, domain: str) -> str:
+        with self._handle.state() as state:
+            if (poller := lrp_in(state, domain, POLLER)) is None:
+                why = "it does not exist. Run diegod app connect again"
+                raise DomainError(Reason.RESOURCE_NOT_FOUND, why)
+            for each in state.instances(poller.process_guid):
+                if (
+                    each.state == each.RUNNING
+                    and each.presence != each.SUSPECT
+                    and not each.stopping
+                ):
+                    return each.instance_guid
+        why = f"it is not running. See diegod explain {POLLER} -d {domain}"
+        raise DomainError(Reason.RESOURCE_NOT_FOUND, why)
+
+
+def _query(connection: GitConnection) -> GitPoll:
+    branch, patterns = connection.source.branch, connection.previews.patterns
+    return GitPoll(remote=connection.remote, branch=branch, patterns=patterns)
+
+
+def _error_of(result: GitPoll, polled: GitConnection) -> str:
+    """An empty repository is an error too, so that a server without its data removes no preview."""
+    if result.error:
+        return in_one_line(result.error, 400)
+    if len(result.heads) > limits.GIT_BRANCHES_MAX + 1:
+        return f"more than {limits.GIT_BRANCHES_MAX} branches match the patterns of the previews"
+    if not all(is_branch_name(k) and COMMIT_ID.fullmatch(v) for k, v in result.heads.items()):
+        return "the list of branches is not valid"
+    if result.branch not in result.heads or polled.source.branch not in ("", result.branch):
+        return f"the repository has no branch {polled.source.branch or 'that is its default'}"
+    return ""

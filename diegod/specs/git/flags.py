@@ -1,0 +1,74 @@
+"""Derives the flags of a push from a Git connection. Pure."""
+
+from collections.abc import Mapping
+from copy import deepcopy
+
+from diegod.models.definitions.repeated_fields import put_by_key, remove_where
+from diegod.models.network.route_options import is_protected
+from diegod.specs.apps.config import merge_environment, process_of, unset_variables
+from diegod.specs.apps.declared_settings import mount_path, mounted_paths, unmount
+from diegod.specs.databases.credentials import URL_KEY, binding_of
+from diegod.v1.app_pb2 import AppConfig
+from diegod.v1.definition_pb2 import Routes
+from diegod.v1.git_pb2 import GitBranch, GitJob, GitPreviews, GitPushFlags
+
+
+def add_flags(into: GitPushFlags, later: GitPushFlags) -> None:
+    """Combine the flags of two commands, as two pushes would."""
+    config, new = into.config, deepcopy(later.config)
+    unset_variables(config, later.unset)
+    unmount(config, mounted_paths(config, later.unset))
+    merge_environment(config, new)
+    merge_environment(config.build, new.build)
+    put_by_key(config.volumes, new.volumes, mount_path)
+    for process in new.processes:
+        (process_of(config, process.type) or config.processes.add()).MergeFrom(process)
+    if new.no_route or new.routes.ByteSize():
+        config.ClearField("routes")
+        config.no_route = new.no_route
+    del new.secrets[:], new.build.secrets[:], new.volumes[:], new.processes[:]
+    config.MergeFrom(new)
+    into.unset[:] = dict.fromkeys([*into.unset, *later.unset])
+    if later.databases:
+        into.databases[:] = later.databases
+
+
+def preview_job(
+    previews: GitPreviews,
+    branch: GitBranch,
+    production: AppConfig,
+    routes: Routes,
+    engines: Mapping[str, str],
+) -> GitJob:
+    """Return the flags and the databases. `engines`: of each database that production uses.
+
+    A preview gets production's build settings and protection, and an empty counterpart of each
+    volume and database.
+    """
+    job = GitJob()
+    config = job.flags.config
+    config.build.CopyFrom(production.build)
+    config.build.ClearField("environment_variables")
+    config.build.ClearField("secrets")
+    if production.build.builder == production.manifest.build.builder:
+        config.build.builder = ""  # the branch's manifest decides
+    if production.build.base_image == production.manifest.build.base_image:
+        config.build.base_image = ""
+    config.volumes.extend(production.volumes)
+    add_flags(job.flags, GitPushFlags(config=previews.config))
+    remove_where(config.volumes, lambda each: not each.volume)
+    for mount in config.volumes:
+        mount.volume = f"{branch.app}-{mount.volume}"
+    for route in config.routes.http:
+        route.hostname = branch.app + route.hostname.removeprefix("*")
+    if model := min(filter(is_protected, routes.http), key=lambda x: len(x.path), default=None):
+        config.route_options.add(
+            basic_auth_secret=model.basic_auth_secret, allow_from=model.allow_from
+        )
+    for secret in production.secrets:
+        engine = engines.get(binding_of(secret.name)[0])
+        if engine and secret.key == URL_KEY and secret.environment_variable:
+            name = f"{engine}-{branch.app}"
+            job.new_databases[name] = engine
+            job.flags.databases.append(f"{name}={secret.environment_variable}")
+    return job
