@@ -49,7 +49,7 @@ class HeldAppLock:
     ) -> app_pb2.Release:
         """Add a PENDING release, and return it with its number. An earlier PENDING one fails.
 
-        Only `image`, `config`, `description`, `builder`, `rollback_of`, `source_ids` and
+        Only `image`, `config`, `description`, `builder`, `rollback_of`, `source_ids`, `commit` and
         `rollout_check` are read. `AddReleaseRequest` describes `replace_settings`.
         """
         request = app_pb2.AddReleaseRequest(

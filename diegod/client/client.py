@@ -18,6 +18,7 @@ from diegod.client.credentials import UserCredentials
 from diegod.client.disks import Disks
 from diegod.client.domains import Domains
 from diegod.client.forwarded_connection import ForwardedConnection
+from diegod.client.git import GitRepositories
 from diegod.client.history import MetricsHistory
 from diegod.client.images import ClusterImages
 from diegod.client.imported_images import ImportedImages
@@ -51,7 +52,7 @@ class Client:
 
     Operations are grouped by resource in the attributes `tasks`, `lrps`, `schedules`, `domains`,
     `cells`, `disks`, `images`, `imported_images`, `registries`, `secrets`, `volumes`, `users`,
-    `audit`, `credentials`, `machines`, `members`, `ingress`, `brains`, `stories` and `apps`.
+    `audit`, `credentials`, `machines`, `members`, `ingress`, `brains`, `stories`, `apps` and `git`.
     """
 
     def __init__(
@@ -117,6 +118,7 @@ class Client:
         self.stories = Stories(connection.cluster, timeout_s)
         self.lrps = Lrps(connection.cluster, ids, timeout_s)
         self.apps = Apps(connection.cluster, ids, timeout_s)
+        self.git = GitRepositories(connection.cluster, ids, timeout_s)
         self.cells = Cells(connection.cluster, ids, timeout_s)
         self.disks = Disks(connection.cluster, timeout_s)
         self.images = ClusterImages(connection.cluster, timeout_s)

@@ -13,6 +13,9 @@ from diegod.cli.apps import (
     run,
     schedule,
     manifest,
+    connect,
+    deployments,
+    previews,
     control,
     rm,
 )
@@ -20,11 +23,14 @@ from diegod.cli.apps.group import app
 
 __all__ = [
     "app",
+    "connect",
     "control",
+    "deployments",
     "env",
     "logs",
     "ls",
     "manifest",
+    "previews",
     "releases",
     "rm",
     "rollback",

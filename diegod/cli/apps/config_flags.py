@@ -1,7 +1,9 @@
 """The flags of `diegod push` and `diegod app env` that become part of a release's configuration."""
 
+import sys
 from dataclasses import dataclass
-from typing import Annotated, ClassVar
+from functools import partial
+from typing import TYPE_CHECKING, Annotated, ClassVar
 
 import typer
 
@@ -16,6 +18,9 @@ from diegod.models.network.routes import convert_to_ascii
 from diegod.specs import route_syntax
 from diegod.specs.apps.procfile import WEB
 from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildConfig
+
+if TYPE_CHECKING:
+    from diegod.deploy.apps.builder_grant import Agrees
 
 SecretOption = Annotated[
     list[str] | None,
@@ -44,6 +49,34 @@ Allow5xxOption = Annotated[
         "page.",
     ),
 ]
+DatabasesOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--db",
+        metavar="NAME[=ENV]",
+        help="Bind a database (repeatable). Its URL is in DATABASE_URL, REDIS_URL, or ENV. "
+        "See `diegod db create`.",
+    ),
+]
+NoCacheOption = Annotated[
+    bool, typer.Option("--no-cache", help="Empty the app's dependency cache before the build.")
+]
+GrantOption = Annotated[
+    bool,
+    typer.Option(
+        "--grant",
+        help="Let a cell build the domain's Dockerfiles, if none does. Needs an admin (default: "
+        "ask on a terminal).",
+    ),
+]
+
+
+def grant_answer(grant: bool) -> "Agrees | None":
+    from diegod.deploy.apps.builder_grant import Agrees  # slow to import
+
+    if grant:
+        return Agrees()
+    return Agrees(partial(typer.confirm, err=True)) if sys.stdin.isatty() else None
 
 
 @dataclass(frozen=True)
@@ -221,4 +254,6 @@ class ConfigFlags:
                 )
         self.web.apply(config)
         self.build.apply(config.build, session)
+        if not config.build.ByteSize():
+            config.ClearField("build")
         return config

@@ -1,5 +1,6 @@
 """`diegod app logs`: prints the logs of an app's processes, its build or its release command."""
 
+from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -18,9 +19,10 @@ from diegod.deploy.logs.selection import LogSelection
 from diegod.deploy.logs.sources import app_source, last_task
 from diegod.deploy.lookup.apps import find_app, find_process, process_type
 from diegod.deploy.texts import task_result
+from diegod.models.git.branches import last_attempt, running_deployment
 from diegod.models.hints.printable import one_line
 from diegod.v1.app_pb2 import GetAppReply
-from diegod.v1.record_pb2 import Task
+from diegod.v1.record_pb2 import App, Task
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -44,6 +46,9 @@ async def logs(
     release: Annotated[
         bool, typer.Option("--release", help="Print the log of the last release command.")
     ] = False,
+    deployment: Annotated[
+        bool, typer.Option("--deployment", help="Print the log of the last deployment from Git.")
+    ] = False,
 ) -> None:
     """Print the logs of an app.
 
@@ -59,16 +64,17 @@ async def logs(
         # Find out why the last build failed
         diegod app logs shop --build
     """
-    if bool(process) + build + release > 1:
-        raise CliError("specify only one of --process, --build and --release", USAGE)
+    if bool(process) + build + release + deployment > 1:
+        raise CliError("specify only one of --process, --build, --release and --deployment", USAGE)
     selection = search.selection(session.clock.wall(), flags.tail or None)
     async with session.client() as client:
         found = await find_app(client, app_name(name))
-        if build or release:
+        if build or release or deployment:
             output = LogFollower(
                 session, client, prefixed(LogStyle(None, search.timestamps)), selection
             )
-            await _copy_task(output, await last_task(client, found.app, build=build), flags)
+            find = _last_deployment if deployment else partial(last_task, build=build)
+            await _copy_task(output, await find(client, found.app), flags)
         else:
             logs = await _instance_logs(client, found, process, selection)
             style = LogStyle(_label_width(logs), search.timestamps)
@@ -85,6 +91,15 @@ async def logs(
                     session.say(one_line(f"release {last.number} failed: {last.failure_reason}"))
     if output.incomplete and not flags.follow:
         raise CliError("the logs of some containers are incomplete", NO_ANSWER)
+
+
+async def _last_deployment(client: "Client", row: App) -> Task:
+    branch = (await client.git.get(row.name, domain=row.domain)).connection.branch
+    last = running_deployment(branch) or last_attempt(branch)
+    if last is None or not last.task_guid:
+        why = f"{row.name} has no log of a deployment. See diegod app deployments"
+        raise CliError(why, NOT_FOUND)
+    return await client.tasks.get(last.task_guid)
 
 
 async def _instance_logs(

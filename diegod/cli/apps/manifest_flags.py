@@ -8,6 +8,13 @@ import typer
 
 from diegod.deploy.apps.manifest_file import ManifestOptions
 
+VarOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--var", metavar="NAME=VALUE", help="Value for ((NAME)) in the manifest (repeatable)."
+    ),
+]
+
 
 @dataclass(frozen=True)
 class ManifestFlags:
@@ -25,12 +32,7 @@ class ManifestFlags:
     no_manifest: Annotated[
         bool, typer.Option("--no-manifest", help="Do not read manifest.yml.")
     ] = False
-    var: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--var", metavar="NAME=VALUE", help="Value for ((NAME)) in the manifest (repeatable)."
-        ),
-    ] = None
+    var: VarOption = None
     vars_file: Annotated[
         list[Path] | None,
         typer.Option(

@@ -7,7 +7,15 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.apps.config_flags import Allow5xxOption, ConfigFlags, SkipReleaseOption
+from diegod.cli.apps.config_flags import (
+    Allow5xxOption,
+    ConfigFlags,
+    DatabasesOption,
+    GrantOption,
+    NoCacheOption,
+    SkipReleaseOption,
+    grant_answer,
+)
 from diegod.cli.apps.manifest_flags import ManifestFlags
 from diegod.cli.apps.result import print_plan, print_result
 from diegod.cli.terminal.asking import is_agreed
@@ -42,19 +50,10 @@ async def push(
         ),
     ] = "",
     domain: WorkDomainOption = None,
-    databases: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--db",
-            metavar="NAME[=ENV]",
-            help="Bind a database (repeatable). Its URL is in DATABASE_URL, REDIS_URL, or ENV. "
-            "See `diegod db create`.",
-        ),
-    ] = None,
+    databases: DatabasesOption = None,
     config_flags: ConfigFlags,
-    no_cache: Annotated[
-        bool, typer.Option("--no-cache", help="Empty the app's dependency cache before the build.")
-    ] = False,
+    no_cache: NoCacheOption = False,
+    grant: GrantOption = False,
     dry_run: Annotated[
         bool,
         typer.Option(
@@ -109,6 +108,7 @@ async def push(
         with_release_command=not no_release_command,
         allow_5xx=allow_5xx,
         confirm=partial(is_agreed, yes=False) if sys.stdin.isatty() else None,
+        grant=grant_answer(grant),
     )
     targets = push_targets(session, directory or Path(), name, manifest_flags.options())
     if len(targets) > 1 and config_flags.web.route:

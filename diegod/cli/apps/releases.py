@@ -36,6 +36,7 @@ def _view(now: float) -> RecordView[Release]:
             Column("STATE", lambda row: Release.State.Name(row.state)),
             Column("AGE", lambda row: since(row.created_at, now)),
             Column("BY", lambda row: row.by),
+            Column("COMMIT", _commit, wide=True, needed_by=lambda row: bool(_commit(row))),
             Column("DESCRIPTION", _description),
             Column("BUILDER", lambda row: row.builder, wide=True),
             Column("IMAGE", lambda row: row.image, wide=True),
@@ -48,6 +49,10 @@ def _view(now: float) -> RecordView[Release]:
 
 def _name(release: Release) -> str:
     return str(release.number)
+
+
+def _commit(release: Release) -> str:
+    return release.commit.id[:7]
 
 
 def _description(release: Release) -> str:

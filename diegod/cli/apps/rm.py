@@ -50,7 +50,8 @@ async def rm(
         found = await find_app(client, app_name(name))
         name, domain = found.app.name, found.app.domain
         count = instances_text(sum(lrp.instances for lrp in processes(found.lrps).values()))
-        question = f"Remove app {name} in domain {domain} ({count}), with all its releases?"
+        parts = "releases and previews" if found.app.is_connected else "releases"
+        question = f"Remove app {name} in domain {domain} ({count}), with all its {parts}?"
         if not is_agreed(question, yes=yes):
             session.say("nothing was removed")
             return FAILED
@@ -62,6 +63,10 @@ async def rm(
             fix = "Wait until that has finished, or add --force"
             raise CliError(f"{error.message}. {fix}", REFUSED) from None
         session.say(f"app {name} is removed")
+        if found.app.is_connected:
+            session.say(
+                "it is disconnected from its repository, and its previews are being removed"
+            )
         if volumes := sorted({use.volume for lrp in found.lrps for use in lrp.needs.volumes}):
             session.say(f"its volumes remain: {', '.join(volumes)}. See diegod volume rm")
         if databases := app_bindings(usable_release(found).config, name):

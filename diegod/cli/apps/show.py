@@ -8,6 +8,7 @@ from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.naming import app_name
 from diegod.deploy.lookup.apps import find_app, process_type, processes, usable_release
+from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.texts import instances_in_order, task_result
 from diegod.models.lifecycle.autoscaling import policy_text
 from diegod.models.quantities import amount_mb
@@ -17,6 +18,7 @@ from diegod.v1.app_pb2 import AppConfig, GetAppReply
 from diegod.v1.record_pb2 import DesiredLrp, Task
 from diegod.views import records
 from diegod.views.app_summary import AppSummary
+from diegod.views.git import connection_fields
 from diegod.views.schedules import app_schedule_view
 from diegod.views.tables import Column, RecordView
 
@@ -35,6 +37,10 @@ async def show(session: Session, name: AppArgument = "") -> None:
         found = await find_app(client, app_name(name))
         ingress = await client.ingress.get()
         rows = await client.lrps.instances(domain=found.app.domain)
+        row = found.app
+        git = (
+            await or_none(client.git.get(row.name, domain=row.domain)) if row.is_connected else None
+        )
     guids = {lrp.process_guid for lrp in found.lrps}
     instances = instances_in_order([row for row in rows if row.process_guid in guids])
     summary = AppSummary(found.app, processes(found.lrps), ingress, session.clock.wall())
@@ -47,10 +53,13 @@ async def show(session: Session, name: AppArgument = "") -> None:
             "tasks": [json_form(each) for each in found.tasks],
             "schedules": [json_form(each) for each in found.schedules],
             "databases": app_bindings(usable_release(found).config, found.app.name),
+            "git": json_form(git) if git else None,
         }
         (print_json if session.output is Output.JSON else print_yaml)(form)
     else:
-        print_fields(_fields(summary, found))
+        print_fields(
+            [*_fields(summary, found), *(connection_fields(git, summary.now) if git else ())]
+        )
         if lrps := list(summary.processes.values()):
             print()
             print_rows(session, _process_view(found.current_release.config), lrps)

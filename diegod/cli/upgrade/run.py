@@ -91,6 +91,10 @@ async def run(
             _print_plan(upgrade, pending)
             if pending and not dry_run:
                 await _confirm_and_run(upgrade, yes=yes)
+            if not dry_run:
+                from diegod.deploy.git.poller import update_pollers  # slow to import
+
+                await update_pollers(session, client)
         finally:
             await upgrade.remove_copies()
     return DONE

@@ -36,11 +36,11 @@ if TYPE_CHECKING:
 async def has_builder_cell(caller: Caller, domain: str) -> bool:
     """Whether a cell can build for the domain now. Reports marked cells if none of them can."""
     async with caller.client() as client:
-        marked = await _marked_cells(client, domain)
-    if not all(map(_obstacle, marked)):
+        marked = await marked_cells(client, domain)
+    if not all(map(builder_obstacle, marked)):
         return True
     for cell in marked:
-        caller.note(f"the builder cell {cell.cell_id} {_obstacle(cell)}")
+        caller.note(f"the builder cell {cell.cell_id} {builder_obstacle(cell)}")
     return False
 
 
@@ -58,7 +58,7 @@ async def dockerfile_task(
 ) -> TaskDefinition:
     """Return the task that builds the image on a builder cell, without a `task_guid`."""
     async with caller.client() as client:
-        cells = [cell for cell in await _marked_cells(client, domain) if not _obstacle(cell)]
+        cells = [cell for cell in await marked_cells(client, domain) if not builder_obstacle(cell)]
         if not cells:
             raise DeployError(
                 Reason.FAILED, f"domain {domain} no longer has a builder cell. Push again"
@@ -101,8 +101,9 @@ async def build_on_client(
     """Build the image here, import it into the domain, and return its rootfs with the digest."""
     async with caller.client() as client:
         cells = [status.cell for status in await client.cells.list()]
-    suggested = next((cell.cell_id for cell in cells if not _obstacle(cell)), "CELL")
-    mark = f"have an admin run: {set_command(GRANTS, domain, [suggested], [BUILDER])}"
+    suggested = next((cell.cell_id for cell in cells if not builder_obstacle(cell)), "CELL")
+    command = set_command(GRANTS, domain, [suggested], [BUILDER])
+    mark = f"have an admin push with --grant, or run: {command}"
     with _source_errors():
         builder = await find_builder(_read(source, dockerfile), caller.warn)
     if builder is None:
@@ -126,13 +127,13 @@ async def build_on_client(
         return await import_built_image(caller, archive, app, domain)
 
 
-async def _marked_cells(client: "Client", domain: str) -> list[Cell]:
+async def marked_cells(client: "Client", domain: str) -> list[Cell]:
     settings = await settings_of(client)
     cells = (status.cell for status in await client.cells.list())
     return [cell for cell in cells if BUILDER in settings.granted(domain, cell.cell_id)]
 
 
-def _obstacle(cell: Cell) -> str:
+def builder_obstacle(cell: Cell) -> str:
     """Return why the cell cannot build now, or "" if it can."""
     if cell.state != Cell.PRESENT:
         return "is missing"

@@ -38,9 +38,9 @@ class ManifestOptions:
         from diegod.specs.apps.manifest import read_manifest  # slow to import
 
         read_page = partial(_read_page, path.parent)
-        return read_manifest(read_app_file(path), str(path), self._variables(), read_page)
+        return read_manifest(read_app_file(path), str(path), self.variables(), read_page)
 
-    def _variables(self) -> dict[str, str]:
+    def variables(self) -> dict[str, str]:
         variables: dict[str, str] = {}
         for path in self.vars_file:
             variables |= _read_variables(path)

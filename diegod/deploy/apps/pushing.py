@@ -1,10 +1,13 @@
 """The steps of one app's push, in order: prepare, lock, check, build, release and report."""
 
 import asyncio
+import shutil
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 
 from diegod.client import Client
+from diegod.deploy.apps.builder_grant import Agrees, offer_builder, require_builder
 from diegod.deploy.apps.building import build_app, wait_for_second_copy
 from diegod.deploy.apps.database_requests import existing_databases, requested_bindings
 from diegod.deploy.apps.locked_app import LockedApp
@@ -24,9 +27,10 @@ from diegod.models.definitions.image_reference import from_flag
 from diegod.models.errors import Reason
 from diegod.specs.apps.bindings import BindingRequest, app_bindings
 from diegod.specs.apps.config import commands_of, process_of
+from diegod.specs.apps.definitions import DOCKERFILE_BUILDER
 from diegod.specs.apps.procfile import RELEASE, WEB
 from diegod.specs.apps.profile_scripts import profile_prefix
-from diegod.v1.app_pb2 import AppConfig, GetAppReply, Release
+from diegod.v1.app_pb2 import AppConfig, GetAppReply, GitCommit, Release
 
 #: Takes the place of the image while the rest of the release is checked.
 _UNBUILT = "docker://unbuilt"
@@ -43,6 +47,9 @@ class PushOptions:
     allow_5xx: bool = False
     #: Asks whether to replace the app of another project. None: only warn.
     confirm: Callable[[str], bool] | None = None
+    grant: Agrees | None = None  # whether to add the grant for a builder cell
+    commit: GitCommit | None = None  # set by a deployment from Git, whose credential is limited
+    manages_roles: bool = True  # False: the database roles exist, and remain
 
 
 async def push_app(
@@ -65,6 +72,8 @@ async def push_app(
     ids = await asyncio.to_thread(source_ids, prepared.source.directory) if prepared.source else []
     if current is not None and ids and not target.is_named:
         _check_same_project(caller, current, ids, options)
+    if prepared.builder == DOCKERFILE_BUILDER:
+        await _provide_builder(caller, client, options, is_new_app=current is None)
     async with locked_app(caller, client, target.name, "push", create=True) as app:
         if (base := app.current or app.lock.draft_release) != current or app.has_waited:
             prepared = await prepare(base)
@@ -72,12 +81,25 @@ async def push_app(
         if app.current is None:  # a preview expires even if its push fails
             await _set_expiry(app, options)
         _describe(app, target, prepared)
-        async with roles_for(app, prepared.config):
+        if options.commit:
+            await client.git.review(prepared.config)
+        async with roles_for(app, prepared.config) if options.manages_roles else nullcontext():
             await _build_and_deploy(app, target, prepared, options, ids)
         await _set_expiry(app, options)
         if prepared.source is not None:
             await wait_for_second_copy(app, app.require_release().image)
         return await finish_deployment(app)
+
+
+async def _provide_builder(
+    caller: Caller, client: Client, options: PushOptions, *, is_new_app: bool
+) -> None:
+    """A user who can build locally is asked only at an app's first push."""
+    can_build = shutil.which("buildah") or shutil.which("docker")
+    if options.commit:
+        await require_builder(client, caller_domain(client))
+    elif is_new_app or not can_build or options.grant == Agrees():
+        await offer_builder(caller, client, caller_domain(client), options.grant)
 
 
 async def _bindings(
@@ -143,9 +165,14 @@ async def _build_and_deploy(
         builder=prepared.builder,
         description=prepared.description,
         source_ids=ids,
+        commit=options.commit,
     )
+    if commit := options.commit:
+        release.description = f"{commit.id[:7]} {commit.subject} ({commit.author})"
     deployment = Deployment(app, release, app.config, options.flags)
-    await deployment.check(with_release_command=options.with_release_command)
+    definitions = await deployment.check(with_release_command=options.with_release_command)
+    if options.commit:
+        await app.client.git.review(release.config, definitions)
     if app.current is None and app.has_settings:  # the next push reuses it if the build fails
         await app.lock.update(draft_config=prepared.config)
     if prepared.source is None:

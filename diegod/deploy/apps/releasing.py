@@ -157,6 +157,7 @@ def copy_of(release: Release, description: str) -> Release:
         builder=release.builder,
         description=description,
         source_ids=release.source_ids,
+        commit=release.commit if release.HasField("commit") else None,
     )
 
 

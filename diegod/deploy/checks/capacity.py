@@ -3,6 +3,7 @@
 Without a suitable cell, nothing is rejected here: the brain reports that reason.
 """
 
+import re
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
@@ -11,9 +12,10 @@ from diegod.models.cluster.quotas import use_of
 from diegod.models.definitions.actions import disk_mb, memory_mb
 from diegod.models.definitions.resource_limits import Definition
 from diegod.models.errors import Reason
+from diegod.models.git.branches import TASK_PREFIX
 from diegod.v1.cell_pb2 import CellStatus
 from diegod.v1.definition_pb2 import TaskDefinition
-from diegod.v1.record_pb2 import Cell, Resources
+from diegod.v1.record_pb2 import Cell, Resources, Task
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -67,6 +69,8 @@ async def capacity_for(
         lasting = (each for each in rows if each.cell_id in free and not each.stopping)
         for row in {(x.process_guid, x.index): x for x in lasting}.values():
             free[row.cell_id] = _minus(free[row.cell_id], row.needs.resources)
+        for each in (x for x in await _git_deployments(client) if x.cell_id in free):
+            free[each.cell_id] = _minus(free[each.cell_id], each.needs.resources)
     best = max(cells, key=lambda each: _share(free[each.cell.cell_id], task)).cell
     return best, free[best.cell_id]
 
@@ -106,7 +110,14 @@ async def free_quota_mb(client: "Client", domain: str) -> int | None:
     if not (quota_mb := (await client.domains.quota(domain)).memory_mb):
         return None
     lrps = await client.lrps.list(domain=domain)
+    quota_mb -= sum(x.needs.resources.memory_mb for x in await _git_deployments(client, domain))
     return max(0, quota_mb - sum(use_of(each).memory_mb for each in lrps))
+
+
+async def _git_deployments(client: "Client", domain: str = "") -> list[Task]:
+    """These tasks wait for a build, so a build must not wait for their capacity."""
+    tasks = await client.tasks.list(domain=domain, state=Task.RUNNING, without_elements=True)
+    return [each for each in tasks if re.fullmatch(f"{TASK_PREFIX}[0-9a-f]+", each.task_guid)]
 
 
 def require_quota(domain: str, name: str, needed_mb: int, free_mb: int) -> None:

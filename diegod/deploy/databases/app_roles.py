@@ -49,7 +49,7 @@ async def roles_for(app: LockedApp, config: AppConfig) -> AsyncIterator[None]:
     try:
         for database in await list_databases(app.client, app.domain):
             if database.name in needed:
-                await _grant(app, database)
+                await grant_role(app, database)
                 if why := tunnel_warning(database.name, database.cell_id, network):
                     app.caller.warn(why)
         yield
@@ -60,7 +60,7 @@ async def roles_for(app: LockedApp, config: AppConfig) -> AsyncIterator[None]:
     await revoke_unused(app.caller, app.client, app.domain, app.name)
 
 
-async def _grant(app: LockedApp, database: StoredDatabase) -> None:
+async def grant_role(app: LockedApp, database: StoredDatabase) -> None:
     client, role = app.client, role_name(app.name)
     if has_role(database, app.name) and app.name in await apps_with_secret(client, database):
         return

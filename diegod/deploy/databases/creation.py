@@ -45,6 +45,7 @@ class DatabaseOptions:
     cell_id: str = ""
     #: S3, SFTP, or the address "local".
     repository: BackupDestination | None = field(default=None, repr=False)
+    is_preview: bool = False
 
 
 def new_password() -> str:
@@ -85,7 +86,9 @@ async def create_database(
     await check_repository(caller, client, options.repository, image.rootfs, cell_id)
     database = await claim_database(client, name, engine, options)
     database = await store_repository(caller, client, database, options.repository)
-    return await start_server(caller, client, database, image, memory_mb)
+    return await start_server(
+        caller, client, database, image, memory_mb, is_preview=options.is_preview
+    )
 
 
 async def check_new_server(client: "Client", name: str, cell_id: str) -> None:

@@ -60,7 +60,7 @@ async def engine_image(
         for each in await client.tasks.list(domain=domain, without_elements=True)
         if each.task_guid.startswith(prefix) and wanted in (None, architectures.get(each.cell_id))
     ]
-    task = await _usable_build(client, builds, fresh=fresh)
+    task = await usable_build(client, builds, fresh=fresh)
     if task is None:
         definition.task_guid = prefix + client.tasks.new_guid()[-8:]
         if wanted:
@@ -78,7 +78,7 @@ async def engine_image(
     return EngineImage(task.built_image, version, f"{recipe}-{packages[:16]}")
 
 
-async def _usable_build(client: "Client", builds: list[Task], *, fresh: bool) -> Task | None:
+async def usable_build(client: "Client", builds: list[Task], *, fresh: bool = False) -> Task | None:
     """Return the newest build that is in progress, or whose image a connected cell stores."""
     found = await client.imported_images.overview()
     cells = {each.cell_id for each in found.cells}

@@ -21,6 +21,7 @@ from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.errors import Reason
 from diegod.specs.databases.definitions import (
     PACKAGES_TAG,
+    PREVIEW_TAG,
     VERSION_TAG,
     server_definition,
     updated_server,
@@ -68,6 +69,8 @@ async def start_server(
     database: StoredDatabase,
     image: EngineImage | None = None,
     memory_mb: int = 0,
+    *,
+    is_preview: bool = False,
 ) -> StoredDatabase:
     """Create or update the server. Without an image, only wait for the existing one."""
     if image is None:
@@ -75,8 +78,11 @@ async def start_server(
         definition = lrp.definition
     else:
         definition = _definition(database, image, memory_mb)
+        if is_preview:
+            definition.metric_tags[PREVIEW_TAG] = "true"
         lrp = await store(caller, client, definition, at=None, cause="diegod db")
-    await schedule_trial(client, database, definition)
+    if PREVIEW_TAG not in definition.metric_tags:
+        await schedule_trial(client, database, definition)
     await wait_for_workloads(caller, client, [lrp])
     return await find_database(client, database.name, database.domain)
 

@@ -1,0 +1,86 @@
+"""The flags of `diegod app connect` that describe the repository."""
+
+import posixpath
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Annotated, ClassVar
+
+import typer
+
+from diegod.cli.apps.manifest_flags import ManifestFlags
+from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.deploy.apps.manifest_file import read_app_file
+from diegod.models import limits
+from diegod.v1.git_pb2 import GitRemote, GitSource
+from diegod.world.text_files import TextError, pasted
+
+
+@dataclass(frozen=True)
+class RepositoryFlags:
+    heading: ClassVar = "Repository"
+
+    branch: Annotated[
+        str,
+        typer.Option(
+            "--branch",
+            metavar="NAME",
+            help="Branch to deploy (default: unchanged, or the repository's default branch).",
+        ),
+    ] = ""
+    path: Annotated[
+        str,
+        typer.Option(
+            "--path",
+            metavar="DIR",
+            help="Directory of the app in the repository (default: unchanged, or its root).",
+        ),
+    ] = ""
+    host_key: Annotated[
+        str,
+        typer.Option(
+            "--host-key",
+            metavar="SHA256:HASH",
+            help="Pin the SSH host key with this fingerprint (default: unchanged, or the keys that "
+            "the server has now).",
+        ),
+    ] = ""
+    token_stdin: Annotated[
+        bool,
+        typer.Option("--token-stdin", help="Read an access token for HTTPS from standard input."),
+    ] = False
+    ca_file: Annotated[
+        Path | None,
+        typer.Option("--ca-file", metavar="FILE", help="Also trust this CA certificate for HTTPS."),
+    ] = None
+
+    def remote(self, url: str) -> GitRemote:
+        if self.host_key and url.startswith("https://"):
+            raise CliError("--host-key applies only to an SSH URL", USAGE)
+        ca_pem = (read_app_file(self.ca_file) or "\n") if self.ca_file else ""
+        return GitRemote(url=url, token=_read_token() if self.token_stdin else "", ca_pem=ca_pem)
+
+    def apply(self, source: GitSource, flags: ManifestFlags) -> None:
+        source.branch = self.branch.removeprefix("refs/heads/") or source.branch
+        if self.path:
+            path = posixpath.normpath(self.path.replace("\\", "/").strip("/"))
+            source.path = "" if path == "." else path
+        if flags.manifest and flags.no_manifest:
+            raise CliError("--manifest cannot be used with --no-manifest", USAGE)
+        if flags.manifest or flags.no_manifest:
+            source.manifest = flags.manifest.as_posix() if flags.manifest else ""
+            source.no_manifest = flags.no_manifest
+        source.variables.update(flags.options().variables())
+
+
+def _read_token() -> str:
+    try:
+        if sys.stdin.isatty():
+            token = str(typer.prompt("Token", hide_input=True, err=True))
+        else:
+            token = pasted(sys.stdin.buffer.read(limits.GIT_REMOTE_BYTES_MAX))
+    except TextError as error:
+        raise CliError(f"--token-stdin: {error.message}", USAGE) from None
+    if not token.strip():
+        raise CliError("--token-stdin: the standard input is empty", USAGE)
+    return token.strip()

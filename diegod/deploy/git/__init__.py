@@ -1,0 +1,1 @@
+"""Connects apps to Git repositories, and follows their deployments."""

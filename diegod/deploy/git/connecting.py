@@ -1,0 +1,93 @@
+"""Connects an app to a repository, and waits until the cluster can read it."""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from copy import deepcopy
+from typing import TYPE_CHECKING
+
+from diegod.deploy.apps.database_requests import existing_databases, requested_bindings
+from diegod.deploy.apps.locking import locked_app
+from diegod.deploy.apps.preflight import check_cells_run_images
+from diegod.deploy.caller import Caller
+from diegod.deploy.databases.app_roles import grant_role
+from diegod.deploy.databases.records import find_database
+from diegod.deploy.errors import DeployError
+from diegod.deploy.events import StepStarted
+from diegod.deploy.git.host_keys import fingerprint, scan_host_keys
+from diegod.deploy.git.poller import remove_unused_poller, start_poller
+from diegod.deploy.lookup.workloads import or_none
+from diegod.models.errors import DomainError, Reason
+from diegod.models.git.remotes import git_server
+from diegod.specs.apps.bindings import BindingRequest
+from diegod.v1.git_pb2 import ConnectGitRequest, GitConnection, GitReply
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+#: SSH servers block an address that fails to log in more often.
+_RETRY_S = 10.0
+_KEY_WAIT_S = 900.0
+
+
+async def connect_app(
+    caller: Caller,
+    client: "Client",
+    request: ConnectGitRequest,
+    present: GitConnection,
+    host_key: str = "",
+) -> GitReply:
+    """Create the app if necessary. `host_key` is a fingerprint, and replaces the pinned keys."""
+    check = deepcopy(request)
+    check.check_only = True
+    await client.git.connect(check)
+    await check_cells_run_images(client)
+    bindings = requested_bindings(caller, request.flags.databases, (), is_preview=False)
+    await existing_databases(caller, client, bindings)
+    server = git_server(request.remote.url)
+    try:
+        poller = await start_poller(caller, client, request.domain)
+        if present.remote.url and git_server(present.remote.url) == server and not host_key:
+            request.remote.host_keys[:] = present.remote.host_keys
+        elif server.is_ssh:
+            request.remote.host_keys[:] = await scan_host_keys(client, poller, server, host_key)
+            for each in request.remote.host_keys:
+                caller.note(f"pinned a host key of {server.host}: {fingerprint(each)}")
+        await _prepare_app(caller, client, request.name, bindings)
+        return await client.git.connect(request)
+    except DomainError:
+        with suppress(DomainError):
+            await remove_unused_poller(client, request.domain)
+        raise
+
+
+async def _prepare_app(
+    caller: Caller, client: "Client", name: str, bindings: Sequence[BindingRequest]
+) -> None:
+    """A deployment's credential cannot create the app or its database roles."""
+    if bindings or not await or_none(client.apps.get(name, domain=client.domain)):
+        async with locked_app(caller, client, name, "app connect", create=True) as app:
+            for each in bindings:
+                await grant_role(app, await find_database(client, each.database))
+
+
+async def await_access(caller: Caller, client: "Client", connection: GitConnection) -> GitReply:
+    """Poll the repository. Until a deploy key has worked once, wait for the user to add it."""
+    name, domain = connection.app, connection.domain
+    is_new_key = connection.public_key and not connection.branch.deployments
+    deadline, reported = caller.clock.monotonic() + _KEY_WAIT_S, ""
+    while (reply := await client.git.poll(name, domain=domain)).poll_error:
+        if not is_new_key or reply.is_readable or caller.clock.monotonic() > deadline:
+            raise DeployError(
+                Reason.FAILED,
+                f"{name} is connected, but its branch cannot be read: {reply.poll_error}",
+                ["The cluster tries again each minute. To correct a flag, repeat the command."],
+            )
+        if not reported:
+            caller.report(
+                StepStarted("Waiting for the deploy key. After Ctrl-C, the cluster waits")
+            )
+        if reply.poll_error != reported:
+            caller.note(reported := reply.poll_error)
+        await asyncio.sleep(_RETRY_S)
+    return reply

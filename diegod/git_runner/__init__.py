@@ -1,0 +1,1 @@
+"""The programs that poll and deploy Git repositories. They run in containers."""

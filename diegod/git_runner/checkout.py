@@ -1,0 +1,87 @@
+"""Checks out the newest commit of a branch, with its submodules and its LFS files."""
+
+import os
+import shutil
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from diegod.git_runner.git import Git, GitError, git_for
+from diegod.models.hints.invisible_characters import in_one_line
+from diegod.v1.app_pb2 import GitCommit
+from diegod.v1.git_pb2 import GitJob
+
+_TIMEOUT_S = 1200.0
+_RETRY_S = 3.0
+
+
+def check_out(job: GitJob, directory: Path) -> GitCommit:
+    """Raises GitError. It writes no files if the commit is not the job's, or changes nothing.
+
+    The second attempt covers a short outage, and servers that send no object by its hash.
+    """
+    with git_for(job.remote) as git:
+        try:
+            return _attempt(git, job, directory, is_partial=True)
+        except GitError:
+            shutil.rmtree(directory)
+            time.sleep(_RETRY_S)
+            return _attempt(git, job, directory, is_partial=False)
+
+
+def _attempt(git: Git, job: GitJob, directory: Path, *, is_partial: bool) -> GitCommit:
+    def run(*arguments: str) -> str:
+        return git.run(
+            "--literal-pathspecs", "-C", str(directory), *arguments, timeout_s=_TIMEOUT_S
+        )
+
+    path = job.source.path
+    directory.mkdir()
+    run("init", "-q", f"--object-format={'sha1' if len(job.commit) == 40 else 'sha256'}")
+    run("remote", "add", "origin", job.remote.url)
+    partial = ["--filter=blob:none"] if path and is_partial else []
+    run(
+        "fetch",
+        "-q",
+        "--depth=1",
+        "--no-tags",
+        *partial,
+        "origin",
+        f"refs/heads/{job.source.branch}",
+    )
+    commit_id, tree, author, subject = (
+        in_one_line(each, 100)
+        for each in run("log", "-1", "--format=%H%n%T%n%an%n%s", "FETCH_HEAD").split("\n", 3)
+    )
+    if path:
+        if not (entry := run("ls-tree", "-d", commit_id, "--", path).split()):
+            raise GitError(f"the commit has no directory {path}")
+        tree = entry[2]
+    if commit_id == job.commit and tree != job.unchanged_tree:
+        if path:
+            run("sparse-checkout", "set", "--cone", "--skip-checks", "--", path)
+        run("checkout", "-q", "--detach", commit_id)
+        if (directory / ".gitmodules").exists():
+            depth = ["--depth=1"] if is_partial else []
+            run("submodule", "-q", "update", "--init", "--recursive", *depth, "--", path or ".")
+    return GitCommit(id=commit_id, subject=subject, author=author, tree=tree)
+
+
+def remove_escaping_links(directory: Path) -> list[str]:
+    """Remove the links to this container's files, which include its credential. Return them.
+
+    A link to a missing path remains, because the app's own container may have that path.
+    """
+    links = sorted(_escaping_links(directory.resolve()))
+    for each in links:
+        (directory / each).unlink()
+    return links
+
+
+def _escaping_links(top: Path) -> Iterator[str]:
+    for parent, directories, files in os.walk(top):
+        for link in filter(Path.is_symlink, (Path(parent, x) for x in (*directories, *files))):
+            target = Path(os.path.realpath(link))
+            is_readable = os.path.exists(link) or target.is_relative_to("/proc")
+            if is_readable and not target.is_relative_to(top):
+                yield str(link.relative_to(top))

@@ -1,0 +1,107 @@
+"""The task that deploys one commit. Its output is the deployment's log."""
+
+import asyncio
+import os
+import sys
+from contextlib import AbstractAsyncContextManager, nullcontext
+from pathlib import Path
+from tempfile import gettempdir
+
+from diegod.client import Client
+from diegod.client.connect import connect
+from diegod.config.contexts import resolve
+from diegod.config.credentials_variable import VARIABLE
+from diegod.deploy import events
+from diegod.deploy.apps.builder_grant import NoBuilderError
+from diegod.deploy.caller import Caller
+from diegod.deploy.errors import DeployError, as_deploy_error
+from diegod.git_runner.checkout import check_out, remove_escaping_links
+from diegod.git_runner.git import GitError
+from diegod.git_runner.job import push_checkout
+from diegod.models.definitions.features import API_SOCKET_PATH
+from diegod.models.errors import DomainError, Reason
+from diegod.models.hints.printable import one_line
+from diegod.v1.git_pb2 import GitDeployment, GitResult
+from diegod.world import SystemClock
+
+#: A call outlasts the election of a new leader, and a restart of the cell's agent.
+_TIMEOUT_S = 60.0
+
+
+class _LoggingCaller(Caller):
+    def __init__(self, client: Client) -> None:
+        self.clock, self.environ, self._client = SystemClock(), {}, client
+        self.last_output = ""  # of the current step
+
+    def report(self, event: events.DeployEvent) -> None:
+        match event:
+            case events.BuildOutput():
+                sys.stdout.write(event.text)
+                self.last_output = (self.last_output + event.text)[-400:]
+            case events.StepStarted():
+                sys.stdout.write(f"-----> {one_line(event.text)}\n")
+                self.last_output = ""
+            case events.UploadProgress() | events.InternalStep():
+                pass
+            case _ if event.text:
+                sys.stdout.write(f"       {one_line(event.text)}\n")
+
+    def client(self) -> AbstractAsyncContextManager[Client]:
+        return nullcontext(self._client)
+
+    def patient(self, client: Client) -> Client:
+        return client
+
+
+async def _deploy(caller: Caller, client: Client) -> GitResult:
+    job = await client.git.job()
+    source, checkout = job.source, Path(gettempdir(), job.app)
+    caller.report(events.StepStarted(f"Fetching {source.branch} from {job.remote.url}"))
+    try:
+        commit = await asyncio.to_thread(check_out, job, checkout)
+    except GitError as error:
+        raise DeployError(Reason.FAILED, f"cannot check out the commit: {error}") from None
+    if commit.id != job.commit:
+        caller.note(f"{job.commit[:7]} is not deployed, because {commit.id[:7]} has replaced it")
+        return GitResult(state=GitDeployment.SUPERSEDED)
+    await client.git.report(commit=commit)
+    caller.note(f"{commit.id[:7]} {commit.subject} ({commit.author})")
+    if commit.tree == job.unchanged_tree:
+        caller.note(f"nothing is deployed, because {source.path} has not changed")
+        return GitResult(state=GitDeployment.UNCHANGED)
+    for link in remove_escaping_links(checkout):
+        caller.note(f"note: the link {link} is omitted, because it points outside the repository")
+    os.chdir(checkout)  # messages then name files as the repository does
+    app = await push_checkout(caller, client, job, Path(source.path), commit)
+    return GitResult(state=GitDeployment.DEPLOYED, release=app.release, urls=app.urls)
+
+
+def _failure(error: DeployError, output: str) -> GitResult:
+    sys.stdout.writelines(f"{one_line(x)}\n" for x in (*error.details, f"error: {error.message}"))
+    lines = [*error.details] or output.strip().splitlines()
+    excerpt = f" [{' | '.join(lines[-2:])}]" if lines else ""
+    return GitResult(
+        state=GitDeployment.FAILED,
+        failure_reason=one_line(error.message + excerpt),
+        needs_builder=isinstance(error, NoBuilderError),
+    )
+
+
+async def main() -> int:
+    target = resolve({VARIABLE: os.environ.pop(VARIABLE)})
+    connection = connect(target, socket=API_SOCKET_PATH)
+    async with Client.over(connection, domain=target.domain, timeout_s=_TIMEOUT_S) as client:
+        caller = _LoggingCaller(client)
+        try:
+            result = await _deploy(caller, client)
+        except DomainError as error:
+            result = _failure(as_deploy_error(error), caller.last_output)
+        try:
+            await client.git.report(result=result)
+        except DomainError as error:
+            caller.note(f"cannot report the result: {error.message}")
+    return int(result.state == GitDeployment.FAILED)
+
+
+if __name__ == "__main__":
+    sys.exit(asyncio.run(main()))

@@ -1,0 +1,89 @@
+"""Runs Git with a connection's credentials, which only the connected server receives."""
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from urllib.parse import unquote
+
+from diegod.models.git.remotes import GitServer, git_server
+from diegod.v1.git_pb2 import GitRemote
+from diegod.world.programs import run_program
+
+_PUBLIC_CAS = Path("/etc/ssl/certs/ca-certificates.crt")
+#: Every other server fails the check of its host key, before ssh would use the deploy key.
+_SSH_OPTIONS = (
+    *("StrictHostKeyChecking=yes", "GlobalKnownHostsFile=/dev/null", "UpdateHostKeys=no"),
+    *("BatchMode=yes", "IdentitiesOnly=yes", "IdentityAgent=none", "ConnectTimeout=10"),
+    "ServerAliveInterval=20",
+)
+_NOISE = ("@", "Please make sure", "and the repository", "fatal: Could not read from remote")
+
+
+class GitError(Exception):
+    """The message is one line."""
+
+
+@dataclass(frozen=True)
+class Git:
+    environ: dict[str, str]
+
+    def run(self, *arguments: str, timeout_s: float) -> str:
+        """Return the output. Raises GitError."""
+        try:
+            result = run_program(
+                ["git", *arguments], timeout_s, env=self.environ, start_new_session=True
+            )
+        except OSError as error:
+            raise GitError(str(error)) from None
+        if result.status:
+            lines = (each.strip() for each in result.error_text.splitlines())
+            causes = dict.fromkeys(x for x in lines if x and not x.startswith(_NOISE))
+            raise GitError(" ".join([*causes][-4:]).removeprefix("fatal: ") or result.why)
+        return result.text
+
+
+@contextmanager
+def git_for(remote: GitRemote) -> Iterator[Git]:
+    """The credentials are in memory-backed files, which exist only during the block."""
+    server = git_server(remote.url)
+    with TemporaryDirectory(dir="/dev/shm") as directory:
+        host = server.host.strip("[]")
+        name = host if server.port == 22 else f"[{host}]:{server.port}"
+        files = {
+            "key": remote.ssh_key,
+            "known_hosts": "".join(f"{name} {each}\n" for each in remote.host_keys),
+            "login": f"username={unquote(server.user) or 'git'}\npassword={remote.token}\n",
+            "ca.pem": remote.ca_pem and f"{remote.ca_pem}\n{_PUBLIC_CAS.read_text('utf-8')}",
+        }
+        for file, text in files.items():
+            Path(directory, file).touch(0o600)
+            Path(directory, file).write_text(text, "utf-8")
+        options = (*_SSH_OPTIONS, f"UserKnownHostsFile={directory}/known_hosts")
+        environ = {k: v for k, v in os.environ.items() if k.lower().endswith("_proxy")} | {
+            "PATH": os.environ["PATH"],
+            "HOME": directory,
+            "LC_ALL": "C.UTF-8",
+            "GIT_ALLOW_PROTOCOL": "https:ssh",
+            "GIT_TERMINAL_PROMPT": "0",
+            "GIT_SSH_COMMAND": f"ssh -F /dev/null -i {directory}/key -o{' -o'.join(options)}",
+        }
+        for number, (key, value) in enumerate(_settings(remote, server, directory)):
+            environ[f"GIT_CONFIG_KEY_{number}"], environ[f"GIT_CONFIG_VALUE_{number}"] = key, value
+            environ["GIT_CONFIG_COUNT"] = str(number + 1)
+        yield Git(environ)
+
+
+def _settings(remote: GitRemote, server: GitServer, directory: str) -> Iterator[tuple[str, str]]:
+    yield from {"http.lowSpeedLimit": "100", "http.lowSpeedTime": "60"}.items()
+    yield from {"filter.lfs.process": "git-lfs filter-process", "filter.lfs.required": "1"}.items()
+    yield "maintenance.auto", "false"
+    if remote.ca_pem:
+        yield "http.sslCAInfo", f"{directory}/ca.pem"
+    if not server.is_ssh:
+        origin = f"https://{server.host}:{server.port}".removesuffix(":443")
+        yield f"url.{origin}/.insteadOf", f"git@{server.host}:"  # for submodules
+        if remote.token:
+            yield f"credential.{origin}.helper", f"!f() {{ cat {directory}/login; }}; f"

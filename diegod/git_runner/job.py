@@ -1,0 +1,65 @@
+"""Pushes a checkout with the flags of its job."""
+
+from copy import deepcopy
+from dataclasses import replace
+from os.path import realpath
+from pathlib import Path
+
+from diegod.client import Client
+from diegod.deploy.apps.manifest_file import ManifestOptions
+from diegod.deploy.apps.pushing import PushOptions, push_app
+from diegod.deploy.apps.result import DeployedApp
+from diegod.deploy.apps.targets import PushTarget, push_targets
+from diegod.deploy.apps.urls import app_ingress
+from diegod.deploy.caller import Caller
+from diegod.deploy.databases.creation import DatabaseOptions, create_database
+from diegod.deploy.errors import DeployError
+from diegod.deploy.events import StepStarted
+from diegod.models.errors import Reason
+from diegod.specs.apps.manifest_preview import adapt_to_branch
+from diegod.v1.app_pb2 import GitCommit
+from diegod.v1.git_pb2 import GitJob
+
+
+async def push_checkout(
+    caller: Caller, client: Client, job: GitJob, directory: Path, commit: GitCommit
+) -> DeployedApp:
+    target, flags = job_target(caller, job, directory), job.flags.config
+    if job.preview_of:
+        default = (await app_ingress(client, job.app, job.domain)).default_hostname
+        hostname = next((each.hostname for each in flags.routes.http), default)
+        flags.environment_variables.update(PREVIEW_BRANCH=job.source.branch, PREVIEW_HOST=hostname)
+    for name, engine in sorted(job.new_databases.items()):
+        caller.report(StepStarted(f"Starting the database {name}"))
+        await create_database(caller, client, name, DatabaseOptions(engine=engine, is_preview=True))
+    options = PushOptions(
+        flags=flags,
+        unset=job.flags.unset,
+        databases=job.flags.databases,
+        no_cache=job.request.no_cache,
+        with_release_command=not job.request.no_release_command,
+        allow_5xx=job.request.allow_5xx,
+        commit=commit,
+        manages_roles=bool(job.preview_of),
+    )
+    return await push_app(caller, client, target, options)
+
+
+def job_target(caller: Caller, job: GitJob, directory: Path) -> PushTarget:
+    """Select the connected app from the manifest. Raises DeployError."""
+    source = job.source
+    options = ManifestOptions(
+        directory / source.manifest if source.manifest else None,
+        source.no_manifest,
+        [f"{name}={value}" for name, value in source.variables.items()],
+    )
+    target, *_ = push_targets(caller, directory, job.preview_of or job.app, options)
+    if not Path(realpath(target.directory)).is_relative_to(realpath(directory)):
+        why = f"the manifest's path is outside {source.path or 'the repository'}"
+        raise DeployError(Reason.INVALID_REQUEST, why)
+    if not job.preview_of:
+        return target
+    if (manifest := deepcopy(target.manifest)) is not None:
+        for note in adapt_to_branch(manifest, job.preview_of, job.app):
+            caller.note(f"note: {note}")
+    return replace(target, name=job.app, manifest=manifest, services=(), is_renamed=True)
