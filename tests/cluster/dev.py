@@ -1,5 +1,6 @@
 """`diegod dev` as a process, and the end of it: whatever a test did, nothing of it stays."""
 
+import base64
 import contextlib
 import json
 import os
@@ -131,6 +132,17 @@ def dev_cluster(
         yield dev
     finally:
         end_dev(dev)
+
+
+def encrypted_store(directory: Path) -> dict[str, str]:
+    """Return the variables that encrypt the members' stores, which `ca import` requires."""
+    key = directory / "store.key"
+    key.touch(0o600)
+    key.write_bytes(base64.b64encode(os.urandom(32)))
+    return {
+        "DIEGOD_BBS__ENCRYPTION__ACTIVE_KEY": "k",
+        "DIEGOD_BBS__ENCRYPTION__KEYS": f'{{ k = {{ file = "{key}" }} }}',
+    }
 
 
 def add_operator(dev: Dev, name: str, domain: str) -> Terminal:

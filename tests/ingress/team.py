@@ -1,6 +1,5 @@
 """A cluster of three members that serves the dashboard, with a router and an identity provider."""
 
-import base64
 import fcntl
 import json
 import os
@@ -15,7 +14,7 @@ from urllib.request import HTTPCookieProcessor, HTTPRedirectHandler, ProxyHandle
 
 from diegod.process.ports import free_ports
 from tests.cluster.browser import Tab
-from tests.cluster.dev import dev_cluster
+from tests.cluster.dev import dev_cluster, encrypted_store
 from tests.cluster.pushed_app import install_plugin
 from tests.cluster.router_process import router
 from tests.cluster.terminal import Done, new_terminal
@@ -199,15 +198,10 @@ def oidc_provider(port: int, *redirect_uris: str, quirk: str = "") -> Iterator[N
 
 @contextmanager
 def running_team(directory: Path) -> Iterator[Team]:
-    certificates, key = directory / "certificates", directory / "store.key"
+    certificates = directory / "certificates"
     certificates.mkdir(parents=True)
     (certificates / "site.pem").write_text(self_signed(f"*.{ZONE}", more=("localhost",)))
-    key.touch(0o600)
-    key.write_bytes(base64.b64encode(os.urandom(32)))
-    terminal = new_terminal(directory / "home").with_environ(  # ca import needs an encrypted store
-        DIEGOD_BBS__ENCRYPTION__ACTIVE_KEY="k",
-        DIEGOD_BBS__ENCRYPTION__KEYS=f'{{ k = {{ file = "{key}" }} }}',
-    )
+    terminal = new_terminal(directory / "home").with_environ(**encrypted_store(directory))
     http_port, https_port, provider_port = free_ports(3)
     callbacks = [f"https://{each}:{https_port}/sign-in/callback" for each in (HOST, "localhost")]
     settings = (f"https_port = {https_port}", 'trusted_proxies = ["127.0.0.1/32"]')

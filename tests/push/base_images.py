@@ -15,6 +15,7 @@ from tests.push.image_parts import (
     LAYOUT,
     PATH,
     add_entrypoint,
+    conda_prefix,
     debian_root,
     install_from_conda_forge,
     write_file,
@@ -22,7 +23,11 @@ from tests.push.image_parts import (
 from tests.push.language_images import IMAGES
 
 #: A new value rebuilds a cached image.
-_REVISIONS = {"eclipse-temurin:21-jre": ("2",)}
+_REVISIONS = {"eclipse-temurin:21-jre": ("2",), BASE_IMAGE: ("2",)}
+_PIP_VARIABLES = [
+    f"PIP_INDEX_URL={INDEX_URL}/pypi",
+    f"PIP_TRUSTED_HOST={INDEX_URL.removeprefix('http://')}",
+]
 #: Every test cluster has these. `PushCluster.add_images` adds others.
 NAMES = (
     "python:3.13",
@@ -52,7 +57,10 @@ def _build_image(name: str, version: str, *revision: str) -> None:
         if name == "nginx":
             system, config = debian_root("nginx", "nginx"), _add_nginx(root)
         elif f"{name}:{version}" == BASE_IMAGE:
-            system, config = debian_13(), ["--config.cmd=bash"]
+            system, config = debian_13(), ["--config.cmd=bash", *flags("env", _PIP_VARIABLES)]
+        elif name == "gitea":
+            system, config = debian_root("git", "git", "git-lfs", "curl"), ["--config.user=nobody"]
+            shutil.copytree(conda_prefix(f"gitea={version}") / "bin", root / "usr/local/bin")
         elif name in ("python", "node"):
             system = debian_root("debian")
             config = (_add_python if name == "python" else _add_node)(root, version)
@@ -71,11 +79,7 @@ def _add_python(root: Path, version: str) -> list[str]:
     _install(root, f"python={version}", "pip=22.0" if version == "3.10.4" else "pip")
     for directory in list(root.rglob("__pycache__")):  # the official images have no bytecode
         shutil.rmtree(directory)
-    variables = [
-        f"PIP_INDEX_URL={INDEX_URL}/pypi",
-        f"PIP_TRUSTED_HOST={INDEX_URL.removeprefix('http://')}",
-        f"UV_DEFAULT_INDEX={INDEX_URL}/pypi",
-    ]
+    variables = [*_PIP_VARIABLES, f"UV_DEFAULT_INDEX={INDEX_URL}/pypi"]
     return [*flags("env", variables), "--config.cmd=python3"]
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from http.client import HTTPConnection
 from pathlib import Path
 
-from tests.cluster.dev import Dev, dev_cluster
+from tests.cluster.dev import Dev, dev_cluster, encrypted_store
 from tests.cluster.terminal import Done, new_terminal
 from tests.cluster.waiting import until
 from tests.images import registry
@@ -95,6 +95,7 @@ def push_cluster(directory: Path, cells: int = 2, **environ: str) -> Iterator[Pu
             DIEGOD_CELL__IMAGES__MIRRORS=f'{{"docker.io" = ["{mirror.address}"]}}',
             DIEGOD_CELL__VOLUMES__HOST__PACKAGES__PATH=json.dumps(str(PACKAGES)),
             DIEGOD_CELL__VOLUMES__HOST__SOURCES__PATH=json.dumps(str(sources)),
+            **encrypted_store(directory),
             **environ,
         )
         with dev_cluster(terminal, "runc", "--cells", str(cells)) as dev:

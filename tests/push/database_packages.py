@@ -1,8 +1,9 @@
-"""A Debian 13 base image, and an apt index with the packages of the database engines."""
+"""A Debian 13 base image, and an apt index for the database engines and the Git runner."""
 
 import shutil
 from pathlib import Path
 
+from diegod.builders.git_image import RUNNER_PACKAGES
 from diegod.specs.databases.engines import ENGINES
 from tests.push.cache import CACHE, run_once
 from tests.push.image_parts import bootstrap
@@ -15,7 +16,7 @@ RELEASE = "trixie"
 def debian_13() -> Path:
     """Return the image's files. Its apt uses the directory `RELEASE` of the package index."""
     packages = {name for engine in ENGINES for name in engine.packages}
-    run_once(_download, *sorted(packages), "libfaketime")
+    run_once(_download, *sorted({*packages, *RUNNER_PACKAGES}), "libfaketime")
     return CACHE / RELEASE
 
 

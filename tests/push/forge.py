@@ -1,0 +1,80 @@
+"""Gitea on the cluster under test, and a developer who pushes to it."""
+
+import json
+import shlex
+from pathlib import Path
+
+from diegod.deploy.git.runner_source import requirements
+from tests.push.packages import add_pypi
+
+IMAGE = "gitea:1.25"
+HOST = "gitea.forge.internal"
+
+
+class Forge:
+    def __init__(self, run):
+        """`run` runs a diegod command that must succeed, and returns its output."""
+        self._run = run
+
+    def start(self, *flags):
+        add_pypi(*requirements([]))
+        self._run(
+            *("lrp", "run", "gitea", "-d", "forge", "--image", IMAGE, "-m", "1g", *flags),
+            *("--port", "3000", "--port", "2222", "--check", "tcp:3000", "--min-healthy-ms", "200"),
+            *("-e", f"HOST={HOST}", "-e", "HOME=/tmp/gitea", "-e", "GITEA_WORK_DIR=/tmp/gitea"),
+            *("--", "sh", "-c", Path(__file__).with_name("gitea.sh").read_text()),
+        )
+        return self
+
+    def sh(self, script):
+        return self._run("exec", "-d", "forge", "gitea", "--", "sh", "-ec", f"cd; {script}").strip()
+
+    def api(self, path, **body):
+        options = "-sS --fail-with-body --cacert cert.pem -u team:forge-password"
+        data = shlex.quote(json.dumps(body))
+        return json.loads(
+            self.sh(f"curl {options} --json {data} https://{HOST}:3000/api/v1/{path}")
+        )
+
+    def ssh_url(self, repository):
+        return f"ssh://git@{HOST}:2222/team/{repository}.git"
+
+    def https_url(self, repository):
+        return f"https://{HOST}:3000/team/{repository}.git"
+
+    def git(self, repository, script):
+        """Run a script in the developer's clone. The first push creates a private repository."""
+        path, url = f"clones/{repository}", self.https_url(repository)
+        create = f"git init -q {path}; git -C {path} remote add origin {url}"
+        return self.sh(f"[ -d {path} ] || {{ {create}; }}; cd {path}; {script}")
+
+    def commit(self, repository, files, subject="Change the app", branch="main", before=":"):
+        """Push a commit, also by force, and return its ID. A new branch starts at main."""
+        steps = [
+            f"git switch -q {branch} || git switch -qc {branch} main || :",
+            before,
+            *(
+                f"mkdir -p {Path(name).parent}; printf %s {shlex.quote(text)} >{name}"
+                for name, text in files.items()
+            ),
+            f"git add -A; git commit -q --allow-empty -m {shlex.quote(subject)}",
+            f"git push -qf origin {branch}; git rev-parse HEAD",
+        ]
+        return self.git(repository, "; ".join(steps)).split()[-1]
+
+    def add_key(self, repository, key):
+        self.api(
+            f"repos/team/{repository}/keys", title=key.split()[1][-20:], key=key, read_only=True
+        )
+
+    def token(self, name):
+        return self.api("users/team/tokens", name=name, scopes=["read:repository"])["sha1"]
+
+
+def dev_forge(cluster, *flags):
+    """Prepare a PushCluster for `app connect`."""
+    cluster.run("ca", "import", "--dir", str(cluster.dev.directory / "ca"))
+    cluster.add_images(IMAGE)
+    forge = Forge(lambda *arguments: cluster.run(*arguments).out).start(*flags)
+    (cluster.dev.terminal.home / "forge.pem").write_text(forge.sh("cat cert.pem"))
+    return forge
