@@ -1,6 +1,6 @@
 """The task that builds the image with Git and diegod's client. Pure."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 
 from diegod.builders.base_images import base_rootfs
 from diegod.builders.shell_scripts import read_script, shell_assignments
@@ -14,9 +14,12 @@ _LIBRARY = "/opt/diegod"
 
 
 def runner_image_task(
-    domain: str, source_layer: str, requirements: Sequence[str], base_images: Mapping[str, str]
+    domain: str, source_layer: str, library_files: Mapping[str, str], base_images: Mapping[str, str]
 ) -> d.TaskDefinition:
-    """`source_layer` has the Python packages that no index provides. Raises BuildError."""
+    """`source_layer` has the Python packages that no index provides. Raises BuildError.
+
+    `library_files` are stored next to them, and include requirements.txt.
+    """
     task = build_task("", domain, source_layer, BuildConfig(memory_mb=384), "")
     task.annotation, task.disk_mb = "", 1536
     task.rootfs = base_rootfs(BaseImage("debian", "13-slim"), base_images.get("debian"))
@@ -32,7 +35,7 @@ def runner_image_task(
     }
     files = {each: read_script(f"scripts/{each}") for each in ("git.sh", "apt.sh", "common.sh")}
     files["parameters.sh"] = shell_assignments(parameters)
-    files["requirements.txt"] = "\n".join(requirements)
+    files.update({f"library/{name}": text for name, text in library_files.items()})
     for name, text in files.items():
         task.volume_mounted_files.add(path=f"/diegod/scripts/{name}", content=text)
     variables = {"PYTHONPATH": _LIBRARY, "LANG": "C.UTF-8", "GRPC_VERBOSITY": "NONE"}

@@ -32,6 +32,7 @@ class _LoggingCaller(Caller):
     def __init__(self, client: Client) -> None:
         self.clock, self.environ, self._client = SystemClock(), {}, client
         self.last_output = ""  # of the current step
+        self._last_note = ""
 
     def report(self, event: events.DeployEvent) -> None:
         match event:
@@ -43,7 +44,8 @@ class _LoggingCaller(Caller):
                 self.last_output = ""
             case events.UploadProgress() | events.InternalStep():
                 pass
-            case _ if event.text:
+            case _ if event.text not in ("", self._last_note):
+                self._last_note = event.text
                 sys.stdout.write(f"       {one_line(event.text)}\n")
 
     def client(self) -> AbstractAsyncContextManager[Client]:

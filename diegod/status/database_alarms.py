@@ -47,7 +47,7 @@ class DatabaseServer:
     name: str
     domain: str
     volume: str
-    trial_schedule: str
+    trial_schedule: str  # empty: it has none
     memory_mb: int
     is_ready: bool
 
@@ -144,7 +144,7 @@ def _of_recovery(server: DatabaseServer, recovery: RecoveryReport, now: float) -
         what = f"failed its trial restore: {recovery.trial_error}"
         fix = "remove the cause, then repeat the trial"
         yield Alarm(kind=DatabaseAlarmKind.TRIAL, what=what, fix=fix, command=trial)
-    elif last and now - last > TRIAL_OVERDUE_S:
+    elif server.trial_schedule and last and now - last > TRIAL_OVERDUE_S:
         what = f"has had no trial restore for {age(now - last)}"
         fix = f"start one. If its schedule was removed, first run `{server.command('db update')}`"
         yield Alarm(kind=DatabaseAlarmKind.TRIAL, what=what, fix=fix, command=trial)

@@ -241,6 +241,7 @@ class GitPreviews(_message.Message):
     CONFIG_FIELD_NUMBER: _builtins.int
     VARIABLES_FIELD_NUMBER: _builtins.int
     ENABLED_BY_FIELD_NUMBER: _builtins.int
+    UNSET_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
     """A confined domain that no other app's previews use"""
     expires_in_ms: _builtins.int
@@ -261,6 +262,10 @@ class GitPreviews(_message.Message):
     def enabled_by(self) -> Global___GitUser:
         """Set by the cluster"""
 
+    @_builtins.property
+    def unset(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Variables and paths to remove from the previews that have them"""
+
     def __init__(
         self,
         *,
@@ -270,10 +275,11 @@ class GitPreviews(_message.Message):
         config: _app_pb2.AppConfig | None = ...,
         variables: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
         enabled_by: Global___GitUser | None = ...,
+        unset: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["config", b"config", "enabled_by", b"enabled_by"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["config", b"config", "domain", b"domain", "enabled_by", b"enabled_by", "expires_in_ms", b"expires_in_ms", "patterns", b"patterns", "variables", b"variables"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["config", b"config", "domain", b"domain", "enabled_by", b"enabled_by", "expires_in_ms", b"expires_in_ms", "patterns", b"patterns", "unset", b"unset", "variables", b"variables"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -92,13 +92,12 @@ class DatabaseWatch:
 
     def _servers(self) -> Iterator[tuple[str, DatabaseServer]]:
         for handle, (_, definition) in self._users.instances_with_mounts().items():
-            tags = definition.metric_tags
-            is_watched = VERSION_TAG in tags and PREVIEW_TAG not in tags
-            if is_watched and (row := self._users.active_row(handle)):
+            if VERSION_TAG in definition.metric_tags and (row := self._users.active_row(handle)):
                 name, is_ready = name_of(definition), row.state == ActualLrp.RUNNING
                 volume, memory_mb = volume_name(row.domain, name), definition.memory_mb
                 if any(each.volume == volume for each in definition.volume_mounts):
-                    trial = trial_name(row.domain, name)
+                    is_preview = PREVIEW_TAG in definition.metric_tags
+                    trial = "" if is_preview else trial_name(row.domain, name)
                     server = DatabaseServer(name, row.domain, volume, trial, memory_mb, is_ready)
                     yield handle, server
 

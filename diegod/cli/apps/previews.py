@@ -70,8 +70,8 @@ async def previews(
     given.expires_in_ms = duration_ms("--expires", expires) if expires else 0
     if (config := config_flags.config(session)).ListFields():
         given.config.CopyFrom(config)
-    unset = config_flags.unset or []
-    is_change = bool(given.ByteSize() or unset or grant)
+    given.unset.extend(config_flags.unset or ())
+    is_change = bool(given.ByteSize() or grant)
     if off and is_change:
         raise CliError("--off cannot be used with settings for the previews", USAGE)
     async with session.client() as client:
@@ -86,7 +86,7 @@ async def previews(
             if not (branch or reply.connection.previews.patterns):
                 raise CliError("select the branches with --branch, such as 'feature/*'", USAGE)
             answer = grant_answer(grant)
-            await enable_previews(session, client, reply.connection, given, unset, answer)
+            await enable_previews(session, client, reply.connection, given, answer)
             reply = await client.git.poll(name, domain=domain)
     _print(session, reply)
 

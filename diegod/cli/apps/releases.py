@@ -56,4 +56,5 @@ def _commit(release: Release) -> str:
 
 
 def _description(release: Release) -> str:
-    return ": ".join(filter(None, [release.description, release.failure_reason]))
+    description = release.description.removeprefix(f"{_commit(release)} ")
+    return ": ".join(filter(None, [description, release.failure_reason]))

@@ -44,9 +44,10 @@ class LockedApp:
 
     def require_release(self) -> Release:
         if self.current is None:
+            command = self.command("connect") if self.lock.app.is_connected else "diegod push"
             raise DeployError(
                 Reason.RESOURCE_CONFLICT,
-                f"no push of {self.name} has succeeded yet. Run diegod push, which also accepts "
+                f"no push of {self.name} has succeeded yet. Run {command}, which also accepts "
                 "variables, secrets and sizes",
             )
         return self.current

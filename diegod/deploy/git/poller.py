@@ -3,6 +3,7 @@
 import asyncio
 import re
 from copy import deepcopy
+from hashlib import sha256
 from typing import TYPE_CHECKING
 
 from diegod import __version__
@@ -16,7 +17,12 @@ from diegod.deploy.databases.images import usable_build
 from diegod.deploy.databases.programs import await_task
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
-from diegod.deploy.git.runner_source import builder_plugins, requirements, source_entries
+from diegod.deploy.git.runner_source import (
+    builder_plugins,
+    plugin_metadata,
+    requirements,
+    source_entries,
+)
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.waiting.lrps import wait_until_gone
 from diegod.deploy.waiting.pulls import pulls_reported
@@ -111,15 +117,17 @@ async def _build(caller: Caller, client: "Client", domain: str) -> Task:
     """Return the finished build. One of the last day is reused."""
     plugins = builder_plugins()
     layer = await asyncio.to_thread(pack_layer, source_entries(plugins), domain)
-    prefix = f"git-image-{layer.digest[-8:]}-"
+    files = {"requirements.txt": "\n".join(requirements(plugins)), **dict(plugin_metadata(plugins))}
+    images = configured_images(await client.settings.list())
+    definition = runner_image_task(domain, layer.digest, files, images)
+    recipe = sha256(definition.SerializeToString(deterministic=True)).hexdigest()[:8]
+    prefix = f"git-image-{recipe}-"
     tasks = await client.tasks.list(domain=domain, without_elements=True)
     task = await usable_build(client, [each for each in tasks if each.task_guid.startswith(prefix)])
     if task is None or not task.built_image:
         caller.report(StepStarted(f"Building the image that runs Git for domain {domain}"))
     if task is None:
         await client.imported_images.add_layer(layer, _CAUSE)
-        images = configured_images(await client.settings.list())
-        definition = runner_image_task(domain, layer.digest, requirements(plugins), images)
         definition.task_guid = prefix + client.tasks.new_guid()[-8:]
         await fit_task(client, image_cells(await client.cells.list()), "the build", definition)
         task = (await client.tasks.desire(definition, _CAUSE)).task

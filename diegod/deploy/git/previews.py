@@ -31,11 +31,10 @@ async def enable_previews(
     client: "Client",
     connection: GitConnection,
     given: GitPreviews,
-    unset: list[str],
     agrees: Agrees | None,
 ) -> GitReply:
     """The empty fields of `given` are unchanged."""
-    previews = _merged(connection, given, unset)
+    previews = _merged(connection, given)
     if problems := [str(each) for each in preview_problems(previews)]:
         raise DeployError(Reason.INVALID_REQUEST, "the previews were not changed", problems)
     domain, config = previews.domain, previews.config
@@ -57,16 +56,17 @@ async def enable_previews(
     )
 
 
-def _merged(connection: GitConnection, given: GitPreviews, unset: list[str]) -> GitPreviews:
+def _merged(connection: GitConnection, given: GitPreviews) -> GitPreviews:
     previews = deepcopy(connection.previews)
     prefix = "" if connection.domain in (DEFAULT_DOMAIN, connection.app) else connection.domain
     previews.domain = previews.domain or f"{prefix}-{connection.app}-previews".removeprefix("-")
     previews.patterns[:] = [*(given.patterns or previews.patterns)]
     previews.expires_in_ms = given.expires_in_ms or previews.expires_in_ms or _EXPIRY_MS
     previews.variables.update(given.variables)
-    flags = GitPushFlags(config=previews.config)
-    add_flags(flags, GitPushFlags(config=given.config, unset=unset))
+    flags = GitPushFlags(config=previews.config, unset=previews.unset)
+    add_flags(flags, GitPushFlags(config=given.config, unset=given.unset))
     previews.config.CopyFrom(flags.config)
+    previews.unset[:] = flags.unset
     return previews
 
 

@@ -37,8 +37,6 @@ def source_entries(plugins: list[metadata.Distribution]) -> list[LayerEntry]:
     for plugin in plugins:
         for point in plugin.entry_points.select(group=hookspecs.PROJECT):
             files.update(_files(point.module.partition(".")[0]))
-        described = (x for x in plugin.files or () if x.name in ("METADATA", "entry_points.txt"))
-        files.update((each.as_posix(), Path(each.locate())) for each in described)
     directories = {str(parent) for name in files for parent in PurePosixPath(name).parents[:-1]}
     return [
         *(LayerEntry(name, stat.S_IFDIR | 0o755) for name in (ROOT, *sorted(directories))),
@@ -47,6 +45,14 @@ def source_entries(plugins: list[metadata.Distribution]) -> list[LayerEntry]:
             for name, file in sorted(files.items())
         ),
     ]
+
+
+def plugin_metadata(plugins: list[metadata.Distribution]) -> Iterator[tuple[str, str]]:
+    """Yield the path and the text of each file by which diegod finds these plugins."""
+    for each in plugins:
+        directory = f"{each.name.replace('-', '_')}-{each.version}.dist-info"
+        yield f"{directory}/METADATA", f"Name: {each.name}\nVersion: {each.version}\n"
+        yield f"{directory}/entry_points.txt", each.read_text("entry_points.txt") or ""
 
 
 def _name(requirement: str) -> str:

@@ -11,7 +11,14 @@ from hashlib import sha256
 
 from diegod.models import limits
 from diegod.models.definitions.repeated_fields import remove_where
-from diegod.v1.git_pb2 import GitBranch, GitConnection, GitDeployment, GitPoll, GitResult
+from diegod.v1.git_pb2 import (
+    GitBranch,
+    GitConnection,
+    GitDeployment,
+    GitPoll,
+    GitRequest,
+    GitResult,
+)
 
 #: The name of the LRP that polls a domain's repositories. Deployments run in its image.
 POLLER = "git_poller"
@@ -109,6 +116,21 @@ def observe(connection: GitConnection, poll: GitPoll, epoch: int, now: float) ->
         elif is_idle and now >= preview_expiry_s(connection, each):
             remove_preview(each, "", now)
     forget_removed(connection)
+
+
+def request_deployment(branch: GitBranch, request: GitRequest, by: str, known: int) -> None:
+    """A request joins a deployment of the same commit, so that its release command runs once.
+
+    `known` is the last deployment before the request. That one cannot get other options.
+    """
+    running, wanted = running_deployment(branch), branch.request
+    if running and running.commit.id == branch.head and not running.result.state:
+        if running.number > known:
+            wanted = running.request
+        elif not request.ByteSize():
+            return
+    wanted.CopyFrom(request)
+    wanted.by = by
 
 
 def start_deployment(

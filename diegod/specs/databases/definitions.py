@@ -12,7 +12,7 @@ from diegod.v1 import definition_pb2 as d
 #: Keys of the server's `metric_tags`: its version, and a digest of its packages' versions.
 VERSION_TAG = "diegod.database.version"
 PACKAGES_TAG = "diegod.database.packages"
-#: Marks the server of a preview, which has no trial restores and raises no alarms.
+#: Marks the server of a preview, which has no trial restores.
 PREVIEW_TAG = "diegod.database.preview"
 CONSOLE_KEY = layout.ROLE_KEY + layout.CONSOLE_ROLE
 #: Only an import mounts the files with these prefixes.

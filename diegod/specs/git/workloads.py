@@ -40,7 +40,7 @@ def deployment_task(
         annotation=f"deploys {app} from Git",
         disk_mb=disk_mb,
         start_deadline_ms=30 * MINUTE_MS,
-        execution_timeout_ms=build_timeout_ms + 3 * HOUR_MS,
+        execution_timeout_ms=min(build_timeout_ms, DAY_MS) + 3 * HOUR_MS,
         stop_timeout_ms=1000,
         retention_ms=14 * DAY_MS,
     )

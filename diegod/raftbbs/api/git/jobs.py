@@ -7,6 +7,8 @@ from diegod.raftbbs.core.apps import records
 from diegod.raftbbs.core.resources.scoped_names import lrp_in
 from diegod.raftbbs.store.state import StateView
 from diegod.specs.apps.bindings import app_bindings
+from diegod.specs.apps.config import changed_variables
+from diegod.specs.apps.declared_settings import mounted_paths
 from diegod.specs.databases.engines import ENGINES
 from diegod.specs.databases.names import secret_name
 from diegod.specs.git.flags import preview_job
@@ -48,6 +50,10 @@ def deployment_job(state: StateView, scope: GitScope) -> GitJob:
     }
     routes = (lrp_in(state, domain, name) or DesiredLrp()).routes
     job.MergeFrom(preview_job(connection.previews, branch, config, routes, engines))
+    own = usable_config(state, records.find_app(state, branch.domain, branch.app) or App())
+    unset = connection.previews.unset
+    known = {*changed_variables(own, AppConfig()), *mounted_paths(own, unset)}
+    job.flags.unset.extend(each for each in unset if each in known)
     job.preview_of, job.source.branch = name, branch.name
     job.source.variables.clear()
     job.source.variables.update(connection.previews.variables)

@@ -138,12 +138,8 @@ class GitService:
             raise DomainError(Reason.RESOURCE_CONFLICT, f"cannot read the repository: {why}")
         async with self._connections.changing(*key, caller, request) as save:
             branch = _requested_branch(save.connection, request.branch)
-            running = branches.running_deployment(branch)
-            # The poll may have started this very commit, which must not be deployed twice.
-            is_new = running and running.number > before.connection.last_deployment
-            wanted = running.request if running and is_new else branch.request
-            wanted.CopyFrom(request.request)
-            wanted.by = str(caller)
+            known = before.connection.last_deployment
+            branches.request_deployment(branch, request.request, str(caller), known)
         return self._reply(*key)
 
     async def get(self, request: api.GetGitRequest, caller: Principal) -> api.GitReply:

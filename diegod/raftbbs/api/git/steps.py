@@ -126,6 +126,7 @@ def _task(
             definition.placement.preferences.add(constraint=f"cell = {each.cell_id}")
     admission.fill_defaults(definition)
     row = admission.task_row(definition)
-    host_access.restrict(row.needs, definition, domain)
+    if state.has_users():  # an operator can have changed the poller
+        host_access.restrict(row.needs, definition, domain)
     row.needs.features.append(features.API_SOCKET)
     return DesireTask(task=row, definition=definition.SerializeToString(deterministic=True))
