@@ -1,6 +1,7 @@
 """The guards that keep deployments from interleaving, and apps from being removed by mistake."""
 
 from diegod.raftbbs.core.apps.records import find_app
+from diegod.v1.git_pb2 import GitConnection
 from tests.mutants.mutant import Mutant
 from tests.mutants.seen import Seen, cleared, having
 from tests.mutants.surgery import around, nothing, rule, says
@@ -17,6 +18,11 @@ def _any_token(decide, view, command, context):
 
 def _any_revision(decide, view, command, context):
     command.row_revision = find_app(view, command.domain, command.name).provenance.revision
+    return decide(view, command, context)
+
+
+def _any_connection_revision(decide, view, command, context):
+    command.connection.revision = next(view.scan(GitConnection), GitConnection()).revision
     return decide(view, command, context)
 
 
@@ -96,6 +102,14 @@ APPS: tuple[Mutant, ...] = (
         "the process types of an app run different releases",
         around("raftbbs.core.apps.rollouts:undo", says([])),
         ("tests/sim/test_apps.py::test_the_cluster_finishes_the_releases_of_lost_clients[1]",),
+    ),
+    Mutant(
+        "save_git_connection/revision",
+        "core",
+        "a new leader deploys a commit again",
+        rule("save_git_connection", _any_connection_revision),
+        ("tests/unit/raftbbs/api/git/test_service.py::test_an_outdated_change_is_rejected",),
+        command="save_git_connection",
     ),
     Mutant(
         "apps-never-expire",

@@ -181,7 +181,7 @@ AT_REST = (
         "M14",
         "a disk that is full stays full, since nothing can be deleted",
         around("raftbbs.core.cluster.load_limits:refusal", _also_of_deletes),
-        (f"{_LOAD}test_each_kind_of_command_when_nothing_but_room_is_wanted", _SHORT),
+        (f"{_LOAD}test_only_new_data_is_rejected_on_a_full_disk", _SHORT),
     ),
     Mutant(
         "backlog-not-looked-at",

@@ -28,18 +28,27 @@ class _DualStackServer(ThreadingHTTPServer):
 
 
 @contextmanager
+def name_server(site: SystemdSite, listen: str, name: str, address: str) -> Iterator[None]:
+    dns = "dnsmasq -k -C /dev/null --pid-file= --no-resolv --no-hosts --bind-interfaces --local=/#/"
+    dns += f" --listen-address={listen} --host-record={name},{address}"
+    with site.switch.entered():
+        process = subprocess.Popen(dns.split())
+    with process:
+        try:
+            yield
+        finally:
+            process.terminate()
+
+
+@contextmanager
 def outside_servers(site: SystemdSite) -> Iterator[None]:
     """Run a DNS server on IPv6, and an HTTP server that responds with the client's address."""
     site.switch.run(f"ip address add {OUTSIDE6} dev lo")
-    dns = "dnsmasq -k -C /dev/null --pid-file= --no-resolv --no-hosts --bind-interfaces --local=/#/"
-    dns += f" --listen-address={GATEWAY6} --host-record=outside.test,{OUTSIDE6}"
     with site.switch.entered():
         http = _DualStackServer(("::", 80), _SourceEcho)
-        names = subprocess.Popen(dns.split())
-    with http, names:
+    with http, name_server(site, GATEWAY6, "outside.test", OUTSIDE6):
         threading.Thread(target=http.serve_forever, daemon=True).start()
         try:
             yield
         finally:
-            names.terminate()
             http.shutdown()

@@ -8,6 +8,8 @@ import pytest
 from tests.databases.databases import Databases
 from tests.push.cluster import PushCluster, push_cluster
 from tests.push.database import running_database
+from tests.push.forge import dev_forge
+from tests.push.git_app import GitApp
 
 
 @pytest.fixture(scope="package")
@@ -30,3 +32,22 @@ def cluster(shared_cluster: PushCluster) -> Iterator[PushCluster]:
 def database(cluster: PushCluster) -> Iterator[Databases]:
     with running_database(cluster) as databases:
         yield databases
+
+
+@pytest.fixture(scope="package")
+def forge(shared_cluster):
+    return dev_forge(shared_cluster)
+
+
+@pytest.fixture
+def git_app(shared_cluster, forge):
+    """Creates an app with its own repository. It is removed afterwards."""
+    apps = []
+
+    def create(name):
+        apps.append(GitApp(shared_cluster, forge, name))
+        return apps[-1]
+
+    yield create
+    for each in apps:
+        shared_cluster.dev.run("app", "rm", "--yes", "--force", each.name)

@@ -37,7 +37,7 @@ sslCAInfo = $HOME/cert.pem
 [credential]
 helper = "!f() { echo username=team; echo password=forge-password; }; f"
 EOF
-gitea cert --ca --ecdsa-curve P256 --host "$HOST"
+gitea cert --ca --ecdsa-curve P256 --host "$HOST,gitea.internal"
 gitea migrate >/dev/null
 gitea admin user create --username team --password forge-password --email team@example.com --admin
 exec gitea web

@@ -18,6 +18,8 @@ from tests.images import buildah, registry
 from tests.images.packing import pack
 from tests.push import base_images
 from tests.push.cluster import PushCluster, push_cluster
+from tests.push.forge import dev_forge
+from tests.push.git_app import GitApp
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
@@ -243,3 +245,18 @@ def test_errors_name_both_fixes(shop, shared_shop):
         assert done.status == status
         assert fix in done.err
         assert "diegod config set grants --domain shop --cell cell-1 builder" in done.err
+
+
+def test_an_admin_grants_a_builder_cell_with_push_and_with_connect(shared_shop):
+    cluster = shared_shop.cluster
+    files = {"Dockerfile": "FROM busybox:1\nCOPY . /www\nCMD httpd -f -p $PORT -h /www\n"}
+    assert shared_shop.push(files, "--grant").status != 0
+    cluster.write("own", files)
+    assert "on a builder cell" in cluster.push("own", "-d", "other", "--grant")
+
+    app = GitApp(cluster, dev_forge(cluster), "image")
+    app.commit("from a Dockerfile", files)
+    assert "config set grants" in app.connect().err
+    assert app.deployments()[0]["result"]["needs_builder"]
+    app.run("connect", "--grant").succeeded()
+    assert app.text() == "from a Dockerfile"

@@ -56,7 +56,7 @@ async def use_links(bbs: "Bbs", admin: ClusterClient, dashboard: ClusterClient) 
             await _check_one(bbs, admin, dashboard, f"{random.getrandbits(256):064x}")
 
 
-async def _enable(bbs: "Bbs", admin: ClusterClient) -> bool:
+async def import_ca(bbs: "Bbs", admin: ClusterClient) -> None:
     """Only an encrypted store accepts the CA key, but real encryption is not deterministic."""
     for each in bbs.members:
         if each.member is not None:
@@ -64,6 +64,10 @@ async def _enable(bbs: "Bbs", admin: ClusterClient) -> bool:
     certificate, key = _authority()
     keep = KeepAuthorityRequest(certificate=certificate, key=key)
     await admin.call("diegod.v1.MachineService/KeepAuthority", keep, _TIMEOUT_S)
+
+
+async def _enable(bbs: "Bbs", admin: ClusterClient) -> bool:
+    await import_ca(bbs, admin)
     setting = SetSettingRequest(key="dashboard.host", values=["dashboard.example.com"])
     await admin.call("diegod.v1.SettingService/Set", setting, _TIMEOUT_S)
     return True

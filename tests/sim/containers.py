@@ -107,6 +107,8 @@ class CellHost(FakeHost):
         chance = random.Random(f"{self._seed} {spec.handle}")
         prepare_s = chance.uniform(0.01, 0.4)
         start_s = chance.choice((chance.uniform(0.005, 0.1), chance.uniform(0.1, 1.0)))
+        if spec.argv[-1] == "diegod.git_runner.deploy":
+            wants["runs"] = str(chance.uniform(1, 6))
         if spec.argv[0] == "true":
             return Script(prepare_s=prepare_s, start_s=start_s, runs_s=0.01)
         return Script(
@@ -154,7 +156,9 @@ class SimBackend(FakeBackend):
         """Containers have their own addresses, which the cell reports."""
         given = super().capabilities
         options = given.options | {"mounts", "published_ports", "network_mode", "network_owner"}
-        return replace(given, network_namespace=True, options=options)
+        options |= {"init", "drop_capabilities", "memory_limit_mb", "oom_score_adj"}
+        secrets = frozenset({"secret_variables"})
+        return replace(given, network_namespace=True, options=options, secrets=secrets)
 
     async def start(self, handle: str) -> ContainerStatus:
         self._told[1].on_starting(handle)

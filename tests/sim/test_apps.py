@@ -3,6 +3,7 @@
 import pytest
 
 from tests.sim.apps import deployments_never_interleave
+from tests.sim.git import commits_are_tried_once
 from tests.sim.lost_clients import releases_of_lost_clients
 from tests.sim.ring import simulate
 
@@ -24,3 +25,10 @@ def test_the_cluster_finishes_the_releases_of_lost_clients(seed):
     assert report.counts["releases completed"] >= 2
     assert report.counts["releases undone"] >= 3
     assert report.counts["scheduled runs"] >= 1
+
+
+@pytest.mark.parametrize("seed", [pytest.param(1, marks=pytest.mark.ci), 2, 3])
+def test_commits_are_tried_once_and_in_order(seed):
+    report = simulate(seed, tell=commits_are_tried_once)
+    assert report.violations == []
+    assert report.counts["deployments run"] >= 10

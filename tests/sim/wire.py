@@ -283,7 +283,8 @@ class Call:
         source, target = wire.client.name, wire.address
 
         def arrive() -> None:
-            traced = b"" if self.method.name.endswith("/SignIn") else data  # its keys are random
+            has_random_keys = self.method.name.endswith(("/SignIn", "/ReadSecrets"))
+            traced = b"" if has_random_keys else data
             network.note(f"{source} {target} {there} {self.method.name} {kind}", traced)
             deliver()
 

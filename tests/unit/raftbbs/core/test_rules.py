@@ -36,6 +36,8 @@ def test_only_its_own_role_gives_a_command(board: ReplicaBoard, kind: str, role:
         return
     if (role, kind) == ("bbs", "record_certificate"):  # root on a member can regain access
         return
+    if (role, kind) == ("bbs", "save_git_connection"):  # the leader records the deployments
+        return
     body = c.Command.DESCRIPTOR.fields_by_name[kind].message_type.name
     outcome = board.say(f"{role}/x", **{kind: getattr(c, body)()})
     assert outcome.reason == "PermissionDenied"

@@ -38,6 +38,7 @@ from diegod.security.at_rest import NO_KEYS, Keyring
 from diegod.v1 import definition_pb2, options_pb2, record_pb2
 from diegod.v1.app_pb2 import Release
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition, TaskScheduleDefinition
+from diegod.v1.git_pb2 import GitConnection
 from diegod.v1.machine_pb2 import RemovedMachine
 from diegod.v1.record_pb2 import (
     Change,
@@ -66,6 +67,7 @@ ROOTS: tuple[type[Message], ...] = (
     User,
     Release,
     Credential,
+    GitConnection,
     RemovedMachine,
     RecentRequest,
     StoredBackups,
@@ -87,6 +89,8 @@ KEYS = {
     "diegod.v1.Lock.name",
     "diegod.v1.App.domain",
     "diegod.v1.App.name",
+    "diegod.v1.GitConnection.domain",
+    "diegod.v1.GitConnection.app",
     "diegod.v1.Release.domain",
     "diegod.v1.Release.app",
     "diegod.v1.Setting.key",
@@ -243,6 +247,9 @@ def write_state(member: Parts) -> None:
                 credential = planted.message
                 credential.credential_id = credential.credential_id or f"key-{revision}"
                 writer.write_records([credential], revision)
+            elif planted.root is GitConnection:
+                planted.message.app = planted.message.app or f"key-{revision}"
+                writer.write_records([planted.message], revision)
             elif planted.root is User:
                 user = planted.message
                 user.name = user.name or f"key-{revision}"

@@ -1,0 +1,179 @@
+"""The cluster follows the repositories of a real Gitea, over SSH and HTTPS."""
+
+import json
+
+import pytest
+
+from tests.cluster.pushed_app import install_plugin
+from tests.cluster.terminal import ended
+from tests.cluster.waiting import until
+from tests.push.forge import HOST
+from tests.push.git_app import FILES, SLOW_BUILD
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(1200)]
+
+
+def manifest(name, **keys):
+    return {"manifest.yml": json.dumps({"applications": [{"name": name, **keys}]})}
+
+
+@pytest.mark.ci
+def test_a_git_push_deploys_and_a_branch_gets_a_preview(cluster, forge, git_app):
+    app = git_app("news")
+    first = app.commit("one")
+    with cluster.dev.terminal.start("app", "connect", "news", forge.ssh_url("news")) as connecting:
+        try:
+            forge.add_key("news", connecting.stdout.readline().decode().strip())
+            assert "news.localhost" in ended(connecting, 600).succeeded().out
+        finally:
+            connecting.kill()
+    cluster.await_text("news", "one")
+    commit = app.run("releases", "-o", "json").record["commit"]
+    assert (commit["id"], commit["subject"], commit["author"]) == (first, "Show one", "Ann Example")
+
+    assert "no such table" in app.failure({"release.sh": "echo no such table; exit 3"})
+    until("status reports the commit", lambda: "no such table" in cluster.dev.run("status").out, 30)
+    assert "no such table" in app.log()
+    assert app.text() == "one"
+    app.deploy("two")
+    until("the alarm ends", lambda: "not deployed" not in cluster.dev.run("status").out, 30)
+
+    app.run("previews", "--branch", "feature/*").succeeded()
+    app.commit("draft", branch="feature/a")
+    cluster.await_text(f"{app.preview('feature/a')['app']}.news-previews", "draft")
+    app.run("rm", "--yes").succeeded()
+    until(
+        "the preview is removed",
+        lambda: "feature" not in cluster.run("app", "ls", "-d", "news-previews").out,
+        60,
+    )
+
+
+def test_each_commit_is_tried_once_and_the_newest_wins(cluster, forge, git_app):
+    app = git_app("order")
+    first = app.commit("first")
+    app.connect("-v", "order-data:/data").succeeded()
+
+    app.commit("a", SLOW_BUILD)
+    build = app.waiting_build()
+    app.commit("b")
+    app.poll()
+    newest = app.commit("c")  # the cluster does not know it when it starts to deploy b
+    cluster.run("exec", build, "--", "touch", "/tmp/go")
+    assert app.outcome(newest, poll=False)["state"] == "DEPLOYED"
+    assert app.migrations() == ["first", "a", "c"]
+
+    app.deploy("rewritten", before=f"git reset -q --hard {first}")
+    app.run("rollback").succeeded()
+    assert app.poll().connection.branch.deployments[0].commit.subject == "Show rewritten"
+    assert app.run("connect").status == 0
+    assert app.text() == "c"
+    assert app.run("releases", "-o", "json").records[0]["commit"]["id"] == newest
+
+    failing = {"release.sh": f"{FILES['release.sh']}test -e /data/fixed"}
+    assert app.outcome(app.commit("flaky", failing), poll=False)["state"] == "FAILED"
+    cluster.run("exec", "order", "--", "touch", "/data/fixed")
+    assert app.run("connect").status == 1
+    assert app.migrations().count("flaky") == 1
+    app.run("deploy").succeeded()
+    assert app.migrations().count("flaky") == 2
+
+    app.run("disconnect").succeeded()
+    assert app.run("deploy").status == 3
+    until("the poller is removed", lambda: "git_poller" not in cluster.run("lrp", "ls").out, 60)
+    assert app.text() == "flaky"
+
+
+@pytest.mark.parametrize("scheme", ["https", "ssh"])
+def test_a_directory_of_a_monorepo_with_a_submodule_and_lfs(cluster, forge, git_app, scheme):
+    app, theme = git_app(f"mono-{scheme}"), f"theme-{scheme}"
+    lfs = "git lfs install --local; git lfs track '*.bin'"
+    forge.commit(theme, {"font.bin": "a font"}, before=lfs)
+    files = {f"apps/web/{k}": v for k, v in {**FILES, "logo.bin": "a logo"}.items()}
+    forge.commit(app.name, files, before=f"{lfs}; git submodule add ../{theme}.git apps/web/theme")
+    forge.commit(theme, {"font.bin": "a later font"})
+    flags = ("--path", "./apps/web/", "--ca-file", "forge.pem")
+    if scheme == "https":
+        assert "certificate" in app.run("connect", forge.https_url(app.name)).err
+        assert app.run("connect", *flags, "--token-stdin", given=b"wrong").status == 1
+        token = forge.token(app.name)
+        app.run("connect", "--token-stdin", given=f"\ufeff{token}\r\n".encode()).succeeded()
+        assert token not in app.run("show", "-o", "json").out + app.log()
+    else:
+        assert theme in app.connect(*flags).err
+        shown = app.run("show", "-o", "json").record
+        forge.add_key(theme, shown["git"]["connection"]["public_key"])
+        app.run("deploy").succeeded()
+    cluster.await_text(app.name, "a logo", "/logo.bin")
+    assert app.text("/theme/font.bin") == "a font"
+
+    assert app.outcome(forge.commit(app.name, {"apps/api/x": "x"}))["state"] == "UNCHANGED"
+
+    # The same server under another name would accept the credentials, if it received them.
+    url = getattr(forge, f"{scheme}_url")(theme).replace(HOST, "gitea.internal")
+    move = f"git config -f .gitmodules submodule.apps/web/theme.url {url}"
+    assert "cannot check out" in app.failure({"apps/web/x": "1"}, before=move)
+    lfs_url = f"https://gitea.internal:3000/team/{app.name}.git/info/lfs"
+    own_url = f"git config lfs.url {forge.https_url(app.name)}/info/lfs"
+    files = {".lfsconfig": f"[lfs]\nurl = {lfs_url}\n", "apps/web/x": "2"}
+    assert "smudge" in app.failure(files, before=f"git checkout HEAD~ .gitmodules; {own_url}")
+
+
+def test_a_committer_gets_only_what_is_attached(cluster, forge, git_app):
+    app = git_app("guarded")
+    cluster.run("secret", "set", "billing", "key=-", given=b"for another app")
+    cluster.run("volume", "create", "ledger", "--size", "10")
+    app.commit("one")
+    assert app.run("connect", forge.ssh_url("guarded"), "--host-key", "SHA256:other").status == 1
+    app.connect().succeeded()
+    assert "no branch mian" in app.run("connect", "--branch", "mian").err
+    app.run("connect", "--branch", "main").succeeded()
+
+    wanted = manifest(
+        "guarded",
+        secrets=["billing/key=KEY"],
+        volumes=["ledger:/ledger"],
+        routes=[{"route": "guarded.localhost"}, {"route": "bank.localhost"}],
+    )
+    reason = app.failure(wanted)
+    assert all(x in reason for x in ("--secret billing/key", "-v ledger", "--route bank.localhost"))
+    assert "Building" not in app.log()
+    assert "outside the repository" in app.failure(manifest("guarded", path="../../opt/diegod"))
+
+    cluster.run("route", "set", "guarded.localhost", "--allow-from", "127.0.0.0/8")
+    wider = manifest("guarded", **{"route-options": {"allow-from": ["0.0.0.0/0"]}})
+    assert "weaken the protection" in app.failure(wider)
+
+    search = "env; ls /diegod/api /dev/shm; cat environ\n"
+    two = {"applications": [{"name": "guarded"}, {"name": "other"}]}
+    files = {
+        "manifest.yml": json.dumps(two),
+        "bin/post_compile": f"#!/bin/sh\n{search}exit 0",
+        "release.sh": f"{search}exit 0",
+    }
+    app.deploy("two", files, before="ln -s /proc/1/environ environ; ln -s environ app.json")
+    assert "the link app.json is omitted" in (log := app.log())
+    assert "HOME=" in log
+    assert not any(each in log for each in ("DGC1-", "bbs.sock", "PRIVATE KEY"))
+    assert cluster.dev.run("app", "show", "other").status == 3
+
+    crashing = {"Procfile": "web: python -c 'import missing_module'\nworker: sleep 999\n"}
+    assert "missing_module" in app.failure(crashing)
+    assert "warning" not in app.log()
+    assert app.text() == "two"
+
+    app.commit("three", wanted)
+    routes = ("--route", "guarded.localhost", "--route", "bank.localhost")
+    app.run("connect", "--secret", "billing/key=KEY", "-v", "ledger:/ledger", *routes).succeeded()
+    cluster.await_text("bank", "three")
+
+
+def test_the_image_gets_the_builder_plugins_of_a_client(cluster, git_app, tmp_path):
+    app = git_app("plugged")
+    app.commit("source", {"build.sh": "printf built >index.html"})
+    assert "shell" in app.connect("--builder", "shell", "--base-image", "python:3.13").err
+    install_plugin(tmp_path)
+    terminal = cluster.dev.terminal.with_environ(PYTHONPATH=str(tmp_path))
+    terminal.run("app", "connect", "plugged", "--no-cache", timeout_s=600).succeeded()
+    cluster.await_text("plugged", "built")
+    assert "Building the image" not in app.run("connect").succeeded().err

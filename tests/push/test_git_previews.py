@@ -1,0 +1,106 @@
+"""Branches of a real Gitea get previews, which share nothing with production and leave nothing."""
+
+import pytest
+
+from diegod.models.git.branches import preview_name
+from tests.cluster.waiting import until
+from tests.push.git_app import SLOW_BUILD
+from tests.push.test_git import manifest
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
+
+DOMAIN = "store-previews"
+TABLES = ("--", "-Atc", "select count(*) from pg_tables where tablename = 'orders'")
+
+
+def records(cluster, preview):
+    kinds = ("app", "lrp", "secret", "db", "task")
+    lists = [cluster.run(kind, "ls", "-d", DOMAIN, "-o", "name").out for kind in kinds]
+    names = " ".join([*lists, cluster.run("volume", "ls", "-o", "name").out]).split()
+    return [each for each in names if preview in each]
+
+
+def connects(cluster, app, domain, host, port):
+    program = f"import socket; socket.create_connection(({host!r}, {port}), 5)"
+    return cluster.dev.run("exec", "-d", domain, app, "--", "python", "-c", program).status == 0
+
+
+@pytest.fixture
+def store(cluster, git_app):
+    app = git_app("store")
+    cluster.run("db", "create", "store-db")
+    cluster.run("db", "shell", "store-db", "--", "-c", "create table orders ()")
+    cluster.run("secret", "set", "payments", "key=-", given=b"live key")
+    settings = manifest(
+        "store",
+        instances=2,
+        services=["store-db"],
+        secrets=["payments/key=PAYMENTS"],
+        volumes=["store-files:/data"],
+        routes=[{"route": "store.localhost"}],
+        schedules=[{"name": "bill", "cron": "0 3 1 1 *", "command": "true"}],
+    )
+    app.commit("production", settings)
+    flags = ("--secret", "payments/key=PAYMENTS", "-v", "store-files:/data", "-e", "MODE=live")
+    assert "--db store-db" in app.connect(*flags).err
+    app.run("connect", "--db", "store-db").succeeded()
+    yield app
+    app.run("rm", "--yes", "--force")
+    cluster.run("db", "rm", "store-db", "--delete-data")
+
+
+def test_the_lifetime_of_previews(cluster, forge, store):
+    store.run("previews", "--branch", "feature*", "-e", "MAIL=off").succeeded()
+    cluster.run("domain", "allow", DOMAIN, "packages")  # the replacement for Debian's mirror
+    store.commit("slash", branch="feature/a")
+    store.commit("dash", branch="feature-a")
+    store.commit("unmatched", branch="notes")
+    forge.api("orgs", username="stranger")
+    forge.api("repos/team/store/forks", organization="stranger")
+    fork = forge.https_url("store").replace("team", "stranger")
+    forge.git("store", f"git push -q {fork} notes:feature/fork")
+    forge.api("repos/team/store/pulls", base="main", head="stranger:feature/fork", title="Fork")
+    slash, dash = store.preview("feature/a")["app"], store.preview("feature-a")["app"]
+    assert sorted(store.previews()) == ["feature-a", "feature/a"]
+    cluster.await_text(f"{slash}.{DOMAIN}", "slash")
+    cluster.await_text(f"{dash}.{DOMAIN}", "dash")
+    assert store.text() == "production"
+
+    inside = cluster.run("exec", "-d", DOMAIN, slash, "--", "sh", "-c", "env; cat /data/*").out
+    assert all(x in inside for x in ("MAIL=off", f"PREVIEW_HOST={slash}.", f"@postgres-{slash}"))
+    assert not any(each in inside for each in ("MODE=", "PAYMENTS", "production"))
+    shown = cluster.run("app", "show", slash, "-d", DOMAIN, "-o", "json").record
+    assert (shown["schedules"], len(shown["instances"])) == ([], 1)
+    assert cluster.run("db", "shell", f"postgres-{slash}", "-d", DOMAIN, *TABLES).out == "0\n"
+    assert connects(cluster, slash, DOMAIN, f"postgres-{slash}", 5432)
+    assert connects(cluster, "index", "packages", "store.default.internal", 8080)
+    assert not connects(cluster, slash, DOMAIN, "store.default.internal", 8080)
+
+    store.run("previews", "--unset", "MAIL").succeeded()
+    store.commit("second", branch="feature/a")
+    store.preview("feature/a")
+    inside = cluster.run("exec", "-d", DOMAIN, slash, "--", "sh", "-c", "env; cat /data/*").out
+    assert "MAIL" not in inside
+    assert inside.endswith("slash\nsecond\n")
+
+    cluster.run("volume", "create", f"{slash}-mine", "-d", DOMAIN, "--size", "10")
+    cluster.run("domain", "isolate", "forge")
+    until("the server is unreachable", lambda: store.poll().poll_error, 30)
+    forge.git("store", "git push -q origin :feature/a")
+    assert not any(x.HasField("removing_since") for x in store.poll().connection.preview_branches)
+    cluster.run("domain", "isolate", "forge", "--off")
+    until("the server is reachable", lambda: not store.poll().poll_error, 30)
+    until("the preview is removed", lambda: "feature/a" not in store.previews(), 120)
+    assert records(cluster, slash) == [f"{slash}-mine"]
+    cluster.await_text(f"{dash}.{DOMAIN}", "dash")
+
+    store.commit("slow", SLOW_BUILD, branch="feature/slow")
+    slow = preview_name(DOMAIN, "feature/slow")
+    store.waiting_build(slow, DOMAIN)
+    forge.git("store", "git push -q origin :feature/slow")
+    store.run("previews", "--expires", "1s").succeeded()
+    until("both previews are removed", lambda: not store.previews(), 120)
+    assert records(cluster, slow) + records(cluster, dash) == []
+    store.poll()
+    assert not store.previews()
+    assert store.migrations() == ["production"]

@@ -1,0 +1,37 @@
+"""What the runner accepts from a repository and from its server."""
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from diegod.git_runner.checkout import remove_escaping_links
+from diegod.git_runner.poll import listed_heads
+from diegod.v1.git_pb2 import GitPoll
+
+LISTING = [
+    *("ref: refs/heads/trunk\tHEAD", "1\tHEAD", "1\trefs/heads/trunk", "2\trefs/heads/fix/a/b"),
+    *("3\trefs/heads/notes", "4\trefs/pull/1/head", "5\trefs/tags/fix/c", "6\trefs/heads/fix/\x9b"),
+]
+
+
+def test_a_poll_finds_the_default_branch_and_the_matching_ones():
+    result = listed_heads(GitPoll(patterns=["fix/*", "*head"]), "\n".join(LISTING))
+    assert (result.branch, dict(result.heads)) == ("trunk", {"trunk": "1", "fix/a/b": "2"})
+
+
+@given(st.lists(st.sampled_from([*LISTING, "\n", "\t"]) | st.text(max_size=4)).map("".join))
+def test_no_listing_changes_a_chosen_branch(output):
+    result = listed_heads(GitPoll(branch="main", patterns=["*"]), output)
+    assert result.branch == "main"
+    assert all(name.isprintable() for name in result.heads)
+
+
+def test_only_links_to_existing_files_outside_the_checkout_are_removed(tmp_path):
+    (top := tmp_path / "checkout").mkdir()
+    (tmp_path / "secret").touch()
+    (top / "file").touch()
+    removed = {"a": "../secret", "b": "a", "c": "..", "d": "c/secret", "e": "/proc/0/environ"}
+    retained = {"inside": "file", "loop": "loop", "storage": "/app/storage/of-the-app"}
+    for name, target in (removed | retained).items():
+        (top / name).symlink_to(target)
+    assert remove_escaping_links(top) == [*removed]
+    assert {each.name for each in top.iterdir()} == {"file", *retained}

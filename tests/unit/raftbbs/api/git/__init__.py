@@ -1,0 +1,1 @@
+"""Tests of diegod.raftbbs.api.git."""

@@ -1,0 +1,51 @@
+"""The protection that a commit must retain, and the flags of a preview."""
+
+import pytest
+
+from diegod.specs.git.attachments import Attached
+from diegod.specs.git.flags import preview_job
+from diegod.v1.app_pb2 import AppConfig
+from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, Routes
+from diegod.v1.git_pb2 import GitBranch, GitPreviews
+
+
+def routes(text):
+    """Each word is HOST/PATH, followed by =SECRET for a password."""
+    words = ((*x.partition("=")[0].partition("/"), x.partition("=")[2]) for x in text.split())
+    return [HttpRoute(hostname=a, path=b + c, basic_auth_secret=d) for a, b, c, d in words]
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "is_weaker"),
+    [
+        ("a a/admin=s", "a a/admin=s a/docs", False),
+        ("a a/admin=s", "a", True),
+        ("a a/admin=s", "a a/admin=other", True),
+        ("a a/admin=s", "a a/admin=s a/admin/users", True),
+        ("a a/admin=s", "a a/admin=s b", True),
+        ("a=s", "A", True),
+        ("a=s", "b=s", False),
+        ("a=s", "a/docs=s", True),  # the automatic host name would serve the other paths
+        ("a=s", "", True),
+        ("a=s b", "a=s b c", False),
+        ("=s", "preview", True),
+        ("=s", "preview=s", False),
+    ],
+)
+def test_protection(before, after, is_weaker):
+    web = LrpDefinition(routes=Routes(http=routes(after)), automatic_hostname=True)
+    assert any(Attached(frozenset(), routes(before)).weakened(web)) == is_weaker
+
+
+def test_a_preview_gets_the_protection_and_the_builder_but_no_values():
+    secrets = [{"name": "live", "key": "k", "environment_variable": "K"}]
+    values = {"environment_variables": {"A": "live"}, "secrets": secrets}
+    production = AppConfig(**values, build={"builder": "go", **values})
+    previews = GitPreviews(config={"routes": {"http": routes("*.preview.test")}})
+    live = Routes(http=routes("live live/admin=staff"))
+    config = preview_job(previews, GitBranch(app="fix-1"), production, live, {}).flags.config
+    assert config == AppConfig(
+        build={"builder": "go"},
+        routes={"http": routes("fix-1.preview.test")},
+        route_options=routes("=staff"),
+    )
