@@ -10,6 +10,7 @@ from aiohttp import web
 
 from diegod.dashboard.server.responses import HEADERS, failure, plain
 from diegod.dashboard.server.routes import ROUTES, ViewerHandler
+from diegod.dashboard.server.webhooks import WEBHOOK
 from diegod.dashboard.viewer import Viewer
 from diegod.models.errors import DomainError
 
@@ -65,6 +66,7 @@ async def serving(gate: DashboardGate, listener: socket.socket) -> AsyncIterator
         access_log=None,
         shutdown_timeout=_SHUTDOWN_S,
         handler_cancellation=True,
+        auto_decompress=False,
         max_field_size=_HEADER_BYTES_MAX,
     )
     await runner.setup()
@@ -91,7 +93,8 @@ def _same_origin(scheme: str, handler: Handler) -> Handler:
     async def handle(request: web.Request) -> web.StreamResponse:
         own = f"{scheme}://{request.headers.get('Host', '')}".lower()
         is_foreign = request.method == "POST" and request.headers.get("Origin", "").lower() != own
-        if is_foreign and request.match_info.http_exception is None:
+        found = request.match_info
+        if is_foreign and found.http_exception is None and found.route.name != WEBHOOK:
             return plain(_CROSS_SITE, 403)
         return await handler(request)
 

@@ -22,6 +22,7 @@ from diegod.config.credentials_variable import InlineTls
 from diegod.config.dashboard_launch import DashboardLaunch
 from diegod.dashboard.server.application import Handler
 from diegod.dashboard.server.responses import HEADERS, as_json, json_body, plain
+from diegod.dashboard.server.webhooks import webhook_route
 from diegod.dashboard.sessions import SIGNED_OUT, SessionKey, Sessions
 from diegod.dashboard.viewer import Viewer
 from diegod.internal.v1.dashboard_pb2 import BeginSignInRequest, SignInReply, SignInRequest
@@ -63,6 +64,7 @@ class ClusterGate:
             web.get("/sign-in/callback", self._callback),
             web.post("/sign-in", self._sign_in),
             web.post("/sign-out", self._sign_out),
+            webhook_route(self._connection.cluster),
         ]
 
     async def admit(self, request: web.Request, handler: Handler) -> web.StreamResponse:

@@ -29,7 +29,7 @@ _STATUSES = {
     ("GET", Reason.RESOURCE_NOT_FOUND): 404,
     ("HEAD", Reason.RESOURCE_NOT_FOUND): 404,
 }
-_BODY_S = 10.0
+BODY_S = 10.0
 
 
 def plain(text: str, status: int) -> web.Response:
@@ -63,7 +63,7 @@ async def send(stream: web.StreamResponse, form: Mapping[str, Any], number: int 
 async def json_body(request: web.Request) -> Mapping[str, Any]:
     """A form of another site cannot have this content type. Raises DomainError."""
     try:
-        async with asyncio.timeout(_BODY_S):
+        async with asyncio.timeout(BODY_S):
             body = json.loads(await request.read())
     except (ValueError, RecursionError, TimeoutError):
         body = None

@@ -26,6 +26,7 @@ def test_they_replace_every_other_route_for_as_long_as_the_setting_exists():
     own = [each for each in table.http if each.hostname == HOST]
     assert [(each.path, each.to.targets[0].host_port) for each in own] == [
         ("/", "127.0.0.1:12345"),
+        ("/hooks/git", "127.0.0.1:12345"),
         ("/sign-in", "127.0.0.1:12345"),
     ]
     assert own[0].to in table.ports
