@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from diegod.dashboard.commands import in_context
-from diegod.models.cluster.alarms import alarm_text, fix_text
+from diegod.models.cluster.alarms import DEPLOYMENT_KIND, alarm_text, fix_text
 from diegod.status.health import ClusterHealth, HealthProblem
 from diegod.v1.cluster_pb2 import Alarm, GetStatusReply
 from diegod.v1.domain_pb2 import DomainStatus
@@ -89,16 +89,16 @@ def alarms(
         failing[site.about] = replace(cause, text=f"{site.text} {cause.text}") if cause else site
     # Resuming or promoting a rollout does not help while its instances fail.
     waiting = [each for each in _for_a_person(lrps) if each.about not in failing]
-    of_databases = {alarm_text(each): each for each in reply.bbs.known_alarms if each.domain}
-    serious = [_concern_of(each) for each in problems if each.line not in of_databases]
-    reported = {text for each in problems for text in (each.what, each.line)} | {*of_databases}
+    of_domains = {alarm_text(each): each for each in reply.bbs.known_alarms if each.domain}
+    serious = [_concern_of(each) for each in problems if each.line not in of_domains]
+    reported = {text for each in problems for text in (each.what, each.line)} | {*of_domains}
     others = [*held_back(reply, domains, now), *told(reply, now)]
     others += network_concerns([each for each in health.findings if each.text not in reported])
     is_expired = any(c.state == IngressCertificate.EXPIRED for c in health.ingress.certificates)
     (serious if is_expired else others).extend(ingress_concerns(health.ingress, now))
     found = [DashboardAlarm(each, True) for each in serious]
     found += [DashboardAlarm(each, True, f"lrp/{each.about}") for each in failing.values()]
-    found += map(_of_database, [*of_databases.values()][:DATABASE_ALARMS_MAX])
+    found += map(_of_domain, [*of_domains.values()][:DATABASE_ALARMS_MAX])
     found += [DashboardAlarm(each, False, f"lrp/{each.about}") for each in waiting]
     found += [
         DashboardAlarm(each, each.about in _SERIOUS)
@@ -108,7 +108,10 @@ def alarms(
     return sorted(found, key=lambda alarm: not alarm.is_serious)
 
 
-def _of_database(alarm: Alarm) -> DashboardAlarm:
+def _of_domain(alarm: Alarm) -> DashboardAlarm:
+    if alarm.kind == DEPLOYMENT_KIND:
+        app = alarm.about.partition(" ")[0]
+        return DashboardAlarm(Concern(app, alarm.what, alarm.command), False, f"app/{app}")
     concern = Concern(alarm.about, f"{alarm.what}. {fix_text(alarm.fix, '', '')}", alarm.command)
     return DashboardAlarm(concern, not alarm.is_warning, f"database/{alarm.about}")
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from diegod.dashboard.board import Board
+from diegod.dashboard.git_rows import commit_row
 from diegod.dashboard.rights import has_domain
 from diegod.deploy.lookup.apps import processes
 from diegod.deploy.lookup.workloads import or_none
@@ -70,6 +71,7 @@ def release_row(release: Release) -> Mapping[str, Any]:
         "created": seconds(release.created_at),
         "by": release.by.partition("/")[2],
         "description": release.description,
+        "commit": commit_row(release.commit),
         "failure": release.failure_reason,
     }
 

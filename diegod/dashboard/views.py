@@ -15,6 +15,7 @@ from diegod.dashboard.apps import AppReader, release_row
 from diegod.dashboard.board import Board
 from diegod.dashboard.chart_sampler import ChartSampler
 from diegod.dashboard.database_rows import database_key, database_row
+from diegod.dashboard.git_rows import connection_row
 from diegod.dashboard.history import history_view
 from diegod.dashboard.projects import ProjectFinder
 from diegod.dashboard.replication_rows import replication_row
@@ -25,10 +26,10 @@ from diegod.deploy.databases.inspection import summarize
 from diegod.deploy.databases.records import list_databases
 from diegod.deploy.databases.summary import summary_of
 from diegod.deploy.lookup.replica_cells import read_presence
-from diegod.deploy.lookup.workloads import caller_domain
+from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.ingress_pb2 import GetIngressReply
-from diegod.v1.record_pb2 import Task, TaskSchedule
+from diegod.v1.record_pb2 import App, Task, TaskSchedule
 from diegod.v1.user_pb2 import User
 from diegod.world import Clock
 
@@ -73,7 +74,12 @@ class PageViews:
                 {**release_row(each), "actions": self._offered(user, offers.of_release(each))}
                 for each in shown.releases
             ]
+            row["git"] = await self._git(shown.app) if shown.app.is_connected else None
         return {"apps": rows}
+
+    async def _git(self, app: App) -> _View | None:
+        reply = await or_none(self._client.git.get(app.name, domain=app.domain))
+        return connection_row(reply, self._clock.wall()) if reply else None
 
     async def _charts(self, user: User, ref: str) -> _View:
         own = [guid for guid, row in self._board.lrps.items() if has_domain(user, row.domain)]

@@ -19,7 +19,15 @@ from diegod.v1.volume_pb2 import ListVolumesReply
 from tests.cluster.browser import Tab
 from tests.cluster.test_dashboard import MARKUP
 from tests.unit.cli import records
-from tests.unit.dashboard.site import Site, a_backup, a_history, a_site, add_app, add_database
+from tests.unit.dashboard.site import (
+    Site,
+    a_backup,
+    a_history,
+    a_site,
+    add_app,
+    add_database,
+    connect_app,
+)
 
 pytestmark = pytest.mark.long
 
@@ -100,6 +108,7 @@ def deploy(site: Site, text: str = "timed out", crash: str = "out of memory") ->
         router_ids=["r1"],
     )
     add_app(site, text)
+    connect_app(site, text)
     calls["HistoryService/Read"] = a_history(text)
     site.cluster.streams["LogService/Read"] = [ReadLogsReply(chunks=[LogChunk(data=text.encode())])]
     usage = calls["ContainerService/GetUsage"] = GetUsageReply()

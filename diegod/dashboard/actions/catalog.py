@@ -15,6 +15,7 @@ from diegod.deploy.compose.deployed import DeployedProject, deployed_project
 from diegod.deploy.compose.ordered_start import start_in_order
 from diegod.deploy.documents.lrps import store
 from diegod.deploy.errors import DeployError
+from diegod.deploy.git.following import follow_deployment
 from diegod.deploy.lookup.workloads import find_lrp
 from diegod.deploy.texts import instances_text, task_result
 from diegod.deploy.waiting.drain import DRAIN_DEADLINE_S, wait_until_empty
@@ -64,6 +65,14 @@ class DashboardAction:
 
 def _of_app(function: Callable[[Caller, "Client", str], Awaitable[None]]) -> Effect:
     return lambda call: function(call.caller, call.client, call.name)
+
+
+async def _deploy_app(call: ActionCall) -> None:
+    client = call.client
+    reply = await client.git.deploy(call.name, domain=client.domain, cause="diegod app deploy")
+    last = await follow_deployment(call.caller, client, reply)
+    if why := last.result.failure_reason:
+        raise DeployError(Reason.FAILED, f"commit {last.commit.id[:7]} is not deployed: {why}")
 
 
 async def _scale_app(call: ActionCall) -> None:
@@ -211,6 +220,10 @@ _INSTANCES = {"instances": "Instances"}
 _VARIABLE = {"variable": "Name", "value": "Value"}
 _SET = "Set a variable"
 _IN_DOMAIN = {
+    "app/deploy": DashboardAction(
+        "Deploy now", "app deploy {name}", _deploy_app,
+        "This deploys the branch's newest commit, even if it has failed or was rolled back.",
+    ),
     "app/restart": DashboardAction("Restart", "app restart {name}", _of_app(restart_app), _RESTART),
     "app/stop": DashboardAction("Stop", "app stop {name}", _of_app(stop_app), _STOP),
     "app/start": DashboardAction("Start", "app start {name}", _of_app(start_app)),

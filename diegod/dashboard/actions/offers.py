@@ -67,6 +67,8 @@ class OfferFilter:
 
 
 def of_app(shown: ShownApp) -> Iterator[ActionRequest]:
+    if shown.app.is_connected and not shown.app.removing:
+        yield ActionRequest("app/deploy", shown.app.name, shown.app.domain)
     if shown.app.removing or not shown.app.current_release:
         return
     yield from [offer for each in shown.releases for offer in of_release(each)][:1]

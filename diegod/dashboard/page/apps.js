@@ -1,19 +1,17 @@
 // The list of apps, and the page of an app with its charts, logs, processes and releases.
 import { actionBar, fillActions } from "./actions.js";
+import { commitSpan, gitPart } from "./git.js";
 import { historyPart } from "./history.js";
-import { detailPage, fieldList, linkTo } from "./layout.js";
+import { ago, detailPage, fieldList, linkTo, urlSpan } from "./layout.js";
 import { logPart } from "./logs.js";
 import { noteSpan, stateSpan, worstState } from "./lrp_spans.js";
 import { sparklineColumns } from "./metrics.js";
 import { CHARTS_MS, polled } from "./polling.js";
-import { moment, since } from "./quantities.js";
 import { all } from "./store.js";
 import { liveTable } from "./table.js";
 
 const APP_MS = 2000;
 const cardOf = (process) => all("lrp").get(process.lrp);
-const urlSpan = (url) => ({ text: url.replace(/^https?:\/\//, ""), link: url, look: "line" });
-const ago = (at) => ({ text: `${since(at)} ago`, about: moment(at) });
 const RELEASE_LOOKS = { current: "good", pending: "odd", failed: "failed", superseded: "faint" };
 
 export const appState = (app) => worstState(app.processes.map((each) => cardOf(each)?.state)) ?? "not deployed";
@@ -32,8 +30,10 @@ export const appColumns = [
 
 function logSources(app) {
   const version = `${app.last?.number} ${app.note}`;
+  const task = app.git?.deployments.find((each) => each.task)?.task;
   return [
-    ["App", `app/${app.key}`],
+    (!task || app.release > 0) && ["App", `app/${app.key}`],
+    task && ["Deployment", `task/${task}`],
     app.has_build && ["Build", `build/${app.key}`, version],
     app.has_release_command && ["Release command", `release/${app.key}`, version],
   ].filter(Boolean);
@@ -62,6 +62,7 @@ export function appPage(key) {
     { title: "State", text: (row) => row.state, look: (row) => `state ${RELEASE_LOOKS[row.state]}` },
     { title: "Created", spans: (row) => [ago(row.created)] },
     { title: "By", text: (row) => row.by },
+    { title: "Commit", optional: true, spans: (row) => [commitSpan(row.commit)] },
     { title: "Description", text: (row) => row.description },
     { title: "", number: true, optional: true, draw: (cell, row) => fillActions(cell, row.actions, () => "Roll back") },
   ]);
@@ -70,7 +71,7 @@ export function appPage(key) {
   summary.element.className = "summary";
   return detailPage(
     "app", key.split("/").at(-1), [source, charts], () => source.data.apps[0],
-    summary, actionBar(), historyPart("app", key, (app) => app.processes.map((each) => [each.name, each.lrp]), logs), logs,
+    summary, actionBar(), gitPart(), historyPart("app", key, (app) => app.processes.map((each) => [each.name, each.lrp]), logs), logs,
     { element: processes.element, update: (app) => processes.update(app.processes, (each) => each.name) },
     { element: releases.element, update: (app) => releases.update(app.releases, (each) => each.number) },
     details,

@@ -1,5 +1,6 @@
 // The parts that pages are made of. A part has an `element`, and may have `update` and `close`.
 import { command, fillSpans, keep, make, say } from "./elements.js";
+import { moment, since } from "./quantities.js";
 import { redraw } from "./store.js";
 
 // `sources` come from `polled`. They are closed with the page, which also shows their errors.
@@ -95,3 +96,5 @@ export function commandList() {
 // The address of a record's page. Slashes stay readable.
 export const address = (kind, name) => `#/${kind}/${name.split("/").map(encodeURIComponent).join("/")}`;
 export const linkTo = (kind, name, text = name) => ({ text, link: address(kind, name) });
+export const urlSpan = (url) => ({ text: url.replace(/^https?:\/\//, ""), link: url, look: "line" });
+export const ago = (at) => ({ text: `${since(at)} ago`, about: moment(at) });

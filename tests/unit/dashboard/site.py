@@ -27,6 +27,7 @@ from diegod.v1.container_pb2 import GetUsageReply
 from diegod.v1.database_pb2 import DatabaseReport
 from diegod.v1.domain_pb2 import ListDomainsReply
 from diegod.v1.event_pb2 import StoryReply, WatchReply
+from diegod.v1.git_pb2 import GitReply
 from diegod.v1.history_pb2 import ReadHistoryReply
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.lrp_pb2 import GetTrafficReply, ListInstancesReply, ListLrpsReply, LrpHistoryReply
@@ -171,6 +172,28 @@ def add_app(site: Site, text: str = "push") -> None:
     site.cluster.calls["AppService/List"] = ListAppsReply(apps=[app])
     site.cluster.calls["AppService/Get"] = GetAppReply(app=app)
     site.cluster.calls["AppService/ListReleases"] = ListReleasesReply(releases=releases)
+
+
+def connect_app(site: Site, text: str) -> None:
+    """Connect the app `shop`. Its branch and its preview each have a failed deployment."""
+    calls, secret = site.cluster.calls, {"TOKEN": "s3cr3t"}
+    commit = {"id": "a" * 40, "subject": text, "author": text}
+    result = {"failure_reason": text, "urls": [f"javascript:{text}"]}
+    deployment = {"commit": commit, "state": "FAILED", "task_guid": "git-1", "result": result}
+    branch = {"name": text, "head": "a" * 40, "tried": "a" * 40, "deployments": [deployment]}
+    connection = {
+        "remote": {"url": text},
+        "source": {"branch": text, "variables": secret},
+        "flags": {"config": {"environment_variables": secret}},
+        "previews": {"patterns": ["*"], "variables": secret},
+        "webhook_secret": "s3cr3t",
+        "branch": branch,
+        "preview_branches": [branch],
+    }
+    reply = GitReply(connection=connection, poll_error=text)
+    calls["GitService/Get"] = calls["GitService/Deploy"] = reply
+    calls["AppService/List"].apps[0].is_connected = True
+    calls["AppService/ListReleases"].releases[0].MergeFrom(Release(commit=commit))
 
 
 def add_database(site: Site, error: str) -> None:
