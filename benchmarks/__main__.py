@@ -13,7 +13,7 @@ _SECTIONS = (
     *("writes", "tasks", "sandbox", "first_container", "instances", "docker", "at_rest"),
     *("convergence", "dashboard", "lost", "machine", "ring", "scheduler", "slices", "images"),
     *("nginx", "push", "builds", "router", "services", "many_services", "rotation", "failover"),
-    *("database", "history", "scale"),
+    *("database", "history", "git", "scale"),
 )
 #: The sections with another function. Except for `scale`, they run only when they are named.
 _FUNCTIONS = {
@@ -37,6 +37,7 @@ _MINUTES = {
     "pgbench": 9,
     "database": 5,
     "history": 9,
+    "git": 6,
     "push": 10,
     "builds": 10,
     "many_services_full": 5,
