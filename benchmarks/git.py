@@ -101,6 +101,7 @@ def _idle_cost(dev: Dev, duration_s: float) -> _IdleCost:
     cpu_s = {name: _tree_cpu_s(pid) - before_s[name] for name, pid in pids.items()}
     revision, usage = asyncio.run(_revision_and_poller(dev))
     cpu_s["poller"] = (usage.cpu_ns - first_usage.cpu_ns) / 1e9
+    cpu_s["cell"] -= cpu_s["poller"]  # each poll is also a child of the cell's `runc exec`
     return _IdleCost(
         cpu_percent={name: 100 * each / duration_s for name, each in cpu_s.items()},
         poller_mb=usage.memory_bytes / 2**20,
