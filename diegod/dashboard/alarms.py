@@ -14,11 +14,11 @@ from diegod.v1.domain_pb2 import DomainStatus
 from diegod.v1.ingress_pb2 import IngressCertificate
 from diegod.v1.record_pb2 import DesiredLrp, Rollout
 from diegod.views.attention import (
-    DATABASE_ALARMS_MAX,
     Concern,
     held_back,
     ingress_concerns,
     network_concerns,
+    omitted_alarms,
     site_concern,
     told,
 )
@@ -98,7 +98,8 @@ def alarms(
     (serious if is_expired else others).extend(ingress_concerns(health.ingress, now))
     found = [DashboardAlarm(each, True) for each in serious]
     found += [DashboardAlarm(each, True, f"lrp/{each.about}") for each in failing.values()]
-    found += map(_of_domain, [*of_domains.values()][:DATABASE_ALARMS_MAX])
+    omitted = omitted_alarms(reply)
+    found += (_of_domain(each) for each in of_domains.values() if each not in omitted)
     found += [DashboardAlarm(each, False, f"lrp/{each.about}") for each in waiting]
     found += [
         DashboardAlarm(each, each.about in _SERIOUS)

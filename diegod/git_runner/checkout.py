@@ -4,6 +4,7 @@ import os
 import shutil
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 from diegod.git_runner.git import Git, GitError, git_for
@@ -20,13 +21,12 @@ def check_out(job: GitJob, directory: Path) -> GitCommit:
 
     The second attempt covers a short outage, and servers that send no object by its hash.
     """
+    with suppress(GitError), git_for(job.remote) as git:
+        return _attempt(git, job, directory, is_partial=True)
+    shutil.rmtree(directory)
+    time.sleep(_RETRY_S)
     with git_for(job.remote) as git:
-        try:
-            return _attempt(git, job, directory, is_partial=True)
-        except GitError:
-            shutil.rmtree(directory)
-            time.sleep(_RETRY_S)
-            return _attempt(git, job, directory, is_partial=False)
+        return _attempt(git, job, directory, is_partial=False)
 
 
 def _attempt(git: Git, job: GitJob, directory: Path, *, is_partial: bool) -> GitCommit:

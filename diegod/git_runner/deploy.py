@@ -15,6 +15,7 @@ from diegod.deploy import events
 from diegod.deploy.apps.builder_grant import NoBuilderError
 from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError, as_deploy_error
+from diegod.deploy.lookup.selected_domain import FlaggedDomain
 from diegod.git_runner.checkout import check_out, remove_escaping_links
 from diegod.git_runner.git import GitError
 from diegod.git_runner.job import push_checkout
@@ -81,7 +82,9 @@ async def _deploy(caller: Caller, client: Client) -> GitResult:
 def _failure(error: DeployError, output: str) -> GitResult:
     sys.stdout.writelines(f"{one_line(x)}\n" for x in (*error.details, f"error: {error.message}"))
     lines = [*error.details] or output.strip().splitlines()
-    excerpt = f" [{' | '.join(lines[-2:])}]" if lines else ""
+    # The cause is the first problem of a file, and at the end of a log.
+    lines = lines[:1] if error.reason is Reason.INVALID_REQUEST else lines[-2:]
+    excerpt = f" [{' | '.join(lines)}]" if lines else ""
     return GitResult(
         state=GitDeployment.FAILED,
         failure_reason=one_line(error.message + excerpt),
@@ -92,7 +95,8 @@ def _failure(error: DeployError, output: str) -> GitResult:
 async def main() -> int:
     target = resolve({VARIABLE: os.environ.pop(VARIABLE)})
     connection = connect(target, socket=API_SOCKET_PATH)
-    async with Client.over(connection, domain=target.domain, timeout_s=_TIMEOUT_S) as client:
+    domain = FlaggedDomain(target.domain)  # the commands in hints then have -d
+    async with Client.over(connection, domain=domain, timeout_s=_TIMEOUT_S) as client:
         caller = _LoggingCaller(client)
         try:
             result = await _deploy(caller, client)

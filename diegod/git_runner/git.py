@@ -80,10 +80,13 @@ def _settings(remote: GitRemote, server: GitServer, directory: str) -> Iterator[
     yield from {"http.lowSpeedLimit": "100", "http.lowSpeedTime": "60"}.items()
     yield from {"filter.lfs.process": "git-lfs filter-process", "filter.lfs.required": "1"}.items()
     yield "maintenance.auto", "false"
+    yield "http.sslCAPath", "/dev/null"  # curl would also load each CA twice from its directory
     if remote.ca_pem:
         yield "http.sslCAInfo", f"{directory}/ca.pem"
     if not server.is_ssh:
         origin = f"https://{server.host}:{server.port}".removesuffix(":443")
         yield f"url.{origin}/.insteadOf", f"git@{server.host}:"  # for submodules
         if remote.token:
-            yield f"credential.{origin}.helper", f"!f() {{ cat {directory}/login; }}; f"
+            # Git LFS would repeat a request without end, if it got a rejected token again.
+            script = f"cd {directory}; [ $1 != erase ] || : >login; cat login"
+            yield f"credential.{origin}.helper", f"!f() {{ {script}; }}; f"

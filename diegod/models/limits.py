@@ -93,6 +93,7 @@ GIT_PREVIEW_RECORDS_MAX = 32  # volumes, secrets and databases that a preview cr
 GIT_REMOTE_BYTES_MAX = 16 * KIB  # a repository's URL, token, keys and CA file together
 GIT_FLAGS_BYTES_MAX = 64 * KIB  # the flags of `app connect` and `app previews` together
 GIT_WEBHOOK_BYTES_MAX = KIB * KIB  # the body of a webhook
+GIT_WEBHOOKS_PER_MINUTE_MAX = 300  # webhooks from one address to one router in a minute
 DATABASE_BINDINGS_MAX = 48  # apps that are bound to one database
 DATABASE_NAME_BYTES_MAX = 48  # the name of a database
 APP_SCHEDULE_NAME_BYTES_MAX = 40  # the name of an app's schedule

@@ -16,7 +16,7 @@ RELAY_HOST = "127.0.0.1"
 _HSTS_S = 30 * 86_400
 _REQUESTS_PER_MINUTE = {
     "/": limits.DASHBOARD_REQUESTS_PER_MINUTE_MAX,
-    "/hooks/git": 300,  # the BBS leader receives each body before the sender is authenticated
+    "/hooks/git": limits.GIT_WEBHOOKS_PER_MINUTE_MAX,
     "/sign-in": limits.SIGN_IN_REQUESTS_PER_MINUTE_MAX,
 }
 

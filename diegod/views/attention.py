@@ -7,12 +7,12 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from diegod.models.cluster.alarms import alarm_text
+from diegod.models.cluster.alarms import DEPLOYMENT_KIND, alarm_text
 from diegod.models.history.failing import failing_text
 from diegod.models.timestamps import seconds
 from diegod.status.health import HealthProblem, is_problem
 from diegod.status.peer_findings import NetworkFinding
-from diegod.v1.cluster_pb2 import GetStatusReply, MassLoss, NameCollision
+from diegod.v1.cluster_pb2 import Alarm, GetStatusReply, MassLoss, NameCollision
 from diegod.v1.domain_pb2 import DomainStatus
 from diegod.v1.history_pb2 import FailingSite
 from diegod.v1.ingress_pb2 import GetIngressReply
@@ -75,12 +75,18 @@ def held_back(
         yield Concern("maintenance", text, "diegod route maintenance HOST off")
 
 
+def omitted_alarms(reply: GetStatusReply) -> list[Alarm]:
+    """Return the alarms about databases that do not fit a summary."""
+    found = [x for x in reply.bbs.known_alarms if x.domain and x.kind != DEPLOYMENT_KIND]
+    return found[DATABASE_ALARMS_MAX:]
+
+
 def told(reply: GetStatusReply, now: float) -> Iterator[Concern]:
     """Report the cells' notices, the BBS's alarms, unreachable apps, and name collisions."""
     for each in reply.notices:
         yield Concern(each.cell_id, f"{each.what} ({since(each.at, now)} ago)")
     warnings = {alarm_text(each) for each in reply.bbs.known_alarms if not is_problem(each)}
-    omitted = [alarm_text(x) for x in reply.bbs.known_alarms if x.domain][DATABASE_ALARMS_MAX:]
+    omitted = [*map(alarm_text, omitted_alarms(reply))]
     for alarm in reply.bbs.alarms:
         if alarm not in omitted:
             yield Concern("warning" if alarm in warnings else "alarm", alarm)

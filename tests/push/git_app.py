@@ -74,7 +74,9 @@ class GitApp:
         return self.cluster.request(self.name, path).body.decode()
 
     def migrations(self):
-        return self.cluster.run("exec", self.name, "--", "cat", "/data/migrations").out.split()
+        return self.cluster.run(
+            "exec", f"{self.name}/0", "--", "cat", "/data/migrations"
+        ).out.split()
 
     def previews(self):
         return {x["name"]: x for x in self.run("previews", "-o", "json").succeeded().records}

@@ -87,6 +87,8 @@ def test_each_commit_is_tried_once_and_the_newest_wins(cluster, forge, git_app):
 @pytest.mark.parametrize("scheme", ["https", "ssh"])
 def test_a_directory_of_a_monorepo_with_a_submodule_and_lfs(cluster, forge, git_app, scheme):
     app, theme = git_app(f"mono-{scheme}"), f"theme-{scheme}"
+    for name in (app.name, theme):  # a push with LFS files cannot create a repository
+        forge.commit(name, {})
     lfs = "git lfs install --local; git lfs track '*.bin'"
     forge.commit(theme, {"font.bin": "a font"}, before=lfs)
     files = {f"apps/web/{k}": v for k, v in {**FILES, "logo.bin": "a logo"}.items()}

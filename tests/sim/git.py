@@ -88,7 +88,7 @@ class Repository:
 async def commits_are_tried_once(ring):
     story, ids = Repository(ring), SeededIds("git")
     for cell in ring.cells:
-        cell.plan, cell.may_live = CellPlan(cell.name, "z1", 2048, 20), cell is ring.cells[0]
+        cell.plan, cell.may_live = CellPlan(cell.name, "z1", 8192, 20), cell is ring.cells[0]
     ring.start()
     await ring.until(lambda: _is_ready(ring, ring.cells[0]), 20)
     await asyncio.sleep(25)  # the cell joins the network
