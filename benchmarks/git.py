@@ -17,6 +17,7 @@ from statistics import median
 
 from benchmarks.report import figure, rounds
 from diegod.models.git.branches import POLLER
+from diegod.scheduler.alert_watch import BATCH_INTERVAL_S, CHECK_EVERY_S
 from diegod.v1.container_pb2 import Usage
 from diegod.v1.git_pb2 import GitDeployment
 from tests.cluster import ready_program
@@ -56,6 +57,7 @@ def _measure(directory: Path) -> Iterator[str]:
 def _idle_connections(site: WebhookSite) -> Iterator[str]:
     baseline = _idle_cost(site.cluster.dev, _BASELINE_S)
     _connect_idle_apps(site)
+    time.sleep(BATCH_INTERVAL_S + 2 * CHECK_EVERY_S)  # the brain stores the alerts of those commits
     cost = _idle_cost(site.cluster.dev, _TWO_POLLS_S)
     for reply in map(site.get, _IDLE_APPS):
         assert reply.is_readable, reply.poll_error

@@ -1,8 +1,8 @@
 """Checks out the newest commit of a branch, with its submodules and its LFS files."""
 
+import asyncio
 import os
 import shutil
-import time
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -16,17 +16,17 @@ _TIMEOUT_S = 1200.0
 _RETRY_S = 3.0
 
 
-def check_out(job: GitJob, directory: Path) -> GitCommit:
+async def check_out(job: GitJob, directory: Path) -> GitCommit:
     """Raises GitError. It writes no files if the commit is not the job's, or changes nothing.
 
     The second attempt covers a short outage, and servers that send no object by its hash.
     """
     with suppress(GitError), git_for(job.remote) as git:
-        return _attempt(git, job, directory, is_partial=True)
+        return await asyncio.to_thread(_attempt, git, job, directory, is_partial=True)
     shutil.rmtree(directory)
-    time.sleep(_RETRY_S)
+    await asyncio.sleep(_RETRY_S)
     with git_for(job.remote) as git:
-        return _attempt(git, job, directory, is_partial=False)
+        return await asyncio.to_thread(_attempt, git, job, directory, is_partial=False)
 
 
 def _attempt(git: Git, job: GitJob, directory: Path, *, is_partial: bool) -> GitCommit:

@@ -61,7 +61,7 @@ async def _deploy(caller: Caller, client: Client) -> GitResult:
     source, checkout = job.source, Path(gettempdir(), job.app)
     caller.report(events.StepStarted(f"Fetching {source.branch} from {job.remote.url}"))
     try:
-        commit = await asyncio.to_thread(check_out, job, checkout)
+        commit = await check_out(job, checkout)
     except GitError as error:
         raise DeployError(Reason.FAILED, f"cannot check out the commit: {error}") from None
     if commit.id != job.commit:

@@ -19,7 +19,11 @@ _SSH_OPTIONS = (
     *("BatchMode=yes", "IdentitiesOnly=yes", "IdentityAgent=none", "ConnectTimeout=10"),
     "ServerAliveInterval=20",
 )
-_NOISE = ("@", "Please make sure", "and the repository", "fatal: Could not read from remote")
+#: Lines that would displace the cause from a message.
+_NOISE = (
+    *("@", "Please make sure", "and the repository", "fatal: Could not read from remote"),
+    *("Failed to clone", "Errors logged to", "Use `git lfs logs", "error: external filter"),
+)
 
 
 class GitError(Exception):

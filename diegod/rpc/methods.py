@@ -417,14 +417,15 @@ _ROWS: Iterable[Method] = (
         f"{_GIT}/Notify", git_pb2.NotifyGitRequest, git_pb2.NotifyGitReply, DASHBOARDS, 5.0,
         repeatable=True, leader_only=True, request_bytes_max=2 * MIB,
     ),
-    _write(f"{_GIT}/GetJob", git_pb2.GetGitJobRequest, git_pb2.GitJob, UserAccess.ANY_OPERATOR),
+    _write(f"{_GIT}/GetJob", git_pb2.GetGitJobRequest, git_pb2.GitJob, UserAccess.DOMAIN_OPERATOR),
     Method(
         f"{_GIT}/Review", git_pb2.ReviewGitReleaseRequest, git_pb2.ReviewGitReleaseReply, CLIENTS,
-        10.0, permission=UserAccess.ANY_OPERATOR, repeatable=True, request_bytes_max=BULK_BYTES_MAX,
+        10.0, permission=UserAccess.DOMAIN_OPERATOR, repeatable=True,
+        request_bytes_max=BULK_BYTES_MAX,
     ),
     _write(
         f"{_GIT}/Report", git_pb2.ReportGitJobRequest, git_pb2.ReportGitJobReply,
-        UserAccess.ANY_OPERATOR,
+        UserAccess.DOMAIN_OPERATOR,
     ),
     _write(
         f"{_APP}/Lock", app_pb2.LockAppRequest, app_pb2.LockAppReply,

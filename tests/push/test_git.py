@@ -1,6 +1,7 @@
 """The cluster follows the repositories of a real Gitea, over SSH and HTTPS."""
 
 import json
+from importlib import metadata
 
 import pytest
 
@@ -9,6 +10,7 @@ from tests.cluster.terminal import ended
 from tests.cluster.waiting import until
 from tests.push.forge import HOST
 from tests.push.git_app import FILES, SLOW_BUILD
+from tests.push.packages import add_pypi
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1200)]
 
@@ -118,7 +120,7 @@ def test_a_directory_of_a_monorepo_with_a_submodule_and_lfs(cluster, forge, git_
     lfs_url = f"https://gitea.internal:3000/team/{app.name}.git/info/lfs"
     own_url = f"git config lfs.url {forge.https_url(app.name)}/info/lfs"
     files = {".lfsconfig": f"[lfs]\nurl = {lfs_url}\n", "apps/web/x": "2"}
-    assert "smudge" in app.failure(files, before=f"git checkout HEAD~ .gitmodules; {own_url}")
+    assert "credentials" in app.failure(files, before=f"git checkout HEAD~ .gitmodules; {own_url}")
 
 
 def test_a_committer_gets_only_what_is_attached(cluster, forge, git_app):
@@ -174,6 +176,7 @@ def test_the_image_gets_the_builder_plugins_of_a_client(cluster, git_app, tmp_pa
     app = git_app("plugged")
     app.commit("source", {"build.sh": "printf built >index.html"})
     assert "shell" in app.connect("--builder", "shell", "--base-image", "python:3.13").err
+    add_pypi(f"numpy=={metadata.version('numpy')}")
     install_plugin(tmp_path)
     terminal = cluster.dev.terminal.with_environ(PYTHONPATH=str(tmp_path))
     terminal.run("app", "connect", "plugged", "--no-cache", timeout_s=600).succeeded()

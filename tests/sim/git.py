@@ -101,7 +101,9 @@ async def commits_are_tried_once(ring):
     poller.action.run.path = "/bin/server"
     await client.call("diegod.v1.LrpService/Desire", DesireLrpRequest(definition=poller))
     async with Apps(client, ids, 20.0).locked("shop", create=True):
-        await git.connect(ConnectGitRequest(name="shop", remote={"url": "https://forge.test/shop"}))
+        await git.connect(
+            ConnectGitRequest(name="shop", remote={"url": "https://forge.example.com/shop"})
+        )
     await Domains(client, ids, 20.0).isolate("previews", confined=True)
     await git.set_previews(
         "shop", GitPreviews(patterns=["*"], domain="previews", expires_in_ms=10**9)

@@ -16,6 +16,5 @@ python3 -m pip install --quiet --no-cache-dir --disable-pip-version-check --root
     --only-binary=:all: --no-compile --target "$PYTHONPATH" -r /diegod/scripts/library/requirements.txt ||
     fail $? "pip failed. Check that the cell can reach the Python package index"
 cp -R /diegod/source/. /diegod/scripts/library/. "$PYTHONPATH"
-# The image does not retain the times of files, by which Python would validate the bytecode.
 python3 -m compileall -q --invalidation-mode unchecked-hash "$PYTHONPATH"
 python3 -Pc 'import diegod.git_runner.deploy, diegod.specs.apps.manifest'

@@ -17,6 +17,7 @@ _SHARED = (
     "domain app rootfs action environment_variables secrets volume_mounts memory_mb disk_mb "
     "stop_timeout_ms container"
 )
+_OF_CONTAINER = "memory_limit_mb oom_score_adj"
 _OF_LRP = (
     f"{_SHARED} process_guid name instances sidecars ports routes automatic_hostname metric_tags "
     "check_definition start_timeout_ms drain_ms update autoscale"
@@ -33,7 +34,7 @@ def denied_lrp_fields(given: LrpDefinition, present: LrpDefinition | None) -> It
     new, old = deepcopy(given), deepcopy(present or LrpDefinition(rootfs=given.rootfs))
     fill_defaults(new)
     fill_defaults(old)
-    fields, options = _OF_LRP, "memory_limit_mb"
+    fields, options = _OF_LRP, _OF_CONTAINER
     if not new.app:
         fields += " crash_policy volume_mounted_files"
         options += " shm_mb drop_capabilities"
@@ -60,7 +61,7 @@ def denied_task_fields(
         if any(getattr(new, name) == getattr(each, name) for each in lrps):
             new.ClearField(name)
     yield from _differences(new, plain, _OF_TASK)
-    options = "memory_limit_mb oom_score_adj"
+    options = _OF_CONTAINER
     if new.container.user_namespace and new.container.add_capabilities == [BUILDER_CAPABILITY]:
         options += " user_namespace add_capabilities allow_new_privileges"
     yield from _differences(new.container, plain.container, options)

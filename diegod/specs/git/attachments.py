@@ -46,7 +46,7 @@ def protection_of(route: HttpRoute) -> HttpRoute:
 
 
 @dataclass(frozen=True)
-class Attached:
+class AppAttachments:
     names: frozenset[str]
     #: Of two routes with the same host name and path, the first applies.
     routes: Sequence[HttpRoute] = ()

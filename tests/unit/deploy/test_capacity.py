@@ -16,10 +16,11 @@ from diegod.v1.cell_pb2 import CellStatus
 from diegod.v1.domain_pb2 import ListDomainsReply
 from diegod.v1.lrp_pb2 import ListInstancesReply, ListLrpsReply
 from diegod.v1.record_pb2 import ActualLrp
+from diegod.v1.task_pb2 import ListTasksReply
 from tests.unit.client.fake_cluster import FakeCluster
 
 
-async def fitted(cell_mb, lrp_mb=0, *, disk_mb=9000, task_mb=0, quota_mb=0, **build):
+async def fitted(cell_mb, lrp_mb=0, *, disk_mb=9000, task_mb=0, quota_mb=0, guid="job", **build):
     """Return the build's reservation, separate limit and disk space."""
     capacity = {"memory_mb": cell_mb, "disk_mb": disk_mb}
     cell = {"cell_id": "c", "state": "PRESENT", "capacity": capacity}
@@ -30,6 +31,8 @@ async def fitted(cell_mb, lrp_mb=0, *, disk_mb=9000, task_mb=0, quota_mb=0, **bu
     cluster.calls["DomainService/List"] = ListDomainsReply(default_quota={"memory_mb": quota_mb})
     lrp = {"instances": 1, "needs": row.needs}
     cluster.streams["LrpService/List"] = [ListLrpsReply(desired_lrps=[lrp])]
+    other = {"task_guid": guid, "cell_id": "c", "needs": {"resources": {"memory_mb": task_mb}}}
+    cluster.streams["TaskService/List"] = [ListTasksReply(tasks=[other])]
     task = build_task("a", "d", "layer", build_with_limit(BuildConfig(**build), cells), "")
     client = Client.over(Connection(cluster, lambda: asyncio.sleep(0)))
     await fit_task(client, cells, "the build", task)
@@ -49,6 +52,11 @@ async def test_a_build_next_to_a_database_reserves_less_than_its_limit():
 
 async def test_a_build_waits_for_other_tasks():
     assert await fitted(1780, task_mb=1780) == (1024, 0, 4096)
+
+
+async def test_a_build_does_not_wait_for_a_deployment_from_git():
+    assert await fitted(1780, 740, task_mb=32, guid="git-5d1c") == (505, 1024, 4096)
+    assert await fitted(8000, task_mb=256, guid="git-5d1c", quota_mb=1024) == (768, 0, 4096)
 
 
 async def test_a_quota_allows_no_separate_limit():

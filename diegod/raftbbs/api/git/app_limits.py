@@ -23,7 +23,7 @@ from diegod.specs.git.allowed_fields import denied_lrp_fields, denied_task_field
 from diegod.specs.git.attachments import (
     AUTOMATIC_HOSTNAME,
     PUBLIC_PORT,
-    Attached,
+    AppAttachments,
     attach_hint,
     is_named,
     protection_of,
@@ -117,14 +117,14 @@ class AppLimits:
         return attached
 
     @cached_property
-    def attached(self) -> Attached:
+    def attached(self) -> AppAttachments:
         def is_foreign(claim: str) -> bool:
             guid = self.state.route_owner(claim)
             return bool(guid) and not self.owns(self.state.desired_lrp(guid))
 
         before = self.snapshot()
         owned = (each.replace("/", " ") for each in self.scope.branch.owned)
-        return Attached(frozenset([*before.names, *owned]), before.routes, is_foreign)
+        return AppAttachments(frozenset([*before.names, *owned]), before.routes, is_foreign)
 
     def _default_hostnames(self) -> Iterator[str]:
         holder = self.state.desired_lrp(self.app.name)

@@ -40,6 +40,7 @@ cell:
   short_of_disk: false
   features:
   - action-trees
+  - api-socket
   - cache-mounts
   - confined-domains
   - container-options
@@ -134,6 +135,7 @@ cell:
   short_of_disk: false
   features:
   - action-trees
+  - api-socket
   - cache-mounts
   - confined-domains
   - container-options

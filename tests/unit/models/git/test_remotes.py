@@ -37,7 +37,13 @@ def test_addresses_of_real_servers(url, server):
             "https://ghp_hunter2@github.com/a/b",
             "http://host/shop",
         ),
-        *("/srv/shop", "file:///srv/shop", "ext::sh -c id", "ssh://-oProxyCommand=id/shop", ""),
+        *(
+            "/srv/shop",
+            "file://localhost/srv/shop",
+            "ext::sh -c id",
+            "ssh://-oProxyCommand=id/shop",
+            "",
+        ),
         *("git@host:-shop", "ssh://git@host:team/shop", "https://host:0/a", "https://host/a\n"),
     ],
 )

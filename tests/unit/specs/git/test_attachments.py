@@ -2,7 +2,7 @@
 
 import pytest
 
-from diegod.specs.git.attachments import Attached
+from diegod.specs.git.attachments import AppAttachments
 from diegod.specs.git.flags import preview_job
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, Routes
@@ -34,7 +34,7 @@ def routes(text):
 )
 def test_protection(before, after, is_weaker):
     web = LrpDefinition(routes=Routes(http=routes(after)), automatic_hostname=True)
-    assert any(Attached(frozenset(), routes(before)).weakened(web)) == is_weaker
+    assert any(AppAttachments(frozenset(), routes(before)).weakened(web)) == is_weaker
 
 
 def test_a_preview_gets_the_protection_and_the_builder_but_no_values():

@@ -243,6 +243,7 @@ async def test_only_an_admin_gets_certificates_of_others(member: Guarded) -> Non
 
 #: What takes the whole cluster; all else is somebody's who looks, or who runs work.
 ADMINS = {
+    "GitService/SetPreviews",
     "BackupService/SetUp",
     "BackupService/TurnOff",
     "BackupService/Run",

@@ -94,11 +94,11 @@ async def test_only_a_certificate_creates_a_link_and_only_a_short_lived_one(team
         assert await reason_of(call) is Reason.PERMISSION_DENIED
 
 
-def test_the_dashboard_can_call_only_the_methods_of_a_sign_in():
+def test_the_dashboard_can_call_only_the_methods_of_a_sign_in_and_of_a_webhook():
     allowed = {
         name.partition("/")[2] for name, each in METHODS.items() if "dashboard" in each.roles
     }
-    assert allowed == {"BeginSignIn", "SignIn"}
+    assert allowed == {"BeginSignIn", "SignIn", "Notify"}
 
 
 def test_a_subject_takes_precedence_then_an_address_then_the_group_with_the_highest_role():

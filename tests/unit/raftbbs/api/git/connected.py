@@ -26,7 +26,7 @@ from tests.unit.raftbbs.bbs import BRAIN, C1, CLUSTER, running
 
 IMAGE = f"docker://shop@sha256:{'1' * 64}"
 SHOP_APP = {"domain": "shop", "name": "shop"}
-REMOTE = GitRemote(url="https://forge.test/shop.git", token="the-token")
+REMOTE = GitRemote(url="https://forge.example.com/shop.git", token="the-token")
 
 
 def web(name="shop", **fields):

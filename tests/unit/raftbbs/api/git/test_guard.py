@@ -87,7 +87,7 @@ async def test_a_task_gets_only_what_is_attached(attached):
     for fields in [
         *OF_ANY_WORKLOAD,
         {"run_before": {"lrp": "shop-api", "path": "env"}},
-        {"completion_callback_url": "http://forge.test"},
+        {"completion_callback_url": "http://forge.example.com"},
         {"volume_mounts": [{"cache": "build-blog", "path": "/cache"}]},
     ]:
         assert await is_denied(desire(**fields)), fields

@@ -73,7 +73,7 @@ async def test_only_the_task_gets_the_token_and_only_for_its_url(shop):
     assert not (await shop.call(task, "GitService/GetJob")).remote.token
     assert shop.connection.branch.deployments[0].commit.subject.isprintable()
 
-    await shop.connect(remote={"url": "https://elsewhere.test/shop.git"})
+    await shop.connect(remote={"url": "https://elsewhere.example.com/shop.git"})
     assert not shop.connection.remote.token
     await shop.call(ADMIN, "UserService/Set", name=BLOG.id, role=User.READER)
     shown = await shop.call(BLOG, "GitService/Get", **SHOP_APP)
