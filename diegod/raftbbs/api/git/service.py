@@ -73,7 +73,8 @@ class GitService:
             branch.ClearField("retained")
             connection.source.CopyFrom(request.source)
             connection.connected_by.CopyFrom(_user(caller))
-            add_flags(connection.flags, request.flags)
+            if request.flags.ByteSize():
+                add_flags(connection.flags, request.flags)
             _set_remote(connection, request.remote)
             _check_size(connection)
         return self._reply(domain, name)

@@ -54,20 +54,21 @@ def settle(state: StateView, save: SaveGitConnection, now: float) -> None:
 
 def _finish(state: StateView, scope: GitScope, task: Task | None, now: float) -> None:
     connection, branch, deployment = scope
+    if deployment.HasField("attached") and not scope.is_preview:
+        branch.retained.CopyFrom(_removed_attachments(AppLimits(state, scope)))
     is_applied = deployment.result.state == GitDeployment.DEPLOYED and not scope.is_preview
     if is_applied and not branch.HasField("request"):  # a request can have newer flags
         connection.ClearField("flags")
-    if deployment.HasField("attached") and not scope.is_preview:
-        branch.retained.CopyFrom(_removed_attachments(AppLimits(state, scope)))
     why = one_line(task.failure_reason or "it reported no result") if task else "it was deleted"
     branches.finish_deployment(branch, f"its task did not complete: {why}", now)
 
 
 def _removed_attachments(limits: AppLimits) -> GitAttachments:
-    """If an operator has released since, that release may have removed them for good."""
+    """With an operator's flags or a later release, the operator may have removed them."""
     deployment, now = limits.scope.deployment, limits.present()
     before, routes = deployment.attached, Routes(http=now.routes)
     is_own = limits.app.last_release <= deployment.last_release
+    is_own &= not limits.scope.connection.flags.ByteSize()
     return GitAttachments(
         names=sorted({*before.names} - {*now.names}) if is_own else (),
         routes=(x for x in before.routes if is_protected(x) and not same_route(x, routes)),

@@ -248,8 +248,9 @@ def write_state(member: Parts) -> None:
                 credential.credential_id = credential.credential_id or f"key-{revision}"
                 writer.write_records([credential], revision)
             elif planted.root is GitConnection:
-                planted.message.app = planted.message.app or f"key-{revision}"
-                writer.write_records([planted.message], revision)
+                connection = planted.message
+                connection.app = connection.app or f"key-{revision}"
+                writer.write_records([connection], revision)
             elif planted.root is User:
                 user = planted.message
                 user.name = user.name or f"key-{revision}"

@@ -148,6 +148,14 @@ async def test_a_commit_can_restore_what_a_commit_has_removed_with_its_protectio
     )
 
 
+async def test_a_commit_cannot_restore_what_the_flags_of_connect_have_removed(attached):
+    await attached.connect(flags={"unset": ["USER"]})
+    first = await attached.deployment()
+    await attached.desire(*first, web())
+    await attached.end(*first)
+    assert await is_denied(attached.desire(*await attached.deployment(), web(secrets=[MAIL])))
+
+
 async def test_an_operator_gains_nothing_through_the_connection_of_an_admin(shop):
     await shop.add_users()
     foreign = {"http": [{"hostname": "blog.test", "path": "/login"}]}
