@@ -79,6 +79,7 @@ async def create_database(
     cell_id = (found.cell_id if found else "") or options.cell_id
     await check_new_server(client, name, cell_id)
     memory_mb = options.memory_mb or (found.retained_memory_mb if found else 0)
+    memory_mb = memory_mb or (engine.memory_mb_min if options.is_preview else 0)
     memory_mb = await server_memory_mb(client, engine, memory_mb, cell_id)
     if found and found.volume and found.volume.volume.folders:
         caller.note(f"database {name} starts with its retained data")
