@@ -255,7 +255,7 @@ def test_an_admin_grants_a_builder_cell_with_push_and_with_connect(shared_shop):
     assert "on a builder cell" in cluster.push("own", "-d", "other", "--grant")
 
     app = GitApp(cluster, dev_forge(cluster), "image")
-    app.commit("from a Dockerfile", files)
+    app.commit("from a Dockerfile", files | {"Procfile": "release: true\n"})
     assert "config set grants" in app.connect().err
     assert app.deployments()[0]["result"]["needs_builder"]
     app.run("connect", "--grant").succeeded()
