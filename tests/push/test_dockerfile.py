@@ -251,12 +251,13 @@ def test_an_admin_grants_a_builder_cell_with_push_and_with_connect(shared_shop):
     cluster = shared_shop.cluster
     files = {"Dockerfile": "FROM busybox:1\nCOPY . /www\nCMD httpd -f -p $PORT -h /www\n"}
     assert shared_shop.push(files, "--grant").status != 0
-    cluster.write("own", files)
-    assert "on a builder cell" in cluster.push("own", "-d", "other", "--grant")
+    cluster.write("image", files)
+    assert "on a builder cell" in cluster.push("image", "-d", "other", "--grant")
 
     app = GitApp(cluster, dev_forge(cluster), "image")
     app.commit("from a Dockerfile", files | {"Procfile": "release: true\n"})
-    assert "config set grants" in app.connect().err
+    assert "config set grants" in app.connect("-v", "pictures:/data").err
     assert app.deployments()[0]["result"]["needs_builder"]
     app.run("connect", "--grant").succeeded()
-    assert app.text() == "from a Dockerfile"
+    cluster.await_text("image.default", "from a Dockerfile")  # `other` has the short name
+    app.run("deploy").succeeded()

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.checks.cluster_support import has_exposure
 from diegod.deploy.lookup.workloads import or_none
+from diegod.models.errors import DomainError, Reason
 from diegod.models.network.certificate_states import is_covered, is_public
 from diegod.models.network.host_port import join_host_port
 from diegod.models.network.services import names
@@ -23,14 +24,23 @@ _DEFAULT_PORTS = {"http": 80, "https": 443}
 
 async def app_ingress(client: "Client", app: str, domain: str) -> AppIngress:
     ingress = await client.ingress.get()
-    same_guid = await or_none(client.lrps.get(app)) if domain == DEFAULT_DOMAIN else None
-    is_taken = same_guid is not None and same_guid.desired_lrp.domain != domain
+    is_taken = domain == DEFAULT_DOMAIN and await _is_foreign_guid(client, app, domain)
     return AppIngress(
         default_hostname(ingress, app, domain, is_taken=is_taken),
         lambda hostname: has_certificate(ingress, hostname),
         has_router(ingress),
         await has_exposure(client),
     )
+
+
+async def _is_foreign_guid(client: "Client", guid: str, domain: str) -> bool:
+    try:
+        found = await or_none(client.lrps.get(guid))
+    except DomainError as error:
+        if error.reason is not Reason.PERMISSION_DENIED:
+            raise
+        return True
+    return found is not None and found.desired_lrp.domain != domain
 
 
 def has_router(ingress: GetIngressReply) -> bool:

@@ -11,6 +11,7 @@ from diegod.v1 import lrp_pb2 as lrps
 from diegod.v1 import task_pb2 as tasks
 from diegod.v1.container_pb2 import ExecRequest
 from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.image_pb2 import PullImageRequest
 from diegod.v1.imported_image_pb2 import KeepImageRequest
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Task
 from diegod.v1.secret_pb2 import RemoveSecretRequest, SetSecretRequest
@@ -23,7 +24,7 @@ UNCHECKED = frozenset(
     for service, verbs in {
         "App": "List",
         "Cell": "Get List",
-        "Cluster": "GetBbsStatus GetNetwork GetVersion",
+        "Cluster": "GetBbsStatus GetNetwork GetStatus GetVersion",
         "Domain": "List",
         "Event": "Watch",
         "Git": "GetJob Report Review",
@@ -75,6 +76,8 @@ def check_request(limits: AppLimits, method_name: str, request: Any) -> None:
         case tasks.DesireTaskRequest():
             limits.check_task(request.definition)
             require(request.app_lock_token or not request.definition.app, "omit the app's lock")
+        case PullImageRequest():
+            limits.check_image(request.image)
         case KeepImageRequest():
             require(request.is_layer and request.app == app.name, "import an image")
         case CreateVolumeRequest():
