@@ -249,7 +249,7 @@ def test_errors_name_both_fixes(shop, shared_shop):
 
 def test_an_admin_grants_a_builder_cell_with_push_and_with_connect(shared_shop):
     cluster = shared_shop.cluster
-    files = {"Dockerfile": "FROM busybox:1\nCOPY . /www\nCMD httpd -f -p $PORT -h /www\n"}
+    files = {"Dockerfile": "FROM busybox:1\nCOPY . /site\nCMD httpd -f -p $PORT -h /site\n"}
     assert shared_shop.push(files, "--grant").status != 0
     cluster.write("image", files)
     assert "on a builder cell" in cluster.push("image", "-d", "other", "--grant")
