@@ -20,7 +20,7 @@ from diegod.specs.apps.procfile import WEB
 from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildConfig
 
 if TYPE_CHECKING:
-    from diegod.deploy.apps.builder_grant import Agrees
+    from diegod.deploy.apps.builder_grant import GrantConsent
 
 SecretOption = Annotated[
     list[str] | None,
@@ -71,12 +71,12 @@ GrantOption = Annotated[
 ]
 
 
-def grant_answer(grant: bool) -> "Agrees | None":
-    from diegod.deploy.apps.builder_grant import Agrees  # slow to import
+def grant_answer(grant: bool) -> "GrantConsent | None":
+    from diegod.deploy.apps.builder_grant import GrantConsent  # slow to import
 
     if grant:
-        return Agrees()
-    return Agrees(partial(typer.confirm, err=True)) if sys.stdin.isatty() else None
+        return GrantConsent()
+    return GrantConsent(partial(typer.confirm, err=True)) if sys.stdin.isatty() else None
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 
-class Agrees(NamedTuple):
+class GrantConsent(NamedTuple):
     """How the user answers the offer. Without `ask`, --grant has accepted it."""
 
     ask: Callable[[str], bool] | None = None
@@ -26,18 +26,18 @@ class NoBuilderError(DeployError):
 
 
 async def offer_builder(
-    caller: Caller, client: "Client", domain: str, agrees: Agrees | None
+    caller: Caller, client: "Client", domain: str, consent: GrantConsent | None
 ) -> bool:
     """Return whether it has added the grant. Nothing is offered if a cell already has it."""
-    if agrees is None or await marked_cells(client, domain):
+    if consent is None or await marked_cells(client, domain):
         return False
     if not (cell_id := await _best_cell(client)):
         return False
-    if agrees.ask is not None:
+    if consent.ask is not None:
         users = await client.users.list()
         if any(x.name == client.connection.user and x.role != x.ADMIN for x in users):
             return False
-        if not agrees.ask(
+        if not consent.ask(
             f"No cell builds Dockerfiles for domain {domain}. The grant `builder` lets the domain "
             f"run containers with SYS_ADMIN in a user namespace.\nAdd it on {cell_id}?"
         ):

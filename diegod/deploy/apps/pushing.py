@@ -7,7 +7,7 @@ from contextlib import nullcontext
 from dataclasses import dataclass, field
 
 from diegod.client import Client
-from diegod.deploy.apps.builder_grant import Agrees, offer_builder, require_builder
+from diegod.deploy.apps.builder_grant import GrantConsent, offer_builder, require_builder
 from diegod.deploy.apps.building import build_app, wait_for_second_copy
 from diegod.deploy.apps.database_requests import existing_databases, requested_bindings
 from diegod.deploy.apps.locked_app import LockedApp
@@ -47,7 +47,7 @@ class PushOptions:
     allow_5xx: bool = False
     #: Asks whether to replace the app of another project. None: only warn.
     confirm: Callable[[str], bool] | None = None
-    grant: Agrees | None = None  # whether to add the grant for a builder cell
+    grant: GrantConsent | None = None  # whether to add the grant for a builder cell
     commit: GitCommit | None = None  # set by a deployment from Git, whose credential is limited
     manages_roles: bool = True  # False: the database roles exist, and remain
 
@@ -98,7 +98,7 @@ async def _provide_builder(
     can_build = shutil.which("buildah") or shutil.which("docker")
     if options.commit:
         await require_builder(client, caller_domain(client))
-    elif is_new_app or not can_build or options.grant == Agrees():
+    elif is_new_app or not can_build or options.grant == GrantConsent():
         await offer_builder(caller, client, caller_domain(client), options.grant)
 
 

@@ -3,7 +3,7 @@
 from copy import deepcopy
 from typing import TYPE_CHECKING
 
-from diegod.deploy.apps.builder_grant import Agrees, offer_builder
+from diegod.deploy.apps.builder_grant import GrantConsent, offer_builder
 from diegod.deploy.apps.urls import default_hostname
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import image_cells
@@ -31,7 +31,7 @@ async def enable_previews(
     client: "Client",
     connection: GitConnection,
     given: GitPreviews,
-    agrees: Agrees | None,
+    consent: GrantConsent | None,
 ) -> GitReply:
     """The empty fields of `given` are unchanged."""
     previews = _merged(connection, given)
@@ -45,7 +45,7 @@ async def enable_previews(
     await _prepare_domain(caller, client, domain, is_own=bool(connection.previews.domain))
     found = await client.apps.get(connection.app, domain=connection.domain)
     if found.current_release.builder == DOCKERFILE_BUILDER:
-        await offer_builder(caller, client, domain, agrees)
+        await offer_builder(caller, client, domain, consent)
     needed = {route.basic_auth_secret for lrp in found.lrps for route in lrp.routes.http}
     needed.update(each.name for each in (*config.secrets, *config.build.secrets))
     for name in sorted(needed - {"", *(x.name for x in await client.secrets.list(domain=domain))}):
