@@ -67,6 +67,9 @@ class PeerLiveness:
         self.path = path
         #: No probe is in flight or in doubt, so nothing changes before the peer's next turn.
         self.is_resting = False
+        #: Distinguishes the probes from earlier ones. The kernel translates a flow's addresses as
+        #: it did for its first packet, which may have been sent before the rules were complete.
+        self.flow = 0
         self._phase = phase
         self._states = {lane: _LaneState() for lane in Lane}
         self._rounds = 0
@@ -100,6 +103,7 @@ class PeerLiveness:
             self._silent_round = None
         elif self._states[Lane.TUNNEL].has_answered and self._is_machine_silent:
             self._silent_round = self._rounds
+        self.flow += is_full_round and self._states[Lane.TUNNEL].is_silent
         due = []
         for lane in filter(self.address_of, (Lane.TUNNEL, Lane.HOST_PORTS, Lane.MACHINE)):
             state = self._states[lane]

@@ -23,6 +23,8 @@ _ECHO_REQUEST, _ECHO_REPLY = 8, 0
 _ECHO = struct.Struct("!BBHHH")  # type, code, checksum, identifier, sequence number
 _IP_HEADER_BYTES = 20
 _SEQUENCES = 1 << 16
+#: An identifier is reused after 96 s. The kernel forgets its flow after 30 s.
+_FLOWS = 32
 _RECEIVE_BUFFER_BYTES = 1 << 20
 _CONNECT_S = 1.0
 #: The kernel may limit the receive buffer to 200 kB, so answers are read during a round too.
@@ -153,8 +155,9 @@ class PeerProbes:
         self._sent[sequence] = (peer, lane)
         size = self.tunnel_mtus.get(peer.path.tunnel, 0) if lane is Lane.LARGE else 0
         padding = bytes(max(0, size - _IP_HEADER_BYTES - _ECHO.size))
+        identifier = self._identifier ^ (peer.flow % _FLOWS)
         with suppress(OSError):  # no route, or an IPv6 address: the probe stays unanswered
-            icmp.sendto(_echo(self._identifier, sequence) + padding, (peer.address_of(lane), 0))
+            icmp.sendto(_echo(identifier, sequence) + padding, (peer.address_of(lane), 0))
         if sequence % _PROBES_PER_READ == 0:
             self._receive(icmp)
 
@@ -164,7 +167,7 @@ class PeerProbes:
                 packet, (sender, _) = icmp.recvfrom(128)
                 header = packet[(packet[0] & 0x0F) * 4 :][: _ECHO.size].ljust(_ECHO.size, b"\xff")
                 kind, _, _, identifier, sequence = _ECHO.unpack(header)
-                if kind == _ECHO_REPLY and identifier == self._identifier:
+                if kind == _ECHO_REPLY and (identifier ^ self._identifier) < _FLOWS:
                     self._note_reply(sequence, sender)
         self._announce()
 
