@@ -125,3 +125,14 @@ def test_the_base_image_of_an_app_overrides_that_of_the_cluster(cluster: PushClu
     done = cluster.try_push("base", "--base-image", "nginx:stable")
     assert done.status == 1
     assert "has no python3" in done.err
+
+
+def test_a_build_that_exceeds_its_memory_names_the_limit_that_applies(cluster, request):
+    request.addfinalizer(lambda: cluster.dev.run("app", "rm", "large", "-d", "small"))
+    hook = "#!/bin/sh\nexec python -c 'b\"x\" * (900 << 20)'\n"
+    cluster.write("large", {**serving_output("true"), "bin/post_compile": hook})
+    cluster.run("domain", "quota", "small", "--memory", "300")
+    flags = ("-d", "small", "-m", "64")
+    assert "(limit 300 MB). Domain small has a quota" in cluster.try_push("large", *flags).err
+    own_limit = cluster.try_push("large", *flags, "--build-memory", "256")
+    assert "(limit 256 MB). Raise the limit with --build-memory" in own_limit.err

@@ -59,7 +59,7 @@ async def build_app(
         )
         await fit_task(app.client, cells, "the build", definition)
         app.step(f"Building on {definition.rootfs.removeprefix('docker://')}")
-        return await _stage(app, definition)
+        return await _stage(app, definition, config)
     except BuildError as error:
         raise DeployError(Reason.INVALID_REQUEST, str(error)) from None
     except PackingError as error:
@@ -105,7 +105,7 @@ async def _build_dockerfile(
         clear_cache=no_cache,
     )
     app.step("Building the Dockerfile on a builder cell")
-    return await _stage(app, definition)
+    return await _stage(app, definition, config)
 
 
 async def _upload(app: LockedApp, source: SourceTree) -> str:
@@ -132,7 +132,7 @@ async def _upload(app: LockedApp, source: SourceTree) -> str:
     return layer.digest
 
 
-async def _stage(app: LockedApp, definition: TaskDefinition) -> str:
+async def _stage(app: LockedApp, definition: TaskDefinition, config: AppConfig) -> str:
     definition.task_guid = new_task_guid(app, "build")
     try:
         task = await run_task(app, definition)
@@ -144,9 +144,21 @@ async def _stage(app: LockedApp, definition: TaskDefinition) -> str:
     if task.cell_id != app.lock.app.staging_cell_id and not task.outcome_unknown:
         await app.lock.update(staging_cell_id=task.cell_id)
     if task.failed:
-        log = f". See: {app.command('logs')} --build"
-        raise DeployError(
-            Reason.FAILED,
-            f"the build {failure_text(task, definition)}{_HINTS.get(task.failure, log)}",
-        )
+        hint = _HINTS.get(task.failure, f". See: {app.command('logs')} --build")
+        if task.failure == Task.OUT_OF_MEMORY and await _is_lowered(app, definition, config):
+            hint = (
+                f". Domain {app.domain} has a quota, so a build gets only what is unreserved, in "
+                "the quota and on the cell. Stop another workload, or let an admin raise the quota"
+            )
+        raise DeployError(Reason.FAILED, f"the build {failure_text(task, definition)}{hint}")
     return task.built_image
+
+
+async def _is_lowered(app: LockedApp, definition: TaskDefinition, config: AppConfig) -> bool:
+    """Whether a quota has lowered the memory limit, so that --build-memory would not help."""
+    if not (await app.client.domains.quota(app.domain)).memory_mb:
+        return False
+    cells = image_cells(await app.client.cells.list())
+    return definition.memory_mb < (
+        config.build.memory_mb or build_with_limit(config.build, cells).memory_mb
+    )
