@@ -27,6 +27,7 @@ from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.waiting.lrps import wait_until_gone
 from diegod.deploy.waiting.pulls import pulls_reported
 from diegod.deploy.waiting.workloads import wait_for_workloads
+from diegod.models.definitions.features import GIT_VERSION_TAG
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.errors import DomainError, Reason
 from diegod.models.git.branches import POLLER
@@ -39,8 +40,8 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _CAUSE = "diegod app connect"
-#: Keys of the poller's `metric_tags`, which describe its image.
-_VERSION_TAG, _PLUGINS_TAG = "diegod.git.version", "diegod.git.plugins"
+#: The key of the poller's `metric_tags` that lists the builder plugins in its image.
+_PLUGINS_TAG = "diegod.git.plugins"
 
 
 async def start_poller(caller: Caller, client: "Client", domain: str) -> ActualLrp:
@@ -89,7 +90,7 @@ def _version_order(version: str) -> tuple[list[int], bool, str]:
 async def _update_image(caller: Caller, client: "Client", poller: LrpDefinition) -> bool:
     """Return whether it has set a new image."""
     tags, plugins = poller.metric_tags, {f"{x.name}=={x.version}" for x in builder_plugins()}
-    version, present = tags.get(_VERSION_TAG, ""), {*tags.get(_PLUGINS_TAG, "").split()}
+    version, present = tags.get(GIT_VERSION_TAG, ""), {*tags.get(_PLUGINS_TAG, "").split()}
     is_newer = _version_order(__version__) > _version_order(version)
     if not (is_newer or (version == __version__ and plugins - present)):
         return False
@@ -104,7 +105,7 @@ async def _update_image(caller: Caller, client: "Client", poller: LrpDefinition)
     except (BuildError, PackingError) as error:
         raise DeployError(Reason.FAILED, str(error)) from None
     poller.rootfs = task.built_image
-    tags.update({_VERSION_TAG: __version__, _PLUGINS_TAG: " ".join(sorted(plugins))})
+    tags.update({GIT_VERSION_TAG: __version__, _PLUGINS_TAG: " ".join(sorted(plugins))})
     remove_where(poller.placement.constraints, lambda each: each.startswith("arch = "))
     del poller.placement.preferences[:]
     for cell in (x.cell for x in await client.cells.list() if x.cell.cell_id == task.cell_id):
@@ -120,6 +121,7 @@ async def _build(caller: Caller, client: "Client", domain: str) -> Task:
     files = {"requirements.txt": "\n".join(requirements(plugins)), **dict(plugin_metadata(plugins))}
     images = configured_images(await client.settings.list())
     definition = runner_image_task(domain, layer.digest, files, images)
+    definition.metric_tags[GIT_VERSION_TAG] = __version__
     recipe = sha256(definition.SerializeToString(deterministic=True)).hexdigest()[:8]
     prefix = f"git-image-{recipe}-"
     tasks = await client.tasks.list(domain=domain, without_elements=True)

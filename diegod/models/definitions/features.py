@@ -85,6 +85,10 @@ CONFINED_DOMAINS = "confined-domains"
 #: The cell gives a task a credential, and a socket to the BBS. Only the BBS can request this.
 API_SOCKET = "api-socket"
 API_SOCKET_PATH = "/diegod/api/bbs.sock"
+#: The cell lets the BBS leader run a command in a container, to poll Git repositories.
+GIT_POLLS = "git-polls"
+#: The key of `metric_tags` that marks a poller and its build. Its value is the client's version.
+GIT_VERSION_TAG = "diegod.git.version"
 #: The brain stops the instances of a plain volume for a move.
 VOLUME_MOVES = "volume-moves"
 
@@ -190,6 +194,7 @@ _PREDICATE_BY_FEATURE: Mapping[str, Callable[[Definition], bool]] = {
     CACHE_MOUNTS: lambda definition: any(mount.cache for mount in definition.volume_mounts),
     MOUNT_OPTIONS: _has_mount_options,
     IDLE_INPUT: lambda each: each.container.tty or each.container.keep_stdin_open,
+    GIT_POLLS: lambda definition: GIT_VERSION_TAG in definition.metric_tags,
     SUBPATHS: lambda definition: any(mount.subpath for mount in definition.volume_mounts),
 }
 

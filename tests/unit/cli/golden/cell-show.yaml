@@ -51,6 +51,7 @@ cell:
   - exit-success
   - file-content
   - file-layers
+  - git-polls
   - grants
   - grpc-and-plugin-checks
   - host-access
