@@ -1,6 +1,7 @@
 """Runs Git with a connection's credentials, which only the connected server receives."""
 
 import os
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -24,6 +25,7 @@ _NOISE = (
     *("@", "Please make sure", "and the repository", "fatal: Could not read from remote"),
     *("Failed to clone", "Errors logged to", "Use `git lfs logs", "error: external filter"),
 )
+_CHANGED_KEY = re.compile(r"key sent by the remote host is\s+(SHA256:[\w+/]{43})")
 
 
 class GitError(Exception):
@@ -43,10 +45,19 @@ class Git:
         except OSError as error:
             raise GitError(str(error)) from None
         if result.status:
-            lines = (each.strip() for each in result.error_text.splitlines())
-            causes = dict.fromkeys(x for x in lines if x and not x.startswith(_NOISE))
-            raise GitError(" ".join([*causes][-4:]).removeprefix("fatal: ") or result.why)
+            raise GitError(_cause(result.error_text) or result.why)
         return result.text
+
+
+def _cause(errors: str) -> str:
+    if changed := _CHANGED_KEY.search(errors):  # ssh advises editing a file that no longer exists
+        return (
+            f"the server's host key has changed to {changed[1]}. If its operator confirms that "
+            "fingerprint, pass it to diegod app connect with --host-key"
+        )
+    lines = (each.strip() for each in errors.splitlines())
+    causes = dict.fromkeys(each for each in lines if each and not each.startswith(_NOISE))
+    return " ".join([*causes][-4:]).removeprefix("fatal: ")
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""Machines follow a repository on an OpenSSH server, through a power cut and a rebuild."""
+"""Machines follow a repository on an OpenSSH server, through an upgrade and lost machines."""
 
 import json
 import re
@@ -13,12 +13,15 @@ from tests.cluster.pebble import pebble
 from tests.cluster.waiting import until
 from tests.packages import app_sources
 from tests.packages.cloud import SMALLEST, Cloud
+from tests.packages.installed import layers_with
 from tests.packages.members import wait_for_output
 from tests.packages.outside_servers import name_server
 from tests.packages.pages import follow, steps
+from tests.packages.releases import FORMAT_5_COMMIT, package_of, with_version
 from tests.packages.rented_servers import DEBIAN_13, boot_rented, package_mirror
 from tests.packages.site import GATEWAY
 from tests.packages.test_rebuild import PAGE, start_sftp_server
+from tests.packages.test_upgrade import NEXT, join, wait_for_health
 from tests.push.image_parts import debian_root
 from tests.push.packages import add_pypi
 
@@ -96,6 +99,64 @@ def deployments(host):
     return [*map(json.loads, lines)]
 
 
+def await_states(host, *states):
+    until(f"the states {states}", lambda: [x["state"] for x in deployments(host)] == [*states], 300)
+
+
+def create_repository(developer, forge):
+    """Return its URL, and a function that pushes a commit."""
+    url = f"git@{forge.address}:team/shop.git"
+    developer.run("git init -b main shop; touch shop/requirements.txt")
+
+    def commit(subject, release="true"):
+        procfile = f"web: python -m http.server $PORT # {subject}\nrelease: {release}\n"
+        push = f"cd shop; cat >Procfile; git add .; git commit -m {subject}; git push {url} main"
+        developer.run(push, input=procfile)
+
+    return url, commit
+
+
+def test_deployments_continue_with_an_old_cell_an_upgrade_and_a_new_host_key(
+    site, stack, package, tmp_path, tmp_path_factory
+):
+    (m1,), developer = site.cluster(1), site.boot("developer", 31)
+    forge = start_forge(site, developer)
+    old = package_of(FORMAT_5_COMMIT, tmp_path_factory.mktemp("source"))
+    site.layers = layers_with(old, tmp_path_factory.mktemp("old"))
+    m2, settings = site.boot("m2", 2), app_sources.start_registry(stack, site, tmp_path)
+    join(m1, m2, "cell")
+    for each in (m1, m2):
+        app_sources.add_settings(each, settings)
+        each.run("systemctl restart diegod-cell")
+    app_sources.start_package_index(site, m1)
+    url, commit = create_repository(developer, forge)
+    commit("one")
+    m1.run(f"diegod app connect shop {url} --detach", timeout_s=900)
+    add_deploy_key(m1, forge)
+    m1.run("diegod app connect shop", timeout_s=400)
+    previews = "diegod app previews shop --branch 'feature/*' --route '*.example.com' --yes"
+    assert re.search("m2.*has no confined domains", m1.run(previews, check=False).stderr)
+
+    site.allow_ssh(m1, m2)
+    shutil.copy(with_version(package, NEXT, tmp_path), m1.path("/root"))
+    wait_for_health(m1)
+    print(m1.run("diegod upgrade run diegod_*.deb --stable-s 5", timeout_s=1200).stderr)
+    version = "diegod exec git_poller -- python3 -c 'import diegod; print(diegod.__version__)'"
+    wait_for_output(m1, version, NEXT)
+    m1.run(previews)
+    commit("two")
+    await_states(m1, "DEPLOYED", "DEPLOYED")
+
+    forge.run("rm /etc/ssh/ssh_host_*; ssh-keygen -A; systemctl restart ssh")
+    developer.run(f"ssh-keyscan {forge.address} > .ssh/known_hosts")
+    commit("three")
+    key = forge.run("ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key").stdout.split()[1]
+    assert f"has changed to {key}" in m1.run("diegod app connect shop", check=False).stderr
+    assert len(deployments(m1)) == 2
+    m1.run(f"diegod app connect shop --host-key {key}", timeout_s=600)
+    await_states(m1, "DEPLOYED", "DEPLOYED", "DEPLOYED")
+
+
 def test_a_lost_machine_and_a_rebuild_repeat_no_release_command(site, stack, tmp_path):
     machines = site.cluster(3)
     m1, developer = machines[0], site.boot("developer", 31)
@@ -107,20 +168,7 @@ def test_a_lost_machine_and_a_rebuild_repeat_no_release_command(site, stack, tmp
         app_sources.add_settings(each, settings)
         each.run("systemctl restart diegod-cell")
     app_sources.start_package_index(site, m1)
-    url = f"git@{forge.address}:team/shop.git"
-    developer.run("git init -b main shop; touch shop/requirements.txt")
-
-    def commit(subject, release="true"):
-        procfile = f"web: python -m http.server $PORT # {subject}\nrelease: {release}\n"
-        push = f"cd shop; cat >Procfile; git add .; git commit -m {subject}; git push {url} main"
-        developer.run(push, input=procfile)
-
-    def await_states(host, *states):
-        until(
-            f"the states {states}",
-            lambda: [x["state"] for x in deployments(host)] == [*states],
-            300,
-        )
+    url, commit = create_repository(developer, forge)
 
     commit("one")
     m1.run("diegod cell cordon m1")  # it has the test's client and the package index
