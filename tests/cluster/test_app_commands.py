@@ -1,17 +1,14 @@
 """`diegod app ls|show|releases|logs|run|rm` on a real cluster. The releases need no build."""
 
 import asyncio
-import os
-import pty
-import subprocess
-from contextlib import contextmanager, suppress
 
 import pytest
 
 from diegod.specs.apps.definitions import lrp_definitions, one_off_task, release_task
 from diegod.v1.app_pb2 import Release
 from tests.cluster.dev import ONLY_EXEC
-from tests.cluster.terminal import PROGRAM, ended
+from tests.cluster.interactive import on_a_terminal
+from tests.cluster.terminal import ended
 from tests.cluster.waiting import until
 
 pytestmark = [pytest.mark.long, ONLY_EXEC]
@@ -55,28 +52,6 @@ def user(dev):
     finally:
         for name in terminal.run("app", "ls", "-o", "name").out.split():
             terminal.run("app", "rm", "--force", name).succeeded()
-
-
-@contextmanager
-def on_a_terminal(user, *arguments):
-    """Yield the process, a function that types, and one that waits for output."""
-    ours, theirs = pty.openpty()
-    os.set_blocking(ours, False)
-    streams, seen = dict.fromkeys(("stdin", "stdout", "stderr"), theirs), bytearray()
-
-    def has(text):
-        with suppress(BlockingIOError):
-            seen.extend(os.read(ours, 65536))
-        return text.encode() in seen
-
-    process = subprocess.Popen([PROGRAM, *arguments], env=user.environ, cwd=user.home, **streams)
-    try:
-        yield process, lambda keys: os.write(ours, keys), lambda t: until(t, lambda: has(t))
-    finally:
-        process.kill()
-        process.wait()
-        os.close(ours)
-        os.close(theirs)
 
 
 def test_ls_show_and_releases_print_no_values(user):

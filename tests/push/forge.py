@@ -2,13 +2,21 @@
 
 import json
 import shlex
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from diegod.deploy.git.runner_source import requirements
+from tests.cluster.waiting import until
 from tests.push.packages import add_pypi
 
 IMAGE = "gitea:1.25"
 HOST = "gitea.forge.internal"
+#: Prints the first HTTP request that it receives.
+_RECEIVER = r"""
+$client = IO::Socket::INET->new(LocalAddr => "127.0.0.1:8000", Listen => 1)->accept;
+$/ = "\r\n\r\n"; $head = <$client>; $head =~ /Content-Length: (\d+)/; read $client, $body, $1;
+print $client "HTTP/1.1 204 No Content$/"; print $head, $body;
+"""
 
 
 class Forge:
@@ -66,6 +74,20 @@ class Forge:
         self.api(
             f"repos/team/{repository}/keys", title=key.split()[1][-20:], key=key, read_only=True
         )
+
+    def record_webhook(self, repository, secret, push):
+        """Return the headers and the body that Gitea sends. It cannot reach a loopback router."""
+        config = {"url": "http://127.0.0.1:8000/", "content_type": "json", "secret": secret}
+        with ThreadPoolExecutor() as threads:
+            script = shlex.quote(f"alarm 60; {_RECEIVER}")
+            request = threads.submit(self.sh, f"perl -MIO::Socket::INET -e {script}")
+            until("the receiver listens", lambda: ":1F40 " in self.sh("cat /proc/net/tcp"))
+            self.api(f"repos/team/{repository}/hooks", type="gitea", config=config, active=True)
+            push()
+        head, _, body = request.result().partition("\r\n\r\n")
+        headers = dict(line.split(": ", 1) for line in head.split("\r\n")[1:])
+        del headers["Host"]
+        return headers, body.encode()
 
     def token(self, name):
         return self.api("users/team/tokens", name=name, scopes=["read:repository"])["sha1"]

@@ -21,8 +21,7 @@ LFS_START_SERVER = true
 [repository]
 ENABLE_PUSH_CREATE_USER = true
 [webhook]
-ALLOWED_HOST_LIST = private
-SKIP_TLS_VERIFY = true
+ALLOWED_HOST_LIST = loopback
 [cron.update_checker]
 ENABLED = false
 EOF

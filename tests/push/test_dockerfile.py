@@ -12,6 +12,7 @@ import pytest
 
 from diegod.rootfs.busybox import build_busybox
 from tests.cluster import ready_program
+from tests.cluster.interactive import on_a_terminal
 from tests.cluster.terminal import PROGRAM, Done, Terminal, ended
 from tests.cluster.waiting import until
 from tests.images import buildah, registry
@@ -258,6 +259,20 @@ def test_an_admin_grants_a_builder_cell_with_push_and_with_connect(shared_shop):
     app.commit("from a Dockerfile", files | {"Procfile": "release: true\n"})
     assert "config set grants" in app.connect("-v", "pictures:/data").err
     assert app.deployments()[0]["result"]["needs_builder"]
-    app.run("connect", "--grant").succeeded()
+    connect = (cluster.dev.terminal, "app", "connect", "image")
+    with on_a_terminal(*connect, wait_s=60) as (process, press, expect):
+        expect("Add it on cell-")
+        press(b"n\n")
+        assert process.wait(30) == 1
+    with on_a_terminal(*connect, wait_s=300) as (process, press, expect):
+        expect("Add it on cell-")
+        press(b"y\n")
+        expect("http://image.default")
+        assert process.wait(60) == 0
     cluster.await_text("image.default", "from a Dockerfile")  # `other` has the short name
-    app.run("deploy").succeeded()
+    app.run("deploy", "--grant").succeeded()
+
+    web = {"docker": {"image": "busybox:1"}, "command": "httpd -f -p $PORT -h /etc"}
+    files = {"manifest.yml": json.dumps({"applications": [{"name": "image", **web}]})}
+    assert app.outcome(app.commit("an image", files))["state"] == "DEPLOYED", app.log()
+    cluster.await_text("image.default", "localhost", "/hosts")

@@ -1,7 +1,9 @@
 """Webhooks and the page of a connected app, with a real router, Gitea and Chromium."""
 
 import asyncio
+import json
 import time
+from functools import partial
 
 import pytest
 
@@ -30,21 +32,25 @@ def push_between_polls(site, secret):
     until("the next regular poll", lambda: site.get("shop").polled_at != before, WAIT_S)
     before = site.get("shop").polled_at
     files = TINY_APP | {"index.html": "prices", "Procfile": TINY_APP["Procfile"] + SLOW_RELEASE}
-    commit = site.forge.commit("shop", files, SUBJECT)
+    push = partial(site.forge.commit, "shop", files, SUBJECT)
+    headers, body = site.forge.record_webhook("shop", secret, push)
+    commit = json.loads(body)["after"]
 
     largest = bytes(limits.GIT_WEBHOOK_BYTES_MAX)
     for app, key in (("shop", "wrong"), ("unknown", secret), ("sign-in", ""), ("%ff", secret)):
         assert site.send_webhook(app, key) == 403, app
     assert site.send_webhook("shop", secret, largest + b"x") == 413
+    assert site.post("shop", headers, body.replace(b"main", b"mian")) == 403
     time.sleep(3)
     assert site.get("shop").polled_at == before
 
     def newest():
         return site.get("shop").connection.branch.deployments[0]
 
-    assert site.send_webhook("shop", secret, largest) == 202
+    assert site.post("shop", headers, body) == 202
     until("the deployment has started", lambda: newest().commit.id == commit, 30)
     assert newest().started_at.seconds < before.seconds + 40
+    assert site.send_webhook("shop", secret, largest) == 202
 
 
 async def use_page(site, secret, directory):

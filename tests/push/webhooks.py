@@ -45,7 +45,10 @@ class WebhookSite:
     def send_webhook(self, app: str, secret: str, body: bytes = b"{}") -> int:
         """Sign the body as GitHub does, send it through the router, and return the status."""
         signature = hmac.digest(secret.encode(), body, "sha256").hex()
-        headers, path = {"X-Hub-Signature-256": f"sha256={signature}"}, f"/hooks/git/default/{app}"
+        return self.post(app, {"X-Hub-Signature-256": f"sha256={signature}"}, body)
+
+    def post(self, app: str, headers: dict[str, str], body: bytes) -> int:
+        path = f"/hooks/git/default/{app}"
         return self.team.site.request(
             HOST, path, method="POST", headers=headers, body=body, tls=True
         ).status
