@@ -267,7 +267,7 @@ def test_an_admin_grants_a_builder_cell_with_push_and_with_connect(shared_shop):
     with on_a_terminal(*connect, wait_s=300) as (process, press, expect):
         expect("Add it on cell-")
         press(b"y\n")
-        expect("http://image.default")
+        expect("http://image.default.localhost")
         assert process.wait(60) == 0
     cluster.await_text("image.default", "from a Dockerfile")  # `other` has the short name
     app.run("deploy", "--grant").succeeded()
