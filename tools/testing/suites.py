@@ -51,7 +51,7 @@ PARTITION = (
     QUICK,
 )
 
-CI = Suite("ci", 20, "quick, and a scenario for each claim of the README", needs_browser=True)
+CI = Suite("ci", 48, "quick, and a scenario for each claim of the README", needs_browser=True)
 PROGRAMS = Suite("programs", 20, "tests that run external programs, with their newest versions")
 
 SUITES = {suite.name: suite for suite in (*reversed(PARTITION), CI, PROGRAMS)}
