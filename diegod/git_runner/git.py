@@ -50,7 +50,7 @@ class Git:
 
 
 def _cause(errors: str) -> str:
-    if changed := _CHANGED_KEY.search(errors):  # ssh advises editing a file that no longer exists
+    if changed := _CHANGED_KEY.search(errors):  # the advice of ssh names a temporary file
         return (
             f"the server's host key has changed to {changed[1]}. If its operator confirms that "
             "fingerprint, pass it to diegod app connect with --host-key"
