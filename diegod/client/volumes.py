@@ -80,6 +80,7 @@ class Volumes:
         size_mb: int = 0,
         replicas: int = 0,
         max_loss_ms: int = 0,
+        replicated_by: str = "",
         cause: str = "",
     ) -> record_pb2.Volume:
         """Change the options that are not 0, and return the volume.
@@ -93,6 +94,7 @@ class Volumes:
             size_mb=size_mb,
             replicas=replicas,
             max_loss_ms=max_loss_ms,
+            replicated_by=replicated_by,
             cause=cause,
         )
         reply: volume_pb2.UpdateVolumeReply = await self._call("Update", request)

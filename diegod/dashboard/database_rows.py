@@ -34,6 +34,7 @@ def database_row(
             {"what": each.what, "fix": fix_text(each.fix, in_context(each.command, context), "")}
             for each in summary.alarms
         ],
+        "members": [*texts.member_fields(summary)],
         "server": [*texts.server_fields(summary)],
         "recovery": [*texts.recovery_fields(summary, now)],
     }

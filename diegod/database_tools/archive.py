@@ -51,13 +51,35 @@ class ArchiveContents:
     damaged: set[str] = field(default_factory=set)
     newest_segment: int = 0
     wal_path: str = ""
+    #: For a replicated database: the names of its history files, and for each failover, the
+    #: segment in which a timeline ended, with the one that replaces it in the next timeline.
+    histories: list[str] = field(default_factory=list)
+    forks: dict[int, int] = field(default_factory=dict)
+
+    def follow_history(self, timeline: int, history: str) -> None:
+        """Read a history file. Omit the backups that a primary finished after it was replaced."""
+        ends = re.findall(r"(?m)^(\d+)\t([0-9A-F]+)/([0-9A-F]+)", history)
+        for parent, high, low in reversed(ends):
+            number = (int(high, 16) << 32 | int(low, 16)) // SEGMENT_BYTES
+            fork = int(parent) * TIMELINE_SEGMENTS + number
+            self.forks[fork], timeline = timeline * TIMELINE_SEGMENTS + number, int(parent)
+            discarded = range(fork, (timeline + 1) * TIMELINE_SEGMENTS)
+            self.backups = [each for each in self.backups if each.last_segment not in discarded]
+
+    def lacks_inherited(self, segment: int) -> bool:
+        """Return whether a backup needs this segment of a finished timeline, which is missing."""
+        if segment in self.segments or all(segment < x.first_segment for x in self.backups):
+            return False
+        return any(end - end % TIMELINE_SEGMENTS <= segment < end for end in self.forks)
 
     def last_reachable(self, backup: BaseBackup) -> int:
         """Return the last segment that can be replayed on a backup, or 0 if it is unusable."""
-        segment = backup.first_segment
+        last, segment = 0, backup.first_segment
         while segment in self.segments:
-            segment += 1
-        return segment - 1 if segment > backup.last_segment else 0
+            last, segment = segment, segment + 1
+            while segment in self.forks:
+                segment = self.forks[segment]
+        return last if last >= backup.last_segment else 0
 
     def restorable_until(self, backup: BaseBackup) -> float:
         reachable = range(backup.first_segment, self.last_reachable(backup) + 1)

@@ -1,6 +1,7 @@
 """The background jobs of a PostgreSQL server that fill and measure its repository.
 
 Each job has a thread, so that a slow repository delays neither the others nor the report.
+As a program, it takes a backup now.
 """
 
 import json
@@ -11,7 +12,7 @@ from pathlib import Path
 from threading import Event, Lock, Thread
 from typing import Any
 
-from diegod.database_tools import pgbackrest, system, takeover, wal_queue
+from diegod.database_tools import inherited_wal, pgbackrest, system, takeover, wal_queue
 from diegod.database_tools.archive import (
     DAY_S,
     DIRECTORY_SEGMENTS,
@@ -77,7 +78,8 @@ class RepositoryJobs:
         """Wait for the first backup of a repository or timeline, so that no write precedes it."""
         is_new = not _stored(STATE_FILE)
         self._publish()
-        Thread(target=wal_queue.limit_shutdown, daemon=True).start()
+        if pgbackrest.is_replicated():  # the new timeline then continues the archive without a gap
+            self._attempt(self._switch, "archive_error")
         Thread(target=self._keep_backing_up, daemon=True).start()
         if is_new:
             self._backup_tried.wait(_FIRST_BACKUP_WAIT_S)
@@ -155,11 +157,14 @@ class RepositoryJobs:
         known, contents = self._contents, pgbackrest.read_backups()
         if self._address and takeover.detect(contents, wal_queue.last_segment(complete=False)):
             raise system.DatabaseToolError(takeover.ERROR)
+        if pgbackrest.is_replicated() and inherited_wal.push_histories(contents):
+            contents = pgbackrest.read_backups()
         directories = pgbackrest.wal_directories(contents)
         older = [each for each in directories if each < known.newest_segment // DIRECTORY_SEGMENTS]
         cached = {each for at, each in enumerate(older) if at != self._scans % len(older)}
         contents.segments = {x for x in known.segments if x // DIRECTORY_SEGMENTS in cached}
         pgbackrest.read_segments(contents, sorted({*directories} - cached))
+        inherited_wal.push_segments(contents)
         contents.marks = known.marks or (pgbackrest.read_marks() if directories else {})
         self._scans, self._scanned_at = self._scans + 1, system.monotonic()
         return contents
@@ -208,3 +213,17 @@ def _back_up_locally(kind: str) -> None:
         for backup in _LOCAL.glob("backup/db/[0-9]*"):
             if not (backup / "backup.manifest").exists():
                 shutil.rmtree(backup, ignore_errors=True)
+
+
+def main() -> None:
+    """The server's own backup holds a lock, so this waits for it."""
+    while json.loads(pgbackrest.call("info", "--output=json"))[0]["status"]["lock"]["backup"][
+        "held"
+    ]:
+        system.sleep(5)
+    pgbackrest.call("stanza-create")
+    pgbackrest.call("backup", "--type=diff", timeout_s=DAY_S)
+
+
+if __name__ == "__main__":
+    system.run_main(main)

@@ -49,6 +49,26 @@ IMPORT_STAGING, IMPORT_REPLACED = "diegod_import", "diegod_import_replaced"
 #: The advisory lock that an import holds, in the database `postgres`.
 IMPORT_LOCK = int.from_bytes(b"diegod")
 
+#: The number of servers of a replicated database.
+MEMBERS = 3
+#: The secret's key for their private key and certificate.
+MEMBER_KEY = "member.pem"
+#: The memory of etcd, Patroni and the supervisor.
+MEMBER_OVERHEAD_MB = 128
+STORE_DIRECTORY = f"{VOLUME}/etcd"
+PATRONI_CONFIG = f"{RUNTIME}/patroni.yaml"
+#: Marks the directory of a member.
+MEMBER_FILE = f"{VOLUME}/member"
+#: A client creates it before a conversion. It exists for as long as there is no second member.
+CONVERTING_FILE = f"{VOLUME}/converting"
+#: For a member's checks: it accepts writes, it has caught up, and why it has not.
+PRIMARY_FILE, CURRENT_FILE = f"{RUNTIME}/primary", f"{RUNTIME}/current"
+PROBLEM_FILE = f"{RUNTIME}/problem"
+
+
+def member_host(database: str, index: int) -> str:
+    return f"{index}.{database}.internal"
+
 
 def max_memory_mb(limit_mb: int) -> int:
     """Return the size at which Valkey rejects writes.

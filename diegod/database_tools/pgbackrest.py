@@ -58,6 +58,10 @@ def _secret(key: str) -> str:
     return file.read_text("utf-8") if file.exists() else ""
 
 
+def is_replicated() -> bool:
+    return bool(_secret(layout.MEMBER_KEY))
+
+
 def _own_settings() -> Any:
     return json.loads(_secret(layout.REPOSITORY_KEY) or "{}")
 
@@ -119,6 +123,12 @@ def read_backups(timeout_s: float = 120) -> ArchiveContents:
     for each in stanza["archive"]:
         contents.wal_path = f"archive/db/{each['id']}"
         contents.newest_segment = segment_of(each["max"] or "")
+    if contents.wal_path and is_replicated():
+        names = call("repo-ls", contents.wal_path, "--filter=^[0-9A-F]{8}.history$").split()
+        contents.histories = sorted(names)
+        for name in contents.histories[-1:]:
+            history = call("repo-get", f"{contents.wal_path}/{name}")
+            contents.follow_history(int(name[:8], 16), history)
     return contents
 
 

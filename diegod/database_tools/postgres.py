@@ -4,24 +4,29 @@ import shutil
 import signal
 from collections.abc import Mapping
 from pathlib import Path
+from threading import Thread
 from typing import Any
 
 from diegod.database_tools import archiving, pgbackrest, system, wal_queue
 from diegod.database_tools.layout import (
+    CONVERTING_FILE,
     DATABASE,
     IMPORT_LOCK,
     IMPORT_REPLACED,
     IMPORT_STAGING,
+    MEMBER_FILE,
     OWNER_ROLE,
     PGDATA,
     RUNTIME,
+    STORE_DIRECTORY,
     VOLUME,
 )
 from diegod.database_tools.postgres_settings import LOCALE, server_command, server_settings
 from diegod.database_tools.roll_forward import roll_forward
 from diegod.database_tools.sql import identifier, literal, query
 
-STOP_SIGNAL = signal.SIGINT
+STOP_SIGNAL: int = signal.SIGINT
+PID_FILE = Path(PGDATA, "postmaster.pid")
 #: The comment of the roles that follow the secret. Roles that a user has created remain.
 _MANAGED = "'managed by diegod'"
 #: Rails and Prisma create further databases.
@@ -35,15 +40,37 @@ select 'create database {DATABASE} owner {OWNER_ROLE}'
 
 
 def prepare() -> list[str]:
+    leave_members()
+    prepare_files()
+    return server_command(PGDATA, settings(system.memory_limit_mb()))
+
+
+def leave_members() -> None:
+    """Undo a conversion that has no second member yet. Raises DatabaseToolError if it has."""
+    if Path(MEMBER_FILE).exists():
+        if not Path(CONVERTING_FILE).exists():
+            raise system.DatabaseToolError(
+                "the volume belongs to a database with three members, and another one can have "
+                "newer data. Run `diegod db update NAME --replicas 3`"
+            )
+        shutil.rmtree(STORE_DIRECTORY, ignore_errors=True)
+        Path(PGDATA, "standby.signal").unlink(missing_ok=True)
+        Path(MEMBER_FILE).unlink()
+
+
+def prepare_files() -> None:
     pgbackrest.configure(PGDATA)
     roll_forward()
     wal_queue.update_limit()
     if not Path(PGDATA).exists():
         _initialize()
     # After a crash, another process of the new container can have the recorded pid.
-    Path(PGDATA, "postmaster.pid").unlink(missing_ok=True)
-    settings = server_settings(system.memory_limit_mb(), shutil.disk_usage(VOLUME).total >> 20)
-    return server_command(PGDATA, settings | _tls_settings() | wal_queue.SETTINGS)
+    PID_FILE.unlink(missing_ok=True)
+
+
+def settings(memory_mb: int) -> dict[str, str]:
+    sizes = server_settings(memory_mb, shutil.disk_usage(VOLUME).total >> 20)
+    return sizes | _tls_settings() | wal_queue.SETTINGS
 
 
 def _initialize() -> None:
@@ -63,21 +90,34 @@ def _tls_settings() -> dict[str, str]:
     return {"ssl": "on", "ssl_key_file": key, "ssl_cert_file": certificate}
 
 
+def is_ready() -> bool:
+    try:
+        return PID_FILE.read_text("utf-8").split()[-1:] == ["ready"]
+    except FileNotFoundError:
+        return False
+
+
 def accepts_writes() -> bool:
     """The status in the pid file is read first, because the server logs rejected connections."""
     try:
-        is_ready = Path(PGDATA, "postmaster.pid").read_text("utf-8").split()[-1:] == ["ready"]
-        return is_ready and query("select pg_is_in_recovery()") == "f"
-    except (FileNotFoundError, system.DatabaseToolError):
+        return is_ready() and query("select pg_is_in_recovery()") == "f"
+    except system.DatabaseToolError:
         return False
 
 
 def set_up(passwords: Mapping[str, str]) -> None:
-    query(_OWNER + "".join(_role_script(*each) for each in passwords.items()), timeout_s=None)
+    apply_roles(passwords)
+    Thread(target=wal_queue.limit_shutdown, daemon=True).start()
+    archiving.RepositoryJobs().start()
+
+
+def apply_roles(passwords: Mapping[str, str], session: str = "") -> None:
+    """`session` has statements that precede the changes."""
+    roles = "".join(_role_script(*each) for each in passwords.items())
+    query(session + _OWNER + roles, timeout_s=None)
     managed = f"select rolname from pg_roles where shobj_description(oid, 'pg_authid') = {_MANAGED}"
     for role in set(query(f"{managed} and rolcanlogin").splitlines()) - set(passwords):
-        remove_role(role)
-    archiving.RepositoryJobs().start()
+        remove_role(role, session)
 
 
 def add_role(role: str, password: str) -> None:
@@ -97,9 +137,10 @@ def _role_script(role: str, password: str) -> str:
     """
 
 
-def remove_role(role: str) -> None:
+def remove_role(role: str, session: str = "") -> None:
     """The role is only disabled, because a grant or a policy in any database can name it."""
     query(rf"""
+        {session}
         select format('alter role %I nologin password null', rolname)
             from pg_roles where rolname = {literal(role)} \gexec
         select pg_terminate_backend(pid) from pg_stat_activity where usename = {literal(role)};

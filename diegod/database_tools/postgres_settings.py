@@ -10,12 +10,11 @@ from diegod.database_tools.sql import literal
 from diegod.database_tools.system import write_file
 
 LOCALE = "en_US.UTF-8"
-#: The superuser cannot connect through the network, and no role can replicate.
-_ACCESS = f"""\
-local all all peer map=local
-host all postgres all reject
-host all +{OWNER_ROLE} all scram-sha-256
-"""
+CONFIG_FILE = f"{RUNTIME}/postgresql.conf"
+ACCESS_FILES = {"hba_file": f"{RUNTIME}/hba.conf", "ident_file": f"{RUNTIME}/ident.conf"}
+#: The superuser cannot connect through the network, and no app can replicate.
+OWN_ACCESS = "local all all peer map=local\nhost all postgres all reject\n"
+APP_ACCESS = f"host all +{OWNER_ROLE} all scram-sha-256\n"
 _USERS = f"local postgres postgres\nlocal {CONSOLE_USER} {CONSOLE_ROLE}\n"
 
 
@@ -50,10 +49,13 @@ def server_settings(memory_mb: int, disk_mb: int) -> dict[str, str]:
 
 def server_command(directory: str, settings: Mapping[str, str]) -> list[str]:
     """Write the configuration, and return the command that serves a data directory with it."""
-    files = {"hba_file": f"{RUNTIME}/hba.conf", "ident_file": f"{RUNTIME}/ident.conf"}
-    write_file(files["hba_file"], _ACCESS)
-    write_file(files["ident_file"], _USERS)
-    complete = {**files, "unix_socket_directories": RUNTIME, **settings}
+    write_configuration(settings)
+    return ["postgres", "-D", directory, f"--config-file={CONFIG_FILE}"]
+
+
+def write_configuration(settings: Mapping[str, str]) -> None:
+    write_file(ACCESS_FILES["hba_file"], OWN_ACCESS + APP_ACCESS)
+    write_file(ACCESS_FILES["ident_file"], _USERS)
+    complete = {**ACCESS_FILES, "unix_socket_directories": RUNTIME, **settings}
     lines = (f"{name} = {literal(value)}\n" for name, value in complete.items())
-    write_file(f"{RUNTIME}/postgresql.conf", "".join(lines))
-    return ["postgres", "-D", directory, f"--config-file={RUNTIME}/postgresql.conf"]
+    write_file(CONFIG_FILE, "".join(lines))

@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from diegod.database_tools import pgbackrest, system, takeover
-from diegod.database_tools.archive import ArchiveContents, BaseBackup
+from diegod.database_tools.archive import TIMELINE_SEGMENTS, ArchiveContents, BaseBackup
 from diegod.database_tools.archiving import TRIAL_FILE, damaged_backups
 from diegod.database_tools.data_format import claim_volume
 from diegod.database_tools.disk_space import DiskSpaceError, require_space
@@ -50,13 +50,15 @@ def _restore_new(target: float) -> None:
     # A shutdown archives everything before its checkpoint.
     is_complete = source.is_shutdown and source.segment == last + 1
     until = started_at if is_complete else contents.restorable_until(backup)
+    timeline = _timeline(backup, last)
     if target == math.inf:
-        with replayed(_PARTIAL, last):
+        with replayed(_PARTIAL, last, **timeline):
             target = max(until, _last_commit_at())
-    elif failure := _replay_until(target):
+    elif failure := _replay_until(target, timeline):
         if target > until:
             raise DatabaseToolError(f"{_not_restorable(contents, target)}\nPostgreSQL: {failure}")
-        with replayed(_PARTIAL, last):  # PostgreSQL also fails if no commit follows the target
+        # PostgreSQL also fails if no commit follows the target.
+        with replayed(_PARTIAL, last, **timeline):
             if _last_commit_at() > target:
                 raise DatabaseToolError(failure)
     system.rename(_PARTIAL, PGDATA)
@@ -89,10 +91,17 @@ def _choose_backup(contents: ArchiveContents, directory: str, target: float) -> 
     return backup
 
 
-def _replay_until(target: float) -> str:
+def _timeline(backup: BaseBackup, last_segment: int) -> dict[str, str]:
+    """Return the setting with which a replay follows the failovers after a backup."""
+    first, last = (each // TIMELINE_SEGMENTS for each in (backup.first_segment, last_segment))
+    return {} if first == last else {"recovery_target_timeline": str(last)}
+
+
+def _replay_until(target: float, timeline: dict[str, str]) -> str:
     """Return why the target was not reached, or ""."""
+    moment = str(datetime.fromtimestamp(target, UTC))
     try:
-        with replayed(_PARTIAL, 0, recovery_target_time=str(datetime.fromtimestamp(target, UTC))):
+        with replayed(_PARTIAL, 0, recovery_target_time=moment, **timeline):
             return ""
     except DiskSpaceError:
         raise
@@ -122,7 +131,8 @@ def _trial() -> None:
         backup = _choose_backup(contents, directory, math.inf)
         damaged &= {each.label for each in contents.backups}
         restore_backup(directory, backup)
-        with replayed(directory, contents.last_reachable(backup), fsync="off"):
+        last = contents.last_reachable(backup)
+        with replayed(directory, last, fsync="off", **_timeline(backup, last)):
             system.run(*_CHECK, timeout_s=None)
         damaged.discard(backup.full_label)
     except (DatabaseToolError, OSError) as error:

@@ -21,7 +21,7 @@ _ERRORS = Path(RUNTIME, "archive.log")
 _LIMIT = f"{RUNTIME}/queue-limit"
 _LAG_MAX_S = 120
 _PUSH_PID = Path(RUNTIME, "archive.pid")
-_SHUTDOWN_PUSH_MAX_S = 10
+SHUTDOWN_PUSH_MAX_S = 10
 #: A shutdown does not retry a failing repository. Above the limit, pgBackRest discards the WAL.
 _ARCHIVE_COMMAND = (
     f"test -s {_ERRORS} && grep -q ^stopping postmaster.pid && exit 1; read limit <{_LIMIT}; "
@@ -59,7 +59,7 @@ def limit_shutdown() -> None:
     while True:
         system.sleep(1)
         with suppress(OSError, ValueError):  # no push is in progress
-            is_slow = system.now() - _PUSH_PID.stat().st_mtime > _SHUTDOWN_PUSH_MAX_S
+            is_slow = system.now() - _PUSH_PID.stat().st_mtime > SHUTDOWN_PUSH_MAX_S
             if is_slow and "stopping" in Path(PGDATA, "postmaster.pid").read_text("utf-8"):
                 Path(f"{_ERRORS}.new").write_text("the shutdown interrupted it", "utf-8")
                 os.kill(int(_PUSH_PID.read_text("utf-8")), signal.SIGKILL)

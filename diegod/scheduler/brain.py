@@ -14,7 +14,7 @@ import structlog
 
 from diegod.contracts.strategy import PlacementFilter, PlacementStrategy
 from diegod.models.arrays.elements import TASK_ARRAYS
-from diegod.models.definitions.features import VOLUME_MOVES
+from diegod.models.definitions.features import DATABASE_MEMBERS, VOLUME_MOVES
 from diegod.models.lifecycle.apps import APP_EXPIRY
 from diegod.models.lifecycle.autoscaling import AUTOSCALING
 from diegod.models.lifecycle.dependencies import WAITING_VERSIONS
@@ -214,7 +214,10 @@ def published_settings(
 ) -> BrainSettings:
     """Return the settings that a brain publishes in the brain lock's record."""
     return BrainSettings(
-        features=[WAITING_VERSIONS, STANDBYS, AUTOSCALING, APP_EXPIRY, TASK_ARRAYS, VOLUME_MOVES],
+        features=[
+            *(WAITING_VERSIONS, STANDBYS, AUTOSCALING, APP_EXPIRY),
+            *(TASK_ARRAYS, VOLUME_MOVES, DATABASE_MEMBERS),
+        ],
         strategy=default_strategy,
         mass_loss_percent=limits.mass_loss_percent,
         mass_loss_cells_min=limits.mass_loss_cells_min,

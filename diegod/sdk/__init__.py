@@ -12,6 +12,7 @@ from diegod.deploy.apps.result import DeployedApp
 from diegod.deploy.databases.importing import ImportResult
 from diegod.deploy.databases.summary import (
     DatabaseAlarm,
+    DatabaseMember,
     DatabaseState,
     DatabaseSummary,
     RestorablePeriod,
@@ -40,6 +41,7 @@ __all__ = [
     "CommandResult",
     "ContextError",
     "DatabaseAlarm",
+    "DatabaseMember",
     "DatabaseState",
     "DatabaseSummary",
     "DeployError",

@@ -172,6 +172,7 @@ class SyncCluster(_Blocking[AsyncCluster]):
     db_import = _blocking(AsyncCluster.db_import)
     db_export = _blocking(AsyncCluster.db_export)
     db_restore = _blocking(AsyncCluster.db_restore)
+    db_recover = _blocking(AsyncCluster.db_recover)
     db_update = _blocking(AsyncCluster.db_update)
     db_remove = _blocking(AsyncCluster.db_remove)
     close = _blocking(AsyncCluster.close)

@@ -15,6 +15,7 @@ from diegod.deploy.databases.inspection import list_summaries, show_database
 from diegod.deploy.databases.programs import running_server
 from diegod.deploy.databases.records import find_database
 from diegod.deploy.databases.removal import remove_database
+from diegod.deploy.databases.replication import recover_database
 from diegod.deploy.databases.restores import restore_database
 from diegod.deploy.databases.summary import DatabaseSummary
 from diegod.deploy.databases.updates import update_database
@@ -43,10 +44,16 @@ class DatabaseMethods:
     _caller: ProgramCaller
 
     async def db_create(
-        self, name: str, *, engine: str = "", cell: str = "", **settings: Unpack[DatabaseSettings]
+        self,
+        name: str,
+        *,
+        engine: str = "",
+        cell: str = "",
+        replicas: int = 0,
+        **settings: Unpack[DatabaseSettings],
     ) -> DatabaseSummary:
         """Create a database unless it exists. `engine` is "postgres" by default, or "valkey"."""
-        options = _options(engine, cell, **settings)
+        options = _options(engine, cell, replicas, **settings)
         await create_database(self._caller, self._caller.connected, name, options)
         return await self.db_show(name)
 
@@ -120,7 +127,7 @@ class DatabaseMethods:
         **settings: Unpack[DatabaseSettings],
     ) -> DatabaseSummary:
         """Restore a moment, a time ago, or by default the newest state, as a new database."""
-        caller, options = self._caller, _options("", cell, **settings)
+        caller, options = self._caller, _options("", cell, 0, **settings)
         if isinstance(to, timedelta):
             to = datetime.fromtimestamp(caller.clock.wall(), UTC) - to
         if to is not None and getattr(to, "tzinfo", None) is None:
@@ -128,10 +135,17 @@ class DatabaseMethods:
         await restore_database(caller, caller.connected, name, new_name, to, options)
         return await self.db_show(new_name)
 
-    async def db_update(self, name: str, **settings: Unpack[DatabaseSettings]) -> DatabaseSummary:
+    async def db_update(
+        self, name: str, *, replicas: int = 0, **settings: Unpack[DatabaseSettings]
+    ) -> DatabaseSummary:
         """Change the settings. Without any, install the newest minor version."""
-        options = _options("", "", **settings)
+        options = _options("", "", replicas, **settings)
         await update_database(self._caller, self._caller.connected, name, options)
+        return await self.db_show(name)
+
+    async def db_recover(self, name: str) -> DatabaseSummary:
+        """Replace the member of a replicated database whose machine is permanently lost."""
+        await recover_database(self._caller, self._caller.connected, name, lambda _: True)
         return await self.db_show(name)
 
     async def db_remove(self, name: str, *, delete_data: bool = False) -> None:
@@ -144,6 +158,7 @@ class DatabaseMethods:
 def _options(
     engine: str,
     cell_id: str,
+    replicas: int,
     /,
     memory: int | str | None = None,
     size: int | str | None = None,
@@ -152,6 +167,7 @@ def _options(
     return DatabaseOptions(
         engine=engine,
         cell_id=cell_id,
+        replicas=replicas,
         memory_mb=0 if memory is None else megabytes("memory", memory),
         size_mb=0 if size is None else megabytes("size", size),
         repository=repository,

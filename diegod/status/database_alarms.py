@@ -17,6 +17,10 @@ from diegod.v1.volume_pb2 import DatabaseStatus
 #: A server reports every 30 s, and its queries time out after 60 s.
 STALE_AFTER_S = 180.0
 SLOW_START_S = 900.0
+#: A planned restart of a member takes less.
+DEGRADED_S_MAX = 120.0
+#: A member reports every 2 s, and its checks time out after some seconds.
+_MEMBER_STALE_AFTER_S = 20.0
 #: The trial restore runs weekly.
 TRIAL_OVERDUE_S = 9 * 86_400.0
 _MEMORY_PERCENT_MAX = 80
@@ -34,10 +38,11 @@ class DatabaseAlarmKind(StrEnum):
     GAP = "database_gap"
     BACKUP = "database_backup"
     TRIAL = "database_trial"
+    FAILOVER = "database_failover"
 
 
-#: New writes could not be recovered, so these change the health verdict.
-_PROBLEMS = (DatabaseAlarmKind.ARCHIVE, DatabaseAlarmKind.GAP)
+#: New writes could be lost or blocked, so these change the health verdict.
+_PROBLEMS = (DatabaseAlarmKind.ARCHIVE, DatabaseAlarmKind.GAP, DatabaseAlarmKind.FAILOVER)
 
 
 @dataclass(frozen=True)
@@ -50,15 +55,21 @@ class DatabaseServer:
     trial_schedule: str  # empty: it has none
     memory_mb: int
     is_ready: bool
+    member: int | None = None  # its index in a replicated database
 
     def command(self, verb: str, *arguments: str) -> str:
         return shlex.join(("diegod", *verb.split(), self.name, "-d", self.domain, *arguments))
 
 
 def database_status(
-    server: DatabaseServer, report: DatabaseReport, watched_s: float, now: float
+    server: DatabaseServer,
+    report: DatabaseReport,
+    watched_s: float,
+    now: float,
+    degraded_s: float = 0,
 ) -> DatabaseStatus:
-    """`watched_s` is how long the cell has known the container.
+    """`watched_s` is how long the cell has known the container, and `degraded_s` is how long
+    its reports have had a `failover_obstacle`.
 
     A stale report retains its alarms, because nothing shows that their causes are gone.
     """
@@ -67,6 +78,10 @@ def database_status(
     if server.is_ready:
         alarms += _of_server(server, report)
         alarms += _of_recovery(server, report.recovery, now) if report.HasField("recovery") else ()
+        if degraded_s > DEGRADED_S_MAX:
+            what = f"could not fail over now: {report.replication.failover_obstacle}"
+            fix = "start or uncordon the machines of its members, and check its logs"
+            alarms.append(Alarm(kind=DatabaseAlarmKind.FAILOVER, what=what, fix=fix, command=logs))
         if not is_current and watched_s > STALE_AFTER_S:
             what = "has stopped reporting, so its state and its backups are unknown"
             fix = "check its logs and its disk, then restart it"
@@ -78,7 +93,8 @@ def database_status(
         alarms.append(Alarm(kind=DatabaseAlarmKind.SERVER, what=what, fix=fix, command=logs))
     for each in alarms:
         each.domain, each.about = server.domain, f"{server.domain}/{server.name}"
-        each.what = f"database {each.about} {each.what}"
+        member = "" if server.member is None else f" (member {server.member})"
+        each.what = f"database {each.about}{member} {each.what}"
         each.is_warning = each.kind not in _PROBLEMS
     return DatabaseStatus(report=report if is_current else None, alarms=alarms)
 
@@ -91,17 +107,19 @@ def has_complete_archive(report: DatabaseReport, now: float) -> bool:
 
 
 def _is_fresh(report: DatabaseReport, now: float) -> bool:
-    return abs(now - seconds(report.checked_at)) <= STALE_AFTER_S
+    limit_s = _MEMBER_STALE_AFTER_S if report.HasField("replication") else STALE_AFTER_S
+    return abs(now - seconds(report.checked_at)) <= limit_s
 
 
 def _of_disk(server: DatabaseServer, report: DatabaseReport) -> Iterator[Alarm]:
     free, total = report.disk_free_bytes, report.disk_total_bytes
     if free < min(max(total // 10, 2 * _GB), total // 3, 20 * _GB):
+        index = f" --index {server.member}" if server.member else ""
         yield Alarm(
             kind=DatabaseAlarmKind.DISK,
             what=f"has {amount(free)} of {amount(total)} free on its disk. A full disk stops it",
             fix="free or add disk space on its cell, or move it with "
-            f"`diegod volume move {server.volume} CELL`",
+            f"`diegod volume move {server.volume} CELL{index}`",
         )
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
+from diegod.models.definitions.database_members import is_database_member
 from diegod.models.lifecycle.instance_health import EXITED, health_label
 from diegod.models.lifecycle.listening import listening_problem
 from diegod.models.lifecycle.restart import NeverAgain, RestartAt, backoff_s, restart
@@ -199,6 +200,9 @@ def _claimed(row: ActualLrp, facts: StatusFacts) -> RecordStatus:
 
 def _running(row: ActualLrp, facts: StatusFacts) -> RecordStatus:
     limit = facts.drain_deadline(row.cell_id)
+    if limit is not None and is_database_member(row):
+        then = "so it stops when the other members have caught up"
+        return at_rest(f"running; {row.cell_id} is draining, {then}")
     if limit is not None:
         then = "so it will be moved"
         if row.needs.volumes or row.needs.host_folders:

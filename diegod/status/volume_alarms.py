@@ -153,6 +153,7 @@ def _cells_of(folder: VolumeFolder) -> list[str]:
 def _of_plain(volume: Volume, folder: VolumeFolder, cell: Cell | None) -> Iterator[Alarm]:
     about, command = _subject(volume, folder), recover_command(volume, folder.index)
     alarm = Alarm(kind=ReplicationAlarm.UNAVAILABLE, about=about, command=command)
+    recover = "replace its member" if volume.replicated_by else "restore a backup"
     if folder.HasField("refill"):
         alarm.what, alarm.command = f"{about} {refill_state(folder)}", ""
         alarm.is_warning = folder.refill.replace
@@ -160,10 +161,10 @@ def _of_plain(volume: Volume, folder: VolumeFolder, cell: Cell | None) -> Iterat
         alarm.what = f"{about} is on cell {folder.cell_id}, which was removed"
     elif cell.state != Cell.PRESENT:
         alarm.what = f"{about} is on cell {folder.cell_id}, which is missing"
-        alarm.fix = "start that machine, or restore a backup if it is permanently lost"
+        alarm.fix = f"start that machine, or {recover} if it is permanently lost"
     elif folder.lost:
         alarm.what = f"cell {folder.cell_id} cannot find the data of {about}"
-        alarm.fix = "mount the disk that holds it, or restore a backup"
+        alarm.fix = f"mount the disk that holds it, or {recover}"
     elif folder.moving_to and folder.move_problem:
         alarm.kind, alarm.is_warning = ReplicationAlarm.MOVE, True
         alarm.what = f"{about} is waiting to move to {folder.moving_to}: {folder.move_problem}"

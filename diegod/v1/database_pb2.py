@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18\x64iegod/v1/database.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe2\x01\n\x0e\x44\x61tabaseReport\x12.\n\nchecked_at\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x14\n\x0cserver_error\x18\x02 \x01(\t\x12\x12\n\ndata_bytes\x18\x03 \x01(\x04\x12\x17\n\x0f\x64isk_free_bytes\x18\x04 \x01(\x04\x12\x18\n\x10\x64isk_total_bytes\x18\x05 \x01(\x04\x12\x16\n\x0ememory_percent\x18\x06 \x01(\r\x12+\n\x08recovery\x18\x07 \x01(\x0b\x32\x19.diegod.v1.RecoveryReport\"\xba\x02\n\x0eRecoveryReport\x12\x12\n\nrepository\x18\x01 \x01(\t\x12*\n\x07windows\x18\x02 \x03(\x0b\x32\x19.diegod.v1.RecoveryWindow\x12\x32\n\x0elast_backup_at\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x14\n\x0c\x62\x61\x63kup_error\x18\x04 \x01(\t\x12\x15\n\rarchive_error\x18\x05 \x01(\t\x12\x14\n\x0chas_open_gap\x18\x06 \x01(\x08\x12,\n\x08trial_at\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x13\n\x0btrial_error\x18\x08 \x01(\t\x12.\n\ncreated_at\x18\t \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"d\n\x0eRecoveryWindow\x12)\n\x05start\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\'\n\x03\x65nd\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.TimestampB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18\x64iegod/v1/database.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x95\x02\n\x0e\x44\x61tabaseReport\x12.\n\nchecked_at\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x14\n\x0cserver_error\x18\x02 \x01(\t\x12\x12\n\ndata_bytes\x18\x03 \x01(\x04\x12\x17\n\x0f\x64isk_free_bytes\x18\x04 \x01(\x04\x12\x18\n\x10\x64isk_total_bytes\x18\x05 \x01(\x04\x12\x16\n\x0ememory_percent\x18\x06 \x01(\r\x12+\n\x08recovery\x18\x07 \x01(\x0b\x32\x19.diegod.v1.RecoveryReport\x12\x31\n\x0breplication\x18\x08 \x01(\x0b\x32\x1c.diegod.v1.ReplicationReport\"\x8e\x02\n\x11ReplicationReport\x12\x34\n\x07members\x18\x01 \x03(\x0b\x32#.diegod.v1.ReplicationReport.Member\x12\x19\n\x11\x66\x61ilover_obstacle\x18\x02 \x01(\t\x1a\xa7\x01\n\x06Member\x12\r\n\x05index\x18\x01 \x01(\r\x12\x36\n\x04role\x18\x02 \x01(\x0e\x32(.diegod.v1.ReplicationReport.Member.Role\x12\x11\n\tlag_bytes\x18\x03 \x01(\x04\"C\n\x04Role\x12\x10\n\x0c\x44ISCONNECTED\x10\x00\x12\x0b\n\x07PRIMARY\x10\x01\x12\x0f\n\x0bSYNCHRONOUS\x10\x02\x12\x0b\n\x07STANDBY\x10\x03\"\xba\x02\n\x0eRecoveryReport\x12\x12\n\nrepository\x18\x01 \x01(\t\x12*\n\x07windows\x18\x02 \x03(\x0b\x32\x19.diegod.v1.RecoveryWindow\x12\x32\n\x0elast_backup_at\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x14\n\x0c\x62\x61\x63kup_error\x18\x04 \x01(\t\x12\x15\n\rarchive_error\x18\x05 \x01(\t\x12\x14\n\x0chas_open_gap\x18\x06 \x01(\x08\x12,\n\x08trial_at\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x13\n\x0btrial_error\x18\x08 \x01(\t\x12.\n\ncreated_at\x18\t \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"d\n\x0eRecoveryWindow\x12)\n\x05start\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\'\n\x03\x65nd\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.TimestampB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,9 +34,15 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\022diegod/v1;diegodv1'
   _globals['_DATABASEREPORT']._serialized_start=73
-  _globals['_DATABASEREPORT']._serialized_end=299
-  _globals['_RECOVERYREPORT']._serialized_start=302
-  _globals['_RECOVERYREPORT']._serialized_end=616
-  _globals['_RECOVERYWINDOW']._serialized_start=618
-  _globals['_RECOVERYWINDOW']._serialized_end=718
+  _globals['_DATABASEREPORT']._serialized_end=350
+  _globals['_REPLICATIONREPORT']._serialized_start=353
+  _globals['_REPLICATIONREPORT']._serialized_end=623
+  _globals['_REPLICATIONREPORT_MEMBER']._serialized_start=456
+  _globals['_REPLICATIONREPORT_MEMBER']._serialized_end=623
+  _globals['_REPLICATIONREPORT_MEMBER_ROLE']._serialized_start=556
+  _globals['_REPLICATIONREPORT_MEMBER_ROLE']._serialized_end=623
+  _globals['_RECOVERYREPORT']._serialized_start=626
+  _globals['_RECOVERYREPORT']._serialized_end=940
+  _globals['_RECOVERYWINDOW']._serialized_start=942
+  _globals['_RECOVERYWINDOW']._serialized_end=1042
 # @@protoc_insertion_point(module_scope)

@@ -8,6 +8,7 @@ from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf import timestamp_pb2 as _timestamp_pb2
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -32,6 +33,7 @@ class DatabaseReport(_message.Message):
     DISK_TOTAL_BYTES_FIELD_NUMBER: _builtins.int
     MEMORY_PERCENT_FIELD_NUMBER: _builtins.int
     RECOVERY_FIELD_NUMBER: _builtins.int
+    REPLICATION_FIELD_NUMBER: _builtins.int
     server_error: _builtins.str
     """Why the server does not answer queries, or cannot store writes. Empty: it works"""
     data_bytes: _builtins.int
@@ -48,6 +50,10 @@ class DatabaseReport(_message.Message):
     def recovery(self) -> Global___RecoveryReport:
         """For PostgreSQL"""
 
+    @_builtins.property
+    def replication(self) -> Global___ReplicationReport:
+        """Only from the primary of a database with three members"""
+
     def __init__(
         self,
         *,
@@ -58,14 +64,83 @@ class DatabaseReport(_message.Message):
         disk_total_bytes: _builtins.int = ...,
         memory_percent: _builtins.int = ...,
         recovery: Global___RecoveryReport | None = ...,
+        replication: Global___ReplicationReport | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "recovery", b"recovery"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "recovery", b"recovery", "replication", b"replication"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "data_bytes", b"data_bytes", "disk_free_bytes", b"disk_free_bytes", "disk_total_bytes", b"disk_total_bytes", "memory_percent", b"memory_percent", "recovery", b"recovery", "server_error", b"server_error"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "data_bytes", b"data_bytes", "disk_free_bytes", b"disk_free_bytes", "disk_total_bytes", b"disk_total_bytes", "memory_percent", b"memory_percent", "recovery", b"recovery", "replication", b"replication", "server_error", b"server_error"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___DatabaseReport: _TypeAlias = DatabaseReport  # noqa: Y015
+
+@_typing.final
+class ReplicationReport(_message.Message):
+    """The members of a replicated database, as its primary checks them every 2 s."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class Member(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        class _Role:
+            ValueType = _typing.NewType("ValueType", _builtins.int)
+            V: _TypeAlias = ValueType  # noqa: Y015
+
+        class _RoleEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[ReplicationReport.Member._Role.ValueType], _builtins.type):
+            DESCRIPTOR: _descriptor.EnumDescriptor
+            DISCONNECTED: ReplicationReport.Member._Role.ValueType  # 0
+            PRIMARY: ReplicationReport.Member._Role.ValueType  # 1
+            SYNCHRONOUS: ReplicationReport.Member._Role.ValueType  # 2
+            STANDBY: ReplicationReport.Member._Role.ValueType  # 3
+
+        class Role(_Role, metaclass=_RoleEnumTypeWrapper): ...
+        DISCONNECTED: ReplicationReport.Member.Role.ValueType  # 0
+        PRIMARY: ReplicationReport.Member.Role.ValueType  # 1
+        SYNCHRONOUS: ReplicationReport.Member.Role.ValueType  # 2
+        STANDBY: ReplicationReport.Member.Role.ValueType  # 3
+
+        INDEX_FIELD_NUMBER: _builtins.int
+        ROLE_FIELD_NUMBER: _builtins.int
+        LAG_BYTES_FIELD_NUMBER: _builtins.int
+        index: _builtins.int
+        role: Global___ReplicationReport.Member.Role.ValueType
+        """SYNCHRONOUS: each commit waits for this standby, and only it can be promoted"""
+        lag_bytes: _builtins.int
+        """The WAL that it has not replayed yet"""
+        def __init__(
+            self,
+            *,
+            index: _builtins.int = ...,
+            role: Global___ReplicationReport.Member.Role.ValueType = ...,
+            lag_bytes: _builtins.int = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["index", b"index", "lag_bytes", b"lag_bytes", "role", b"role"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    MEMBERS_FIELD_NUMBER: _builtins.int
+    FAILOVER_OBSTACLE_FIELD_NUMBER: _builtins.int
+    failover_obstacle: _builtins.str
+    """Why writes might not continue after the loss of a machine. Empty: they would"""
+    @_builtins.property
+    def members(self) -> _containers.RepeatedCompositeFieldContainer[Global___ReplicationReport.Member]: ...
+    def __init__(
+        self,
+        *,
+        members: _abc.Iterable[Global___ReplicationReport.Member] | None = ...,
+        failover_obstacle: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["failover_obstacle", b"failover_obstacle", "members", b"members"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReplicationReport: _TypeAlias = ReplicationReport  # noqa: Y015
 
 @_typing.final
 class RecoveryReport(_message.Message):

@@ -291,6 +291,7 @@ class Volume(_message.Message):
     REPLICAS_FIELD_NUMBER: _builtins.int
     MAX_LOSS_MS_FIELD_NUMBER: _builtins.int
     SET_ASIDE_FIELD_NUMBER: _builtins.int
+    REPLICATED_BY_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     """The domain whose workloads may mount it"""
@@ -313,6 +314,10 @@ class Volume(_message.Message):
     """The number of copies of each directory, including the primary. 0 or 1: one copy"""
     max_loss_ms: _builtins.int
     """A failover is automatic only if it can lose at most this period of writes"""
+    replicated_by: _builtins.str
+    """The database whose members copy the data between the directories. Each directory is on another machine, has no
+    off-site backup, and starts empty after a rebuild.
+    """
     @_builtins.property
     def folders(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeFolder]: ...
     @_builtins.property
@@ -350,10 +355,11 @@ class Volume(_message.Message):
         replicas: _builtins.int = ...,
         max_loss_ms: _builtins.int = ...,
         set_aside: _abc.Iterable[Global___SetAsideData] | None = ...,
+        replicated_by: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "provenance", b"provenance"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "created_at", b"created_at", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "folders", b"folders", "given_up_indexes", b"given_up_indexes", "max_loss_ms", b"max_loss_ms", "name", b"name", "origin", b"origin", "placed_with", b"placed_with", "provenance", b"provenance", "removing", b"removing", "replicas", b"replicas", "set_aside", b"set_aside", "shared", b"shared", "size_mb", b"size_mb", "volume_id", b"volume_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "created_at", b"created_at", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "folders", b"folders", "given_up_indexes", b"given_up_indexes", "max_loss_ms", b"max_loss_ms", "name", b"name", "origin", b"origin", "placed_with", b"placed_with", "provenance", b"provenance", "removing", b"removing", "replicas", b"replicas", "replicated_by", b"replicated_by", "set_aside", b"set_aside", "shared", b"shared", "size_mb", b"size_mb", "volume_id", b"volume_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -394,12 +394,15 @@ class UpdateVolumeRequest(_message.Message):
     REPLICAS_FIELD_NUMBER: _builtins.int
     MAX_LOSS_MS_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
+    REPLICATED_BY_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     size_mb: _builtins.int
     replicas: _builtins.int
     max_loss_ms: _builtins.int
     cause: _builtins.str
+    replicated_by: _builtins.str
+    """See Volume. It cannot be unset"""
     def __init__(
         self,
         *,
@@ -409,10 +412,11 @@ class UpdateVolumeRequest(_message.Message):
         replicas: _builtins.int = ...,
         max_loss_ms: _builtins.int = ...,
         cause: _builtins.str = ...,
+        replicated_by: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "max_loss_ms", b"max_loss_ms", "name", b"name", "replicas", b"replicas", "request_id", b"request_id", "size_mb", b"size_mb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "max_loss_ms", b"max_loss_ms", "name", b"name", "replicas", b"replicas", "replicated_by", b"replicated_by", "request_id", b"request_id", "size_mb", b"size_mb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -57,10 +57,31 @@ def database_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
     for each in row.alarms:
         yield "alarm", f"{each.what}. {fix_text(each.fix, each.command, '')}"
     yield "apps", ", ".join(row.apps) or "none"
-    yield "cell", row.cell_id
+    yield from member_fields(row) if row.members else [("cell", row.cell_id)]
     yield "volume", row.volume
     yield from server_fields(row)
     yield from recovery_fields(row, now)
+
+
+def member_fields(row: DatabaseSummary) -> Iterator[tuple[str, str]]:
+    if row.members:
+        yield "failover", _failover_text(row)
+    for each in row.members:
+        role = "synchronous standby" if each.role == "synchronous" else each.role
+        has_lag = each.role != "primary" and each.lag_bytes is not None
+        lag = f", lag {amount(each.lag_bytes)}" if has_lag else ""
+        yield f"member {each.index}", f"{each.cell_id or 'no cell'}: {role}{lag}"
+
+
+def _failover_text(row: DatabaseSummary) -> str:
+    return "ready" if row.can_fail_over else f"not ready: {row.failover_obstacle}"
+
+
+def _members_text(row: DatabaseSummary) -> str:
+    lags = [x.lag_bytes for x in row.members if x.role != "primary" and x.lag_bytes is not None]
+    primary = row.primary_cell_id and f"; primary on {row.primary_cell_id}"
+    lag = f", lag {amount(max(lags))}" if lags else ""
+    return f"{primary}{lag}; failover {_failover_text(row)}" if row.members else ""
 
 
 def server_fields(row: DatabaseSummary) -> Iterator[tuple[str, str]]:
@@ -83,7 +104,7 @@ def recovery_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
         yield "last trial", _trial_text(row, now)
     if row.state is not DatabaseState.INCOMPLETE:
         for text in [*_surviving_copies(row, now)] or [_without_copy(row)]:
-            yield "if its machine is lost", text
+            yield "if all machines are lost" if row.members else "if its machine is lost", text
 
 
 def status_fields(
@@ -95,13 +116,14 @@ def status_fields(
         name = row.name if row.domain == DEFAULT_DOMAIN else f"{row.domain}/{row.name}"
         trial = "" if row.repository is None else f"; {_trial_text(row, now)}"
         restorable = f"restorable: {restorable_text(row, now)}"
-        yield "database", f"{name}: {_state_text(row)}; {restorable}{trial}"
+        yield "database", f"{name}: {_state_text(row)}{_members_text(row)}; {restorable}{trial}"
     if len(rows) > shown_max:
         yield "database", f"{len(rows) - shown_max} more. diegod db ls"
 
 
 def _needs_attention(row: DatabaseSummary) -> bool:
-    return bool(row.alarms) or row.state not in _NEED_NO_ATTENTION
+    is_degraded = row.primary_cell_id and not row.can_fail_over
+    return bool(row.alarms or is_degraded) or row.state not in _NEED_NO_ATTENTION
 
 
 def engine_text(row: DatabaseSummary) -> str:
@@ -158,6 +180,8 @@ def _surviving_copies(row: DatabaseSummary, now: float) -> Iterator[str]:
 
 
 def _without_copy(row: DatabaseSummary) -> str:
+    if row.members:
+        return "unknown: no backup in its repository has been checked"
     fix = "diegod backup setup REPOSITORY"
     if row.has_offsite_repository:
         fix = "diegod backup now, then diegod backup status"

@@ -15,7 +15,7 @@ RELEASE = "trixie"
 
 def debian_13() -> Path:
     """Return the image's files. Its apt uses the directory `RELEASE` of the package index."""
-    packages = {name for engine in ENGINES for name in engine.packages}
+    packages = {name for engine in ENGINES for name in engine.for_members().packages}
     run_once(_download, *sorted({*packages, *RUNNER_PACKAGES}), "libfaketime")
     return CACHE / RELEASE
 

@@ -1,9 +1,10 @@
 """Follows the reports of this cell's database servers, for alarms and for queries of the BBS."""
 
 import asyncio
+import math
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import chain, zip_longest
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from diegod.cellruntime.volumes.manager import CellVolumes, VolumeRecords
 from diegod.cellruntime.volumes.users import DirectoryUsers
 from diegod.contracts.backend import BackendError
 from diegod.internal.v1 import database_status_pb2 as api
+from diegod.models.definitions.database_members import is_database_member
 from diegod.models.definitions.volume_locations import directory_of
 from diegod.models.errors import DomainError
 from diegod.models.network.workload_names import name_of
@@ -36,6 +38,7 @@ _READ_WAIT_S = 0.5
 class _Watched:
     server: DatabaseServer
     since: float  # monotonic
+    degraded_since: float = math.inf
     directory: Path | None = None
     report: DatabaseReport = field(default_factory=DatabaseReport)
     #: There is at most one, so a disk that hangs blocks one thread and no other database.
@@ -75,7 +78,9 @@ class DatabaseWatch:
         """After `lrp scale`, only one instance of a database is ready, and it takes precedence."""
         now, wall = self._clock.monotonic(), self._clock.wall()
         return {
-            each.server.volume: database_status(each.server, each.report, now - each.since, wall)
+            each.server.volume: database_status(
+                each.server, each.report, now - each.since, wall, now - each.degraded_since
+            )
             for each in sorted(self._by_handle.values(), key=lambda each: each.server.is_ready)
         }
 
@@ -99,17 +104,20 @@ class DatabaseWatch:
                     is_preview = PREVIEW_TAG in definition.metric_tags
                     trial = "" if is_preview else trial_name(row.domain, name)
                     server = DatabaseServer(name, row.domain, volume, trial, memory_mb, is_ready)
-                    yield handle, server
+                    member = row.index if is_database_member(row) else None
+                    yield handle, replace(server, member=member)
 
     async def _read(self, watched: _Watched) -> None:
         """If this fails repeatedly, the report becomes stale, which raises an alarm."""
         with suppress(BackendError, DomainError, OSError):
-            watched.directory = watched.directory or await self._directory(watched.server.volume)
+            watched.directory = watched.directory or await self._directory(watched.server)
             if watched.directory:
                 watched.report = await asyncio.to_thread(read_report, watched.directory)
+        since = min(watched.degraded_since, self._clock.monotonic())
+        watched.degraded_since = since if watched.report.replication.failover_obstacle else math.inf
 
-    async def _directory(self, name: str) -> Path | None:
+    async def _directory(self, server: DatabaseServer) -> Path | None:
         for volume in await self._records.list():
-            if volume.name == name and (found := directory_of(volume, 0)):
+            if volume.name == server.volume and (found := directory_of(volume, server.member or 0)):
                 return await self._volumes.data_of(found.folder_id)
         return None

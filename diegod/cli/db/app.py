@@ -10,6 +10,7 @@ from diegod.cli.db import shell as shell
 from diegod.cli.db import dumps as dumps
 
 from diegod.cli.db import restore as restore
+from diegod.cli.db import recover as recover
 from diegod.cli.db import update as update
 from diegod.cli.db import rm as rm
 from diegod.cli.db.group import app as app

@@ -7,7 +7,7 @@ import typer
 from diegod.cli.db.group import NameArgument, app
 from diegod.cli.db.output import print_result
 from diegod.cli.db.repository_flags import DatabaseRepositoryFlags
-from diegod.cli.db.size_flags import DatabaseSizeFlags
+from diegod.cli.db.size_flags import DatabaseSizeFlags, ReplicasOption
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 
@@ -30,6 +30,7 @@ async def create(
         str,
         typer.Option("--cell", metavar="CELL", help="Cell that stores the data (default: any)."),
     ] = "",
+    replicas: ReplicasOption = None,
 ) -> None:
     """Create a database.
 
@@ -50,6 +51,7 @@ async def create(
         memory_mb=sizes.memory_mb,
         size_mb=sizes.size_mb,
         cell_id=cell,
+        replicas=replicas or 0,
         repository=repository.repository(session.environ),
     )
     async with session.client() as client:

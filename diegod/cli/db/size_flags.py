@@ -1,4 +1,4 @@
-"""The flags that set a database's memory and the size of its volume."""
+"""The flags that set a database's memory, the size of its volume, and its number of servers."""
 
 from dataclasses import dataclass
 from typing import Annotated
@@ -7,6 +7,17 @@ import typer
 
 from diegod.cli.definition.flags import memory_of
 from diegod.cli.terminal.errors import USAGE, CliError
+
+ReplicasOption = Annotated[
+    int | None,
+    typer.Option(
+        "--replicas",
+        metavar="N",
+        min=1,
+        help="1, or 3 for PostgreSQL that survives a lost machine. That needs three machines, and "
+        "an S3 or SFTP repository (default: unchanged, or 1).",
+    ),
+]
 
 
 @dataclass(frozen=True)

@@ -3,7 +3,7 @@
 from diegod.cli.db.group import NameArgument, app
 from diegod.cli.db.output import print_result
 from diegod.cli.db.repository_flags import DatabaseRepositoryFlags
-from diegod.cli.db.size_flags import DatabaseSizeFlags
+from diegod.cli.db.size_flags import DatabaseSizeFlags, ReplicasOption
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 
@@ -14,8 +14,9 @@ async def update(
     name: NameArgument,
     sizes: DatabaseSizeFlags,
     repository: DatabaseRepositoryFlags,
+    replicas: ReplicasOption = None,
 ) -> None:
-    """Resize a database, or install its minor updates.
+    """Resize or replicate a database, or install minor updates.
 
     Without options, it installs Debian's newest packages of the same major version. A change
     restarts the server, which closes its connections. For a new major version, export the data, and
@@ -27,6 +28,9 @@ async def update(
 
         # Give it more memory
         diegod db update shop-db -m 2g
+
+        # Run it on three machines, with the same URL
+        diegod db update shop-db --replicas 3
     """
     from diegod.deploy.databases.creation import DatabaseOptions
     from diegod.deploy.databases.updates import update_database
@@ -34,6 +38,7 @@ async def update(
     options = DatabaseOptions(
         memory_mb=sizes.memory_mb,
         size_mb=sizes.size_mb,
+        replicas=replicas or 0,
         repository=repository.repository(session.environ),
     )
     async with session.client() as client:

@@ -22,7 +22,9 @@ def volume_warnings(statuses: Sequence[VolumeStatus], cell_id: str, now: float) 
             if folder.cell_id != cell_id or folder.HasField("refill"):
                 continue
             facts = [f"used by {', '.join(status.lrps)}"] if status.lrps else []
-            if folder.backup.HasField("taken_at"):
+            if volume.replicated_by:
+                facts.append("replicated by its database")
+            elif folder.backup.HasField("taken_at"):
                 facts.append(f"backed up {since(folder.backup.taken_at, now)} ago")
             else:
                 facts.append("no off-site backup")

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.drain_progress import Look, instance_line, primary_line
+from diegod.models.definitions.database_members import is_database_member
 from diegod.models.replication.directories import is_replicated
 from diegod.models.settings.needed_grants import needed_grants
 from diegod.v1.record_pb2 import ActualLrp, Cell
@@ -23,6 +24,7 @@ def unmovable_instances(snapshot: "ClusterSnapshot", cell_id: str) -> list[Actua
     rows = [row for row in snapshot.instances.values() if row.cell_id == cell_id]
     if not has_other_cell(snapshot, cell_id):
         return rows
+    rows = [row for row in rows if not is_database_member(row)]
     tied = {row.process_guid for row in rows if _has_local_data(snapshot, row)}
     return [row for row in rows if tied & {row.process_guid, row.needs.network_of}]
 
@@ -41,12 +43,16 @@ def remaining_workloads(look: Look, unmovable: Collection[str]) -> Iterator[str]
     """
     yield from (f"task {each.task_guid} has not finished" for each in look.tasks)
     if not look.status.cell.HasField("drain"):
+        for row in filter(is_database_member, look.instances):
+            others = (each for each in look.others if each.process_guid == row.process_guid)
+            if any(each.health != ActualLrp.HEALTHY or each.stopping for each in others):
+                yield f"{instance_ref(row)}: {instance_line(row, look)}"
         return
     unplaced = {row.process_guid for row in look.others if row.placement_error}
     served = {row.process_guid for row in look.others if row.routable and not row.stopping}
     may_stop = {*unmovable, *(unplaced & served)}
     for row in look.instances:
-        if may_stop.isdisjoint((row.process_guid, row.needs.network_of)):
+        if is_database_member(row) or may_stop.isdisjoint((row.process_guid, row.needs.network_of)):
             yield f"{instance_ref(row)}: {instance_line(row, look)}"
     if look.volume_targets:
         for label, directory in look.primaries.items():

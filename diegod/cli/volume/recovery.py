@@ -19,6 +19,7 @@ from diegod.cli.volume.refill_progress import wait_for_cell, wait_for_refill
 from diegod.cli.volume.repository import FolderOption, unique_guid
 from diegod.deploy.lookup.replica_cells import read_presence
 from diegod.deploy.lookup.workloads import or_none
+from diegod.models.definitions.database_members import replace_command
 from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.quantities import age
 from diegod.specs import volume_backups
@@ -94,6 +95,9 @@ async def recover(
         raise CliError("--empty cannot be combined with a backup or with --cell", USAGE)
     async with session.client() as client:
         status = await find(client, name, _CAUSE)
+        if status.volume.replicated_by:
+            fix = replace_command(status.volume)
+            raise CliError(f"volume {name} belongs to a replicated database. Run: {fix}", REFUSED)
         lost = _lost_directories(status, index)
         if wanted_id and len(lost) > 1:
             raise CliError(

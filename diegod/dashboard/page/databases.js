@@ -24,6 +24,7 @@ export function databasePage(key) {
   const summary = fieldList((row) => [
     ["state", [stateSpan(row.state), row.note && { text: row.note, look: "faint" }]],
     ...row.alarms.map((each) => ["alarm", [{ text: each.what, look: "state failed" }, { text: each.fix, look: "line" }]]),
+    ...row.members,
     ["engine", row.engine],
     ["apps", row.apps.length ? appSpans(row) : "none"],
   ]);

@@ -8,7 +8,14 @@ from diegod.database_tools.layout import REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import image_cells
 from diegod.deploy.databases.images import engine_image
+from diegod.deploy.databases.member_machines import require_bbs_majority, require_machines
 from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.databases.replication import (
+    await_protection,
+    member_memory_mb,
+    start_members,
+    wants_members,
+)
 from diegod.deploy.databases.repositories import (
     check_repository,
     store_repository,
@@ -18,6 +25,7 @@ from diegod.deploy.databases.server import server_memory_mb, start_server
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.models.definitions.field_formats import NewerFields
+from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
@@ -43,6 +51,7 @@ class DatabaseOptions:
     memory_mb: int = 0
     size_mb: int = 0
     cell_id: str = ""
+    replicas: int = 0
     #: S3, SFTP, or the address "local".
     repository: BackupDestination | None = field(default=None, repr=False)
     is_preview: bool = False
@@ -60,6 +69,10 @@ async def create_database(
     found = await or_none(find_database(client, name))
     engine = _chosen_engine(options.engine, found)
     validate_repository(engine, options.repository)
+    has_members = wants_members(engine, found, options.replicas, options.repository)
+    if has_members and options.cell_id:
+        why = "--cell applies only to a single server. To move a member, use diegod volume move"
+        raise DeployError(Reason.INVALID_REQUEST, why)
     if found and RESTORING_KEY in found.secret.keys:
         fix = f"Run diegod db restore again, or: {found.command('db rm', '--delete-data')}"
         raise DeployError(Reason.RESOURCE_CONFLICT, f"{name} is an unfinished restore. {fix}")
@@ -75,7 +88,12 @@ async def create_database(
             if (options.repository.address == LOCAL) == (REPOSITORY_KEY in found.secret.keys):
                 raise DeployError(Reason.RESOURCE_CONFLICT, why)
             caller.warn(why)
-        return await start_server(caller, client, found)
+        found = await start_server(caller, client, found)
+        if has_members:
+            await await_protection(caller, client, found)
+        return found
+    if has_members:
+        return await _create_members(caller, client, name, engine, found, options)
     cell_id = (found.cell_id if found else "") or options.cell_id
     await check_new_server(client, name, cell_id)
     memory_mb = options.memory_mb or (found.retained_memory_mb if found else 0)
@@ -90,6 +108,31 @@ async def create_database(
     return await start_server(
         caller, client, database, image, memory_mb, is_preview=options.is_preview
     )
+
+
+async def _create_members(
+    caller: Caller,
+    client: "Client",
+    name: str,
+    engine: DatabaseEngine,
+    found: StoredDatabase | None,
+    options: DatabaseOptions,
+) -> StoredDatabase:
+    await check_new_server(client, name, "")
+    if found and found.cell_ids and not found.has_members:
+        fix = f"Run {found.command('db create')}, then {found.command('db update', '--replicas 3')}"
+        raise DeployError(Reason.RESOURCE_CONFLICT, f"{name} has a single server's data. {fix}")
+    own = [x.cell_id for x in intact_directories(found.volume)] if found and found.volume else []
+    usual_mb = (found.retained_memory_mb if found else 0) or engine.memory_mb
+    memory_mb = member_memory_mb(options.memory_mb, usual_mb)
+    cells = await require_machines(client, name, memory_mb, own)
+    await require_bbs_majority(client, cells)
+    domain, cell_id = caller_domain(client), cells[0].cell_id
+    image = await engine_image(caller, client, domain, engine.for_members(), cell_id)
+    await check_repository(caller, client, options.repository, image.rootfs, cell_id)
+    database = await claim_database(client, name, engine, options)
+    database = await store_repository(caller, client, database, options.repository)
+    return await start_members(caller, client, database, image, memory_mb)
 
 
 async def check_new_server(client: "Client", name: str, cell_id: str) -> None:
@@ -160,6 +203,7 @@ def _check_unchanged(found: StoredDatabase, options: DatabaseOptions) -> None:
     for flag, given, present in (
         ("-m", options.memory_mb, found.require_lrp().definition.memory_mb),
         ("--size", options.size_mb, size_mb),
+        ("--replicas", options.replicas, found.require_lrp().instances),
         ("--cell", options.cell_id, found.cell_id),
     ):
         if given and given != present:

@@ -1,5 +1,6 @@
 """Reads the summaries of databases."""
 
+import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -9,6 +10,7 @@ from diegod.deploy.databases.records import StoredDatabase, find_database, list_
 from diegod.deploy.databases.summary import DatabaseSummary, summary_of
 from diegod.deploy.lookup.replica_cells import read_presence
 from diegod.deploy.lookup.workloads import or_none
+from diegod.status.quorum import cells_needed_for_quorum
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -28,10 +30,14 @@ async def list_summaries(client: "Client", domain: str = "") -> list[DatabaseSum
 async def summarize(client: "Client", databases: Sequence[StoredDatabase]) -> list[DatabaseSummary]:
     """The databases must have been read `with_reports`."""
     is_present = await read_presence(client, [each.volume for each in databases if each.volume])
-    return [
-        summary_of(await _with_definition(client, each), await bound_apps(client, each), is_present)
-        for each in databases
-    ]
+    needed, summaries = set[str](), []
+    if any(each.has_members for each in databases):
+        bbs, cells = await asyncio.gather(client.bbs_status(), client.cells.list())
+        needed = cells_needed_for_quorum(bbs.members, (each.cell for each in cells))
+    for each in databases:
+        complete, apps = await _with_definition(client, each), await bound_apps(client, each)
+        summaries.append(summary_of(complete, apps, is_present, needed))
+    return summaries
 
 
 async def _with_definition(client: "Client", database: StoredDatabase) -> StoredDatabase:

@@ -18,14 +18,19 @@ if TYPE_CHECKING:
 
 _TAIL_BYTES = 8192
 _TAIL_LINES = 15
+_FAILOVER_S = 30
 
 
 async def running_server(client: "Client", database: StoredDatabase) -> ActualLrp:
-    """Raises DeployError."""
+    """Return the only server, or the primary, for which it waits. Raises DeployError."""
     lrp = database.require_lrp()
-    for each in await client.lrps.instances(process_guid=lrp.process_guid):
-        if each.state == each.RUNNING and each.presence != each.SUSPECT and not each.stopping:
-            return each
+    attempts = _FAILOVER_S if database.has_members and not lrp.stopped else 1
+    for attempt in range(attempts):
+        await asyncio.sleep(min(attempt, 1))
+        for each in await client.lrps.instances(process_guid=lrp.process_guid):
+            is_up = each.state == each.RUNNING and each.presence != each.SUSPECT
+            if is_up and not each.stopping and (each.routable or not database.has_members):
+                return each
     fix = database.command("lrp start" if lrp.stopped else "explain")
     raise DeployError(
         Reason.RESOURCE_CONFLICT, f"database {database.name} is not running. Run: {fix}"

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain
+from diegod.models.definitions.features import DATABASE_MEMBERS
 from diegod.models.errors import Reason
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.hints.printable import one_line
@@ -47,6 +48,17 @@ class StoredDatabase:
         """The cell that has its data, or "" if none is chosen yet."""
         volume = (self.volume or VolumeStatus()).volume
         return volume.folders[0].cell_id if volume.folders else volume.cell_id
+
+    @property
+    def cell_ids(self) -> dict[int, str]:
+        """The cell of each member that has a directory."""
+        return {x.index: x.cell_id for x in (self.volume or VolumeStatus()).volume.folders}
+
+    @property
+    def has_members(self) -> bool:
+        """Whether it runs under Patroni. During a conversion, only its LRP shows that."""
+        is_marked = self.volume is not None and self.volume.volume.replicated_by != ""
+        return is_marked or (self.lrp is not None and DATABASE_MEMBERS in self.lrp.needs.features)
 
     @property
     def retained_memory_mb(self) -> int:

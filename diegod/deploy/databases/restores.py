@@ -72,7 +72,7 @@ async def restore_database(
     cell_id = source.cell_id if mounts_source else options.cell_id
     await check_new_server(client, new_name, cell_id)
     memory_mb = await _memory_mb(caller, client, source, options.memory_mb, cell_id)
-    if source.lrp and mounts_source:
+    if source.lrp and (mounts_source or (source.has_members and not cell_id)):
         image = EngineImage.of(source.lrp.definition)
     else:
         image = await engine_image(caller, client, source.domain, source.engine, cell_id)
@@ -99,6 +99,9 @@ async def restore_database(
     if REPOSITORY_KEY in source.secret.keys and options.repository is None:
         fix = new.command("db update", "--repository", "ADDRESS")
         caller.warn(f"unlike {name}, {new_name} has only a local repository. To change that: {fix}")
+    if source.has_members:
+        fix = new.command("db update", "--replicas 3")
+        caller.warn(f"unlike {name}, {new_name} is a single server. To change that: {fix}")
     return RestoredDatabase(await start_server(caller, client, new, image, memory_mb), restored)
 
 
@@ -153,6 +156,8 @@ def _exists(found: StoredDatabase) -> DeployError:
 def _mounts_source(source: StoredDatabase, cell_id: str) -> bool:
     """Return whether the source's volume can be mounted. Only an own repository works without."""
     volume = _volume(source)
+    if source.has_members:
+        return False
     if not source.volume or not volume.folders:
         obstacle = "has no data"
     elif is_replicated(volume):

@@ -27,6 +27,7 @@ from diegod.specs.databases.definitions import (
     updated_server,
 )
 from diegod.specs.databases.engines import DatabaseEngine
+from diegod.specs.databases.members import make_member
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 
 if TYPE_CHECKING:
@@ -71,6 +72,7 @@ async def start_server(
     memory_mb: int = 0,
     *,
     is_preview: bool = False,
+    members: int = 0,
 ) -> StoredDatabase:
     """Create or update the server. Without an image, only wait for the existing one."""
     if image is None:
@@ -78,6 +80,9 @@ async def start_server(
         definition = lrp.definition
     else:
         definition = _definition(database, image, memory_mb)
+        if members:
+            make_member(definition)
+            definition.instances = members
         if is_preview:
             definition.metric_tags[PREVIEW_TAG] = "true"
         lrp = await store(caller, client, definition, at=None, cause="diegod db")

@@ -1,6 +1,6 @@
 """The state of a database, as the CLI, the SDK and the dashboard show it. Pure."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -8,15 +8,19 @@ from typing import Any
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
-from diegod.database_tools.layout import RESTORING_KEY
+from diegod.database_tools.layout import MEMBERS, RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.models.replication.directories import is_replicated
 from diegod.specs.databases.definitions import VERSION_TAG
 from diegod.status.replicas import IsPresent
 from diegod.status.volume_alarms import ready_replicas
-from diegod.v1.database_pb2 import DatabaseReport
+from diegod.v1.database_pb2 import DatabaseReport, ReplicationReport
 from diegod.v1.record_pb2 import DesiredLrp, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
+
+_ROLES: dict[int, str] = {
+    value: name.lower() for name, value in ReplicationReport.Member.Role.items()
+}
 
 
 class DatabaseState(StrEnum):
@@ -51,6 +55,16 @@ class DatabaseAlarm:
     command: str
 
 
+@dataclass(frozen=True)
+class DatabaseMember:
+    """One of the three servers of a replicated database, as its primary sees it."""
+
+    index: int
+    cell_id: str
+    role: str  # primary, synchronous, standby, disconnected or unknown
+    lag_bytes: int | None
+
+
 @dataclass(frozen=True, kw_only=True)
 class DatabaseSummary:
     """A database's state. None means that a value is unknown, or does not exist."""
@@ -81,6 +95,11 @@ class DatabaseSummary:
     trial_at: datetime | None = None  # when the last trial restore finished
     trial_error: str = ""
     restore_obstacle: str = ""  # why `db restore` cannot use the repository, with the fix
+    members: tuple[DatabaseMember, ...] = ()  # empty for a single server
+    primary_cell_id: str = ""
+    can_fail_over: bool = False  # writes would continue after the loss of any member's machine
+    failover_obstacle: str = ""  # why its members cannot
+    bbs_needs_cell_ids: tuple[str, ...] = ()  # the members' cells that the BBS cannot lose
 
     def form(self) -> dict[str, Any]:
         """Return the output of `db show -o json`: every field, with times in RFC 3339."""
@@ -96,7 +115,10 @@ def _json_value(value: object) -> object:
 
 
 def summary_of(
-    database: StoredDatabase, apps: Iterable[str] = (), is_present: IsPresent = lambda _: False
+    database: StoredDatabase,
+    apps: Iterable[str] = (),
+    is_present: IsPresent = lambda _: False,
+    bbs_needs: Collection[str] = (),
 ) -> DatabaseSummary:
     """`database` must have been read `with_reports`. Only replicas on present cells are listed."""
     status, lrp = database.volume or VolumeStatus(), database.lrp or DesiredLrp()
@@ -119,6 +141,10 @@ def summary_of(
         has_offsite_repository=status.has_offsite_repository,
         replica_cell_ids=tuple(ready_replicas(directory, is_present)),
     )
+    if database.has_members:
+        summary = _with_members(summary, database, status, bbs_needs)
+        if not summary.primary_cell_id:
+            return summary
     if summary.state in (DatabaseState.RUNNING, DatabaseState.FAILING):
         summary = _with_report(summary, status.database.report)
     if summary.repository == "" and is_replicated(status.volume):
@@ -144,6 +170,42 @@ def _state(database: StoredDatabase, status: VolumeStatus) -> DatabaseState:
         (counts.claimed, DatabaseState.STARTING),
     )
     return next((state for applies, state in states if applies), DatabaseState.PENDING)
+
+
+def _with_members(
+    summary: DatabaseSummary,
+    database: StoredDatabase,
+    status: VolumeStatus,
+    bbs_needs: Collection[str],
+) -> DatabaseSummary:
+    is_up = summary.state in (DatabaseState.RUNNING, DatabaseState.FAILING)
+    report = status.database.report.replication if is_up else ReplicationReport()
+    members, cells = [], database.cell_ids
+    for index in range(MEMBERS):
+        found = next((each for each in report.members if each.index == index), None)
+        role = _ROLES.get(found.role if found else -1, "unknown")
+        lag_bytes = found.lag_bytes if found and found.role else None
+        members.append(DatabaseMember(index, cells.get(index, ""), role, lag_bytes))
+    primary = next((each.cell_id for each in members if each.role == "primary"), "")
+    needed = tuple(sorted(each for each in cells.values() if each in bbs_needs))
+    # The cells and the BBS route the apps to a new primary.
+    obstacles = (
+        not primary and "no member reports that it is the primary",
+        *(f"cell {each} is missing" for each in status.missing_cells),
+        report.failover_obstacle,
+        needed and f"the BBS would have no majority without {' or '.join(needed)}",
+    )
+    obstacle = next((each for each in obstacles if each), "")
+    return replace(
+        summary,
+        state=DatabaseState.FAILING if is_up and not primary else summary.state,
+        cell_id=primary,
+        members=tuple(members),
+        primary_cell_id=primary,
+        can_fail_over=not obstacle,
+        failover_obstacle=obstacle,
+        bbs_needs_cell_ids=needed,
+    )
 
 
 def _with_report(summary: DatabaseSummary, report: DatabaseReport) -> DatabaseSummary:

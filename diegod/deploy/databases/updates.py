@@ -7,7 +7,9 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.databases.creation import DatabaseOptions
 from diegod.deploy.databases.images import EngineImage, engine_image
 from diegod.deploy.databases.inspection import show_database
+from diegod.deploy.databases.member_machines import require_bbs_majority, require_machines
 from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.databases.replication import member_memory_mb, start_members, wants_members
 from diegod.deploy.databases.repositories import (
     check_repository,
     store_repository,
@@ -15,6 +17,7 @@ from diegod.deploy.databases.repositories import (
 )
 from diegod.deploy.databases.server import server_memory_mb, start_server
 from diegod.deploy.errors import DeployError
+from diegod.models.definitions.features import DATABASE_MEMBER_TAG
 from diegod.models.errors import Reason
 from diegod.specs.databases.engines import VALKEY
 
@@ -29,7 +32,13 @@ async def update_database(
     database = await find_database(client, name)
     server, engine = database.require_lrp().definition, database.engine
     image, memory_mb = EngineImage.of(server), server.memory_mb
-    if options.memory_mb:
+    if has_members := wants_members(engine, database, options.replicas, options.repository):
+        engine, memory_mb = engine.for_members(), member_memory_mb(options.memory_mb, memory_mb)
+        own = [*database.cell_ids.values()]
+        cells = await require_machines(client, name, memory_mb, own, server.memory_mb)
+        if not database.has_members:
+            await require_bbs_majority(client, cells)
+    elif options.memory_mb:
         memory_mb = await server_memory_mb(
             client, engine, options.memory_mb, database.cell_id, memory_mb
         )
@@ -55,7 +64,13 @@ async def update_database(
         # The server reads its secret at its start, and a changed variable restarts it.
         variables = database.require_lrp().definition.environment_variables
         variables["DATABASE_SECRET_VERSION"] = str(database.secret.version)
-    return await start_server(caller, client, database, image, memory_mb)
+    if not database.has_members:
+        database = await start_server(caller, client, database, image, memory_mb)
+    if not has_members:
+        return database
+    if DATABASE_MEMBER_TAG not in server.metric_tags:
+        image = await engine_image(caller, client, database.domain, engine, database.cell_id)
+    return await start_members(caller, client, database, image, memory_mb)
 
 
 async def _check_data_fits(client: "Client", name: str, memory_mb: int) -> None:

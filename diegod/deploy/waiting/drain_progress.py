@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.result import WaitResult
+from diegod.models.definitions.database_members import is_database_member
 from diegod.models.definitions.volume_locations import volume_needs
 from diegod.models.errors import Reason
 from diegod.models.quantities import age
@@ -17,6 +18,8 @@ from diegod.specs.volume_backups import name_of
 from diegod.v1.cell_pb2 import CellStatus
 from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from diegod.v1.record_pb2 import ActualLrp, Cell, Task, Volume, VolumeFolder
+
+_AWAITS_MEMBERS = "stops when the other members of its database run and have caught up"
 
 
 @dataclass(frozen=True)
@@ -105,6 +108,10 @@ class Drain:
         """None while something is left and there is time."""
         cell = look.status.cell
         is_over = cell.HasField("drain") and now >= seconds(cell.drain.deadline_at)
+        members = [x for x in look.instances if is_database_member(x) and not x.stopping]
+        if is_over and members:
+            what = f"{', '.join(map(instance_ref, members))}, which {_AWAITS_MEMBERS}"
+            return WaitResult(Reason.FAILED, f"{cell.cell_id} still runs {what}")
         if is_over and (stopped := look.left or self.before):
             what = f"was not empty at the drain deadline; stopped: {', '.join(stopped)}"
             return WaitResult(Reason.FAILED, f"{cell.cell_id} {what}")
@@ -158,6 +165,8 @@ def blocker(row: ActualLrp, others: Sequence[ActualLrp], shared: Collection[str]
     """Describe what must happen before this instance leaves its cell."""
     if row.stopping:
         return "stopping"
+    if is_database_member(row):
+        return _AWAITS_MEMBERS
     if names := ", ".join(u.volume for u in row.needs.volumes if u.volume not in shared):
         return (
             f"cannot move because its data is on this cell (volume {names}). It will be stopped "

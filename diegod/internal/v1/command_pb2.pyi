@@ -3231,10 +3231,12 @@ class UpdateVolume(_message.Message):
     SIZE_MB_FIELD_NUMBER: _builtins.int
     REPLICAS_FIELD_NUMBER: _builtins.int
     MAX_LOSS_MS_FIELD_NUMBER: _builtins.int
+    REPLICATED_BY_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     size_mb: _builtins.int
     replicas: _builtins.int
     max_loss_ms: _builtins.int
+    replicated_by: _builtins.str
     def __init__(
         self,
         *,
@@ -3242,10 +3244,11 @@ class UpdateVolume(_message.Message):
         size_mb: _builtins.int = ...,
         replicas: _builtins.int = ...,
         max_loss_ms: _builtins.int = ...,
+        replicated_by: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["max_loss_ms", b"max_loss_ms", "name", b"name", "replicas", b"replicas", "size_mb", b"size_mb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["max_loss_ms", b"max_loss_ms", "name", b"name", "replicas", b"replicas", "replicated_by", b"replicated_by", "size_mb", b"size_mb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

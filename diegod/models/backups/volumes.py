@@ -21,6 +21,10 @@ class OffsiteVolumeError(Exception):
     """A volume's backup, or its restore from a backup, failed. Users see the message."""
 
 
+def gets_backups(volume: Volume) -> bool:
+    return not (volume.driver or volume.replicated_by)
+
+
 def destination_id(destination: BackupDestination) -> str:
     return sha256(without_password(destination.address).encode()).hexdigest()[:12]
 

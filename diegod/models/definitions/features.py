@@ -89,6 +89,11 @@ API_SOCKET_PATH = "/diegod/api/bbs.sock"
 GIT_POLLS = "git-polls"
 #: The key of `metric_tags` that marks a poller and its build. Its value is the client's version.
 GIT_VERSION_TAG = "diegod.git.version"
+#: The cell omits the volume of a replicated database from its backups, and reads its reports. The
+#: brain stops one member at a time.
+DATABASE_MEMBERS = "database-members"
+#: The key of `metric_tags` that marks those members.
+DATABASE_MEMBER_TAG = "diegod.database.member"
 #: The brain stops the instances of a plain volume for a move.
 VOLUME_MOVES = "volume-moves"
 
@@ -195,6 +200,7 @@ _PREDICATE_BY_FEATURE: Mapping[str, Callable[[Definition], bool]] = {
     MOUNT_OPTIONS: _has_mount_options,
     IDLE_INPUT: lambda each: each.container.tty or each.container.keep_stdin_open,
     GIT_POLLS: lambda definition: GIT_VERSION_TAG in definition.metric_tags,
+    DATABASE_MEMBERS: lambda definition: DATABASE_MEMBER_TAG in definition.metric_tags,
     SUBPATHS: lambda definition: any(mount.subpath for mount in definition.volume_mounts),
 }
 

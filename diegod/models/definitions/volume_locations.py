@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from diegod.models.definitions.database_members import replace_command
 from diegod.models.replication.text import unavailable_state
 from diegod.v1.record_pb2 import ActualLrp, PlacementNeeds, Volume, VolumeDriver, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
@@ -84,6 +85,8 @@ def recover_command(volume: Volume, index: int) -> str:
 
     Without --index, the command would recover all lost directories of the volume.
     """
+    if volume.replicated_by:
+        return replace_command(volume)
     is_per_instance = index or len(volume.folders) > 1
     return f"diegod volume recover {volume.name}" + (f" --index {index}" if is_per_instance else "")
 

@@ -7,6 +7,8 @@ service's address.
 
 from collections.abc import Iterable
 
+from diegod.models.definitions.database_members import is_database_member
+from diegod.models.lifecycle.instance_health import passes_status_check
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 
 #: The feature of a brain that applies `update.allow_standbys`.
@@ -16,6 +18,8 @@ STANDBYS = "standbys"
 def is_standby(row: ActualLrp, desired: DesiredLrp) -> bool:
     if not desired.update.allow_standbys or row.routable or row.unhealthy_reason:
         return False
+    if is_database_member(row) and not passes_status_check(row):
+        return False  # it has not caught up
     return row.state == ActualLrp.RUNNING and not row.stopping
 
 

@@ -84,7 +84,13 @@ def _run_tool(
     if isinstance(work, d.LrpDefinition):
         work.container.shm_mb = memory_mb // 2  # for parallel queries and index builds
     omitted = () if tool_command("import_dump")[-1] in command else _IMPORT_FILES
-    for file in sorted(files("diegod.database_tools").iterdir(), key=lambda each: each.name):
+    mount_tools(work, "diegod.database_tools", omitted)
+
+
+def mount_tools(
+    work: d.LrpDefinition | d.TaskDefinition, package: str, omitted: tuple[str, ...] = ()
+) -> None:
+    for file in sorted(files(package).iterdir(), key=lambda each: each.name):
         if file.name.endswith(".py") and not file.name.startswith(omitted):
-            path = f"{layout.TOOLS}/diegod/database_tools/{file.name}"
+            path = f"{layout.TOOLS}/{package.replace('.', '/')}/{file.name}"
             work.volume_mounted_files.add(path=path, content=file.read_text("utf-8"))

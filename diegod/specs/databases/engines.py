@@ -1,6 +1,6 @@
 """The database engines. This interface is private."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from diegod.database_tools.layout import CONSOLE_ROLE, DATABASE
 
@@ -22,6 +22,10 @@ class DatabaseEngine:
     def data_format(self) -> str:
         """Files never move between data formats. This is also a key of the database's secret."""
         return f"{self.name}-{self.major}-debian-{self.debian}"
+
+    def for_members(self) -> "DatabaseEngine":
+        """A single server's image omits these packages, because small servers build it."""
+        return replace(self, packages=(*self.packages, "patroni", "python3-etcd", "etcd-server"))
 
 
 POSTGRES = DatabaseEngine(

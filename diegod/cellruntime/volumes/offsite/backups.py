@@ -43,7 +43,7 @@ from diegod.models.backups.repositories import (
     mark_unrestorable,
     note_failed_restore,
 )
-from diegod.models.backups.volumes import OffsiteVolumeError
+from diegod.models.backups.volumes import OffsiteVolumeError, gets_backups
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.models.replication.text import unavailable_state
@@ -157,7 +157,7 @@ class VolumeBackups:
                 each.volume, folder, folder.index in each.due_indexes
             )
             for each in statuses
-            if not (each.volume.driver or each.volume.removing)
+            if gets_backups(each.volume) and not each.volume.removing
             for folder in each.volume.folders
             if folder.cell_id == self._cell_id
             and not (folder.HasField("refill") or folder.moving_to or unavailable_state(folder))

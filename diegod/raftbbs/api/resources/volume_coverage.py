@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Iterator
 
 from diegod.internal.v1.volume_backup_pb2 import RunVolumeBackupsRequest
 from diegod.models.backups.policy import BackupPolicy
-from diegod.models.backups.volumes import FIRST_BACKUP_S, destination_id
+from diegod.models.backups.volumes import FIRST_BACKUP_S, destination_id, gets_backups
 from diegod.models.definitions.features import VOLUME_REFILLS
 from diegod.models.errors import DomainError
 from diegod.models.timestamps import seconds
@@ -115,7 +115,7 @@ async def _run_on_cells(
 
 def _directories(state: StateView) -> Iterator[tuple[str, VolumeFolder]]:
     for volume in state.scan(Volume):
-        for folder in () if volume.driver or volume.removing else volume.folders:
+        for folder in volume.folders if gets_backups(volume) and not volume.removing else ():
             yield name_of(volume.name, folder.index), folder
 
 

@@ -11,7 +11,7 @@ from diegod.rpc.dialer import Dialer
 from diegod.rpc.methods import method
 from diegod.specs.databases.names import PREFIX
 from diegod.v1.record_pb2 import Cell
-from diegod.v1.volume_pb2 import VolumeStatus
+from diegod.v1.volume_pb2 import DatabaseStatus, VolumeStatus
 
 _LIST = "diegod.internal.v1.DatabaseStatusService/List"
 _TIMEOUT_S = 1.0  # shorter than a client waits for one member
@@ -23,8 +23,9 @@ async def add_databases(
     """Fill in `database`. A cell that does not respond or runs an earlier release adds nothing."""
     by_cell: dict[str, list[VolumeStatus]] = {}
     for each in statuses:
-        if each.volume.name.startswith(PREFIX) and each.volume.folders:
-            by_cell.setdefault(each.volume.folders[0].cell_id, []).append(each)
+        if each.volume.name.startswith(PREFIX):
+            for cell_id in {directory.cell_id for directory in each.volume.folders}:
+                by_cell.setdefault(cell_id, []).append(each)
     with handle.state() as state:
         cells = [state.cell(each) for each in by_cell]
 
@@ -34,6 +35,18 @@ async def add_databases(
             reply = await dialer.call(cell.address, method(_LIST), request, _TIMEOUT_S)
             for status in by_cell[cell.cell_id]:
                 if status.volume.name in reply.by_volume:
-                    status.database.MergeFrom(reply.by_volume[status.volume.name])
+                    _merge(status, reply.by_volume[status.volume.name])
 
     await asyncio.gather(*(query(cell) for cell in cells if cell and cell.state == Cell.PRESENT))
+
+
+def _merge(status: VolumeStatus, server: DatabaseStatus) -> None:
+    """Of several members, the primary has the report. A replaced primary has no standby."""
+
+    def rank(each: DatabaseStatus) -> tuple[int, bool]:
+        return sum(bool(x.role) for x in each.report.replication.members), each.HasField("report")
+
+    status.database.SetInParent()
+    status.database.alarms.extend(server.alarms)
+    if rank(server) > rank(status.database):
+        status.database.report.CopyFrom(server.report)

@@ -7,7 +7,7 @@ from diegod.internal.v1.command_pb2 import StoredBackups
 from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryRequest as OpenRequest
 from diegod.models.backups.destinations import domain_repository
 from diegod.models.backups.repositories import is_check_due
-from diegod.models.backups.volumes import destination_id, due_at
+from diegod.models.backups.volumes import destination_id, due_at, gets_backups
 from diegod.models.definitions.volume_locations import recover_command
 from diegod.models.errors import DomainError, Reason
 from diegod.models.timestamps import NS_PER_S, stamp
@@ -112,7 +112,7 @@ def add_backup_plan(state: StateView, statuses: Iterable[api.VolumeStatus], now:
     stored, policy = stored_backups(state), backup_policy(state)
     destination = destination_id(stored.destination)
     for status in statuses if stored.destination.address else ():
-        status.has_offsite_repository = not status.volume.driver
+        status.has_offsite_repository = gets_backups(status.volume)
         damaged = repository_state(stored, status.volume.domain).damaged_ids
         for folder in status.volume.folders if status.has_offsite_repository else ():
             if stored.is_scheduled and due_at(folder, destination, policy, damaged) <= now:

@@ -25,7 +25,7 @@ from diegod.raftbbs.api.resources.volume_lag import add_lag
 from diegod.raftbbs.api.resources.volume_moves import add_progress
 from diegod.raftbbs.api.resources.volume_refills import add_refill_tasks, refill_problems
 from diegod.raftbbs.api.resources.volume_repositories import add_backup_plan
-from diegod.raftbbs.core.formats import FORMAT_5
+from diegod.raftbbs.core.formats import FORMAT_5, FORMAT_6
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -164,6 +164,11 @@ class VolumeService:
     ) -> api.UpdateVolumeReply:
         problems = [*rules.guid("name", request.name)]
         problems += option_problems(request.size_mb, request.replicas, request.max_loss_ms)
+        if request.replicated_by:
+            problems += rules.guid("replicated_by", request.replicated_by)
+            if not self._handle.has_format(FORMAT_6):
+                why = "needs cluster format 6: upgrade every BBS member first"
+                problems.append(Problem("replicated_by", why))
         if problems:
             raise invalid(problems)
         await admit_update(self._handle, request.name, request.replicas, request.size_mb)
@@ -174,6 +179,7 @@ class VolumeService:
             size_mb=request.size_mb,
             replicas=request.replicas,
             max_loss_ms=request.max_loss_ms,
+            replicated_by=request.replicated_by,
         )
         outcome = await self._handle.write(caller, request, c.Command(update_volume=update))
         return api.UpdateVolumeReply(volume=outcome.volume)

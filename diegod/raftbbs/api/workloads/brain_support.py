@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping
 
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
+from diegod.models.definitions.features import DATABASE_MEMBER_TAG, DATABASE_MEMBERS
 from diegod.models.errors import Problem
 from diegod.models.lifecycle.autoscaling import AUTOSCALING
 from diegod.models.lifecycle.dependencies import WAITING_VERSIONS
@@ -18,6 +19,7 @@ _FIELDS: dict[str, tuple[Callable[[LrpDefinition], object], str]] = {
     "container.network_of": (lambda lrp: lrp.container.network_of, WAITING_VERSIONS),
     "published_ports": (lambda lrp: lrp.published_ports, WAITING_VERSIONS),
     "autoscale": (lambda lrp: lrp.HasField("autoscale"), AUTOSCALING),
+    DATABASE_MEMBER_TAG: (lambda lrp: DATABASE_MEMBER_TAG in lrp.metric_tags, DATABASE_MEMBERS),
 }
 
 

@@ -8,6 +8,7 @@ a failed refill changes nothing, and a cell that returns in time continues with 
 """
 
 from diegod.internal.v1 import command_pb2 as c
+from diegod.models.definitions.database_members import replace_command
 from diegod.models.definitions.features import REPLICATED_VOLUMES, VOLUME_REFILLS
 from diegod.models.definitions.volume_locations import has_driver, refill_state
 from diegod.models.errors import Reason
@@ -32,6 +33,9 @@ def recover(view: View, command: c.RecoverVolume, context: CommandContext) -> De
     refill, subject = command.refill, f"directory {folder.index} of volume {volume.name}"
     if volume.shared:
         return conflict(f"{subject} cannot be refilled: it is in shared storage")
+    if volume.replicated_by:
+        fix = f"Use diegod db restore, or for a lost machine: {replace_command(volume)}"
+        return conflict(f"{subject} belongs to a replicated database. {fix}")
     is_intact = not folder.lost and present_cell(view, folder.cell_id) is not None
     if is_intact and not refill.replace:
         return conflict(f"{subject} is not lost: it is on cell {folder.cell_id}")
@@ -131,6 +135,11 @@ def on_new_epoch(volume: Volume, opening: Opening, revision: int) -> Carried:
         return Carried.CHANGED if is_changed else Carried.UNCHANGED
     if volume.removing:
         return Carried.DROPPED
+    if volume.replicated_by:  # its members restore one backup from their own repository
+        volume.given_up_indexes[:] = sorted(
+            {*volume.given_up_indexes, *(x.index for x in volume.folders)}
+        )
+        del volume.folders[:]
     if not volume.folders:
         volume.cell_id = ""
     for folder in volume.folders:

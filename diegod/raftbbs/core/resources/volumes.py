@@ -12,6 +12,7 @@ Does not belong here: how volumes affect placement (the brain), which drivers ex
 from typing import Any
 
 from diegod.internal.v1 import command_pb2 as c
+from diegod.models.definitions.database_members import machine_problem
 from diegod.models.definitions.volume_locations import has_driver
 from diegod.models.errors import Reason
 from diegod.models.timestamps import stamp
@@ -171,6 +172,8 @@ def use(view: View, command: c.UseVolume, context: CommandContext) -> Decision:
         return Unchanged(volume)
     if volume.replicas > 1 and (refusal := reject_cell(view, context.caller_id)):
         return refusal
+    if refusal := _on_used_machine(view, volume, command.index, context.caller_id):
+        return refusal
     folder = VolumeFolder(
         index=command.index,
         cell_id=context.caller_id,
@@ -240,6 +243,12 @@ def _without_driver(view: View, volume: Volume, cell_id: str) -> Refused | None:
     )
 
 
+def _on_used_machine(view: View, volume: Volume, index: int, cell_id: str) -> Refused | None:
+    cell = view.cell(cell_id) if volume.replicated_by else None
+    why = cell and machine_problem(volume, index, cell, view.cell)
+    return Refused(Reason.RESOURCE_CONFLICT, f"volume {volume.name}: {why}") if why else None
+
+
 def move(view: View, command: c.MoveVolume, context: CommandContext) -> Decision:
     """Its data stays where it is until the other cell has all of it."""
     volume, to = view.volume(command.name), command.cell_id
@@ -254,7 +263,9 @@ def move(view: View, command: c.MoveVolume, context: CommandContext) -> Decision
             f"volume {volume.name} does not need to be moved: every cell with the volume driver "
             f"{volume.driver} can access its data",
         )
-    if refusal := _without_driver(view, volume, to):
+    if refusal := _without_driver(view, volume, to) or _on_used_machine(
+        view, volume, command.index, to
+    ):
         return refusal
     folder = next((each for each in volume.folders if each.index == command.index), None)
     is_in_pool = folder is not None and folder.replication.active

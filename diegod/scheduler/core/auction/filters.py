@@ -14,8 +14,15 @@ import numpy as np
 from diegod.contracts.strategy import CellColumns, Ints, Mask, PlacementFilter, Work
 from diegod.models.definitions import features, host_access
 from diegod.models.definitions.constraints import parse_constraint
+from diegod.models.definitions.database_members import machine_problem
 from diegod.models.definitions.host_folders import denial_reason
-from diegod.models.definitions.volume_locations import driver_problem, place_of, reserved_cells
+from diegod.models.definitions.volume_locations import (
+    VolumeNeed,
+    directory_of,
+    driver_problem,
+    place_of,
+    reserved_cells,
+)
 from diegod.models.network.published_ports import PortClaim, first_overlap, fixed_claims
 from diegod.models.replication.mounts import combination_problem
 from diegod.scheduler.core.auction.grant_filters import GrantsFilter, PathLocationsFilter
@@ -326,6 +333,8 @@ class VolumesFilter(_YesOrNo):
                 admitted &= _mask([cell_id == place.cell_id for cell_id in cells.cell_ids])
             if reserved := reserved_cells(cells.volumes, need, work.max_per_cell):
                 admitted &= _mask([cell_id not in reserved for cell_id in cells.cell_ids])
+            if problems := _machine_problems(cells, need):
+                admitted &= _mask([not each for each in problems])
             if place.needs_pool:
                 admitted &= _mask([_has_pool(each) for each in cells.records])
             if place.driver:
@@ -357,7 +366,18 @@ class VolumesFilter(_YesOrNo):
             if cells.cell_ids[row] in reserved_cells(cells.volumes, need, work.max_per_cell):
                 why = "the directories of other instances count towards max_per_cell"
                 return f"a place for volume {need.volume} ({why})"
+            if (problems := _machine_problems(cells, need)) and problems[row]:
+                return f"a place for volume {need.volume} ({problems[row]})"
         return "its volumes"
+
+
+def _machine_problems(cells: CellColumns, need: VolumeNeed) -> list[str]:
+    """Return an entry for each cell if this is a new directory of a replicated database."""
+    volume = cells.volumes.get(need.volume)
+    if volume is None or not volume.replicated_by or directory_of(volume, need.index):
+        return []
+    by_id = {each.cell_id: each for each in cells.records}
+    return [machine_problem(volume, need.index, each, by_id.get) for each in cells.records]
 
 
 class CapacityFilter:

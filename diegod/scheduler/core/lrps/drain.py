@@ -4,8 +4,11 @@ The replacement runs before the old instance stops, for at most `max_in_flight` 
 at a time. If an LRP's instances must stop before their replacements start, they stop one at a time,
 each only while all others run. Standbys move before ready instances. Instances with data on the
 cell do not move. At the drain deadline, all remaining instances are stopped.
+
+A member of a replicated database stops as soon as the others have caught up, and never earlier.
 """
 
+from diegod.models.definitions.database_members import is_database_member
 from diegod.models.definitions.volume_locations import is_tied
 from diegod.models.lifecycle.standbys import is_ready_or_standby
 from diegod.models.settings.needed_grants import needed_grants
@@ -35,7 +38,10 @@ def _drain_slot(process: ProcessInstances, slot: Slot, moving: int) -> None:
     row = slot.ordinary
     assert row is not None
     why = f"cell {row.cell_id} is being drained"
-    if row.state == ActualLrp.CLAIMED:
+    if _has_other_members(process, row):
+        if not process.unserved_elsewhere(slot):
+            process.end(row, why)
+    elif row.state == ActualLrp.CLAIMED:
         process.end(row, why)
     elif process.is_past_deadline(row):
         process.end(row, f"the drain deadline of cell {row.cell_id} has passed")
@@ -47,6 +53,10 @@ def _drain_slot(process: ProcessInstances, slot: Slot, moving: int) -> None:
         and process.has_only_ordinary(slot)
     ):
         process.start_evacuation(slot, row, why)
+
+
+def _has_other_members(process: ProcessInstances, row: ActualLrp) -> bool:
+    return is_database_member(row) and process.desired.instances > 1
 
 
 def _is_ready(slot: Slot) -> bool:
@@ -63,7 +73,7 @@ def _has_to_move(process: ProcessInstances, slot: Slot) -> bool:
         return False  # its cell stops it when the owner of its network has moved
     is_kept = is_tied(process.snapshot.volumes, process.desired.needs)
     is_kept = is_kept or process.snapshot.settings.is_tied(cell, needed_grants(row.needs))
-    if is_kept and not process.is_past_deadline(row):
+    if is_kept and not (_has_other_members(process, row) or process.is_past_deadline(row)):
         return False  # no other cell has its data
     if row.state == ActualLrp.CLAIMED:
         return not process.is_old(row)  # the rollout stops an outdated one anyway

@@ -1,0 +1,165 @@
+"""Measures the state of this member, and writes it for its checks and for its cell."""
+
+import json
+import math
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from diegod.database_tools import archiving, layout, postgres, system
+from diegod.database_tools.archive import SEGMENT_BYTES, TIMELINE_SEGMENTS, segment_of
+from diegod.database_tools.members import etcd, patroni, peers, rules
+from diegod.database_tools.members.primary import PrimaryDuties
+from diegod.database_tools.members.rules import MemberState
+from diegod.database_tools.serve import measure
+from diegod.database_tools.sql import query
+from diegod.database_tools.system import DatabaseToolError
+
+_STANDBYS = """
+    select application_name, sync_state, greatest(0, pg_current_wal_flush_lsn() - replay_lsn)
+        from pg_stat_replication where state = 'streaming' and replay_lsn is not null
+"""
+_TRIAL_KEY = "/diegod/trial"
+_MEASURE_EVERY_S = 30
+_STALLED_S = 20
+
+
+class MemberMonitor:
+    def __init__(self, duties: PrimaryDuties) -> None:
+        self.have_all_caught_up = False
+        self.can_fail_over = False  # only for the primary
+        self.needs_copy = False
+        self._duties = duties
+        self._problem = "it is starting"
+        self._measured: dict[str, Any] = {}
+        self._replication: dict[str, Any] | None = None
+        self._replayed, self._replayed_at = 0, system.monotonic()
+
+    def state(self) -> MemberState:
+        if not Path(layout.MEMBER_FILE).exists():
+            return MemberState.EMPTY
+        return MemberState.BEHIND if self._problem else MemberState.CURRENT
+
+    def keep_checking(self) -> None:
+        while True:
+            problem = ""
+            try:
+                self._check()
+            except Exception as error:  # the thread must continue
+                problem, self.can_fail_over, self._replication = str(error), False, None
+            if bool(problem) != bool(self._problem):
+                system.log(f"this member is behind: {problem}" if problem else "it has caught up")
+            self._problem = problem
+            with suppress(OSError):  # the cell reports a full disk
+                self._publish()
+            system.sleep(2 if Path(layout.READY_FILE).exists() else 1)
+
+    def keep_measuring(self) -> None:
+        """This has its own thread, because it is slow for a large database."""
+        measured_at = -math.inf
+        while True:
+            if not self._duties.are_active:
+                self._measured = {}
+            is_due = system.monotonic() > measured_at + _MEASURE_EVERY_S
+            with suppress(DatabaseToolError, OSError, ValueError):
+                if self._duties.are_active and (is_due or not self._measured):
+                    self._measured = measure(postgres)
+                if is_due and not self._problem:
+                    _share_trial()
+            measured_at = system.monotonic() if is_due else measured_at
+            system.sleep(0.5)
+
+    def _check(self) -> None:
+        """Raises DatabaseToolError unless this member is current."""
+        if not Path(layout.PGDATA).exists():
+            raise DatabaseToolError("it has no copy of the database yet")
+        members = {each["name"]: each for each in patroni.call("/cluster")["members"]}
+        self.have_all_caught_up = sum(map(rules.has_caught_up, members.values())) == layout.MEMBERS
+        candidates = [name for name, each in members.items() if each["role"] == "sync_standby"]
+        if members.keys() - {rules.member_name(peers.own_index())}:
+            _end_single_server()
+        if is_primary := self._duties.are_active:
+            self._check_primary(candidates)
+        else:
+            self.can_fail_over, self._replication = False, None
+            self._check_standby(members)
+        if not etcd.has_data():
+            raise DatabaseToolError("it joins etcd when all members have caught up")
+        etcd.require_vote()
+        if is_primary or candidates or not patroni.call("/config").get("synchronous_mode"):
+            Path(layout.READY_FILE).touch()
+
+    def _check_primary(self, candidates: list[str]) -> None:
+        others = {each: peers.state_of(each) for each in peers.other_indexes()}
+        rows = (each.split("|") for each in query(_STANDBYS, timeout_s=5).splitlines())
+        streaming = {x: rules.StreamingStandby(mode == "sync", int(lag)) for x, mode, lag in rows}
+        config = patroni.call("/config")
+        report = rules.replication_report(peers.own_index(), others, streaming, candidates, config)
+        self._replication, self.can_fail_over = report, not report["failover_obstacle"]
+        if {*others.values()} == {MemberState.CURRENT}:
+            if config.get(patroni.CONVERTING):
+                patroni.call("/config", {"synchronous_mode_strict": True, patroni.CONVERTING: None})
+            # A new leader of etcd extends all leases, which would delay a failover.
+            etcd.hand_over(sorted(others, key=lambda each: rules.member_name(each) in candidates))
+
+    def _check_standby(self, members: dict[str, Any]) -> None:
+        status = patroni.call("/patroni")
+        own = members.pop(rules.member_name(peers.own_index()), None)
+        leader = next((each for each in members.values() if each["role"] == "leader"), None)
+        replayed = status.get("xlog", {}).get("replayed_location") or 0
+        if replayed != self._replayed or leader is None:
+            self._replayed, self._replayed_at = replayed, system.monotonic()
+        if leader is None or own is None:
+            raise DatabaseToolError("no member is the primary")
+        if status.get("replication_state") != "streaming":
+            is_stalled = replayed and system.monotonic() > self._replayed_at + _STALLED_S
+            if is_stalled and own["role"] == "replica":
+                self.needs_copy = replayed // SEGMENT_BYTES < _oldest_segment(leader["host"])
+            raise DatabaseToolError(f"it receives no WAL, and PostgreSQL is {status['state']}")
+        self._duties.has_current_secret = False
+        if not rules.has_caught_up(own):
+            raise DatabaseToolError("it is replaying WAL")
+
+    def _publish(self) -> None:
+        if self._problem:
+            Path(layout.CURRENT_FILE).unlink(missing_ok=True)
+        else:
+            Path(layout.CURRENT_FILE).touch()
+        Path(layout.PROBLEM_FILE).write_text(self._problem, "utf-8")
+        report: dict[str, Any] = {}
+        if self._duties.are_active and (measured := self._measured):
+            replication = self._replication or {
+                "members": [{"index": peers.own_index(), "role": "PRIMARY"}],
+                "failover_obstacle": f"the primary cannot check the others: {self._problem}",
+            }
+            report = measured | {"recovery": archiving.measure(), "replication": replication}
+        report["checked_at"] = system.timestamp(system.now())
+        # It is not synced, because that would delay commits.
+        new = Path(layout.VOLUME, f"{layout.REPORT_NAME}.new")
+        new.write_text(json.dumps(report), "utf-8")
+        new.replace(new.with_suffix(""))
+
+
+def _end_single_server() -> None:
+    """From now on, another member can have newer data than a converted directory."""
+    if Path(layout.CONVERTING_FILE).exists():
+        system.rename(layout.CONVERTING_FILE, layout.MEMBER_FILE)
+
+
+def _oldest_segment(host: str) -> int:
+    """Return the number of the oldest WAL segment that the primary still has."""
+    source = f"host={host} user={patroni.ROLE} dbname=postgres target_session_attrs=primary"
+    psql = ("env", f"PGPASSFILE={layout.RUNTIME}/pgpass", "psql", "-XAtw", source, "-c")
+    names = system.run(*psql, "select pg_ls_dir('pg_wal', true, false)", timeout_s=10).split()
+    return min(each % TIMELINE_SEGMENTS for each in map(segment_of, names) if each)
+
+
+def _share_trial() -> None:
+    """The trial restore writes its result to the directory of member 0."""
+    file, shared = Path(archiving.TRIAL_FILE), etcd.read(_TRIAL_KEY) or "{}"
+    own = file.read_text("utf-8") if file.exists() else "{}"
+    own_at, shared_at = (json.loads(each).get("trial_at", "") for each in (own, shared))
+    if own_at > shared_at:
+        etcd.write(_TRIAL_KEY, own)
+    elif shared_at > own_at:
+        system.write_file(str(file), shared)

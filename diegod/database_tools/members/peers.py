@@ -1,0 +1,71 @@
+"""The addresses of the members, and the requests between them."""
+
+import json
+import os
+import socket
+import ssl
+from collections.abc import Callable
+from contextlib import closing, suppress
+from functools import cache
+from http.client import HTTPException, HTTPSConnection
+from typing import Any
+
+from diegod.database_tools.layout import MEMBER_KEY, MEMBERS, SECRETS, member_host
+from diegod.database_tools.members.rules import MemberState
+from diegod.database_tools.system import DatabaseToolError
+
+#: Has the key and the certificate that all members share. No other certificate is accepted.
+CERTIFICATE = f"{SECRETS}/{MEMBER_KEY}"
+_STATE_PORT = 2381
+
+
+def own_index() -> int:
+    return int(os.environ["INSTANCE_INDEX"])
+
+
+def other_indexes() -> list[int]:
+    return [each for each in range(MEMBERS) if each != own_index()]
+
+
+def host(index: int) -> str:
+    return member_host(os.environ["DATABASE_NAME"], index)
+
+
+def nearest_host(index: int) -> str:
+    return "127.0.0.1" if index == own_index() else host(index)
+
+
+@cache
+def _tls() -> ssl.SSLContext:
+    context = ssl.create_default_context(cafile=CERTIFICATE)
+    context.load_cert_chain(CERTIFICATE)
+    return context
+
+
+def request(index: int, port: int, method: str, path: str, body: object = None) -> Any:
+    """Return the JSON reply. Raises DatabaseToolError."""
+    try:
+        with closing(HTTPSConnection(nearest_host(index), port, timeout=3, context=_tls())) as link:
+            link.request(method, path, None if body is None else json.dumps(body))
+            reply = link.getresponse()
+            if reply.status != 200:
+                raise HTTPException(f"{reply.status} {reply.read(200).decode(errors='replace')}")
+            return json.load(reply)
+    except (OSError, HTTPException, ValueError) as error:
+        raise DatabaseToolError(f"{path} of member {index}: {error}") from None
+
+
+def serve_state(state: Callable[[], MemberState]) -> None:
+    """Send one word to each client, also while etcd has no majority. Runs forever."""
+    with socket.create_server(("", _STATE_PORT)) as server:
+        while True:
+            with suppress(OSError), server.accept()[0] as client:
+                client.sendall(state().encode())
+
+
+def state_of(index: int) -> MemberState:
+    try:
+        with socket.create_connection((host(index), _STATE_PORT), 2) as link:
+            return MemberState(link.recv(32).decode())
+    except (OSError, ValueError):
+        return MemberState.UNREACHABLE

@@ -1,0 +1,100 @@
+"""Admits apps and runs the repository's jobs for as long as PostgreSQL is the primary.
+
+As a program, it runs those jobs.
+"""
+
+import os
+import signal
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from diegod.database_tools import archiving, postgres, system
+from diegod.database_tools.layout import OWNER_ROLE, PGDATA, PRIMARY_FILE
+from diegod.database_tools.members import patroni
+from diegod.database_tools.roles import stored_passwords
+from diegod.database_tools.sql import query
+
+if TYPE_CHECKING:
+    from subprocess import Popen
+
+_DISCONNECT_APPS = f"""
+    select pg_reload_conf();
+    select pg_terminate_backend(pid) from pg_stat_activity where client_addr is not null
+        and pg_has_role(usesysid, '{OWNER_ROLE}', 'member') and pg_is_in_recovery();
+"""
+
+
+class PrimaryDuties:
+    def __init__(self) -> None:
+        #: False once another member could have changed the roles since this one read the secret.
+        self.has_current_secret = True
+        self._jobs: Popen[bytes] | None = None
+
+    @property
+    def are_active(self) -> bool:
+        return self._jobs is not None
+
+    def update(self) -> None:
+        is_primary = postgres.is_ready() and not Path(PGDATA, "standby.signal").exists()
+        if not is_primary:
+            self.stop()
+        elif self._jobs is None:
+            try:
+                self._start()
+            except system.DatabaseToolError as error:
+                patroni.write_access(admits_apps=False)
+                system.log(f"cannot admit apps yet: {error}")
+        elif self._jobs.poll() is not None:
+            self._start_jobs()
+
+    def _start(self) -> None:
+        if not postgres.accepts_writes():
+            return
+        if self.has_current_secret:
+            without_standby = "set synchronous_commit = local;"
+            query(without_standby + patroni.role_script())
+            postgres.apply_roles(stored_passwords(), without_standby)
+            self.has_current_secret = False
+        patroni.write_access(admits_apps=True)
+        query("select pg_reload_conf()")
+        Path(PRIMARY_FILE).touch()
+        Path(archiving.STATE_FILE).unlink(missing_ok=True)
+        self._start_jobs()
+        system.log("this member is the primary")
+
+    def _start_jobs(self) -> None:
+        self._stop_jobs()
+        self._jobs = system.start("setsid", "python3", "-SP", "-m", __name__)
+
+    def _stop_jobs(self) -> None:
+        if self._jobs is not None:
+            self._jobs.kill()
+            with suppress(ProcessLookupError):
+                os.killpg(self._jobs.pid, signal.SIGKILL)
+            self._jobs.wait()
+
+    def stop(self) -> None:
+        """A pool would retain a read-only connection to the former primary."""
+        if self._jobs is None:
+            return
+        Path(PRIMARY_FILE).unlink()
+        self._stop_jobs()
+        self._jobs = None
+        system.log("this member is no longer the primary")
+        patroni.write_access(admits_apps=False)
+        with suppress(OSError, ValueError, IndexError):  # it has not restarted yet
+            os.kill(int(postgres.PID_FILE.read_text("utf-8").split()[0]), signal.SIGHUP)
+        if postgres.is_ready():
+            with suppress(system.DatabaseToolError):
+                query(_DISCONNECT_APPS, timeout_s=5)
+
+
+def main() -> None:
+    system.sleep(3)  # a standby must reconnect first, and would otherwise wait for a WAL switch
+    archiving.RepositoryJobs().start()
+    signal.pause()
+
+
+if __name__ == "__main__":
+    system.run_main(main)

@@ -1,0 +1,84 @@
+"""Checks that the cluster has the machines which a replicated database needs."""
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from diegod.database_tools.layout import MEMBERS
+from diegod.deploy.checks.capacity import (
+    accepts_workloads,
+    capacity_for,
+    free_quota_mb,
+    image_cells,
+    require_quota,
+)
+from diegod.deploy.databases.reachability import tunnel_warning
+from diegod.deploy.errors import DeployError
+from diegod.deploy.lookup.workloads import caller_domain
+from diegod.models.definitions.database_members import share_machine
+from diegod.models.definitions.features import DATABASE_MEMBERS, missing_features_reason
+from diegod.models.errors import Reason
+from diegod.status.quorum import cells_needed_for_quorum
+from diegod.v1.cell_pb2 import CellStatus
+from diegod.v1.definition_pb2 import TaskDefinition
+from diegod.v1.record_pb2 import Cell
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+async def require_machines(
+    client: "Client", name: str, memory_mb: int, own: Sequence[str] = (), reserved_mb: int = 0
+) -> list[Cell]:
+    """Return the cells that can run a member, or raise DeployError if they are too few.
+
+    The cells `own` already have a member's data, and `reserved_mb` of memory for it.
+    """
+    listed = image_cells(await client.cells.list())
+    arches = [x.cell.arch for x in listed if x.cell.cell_id in own] or [x.cell.arch for x in listed]
+    usable, details = list[Cell](), []
+    for each in sorted(listed, key=lambda each: each.cell.cell_id not in own):
+        cell, is_own = each.cell, each.cell.cell_id in own
+        why = await _obstacle(client, each, memory_mb - reserved_mb * is_own)
+        if cell.arch != (arch := max(arches, key=arches.count)):
+            why = f"has the architecture {cell.arch}, and the others have {arch}"
+        if same := next((other for other in usable if share_machine(cell, other)), None):
+            why = f"is on the same machine as {same.cell_id}"
+        if why and is_own:
+            raise DeployError(Reason.NOT_PLACED, f"{name} has data on {cell.cell_id}, which {why}")
+        details += [f"cell {cell.cell_id} {why}"] if why else []
+        usable += [] if why else [cell]
+    if len(usable) < MEMBERS:
+        raise DeployError(
+            Reason.NOT_PLACED,
+            f"{name} needs {MEMBERS} machines, but only {len(usable)} can run it. Two of three "
+            "must agree on the primary, and store each commit. Run: diegod machine add",
+            details,
+        )
+    network, domain = await client.network(), caller_domain(client)
+    for cell in usable:
+        if why := tunnel_warning(name, cell.cell_id, network, {x.cell_id for x in usable}):
+            raise DeployError(Reason.NOT_PLACED, why.removeprefix("warning: "))
+    if (quota_mb := await free_quota_mb(client, domain)) is not None and memory_mb > 0:
+        counted = MEMBERS if own[1:] else len(own)  # a lost member still counts
+        require_quota(domain, "the database", MEMBERS * memory_mb, quota_mb + counted * reserved_mb)
+    return usable
+
+
+async def _obstacle(client: "Client", status: CellStatus, memory_mb: int) -> str:
+    if not accepts_workloads(status.cell):
+        return "is missing, cordoned or unhealthy. See diegod cell ls"
+    if why := missing_features_reason(status.cell.features, [DATABASE_MEMBERS]):
+        return why
+    _, free = await capacity_for(client, [status], TaskDefinition(memory_mb=max(1, memory_mb)))
+    lacking_mb = memory_mb - free.memory_mb
+    return f"lacks {lacking_mb} MB of memory for it" if lacking_mb > 0 else ""
+
+
+async def require_bbs_majority(client: "Client", cells: Sequence[Cell]) -> None:
+    if needed := cells_needed_for_quorum((await client.bbs_status()).members, cells):
+        raise DeployError(
+            Reason.NOT_PLACED,
+            f"apps could not reach a new primary after the loss of {' or '.join(sorted(needed))}, "
+            "because the BBS would have no majority. Run three BBS members on separate machines: "
+            "diegod machine add --role bbs",
+        )
