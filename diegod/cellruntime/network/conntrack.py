@@ -16,7 +16,8 @@ from diegod.world.conntrack import change_entries
 
 _ENTRY = re.compile(
     r"^(?P<protocol>tcp|udp) +\d+ \d+ (?:(?P<state>[A-Z_0-9]+) )?"
-    r"src=(?P<source>\S+) dst=(?P<destination>\S+) sport=\d+ dport=(?P<port>\d+) .*?"
+    r"src=(?P<source>\S+) dst=(?P<destination>\S+) sport=(?P<source_port>\d+) "
+    r"dport=(?P<port>\d+) .*?"
     r"src=(?P<target>\S+) dst=\S+ sport=(?P<target_port>\d+) (?:.*mark=(?P<mark>\d+))?",
     re.MULTILINE,
 )
@@ -43,10 +44,12 @@ class FlowAction(Enum):
     CUT = "cut"  # its next packet, in either direction, is answered with a reset
 
 
-def parse_flows(listing: str) -> Iterator[TrackedFlow]:
+def parse_flows(listing: str) -> dict[TrackedFlow, list[int]]:
+    """Return each flow with its source ports."""
+    found: dict[TrackedFlow, list[int]] = {}
     for entry in _ENTRY.finditer(listing):
         if entry["state"] not in _CLOSED:
-            yield TrackedFlow(
+            flow = TrackedFlow(
                 entry["protocol"],
                 entry["source"],
                 entry["destination"],
@@ -56,11 +59,13 @@ def parse_flows(listing: str) -> Iterator[TrackedFlow]:
                 entry["state"] == _UNANSWERED,
                 int(entry["mark"] or 0),
             )
+            found.setdefault(flow, []).append(int(entry["source_port"]))
+    return found
 
 
-def list_flows(subnets: Iterable[str]) -> set[TrackedFlow]:
+def list_flows(subnets: Iterable[str]) -> dict[TrackedFlow, list[int]]:
     """Return the connections from these subnets. Blocking. Raises NetworkError."""
-    found: set[TrackedFlow] = set()
+    found: dict[TrackedFlow, list[int]] = {}
     for subnet in subnets:
         family = "ipv6" if ":" in subnet else "ipv4"
         listing = programs.run_blocking("conntrack", ["-L", "-f", family, "--orig-src", subnet])

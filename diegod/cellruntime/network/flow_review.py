@@ -10,6 +10,7 @@ from diegod.cellruntime.network import conntrack
 from diegod.cellruntime.network.conntrack import FlowAction, TrackedFlow
 from diegod.cellruntime.network.forwarding_plan import ForwardingPlan
 from diegod.cellruntime.network.programs import NetworkError
+from diegod.cellruntime.network.tcp_wakeups import wake_clients
 from diegod.contracts.network import BridgeNetwork
 from diegod.models.network.container_ipv6 import ipv6_subnet_of
 
@@ -78,4 +79,8 @@ class FlowReview:
 
         async with self.plan_lock:
             commands = conntrack.commands(flows, judge)
+            established = (x for x in flows if x.protocol == "tcp" and not x.is_unanswered)
+            broken = [each for each in established if judge_target(each) is FlowAction.FORGET]
         await asyncio.to_thread(conntrack.run_commands, commands)
+        if broken:
+            await asyncio.to_thread(wake_clients, [(x, port) for x in broken for port in flows[x]])

@@ -52,4 +52,4 @@ def test_all_flows_are_forgotten_while_some_expire(host):
             send_from(0)
             time.sleep(0.0002)
         conntrack.run_commands(commands)
-        assert conntrack.list_flows(SUBNETS) == set()
+        assert conntrack.list_flows(SUBNETS) == {}

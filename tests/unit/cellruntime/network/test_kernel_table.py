@@ -13,6 +13,7 @@ from diegod.cellruntime.network.liveness import Reach
 from diegod.cellruntime.network.ruleset import RuleFrame
 from diegod.cellruntime.network.service_counts import ServiceCounts
 from diegod.cellruntime.network.table import KernelTable
+from diegod.cellruntime.network.tcp_wakeups import wake_clients
 from diegod.cellruntime.network.tunnels import tunnel_names
 from diegod.contracts.network import BridgeNetwork
 from diegod.models.network.container_ipv6 import ipv6_of
@@ -118,6 +119,27 @@ def test_connections_between_the_containers_of_one_bridge(any_host):
             assert not is_refused(shop, address, 9000)
     counts = any_host.run(ServiceCounts(any_host.table, view.plan.service_at).read(view.directory))
     assert counts == {"web": RequestCounts(requests=9, failed=1)}
+
+
+@pytest.mark.parametrize("has_successor", [False, True])
+def test_a_waiting_client_gets_a_reset_when_its_server_is_lost(any_host, has_successor):
+    shop, server, _ = (any_host.container(slot) for slot in (2, 5, 6))
+    view = ClusterView([container(2), container(5), container(6)])
+    any_host.write(view.receive(service(), instance(1, 5)))
+    with server.socket(socket.SOCK_STREAM) as listener, shop.socket(socket.SOCK_STREAM) as client:
+        listener.bind(("", 80))
+        listener.listen()
+        client.settimeout(5)
+        client.connect((VIP, 80))
+        server.run("ip link set eth0 down")
+        any_host.write(view.receive(gone(1, 5), *[instance(1, 6)] * has_successor))
+        with any_host.namespace.entered():
+            [(flow, [port])] = conntrack.list_flows([BRIDGE.subnet]).items()
+        any_host.review(lambda _: conntrack.FlowAction.FORGET)
+        with any_host.namespace.entered():
+            wake_clients([(flow, port)])
+        with pytest.raises(ConnectionResetError):
+            client.recv(1)
 
 
 @pytest.mark.parametrize("address", [VIP, "10.48.1.5"])
