@@ -1,7 +1,6 @@
 """The background jobs of a PostgreSQL server that fill and measure its repository.
 
 Each job has a thread, so that a slow repository delays neither the others nor the report.
-As a program, it takes a backup now.
 """
 
 import json
@@ -213,17 +212,3 @@ def _back_up_locally(kind: str) -> None:
         for backup in _LOCAL.glob("backup/db/[0-9]*"):
             if not (backup / "backup.manifest").exists():
                 shutil.rmtree(backup, ignore_errors=True)
-
-
-def main() -> None:
-    """The server's own backup holds a lock, so this waits for it."""
-    while json.loads(pgbackrest.call("info", "--output=json"))[0]["status"]["lock"]["backup"][
-        "held"
-    ]:
-        system.sleep(5)
-    pgbackrest.call("stanza-create")
-    pgbackrest.call("backup", "--type=diff", timeout_s=DAY_S)
-
-
-if __name__ == "__main__":
-    system.run_main(main)

@@ -37,6 +37,8 @@ def roll_forward() -> None:
         try:
             _catch_up(is_copy=is_copy, was_used=was_used, is_retry=last[0] == _UNFINISHED)
         except DatabaseToolError as error:
+            if pgbackrest.is_replicated() and not Path(PGDATA).exists():
+                raise DatabaseToolError(f"cannot restore {address}: {error}") from None
             raise DatabaseToolError(
                 f"the volume can be older than the repository {address}, and cannot be updated "
                 f"from it: {error}. Repair the repository. To give up its later writes "

@@ -8,7 +8,7 @@ import typer
 from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
-from diegod.cli.volume.group import IndexOption, NameArgument, app, find
+from diegod.cli.volume.group import IndexOption, NameArgument, app, find, reject_members
 from diegod.cli.volume.repository import (
     FolderOption,
     SecretOption,
@@ -95,6 +95,7 @@ async def backup(
         raise CliError("--tz requires --cron", USAGE)
     async with session.client() as client:
         status = await find(client, name, "diegod volume backup")
+        reject_members(status.volume)
         volume = status.volume
         opened = await find_repository(client, repository, volume.domain, folder)
         definition = volume_backups.backup(volume, opened, index=index, only=path, keep=_kept(keep))

@@ -4,8 +4,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from diegod.cli.terminal.errors import REFUSED, CliError
 from diegod.cli.terminal.verbs import command_group
 from diegod.deploy.lookup.refs import chosen, named
+from diegod.models.definitions.database_members import replace_command
 from diegod.specs.volume_backups import folder_of
 from diegod.v1.record_pb2 import Volume
 from diegod.v1.volume_pb2 import VolumeStatus
@@ -55,3 +57,13 @@ async def paused_backups(client: "Client", volume: Volume, index: int | None) ->
         for name, folder in folders.items()
         if folder and folder[0] == volume.name and index in (None, folder[1])
     ]
+
+
+def reject_members(volume: Volume) -> None:
+    """Files from different moments would break the members of a replicated database."""
+    if volume.replicated_by:
+        raise CliError(
+            f"volume {volume.name} belongs to a replicated database, which has its own backups. "
+            f"Use diegod db restore, or for a lost machine: {replace_command(volume)}",
+            REFUSED,
+        )

@@ -11,7 +11,7 @@ from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
 from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
-from diegod.cli.volume.group import NameArgument, app, find, paused_backups
+from diegod.cli.volume.group import NameArgument, app, find, paused_backups, reject_members
 from diegod.cli.volume.offsite import checked_snapshot_id
 from diegod.cli.volume.records import volume_view
 from diegod.cli.volume.recovery_sources import RecoverySource, SourceFinder
@@ -19,7 +19,6 @@ from diegod.cli.volume.refill_progress import wait_for_cell, wait_for_refill
 from diegod.cli.volume.repository import FolderOption, unique_guid
 from diegod.deploy.lookup.replica_cells import read_presence
 from diegod.deploy.lookup.workloads import or_none
-from diegod.models.definitions.database_members import replace_command
 from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.quantities import age
 from diegod.specs import volume_backups
@@ -95,9 +94,7 @@ async def recover(
         raise CliError("--empty cannot be combined with a backup or with --cell", USAGE)
     async with session.client() as client:
         status = await find(client, name, _CAUSE)
-        if status.volume.replicated_by:
-            fix = replace_command(status.volume)
-            raise CliError(f"volume {name} belongs to a replicated database. Run: {fix}", REFUSED)
+        reject_members(status.volume)
         lost = _lost_directories(status, index)
         if wanted_id and len(lost) > 1:
             raise CliError(

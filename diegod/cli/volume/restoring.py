@@ -11,7 +11,14 @@ from diegod.cli.terminal.render import print_rows, text_table
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
 from diegod.cli.volume import offsite
-from diegod.cli.volume.group import IndexOption, NameArgument, app, find, paused_backups
+from diegod.cli.volume.group import (
+    IndexOption,
+    NameArgument,
+    app,
+    find,
+    paused_backups,
+    reject_members,
+)
 from diegod.cli.volume.repository import (
     FolderOption,
     SecretOption,
@@ -117,6 +124,7 @@ async def restore(
         )
     async with session.client() as client:
         found = await find(client, name, "diegod volume restore")
+        reject_members(found.volume)
         offsite.reject_lost(found, index)
         volume = await _unused_volume(client, name)
         if found.has_offsite_repository and not (repository or folder or source):

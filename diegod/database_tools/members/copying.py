@@ -19,6 +19,10 @@ def invalidate() -> None:
     system.write_file(str(_INVALID), "")
 
 
+def is_invalid() -> bool:
+    return _INVALID.exists()
+
+
 def remove_invalid() -> None:
     shutil.rmtree(_PARTIAL, ignore_errors=True)
     if _INVALID.exists():

@@ -1,5 +1,6 @@
 """Runs and changes Patroni's store. Member 0 creates it alone, and the others join it."""
 
+import shutil
 from base64 import b64decode, b64encode
 from collections.abc import Iterable
 from contextlib import suppress
@@ -75,6 +76,14 @@ def exists_elsewhere() -> bool:
     return False
 
 
+def discard_damaged() -> None:
+    """Let this member join again at its next start, if the others have a majority without it."""
+    if has_data() and exists_elsewhere():
+        system.log("etcd cannot start, so this member gets a new copy of its data")
+        shutil.rmtree(damaged := f"{STORE_DIRECTORY}.damaged", ignore_errors=True)
+        system.rename(STORE_DIRECTORY, damaged)
+
+
 def responds(index: int) -> bool:
     with suppress(DatabaseToolError):
         return bool(peers.request(index, PORT, "GET", "/version"))
@@ -86,6 +95,7 @@ def join() -> list[int]:
 
     A learner has no vote, so it cannot cost the majority if it fails to start.
     """
+    shutil.rmtree(STORE_DIRECTORY, ignore_errors=True)  # of an interrupted start
     urls = [_peer_url(peers.own_index())]
     for each in _call_other("cluster/member/list", linearizable=True)["members"]:
         if each["peerURLs"] == urls:

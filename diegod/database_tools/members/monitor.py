@@ -2,11 +2,12 @@
 
 import json
 import math
+import shutil
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from diegod.database_tools import archiving, layout, postgres, system
+from diegod.database_tools import archiving, layout, pgbackrest, postgres, system, takeover
 from diegod.database_tools.archive import SEGMENT_BYTES, TIMELINE_SEGMENTS, segment_of
 from diegod.database_tools.members import etcd, patroni, peers, rules
 from diegod.database_tools.members.primary import PrimaryDuties
@@ -19,7 +20,9 @@ _STANDBYS = """
     select application_name, sync_state, greatest(0, pg_current_wal_flush_lsn() - replay_lsn)
         from pg_stat_replication where state = 'streaming' and replay_lsn is not null
 """
-_TRIAL_KEY = "/diegod/trial"
+_TRIAL_KEY, _TAKEOVER_KEY = "/diegod/trial", "/diegod/taken-over"
+#: With less, PostgreSQL can reject writes without crashing, and Patroni would not fail over.
+_FREE_BYTES_MIN = 32 << 20
 _MEASURE_EVERY_S = 30
 _STALLED_S = 20
 
@@ -66,6 +69,7 @@ class MemberMonitor:
                     self._measured = measure(postgres)
                 if is_due and not self._problem:
                     _share_trial()
+                    _share_takeover()
             measured_at = system.monotonic() if is_due else measured_at
             system.sleep(0.5)
 
@@ -119,6 +123,8 @@ class MemberMonitor:
         self._duties.has_current_secret = False
         if not rules.has_caught_up(own):
             raise DatabaseToolError("it is replaying WAL")
+        if is_disk_full():
+            raise DatabaseToolError("its disk is full")
 
     def _publish(self) -> None:
         if self._problem:
@@ -138,6 +144,10 @@ class MemberMonitor:
         new = Path(layout.VOLUME, f"{layout.REPORT_NAME}.new")
         new.write_text(json.dumps(report), "utf-8")
         new.replace(new.with_suffix(""))
+
+
+def is_disk_full() -> bool:
+    return shutil.disk_usage(layout.VOLUME).free < _FREE_BYTES_MIN
 
 
 def _end_single_server() -> None:
@@ -163,3 +173,12 @@ def _share_trial() -> None:
         etcd.write(_TRIAL_KEY, own)
     elif shared_at > own_at:
         system.write_file(str(file), shared)
+
+
+def _share_takeover() -> None:
+    """A later primary can have the same timeline as the copy, and would not detect it."""
+    is_shared = etcd.read(_TAKEOVER_KEY) == pgbackrest.own_address()
+    if is_shared and not takeover.was_detected():
+        takeover.record()
+    elif takeover.was_detected() and not is_shared:
+        etcd.write(_TAKEOVER_KEY, pgbackrest.own_address())

@@ -1,6 +1,5 @@
 """The main process of a member. It exits when etcd or Patroni does, and its cell restarts it."""
 
-import shutil
 import signal
 from contextlib import suppress
 from pathlib import Path
@@ -11,16 +10,13 @@ from diegod.database_tools import layout, pgbackrest, postgres, system, wal_queu
 from diegod.database_tools.data_format import claim_volume
 from diegod.database_tools.layout import PGDATA
 from diegod.database_tools.members import copying, etcd, patroni, peers, rules
-from diegod.database_tools.members.monitor import MemberMonitor
+from diegod.database_tools.members.monitor import MemberMonitor, is_disk_full
 from diegod.database_tools.members.primary import PrimaryDuties
 from diegod.database_tools.sql import query
 from diegod.database_tools.system import DatabaseToolError
 
 if TYPE_CHECKING:
     from subprocess import Popen
-
-#: With less, PostgreSQL can reject writes without crashing, and Patroni would not fail over.
-_FREE_BYTES_MIN = 32 << 20
 
 
 class MemberSupervisor:
@@ -57,6 +53,8 @@ class MemberSupervisor:
     def _await_store(self) -> int:
         Path(layout.PROBLEM_FILE).write_text("it waits for a majority of the members", "utf-8")
         while True:
+            if self._store and (self._store.poll() or 0) > 0 and not is_disk_full():
+                etcd.discard_damaged()
             _require_running("etcd", self._store)
             for index in [peers.own_index()] if self._store else peers.other_indexes():
                 if etcd.responds(index):
@@ -66,11 +64,13 @@ class MemberSupervisor:
     def _step(self, server: "Popen[bytes]") -> None:
         _require_running("Patroni", server)
         _require_running("etcd", self._store)
+        if copying.is_invalid() and postgres.is_ready():
+            raise DatabaseToolError("a rewind has failed, so this member restarts with a new copy")
         self._duties.update()
         if self._monitor.needs_copy:
             copying.invalidate()
             raise DatabaseToolError("this member is too far behind, and restarts with a new copy")
-        if self._monitor.can_fail_over and shutil.disk_usage(layout.VOLUME).free < _FREE_BYTES_MIN:
+        if self._monitor.can_fail_over and is_disk_full():
             raise DatabaseToolError("the disk is full, so another member takes over")
         # Without these votes, no standby can take over. That protects the data of a conversion.
         if self._store is None and self._monitor.have_all_caught_up:
@@ -130,8 +130,6 @@ def _prepare_directory() -> bool:
 
 
 def main() -> None:
-    if peers.own_index() >= layout.MEMBERS:
-        raise DatabaseToolError(f"the database has {layout.MEMBERS} members. Do not scale its LRP")
     claim_volume()
     with suppress(KeyboardInterrupt):
         MemberSupervisor().run()

@@ -24,6 +24,7 @@ from diegod.specs.databases.engines import POSTGRES, DatabaseEngine
 from diegod.specs.databases.repositories import LOCAL
 from diegod.specs.databases.restores import trial_name
 from diegod.v1.backup_pb2 import BackupDestination
+from diegod.v1.lrp_pb2 import ControlLrpRequest
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -77,6 +78,8 @@ async def start_members(
     """Create, convert or update the servers. An interrupted call can be repeated."""
     if database.lrp and not database.has_members:
         database = await _convert(caller, client, database, image, memory_mb)
+    elif database.lrp and database.lrp.instances == 1:  # it can still be rolled back
+        database = await start_server(caller, client, database)
     await _store_certificate(client, database)
     await client.volumes.update(database.volume_name, replicated_by=database.name, cause=_CAUSE)
     database = await start_server(caller, client, database, image, memory_mb, members=MEMBERS)
@@ -90,7 +93,7 @@ async def _convert(
 ) -> StoredDatabase:
     """Restart the server as the only member. If that fails, the brain rolls it back."""
     caller.report(StepStarted(f"Taking a backup of {database.name}"))
-    await run_in_server(client, database, "take a backup", tool_command("archiving"))
+    await run_in_server(client, database, "be converted", tool_command("conversion"))
     caller.report(StepStarted("Verifying the backup with a trial restore"))
     trial = trial_name(database.domain, database.name)
     task = (await client.schedules.dispatch(trial, cause=_CAUSE)).task
@@ -144,26 +147,39 @@ async def recover_database(
     intact = intact_directories(status)
     lost = [each for each in status.volume.folders if each not in intact]
     cells = " and ".join(each.cell_id for each in lost)
-    if lost and intact and not (await show_database(client, name)).primary_cell_id:
-        raise DeployError(
-            Reason.RESOURCE_CONFLICT,
-            f"{name} has no primary, and its last commits can be only on {cells}. Wait for the "
-            "failover, or start a lost machine. To restore the archived commits instead: "
-            + database.command("db restore", "--as", "NEW"),
-        )
     if lost:
+        await _require_survivors(client, database, len(intact), cells)
         own = [each.cell_id for each in intact]
         await require_machines(client, name, server.memory_mb, own, server.memory_mb)
         source = "the primary" if intact else "the repository, without the unarchived commits"
         if not is_confirmed(f"Give up the data of {name} on {cells}, and copy it from {source}?"):
             return False
+        await _require_survivors(client, database, len(intact), cells)
     else:
         caller.note(f"no machine of {name} is missing")
+    guid = database.require_lrp().process_guid
+    if not intact:  # after an interruption, a new and empty directory would count as a survivor
+        await client.lrps.control(guid, ControlLrpRequest.STOP, cause=_CAUSE)
     for each in lost:
         await client.volumes.abandon_directory(status.volume.name, each.index, cause=_CAUSE)
+    await client.lrps.control(guid, ControlLrpRequest.START, cause=_CAUSE)
     await _await_directories(client, database)
+    database = await find_database(client, name)
     await await_protection(caller, client, await start_server(caller, client, database))
     return True
+
+
+async def _require_survivors(
+    client: "Client", database: StoredDatabase, count: int, lost_cells: str
+) -> None:
+    """A new member needs a primary to copy, and a majority in etcd to admit it."""
+    if count == 1 or (count and not (await show_database(client, database.name)).primary_cell_id):
+        raise DeployError(
+            Reason.RESOURCE_CONFLICT,
+            f"{database.name} lacks a primary or a standby, so its last commits can be only on "
+            f"{lost_cells}. Wait for the failover, or start a lost machine. To restore the "
+            f"archived commits instead: {database.command('db restore', '--as', 'NEW')}",
+        )
 
 
 async def _await_directories(client: "Client", database: StoredDatabase) -> None:

@@ -203,6 +203,8 @@ async def _archive_until(
         await running_server(client, source)
     except DeployError:
         return moment
+    if source.has_members:  # the restore would regard the copy's timeline as a failover
+        await run_in_server(client, source, "be restored", tool_command("takeover"))
     try:
         now = await run_in_server(client, source, "archive its WAL", tool_command("wal_queue"))
     except DomainError as error:

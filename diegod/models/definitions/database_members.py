@@ -2,13 +2,26 @@
 
 from collections.abc import Callable
 
+from diegod.database_tools.layout import MEMBERS
 from diegod.models.definitions.features import DATABASE_MEMBERS
 from diegod.models.network.host_port import host_of
-from diegod.v1.record_pb2 import ActualLrp, Cell, Volume
+from diegod.v1.record_pb2 import ActualLrp, Cell, DesiredLrp, Volume
 
 
 def is_database_member(row: ActualLrp) -> bool:
     return DATABASE_MEMBERS in row.needs.features
+
+
+def change_problem(lrp: DesiredLrp, volume_of: Callable[[str], Volume | None]) -> str:
+    """Return why an LRP cannot have this definition or number of instances, or ""."""
+    if lrp.instances != MEMBERS or DATABASE_MEMBERS not in lrp.needs.features:
+        for volume in (volume_of(each.volume) for each in lrp.needs.volumes if each.written):
+            if volume is not None and volume.replicated_by:
+                return (
+                    f"only the {MEMBERS} members of database {volume.replicated_by} can write to "
+                    f"volume {volume.name}. Use diegod db update, or diegod lrp stop"
+                )
+    return ""
 
 
 def share_machine(one: Cell, other: Cell) -> bool:

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from diegod.internal.v1 import command_pb2 as c
+from diegod.models.definitions.database_members import change_problem
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import rollout_lifecycle
 from diegod.models.replication.mounts import combination_problem
@@ -125,7 +126,8 @@ def _roll_back(asked: _ControlRequest) -> Decision:
     networks = [*desired.networks]
     versions.go_back(asked.view, desired, target)
     refusal = restrict_rollback(asked.view, desired, priority, networks, asked.context)
-    if not refusal and (why := combination_problem(desired.needs.volumes, asked.view.volume)):
+    why = combination_problem(desired.needs.volumes, asked.view.volume)
+    if not refusal and (why := why or change_problem(desired, asked.view.volume)):
         refusal = _impossible(desired, f"cannot be rolled back to version {target.version}: {why}")
     if refusal:
         return refusal

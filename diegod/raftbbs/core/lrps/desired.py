@@ -7,6 +7,7 @@ commands that need no new definition (`control`).
 """
 
 from diegod.internal.v1 import command_pb2 as c
+from diegod.models.definitions.database_members import change_problem
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.autoscaling import bounds_text, instances_after_desire, within_bounds
 from diegod.models.network.moved_routes import carry_moves, record_move
@@ -37,6 +38,8 @@ def desire(view: View, command: c.DesireLrp, context: CommandContext) -> Decisio
         return refusal
     if _is_autoscaled(view, new):
         new.instances = instances_after_desire(old, new)
+    if why := change_problem(new, view.volume):
+        return Refused(Reason.RESOURCE_CONFLICT, why)
     if old is None:
         return _created(view, new, command.definition, context)
     if old.removing:
@@ -123,6 +126,8 @@ def scale(view: View, command: c.ScaleLrp, context: CommandContext) -> Decision:
         return Unchanged(desired)
     for each in counted:
         each.instances = command.instances
+    if why := change_problem(desired, view.volume):
+        return Refused(Reason.RESOURCE_CONFLICT, why)
     desired.scaled_revision = context.revision
     return changed(desired)
 

@@ -319,7 +319,7 @@ class VolumesFilter(_YesOrNo):
     """
 
     def fixed_for(self, work: Work) -> Hashable:
-        return work.volumes, work.max_per_cell
+        return work.volumes, work.max_per_cell, work.volumes and work.kind
 
     def admits(self, cells: CellColumns, work: Work) -> Mask:
         admitted = np.full(len(cells), not _combination_problem(cells, work), dtype=np.bool_)
@@ -333,7 +333,7 @@ class VolumesFilter(_YesOrNo):
                 admitted &= _mask([cell_id == place.cell_id for cell_id in cells.cell_ids])
             if reserved := reserved_cells(cells.volumes, need, work.max_per_cell):
                 admitted &= _mask([cell_id not in reserved for cell_id in cells.cell_ids])
-            if problems := _machine_problems(cells, need):
+            if problems := _machine_problems(cells, work, need):
                 admitted &= _mask([not each for each in problems])
             if place.needs_pool:
                 admitted &= _mask([_has_pool(each) for each in cells.records])
@@ -366,16 +366,18 @@ class VolumesFilter(_YesOrNo):
             if cells.cell_ids[row] in reserved_cells(cells.volumes, need, work.max_per_cell):
                 why = "the directories of other instances count towards max_per_cell"
                 return f"a place for volume {need.volume} ({why})"
-            if (problems := _machine_problems(cells, need)) and problems[row]:
+            if (problems := _machine_problems(cells, work, need)) and problems[row]:
                 return f"a place for volume {need.volume} ({problems[row]})"
         return "its volumes"
 
 
-def _machine_problems(cells: CellColumns, need: VolumeNeed) -> list[str]:
+def _machine_problems(cells: CellColumns, work: Work, need: VolumeNeed) -> list[str]:
     """Return an entry for each cell if this is a new directory of a replicated database."""
     volume = cells.volumes.get(need.volume)
     if volume is None or not volume.replicated_by or directory_of(volume, need.index):
         return []
+    if work.kind == "task":
+        return [f"member {need.index} has not started yet"] * len(cells)
     by_id = {each.cell_id: each for each in cells.records}
     return [machine_problem(volume, need.index, each, by_id.get) for each in cells.records]
 

@@ -6,6 +6,7 @@ A pass decides one step, and the resulting change of the volume starts the next 
 from typing import NamedTuple
 
 from diegod.internal.v1.command_pb2 import PlanReplication
+from diegod.models.definitions.database_members import is_database_member
 from diegod.models.definitions.volume_locations import is_quiescing
 from diegod.models.replication.directories import has_complete_replica, is_failing_over
 from diegod.models.replication.promotion import FailoverStage, judge_promotion, offers_deadline
@@ -17,12 +18,13 @@ from diegod.scheduler.core.decision import process_key
 from diegod.scheduler.core.lrps.actions import retirement
 from diegod.scheduler.core.lrps.process import is_on_cell
 from diegod.scheduler.core.snapshot import VOLUME, Key
-from diegod.v1.record_pb2 import Volume, VolumeFolder, VolumeReplica
+from diegod.v1.record_pb2 import ActualLrp, Volume, VolumeFolder, VolumeReplica
 
 #: Replicas that do not work stay listed until others have replaced them.
 _SPARE_REPLICAS_MAX = 3
 #: The instances of a plain volume wait this long for a missing target. The copy can then resume.
 _TARGET_WAIT_S = 120.0
+_MEMBER_RETRY_S = 5.0
 
 
 class _ReplicationStep(NamedTuple):
@@ -63,7 +65,22 @@ def _stop_instances(planner: RepairPlanner, volume: Volume) -> None:
         for row in () if is_task else snapshot.instances_of(guid):
             is_running = is_on_cell(row) and snapshot.is_present(row.cell_id) and not row.stopping
             if is_running and is_quiescing(row.needs, row.index, snapshot.volumes.get):
+                if is_database_member(row) and not _can_spare(planner, row):
+                    planner.is_due(Key(VOLUME, volume.name), planner.now + _MEMBER_RETRY_S)
+                    continue
                 planner.decide(process_key(guid), *retirement(row, reason))
+                if is_database_member(row):
+                    return
+
+
+def _can_spare(planner: RepairPlanner, member: ActualLrp) -> bool:
+    snapshot, guid = planner.snapshot, member.process_guid
+    rows = (each for each in snapshot.instances_of(guid) if snapshot.is_present(each.cell_id))
+    current = {each.index for each in rows if each.health == each.HEALTHY and not each.stopping}
+    return (
+        guid not in snapshot.desired
+        or len(current | {member.index}) >= snapshot.desired[guid].instances
+    )
 
 
 def _plain_step(
