@@ -13,7 +13,7 @@ _SECTIONS = (
     *("writes", "tasks", "sandbox", "first_container", "instances", "docker", "at_rest"),
     *("convergence", "dashboard", "lost", "machine", "ring", "scheduler", "slices", "images"),
     *("nginx", "push", "builds", "router", "services", "many_services", "rotation", "failover"),
-    *("database", "history", "git", "scale"),
+    *("database", "replicated_database", "history", "git", "scale"),
 )
 #: The sections with another function. Except for `scale`, they run only when they are named.
 _FUNCTIONS = {
@@ -36,6 +36,7 @@ _MINUTES = {
     "failover_times": 10,
     "pgbench": 9,
     "database": 5,
+    "replicated_database": 12,
     "history": 9,
     "git": 6,
     "push": 10,

@@ -20,7 +20,6 @@ LONG = (
     "tests/packages/",
     "tests/windows/",
     "tests/compose/cases/",
-    "tests/apps/test_patroni.py",
     "tests/ingress/",
     "tests/cluster/test_callbacks.py",
     "tests/stress/chaos/",

@@ -1,1 +1,1 @@
-"""The example specs for etcd, Redis, PostgreSQL and Patroni under faults."""
+"""The example specs for etcd and Redis under faults."""

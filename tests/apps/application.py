@@ -53,7 +53,6 @@ class Application:
             "kind": "lrp",
             "process_guid": "client",
             "rootfs": server["rootfs"],
-            "secrets": server.get("secrets", []),
             "placement": {"cell_id": FIRST},
             "action": {"run": {"path": "sleep", "args": ["100000"]}},
         }

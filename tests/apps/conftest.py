@@ -11,13 +11,8 @@ from tests.cluster.terminal import new_terminal
 
 
 @pytest.fixture
-def machine_count() -> int:
-    return 3
-
-
-@pytest.fixture
-def app(tmp_path: Path, machine_count: int) -> Iterator[Application]:
-    with site_on_machines(new_terminal(tmp_path / "home"), machine_count) as site:
+def app(tmp_path: Path) -> Iterator[Application]:
+    with site_on_machines(new_terminal(tmp_path / "home"), 3) as site:
         application = Application(site, tmp_path)
         yield application
         application.print_logs()

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.apps.application import Application
-from tests.images import etcd, postgres, redis
+from tests.images import etcd, redis
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
@@ -86,43 +86,3 @@ def test_redis_with_sentinel(app: Application) -> None:
         app.site.run("lrp", "restart", guid)
     app.until("it accepts writes after the updates", lambda: call("set", "after", "3") == "OK")
     assert call("mget", "before", "during", "after") == "1\n2\n3"
-
-
-def test_postgres_with_streaming_replication(app: Application) -> None:
-    def sql(statement: str, host: str = "postgres.internal") -> str:
-        return app.client("psql", "-h", host, "-U", "postgres", "-Atc", statement)
-
-    def rows(host: str = "postgres.internal") -> list[str]:
-        return sql("select n from numbers order by n", host).split()
-
-    def streams_to(count: int) -> bool:
-        return sql("select state from pg_stat_replication").split() == ["streaming"] * count
-
-    password = app.directory / "password"
-    password.write_text("a password of the test")
-    app.site.run("secret", "set", "postgres", f"password=@{password}")
-    app.deploy("postgres", postgres.make)
-    app.until("both standbys stream", lambda: streams_to(2))
-    assert sql("create table numbers as select 1 as n")
-
-    assert "3 of 3, 1 ready" in app.site.attempt("lrp", "restart", "postgres").shown
-    app.until("both standbys stream after the update", lambda: streams_to(2))
-
-    assert sql("insert into numbers values (2)")
-
-    with app.without_machine_of("postgres", 0):
-        assert rows() == []
-        # The steps of "Promote a standby" in the manual.
-        position = "select pg_last_wal_receive_lsn() - '0/0'"
-        newest = max((1, 2), key=lambda n: int(sql(position, f"{n}.postgres.internal")))
-        app.site.run("exec", f"postgres/{newest}", "--", "psql", "-c", "select pg_promote()")
-        app.until("the other standby follows the new primary", lambda: streams_to(1))
-        assert sql("insert into numbers values (3)")
-        assert rows() == ["1", "2", "3"]
-    app.until("the old primary follows", lambda: rows("0.postgres.internal") == ["1", "2", "3"])
-    assert sql("select pg_is_in_recovery()", "0.postgres.internal") == "t"
-
-    with app.without_machine_of("postgres", 0) as cell_id:
-        assert sql("insert into numbers values (4)")
-        app.discard_data_on(cell_id)
-    app.until("the replacement has a copy", lambda: len(rows("0.postgres.internal")) == 4)

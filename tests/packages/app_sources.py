@@ -12,9 +12,9 @@ from tests.push.database_packages import BASE_IMAGE, RELEASE
 from tests.repo import tree
 
 
-def start_registry(stack, site, directory):
+def start_registry(stack, site, directory, names=("nginx:stable", "python:3.13", BASE_IMAGE)):
     """Return the settings with which a cell uses it."""
-    images = {name: image_source(name) for name in ("nginx:stable", "python:3.13", BASE_IMAGE)}
+    images = {name: image_source(name) for name in names}
     with site.switch.entered():
         hub = stack.enter_context(registry.running(directory / "hub", host=GATEWAY))
         for name, source in images.items():
@@ -39,6 +39,16 @@ def start_package_index(site, client):
         "-m 4 --memory-limit 128 --oom-score-adj -900 "
         "-v /mnt/shared/index:/index:ro -w /index -- python index_server.py",
         timeout_s=600,
+    )
+
+
+def start_debian_mirror(site, client):
+    """Like `start_package_index`, but only for apt. It needs no image."""
+    shutil.copytree(packages.PACKAGES / RELEASE, site.shared / "index" / RELEASE)
+    client.run(
+        "diegod config set grants --domain packages --cell m1 path=/mnt/shared/index:ro;"
+        "diegod lrp run index -d packages --port 8080 -v /mnt/shared/index:/index:ro "
+        "-- httpd -f -p 8080 -h /index"
     )
 
 

@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from diegod.internal.v1.command_pb2 import Command
+from diegod.models.definitions.database_members import is_database_member
 from diegod.scheduler.core.lrps.rollout import _REPLACED
 from diegod.scheduler.lock import TTL_S
 from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
@@ -155,6 +156,8 @@ class AvailabilityCheck:
             return False
         if lrp.mode == LrpDefinition.GLOBAL:
             return True
+        if is_database_member(row) and lrp.instances > 1:
+            return False
         return cell.drain.deadline_at.ToNanoseconds() / 1e9 <= self._rows.at_s + CLOCK_AHEAD_S
 
 
@@ -173,6 +176,8 @@ def serves(row: ActualLrp) -> bool:
 
 
 def _is_needed(row: ActualLrp, lrp: DesiredLrp) -> bool:
+    if is_database_member(row) and row.health not in (row.UNCHECKED, row.HEALTHY):
+        return serves(row)
     return serves(row) or (lrp.update.allow_standbys and _runs(row) and not row.unhealthy_reason)
 
 

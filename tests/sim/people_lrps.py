@@ -1,6 +1,7 @@
 """People who run LRPs: new versions, good and bad, restarts, rollbacks, canaries, scaling, removal.
 
 One in two seeds has an LRP that runs on every cell, and the others have a primary with standbys.
+Half of those are the members of a replicated database.
 Some versions finish when they exit, and one LRP has a status check that fails in some versions.
 One LRP waits for another, and often for a job; one is in a domain that is fresh only now and then.
 """
@@ -10,6 +11,7 @@ import random
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from diegod.models.definitions.features import DATABASE_MEMBER_TAG
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.store.state import StateView
 from diegod.v1 import domain_pb2, lrp_pb2, task_pb2
@@ -56,7 +58,7 @@ class PeopleOfLrps:
         if self._chance.random() < 0.5:
             guids.append("agent-0")
         else:
-            guids.append("db-0")
+            guids.append(self._ring.chance("members").choice(("db-0", "db-members")))
         if self._ring.chance("network modes").random() < 0.25:
             guids += [network_mode_check.OWNER, network_mode_check.GUEST]
         await asyncio.gather(self._freshen(until_s), *(self._one(each, until_s) for each in guids))
@@ -210,7 +212,10 @@ def _lrp(
     if guid in ("web-0", "shop-0"):
         definition.ports.add(container_port=PORT)
         definition.drain_ms = 500
-    if guid == "web-1":
+    if guid == "db-members":
+        definition.metric_tags[DATABASE_MEMBER_TAG] = "true"
+        definition.update.order = UpdatePolicy.STOP_FIRST
+    if guid in ("web-1", "db-members"):
         status = definition.check_definition.status_check
         status.command.extend(["/bin/status", "fail" if version % 3 == 2 else "pass"])
         status.interval_ms, status.retries = 2000, 2

@@ -12,6 +12,11 @@ KINDS = {
     "storm": (("tests.stress.storm",), "5 min for 2,000 --tasks", "faults in a whole cluster"),
     "powercuts": (("tests.stress.powercuts",), "70 min for 200 --cuts", "power cuts under load"),
     "failovers": (("tests.stress.failover",), "50 min for 50 --faults", "faults under databases"),
+    "postgres": (
+        ("tests.stress.postgres",),
+        "30 min for 30 --faults",
+        "faults under db --replicas",
+    ),
     "steady": (("tests.stress.steady",), "10 min for 50,000 --requests", "updates under load"),
     "soak": (("tests.stress.soak",), "24 h (--hours)", "growth of memory, files and the store"),
     "fuzz": (_FUZZ, "hours for EXAMPLES=20000", "damaged files and odd arguments"),

@@ -38,9 +38,12 @@ class Clients:
             try:
                 yield
             finally:
-                self._stopped.set()
+                self.stop()
         for each in threads:
             each.result()
+
+    def stop(self) -> None:
+        self._stopped.set()
 
     def since(self, moment: float) -> list[Write]:
         return [each for each in self.writes if each.acknowledged_at >= moment]

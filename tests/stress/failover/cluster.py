@@ -25,40 +25,41 @@ from tests.stress.failover.databases import DATABASES, POSTGRES, Database, Datab
 MACHINES = ("m1", "m2", "m3")
 WAIT_S = 180
 
-_DISK_MB = 5000
 _SIZES_MB = {"postgres": 400, "sqlite": 100}
 
 
 class DatabaseCluster:
-    def __init__(self, site: SystemdSite) -> None:
+    def __init__(self, site: SystemdSite, databases=DATABASES, disk_mb: int = 5000) -> None:
         self.site = site
-        first, *_ = site.cluster(len(MACHINES), data_mb=_DISK_MB)
+        first, *_ = site.cluster(len(MACHINES), data_mb=disk_mb)
         self.operator = site.boot("operator", 9)
         shutil.copytree(first.path("/root"), self.operator.path("/root"), dirs_exist_ok=True)
         self.images = DatabaseImages(site.shared)
-        self.clients = {each: Clients(site, each) for each in DATABASES}
+        self.clients = {each: Clients(site, each) for each in databases}
 
-    def start_databases(self) -> None:
-        self.operator.run("diegod cell cordon m2; diegod cell cordon m3")
-        for database in DATABASES:
+    def start_databases(self, first: str = "m1") -> None:
+        second, third = (each for each in MACHINES if each != first)
+        self.operator.run(f"diegod cell cordon {second}; diegod cell cordon {third}")
+        for database in self.clients:
             name = database.name
             self.images.install(database, self.operator)
             self.operator.run(
                 f"diegod volume create {name} --size-mb {_SIZES_MB[name]} --replicas 2"
             )
             database.start(self.operator, name, database.port)
-            until(f"{name} accepts connections", partial(self._is_up, database), WAIT_S)
-            self.query(database, "m1", database.schema)
-        for setting in ("min_wal_size = '32MB'", "max_wal_size = '64MB'"):
-            self.query(POSTGRES, "m1", f"alter system set {setting}")
-        self.query(POSTGRES, "m1", "select pg_reload_conf()")
-        self.operator.run("diegod cell uncordon m2")
+            until(f"{name} accepts connections", partial(self._is_up, database, first), WAIT_S)
+            self.query(database, first, database.schema)
+        if POSTGRES in self.clients:
+            for setting in ("min_wal_size = '32MB'", "max_wal_size = '64MB'"):
+                self.query(POSTGRES, first, f"alter system set {setting}")
+            self.query(POSTGRES, first, "select pg_reload_conf()")
+        self.operator.run(f"diegod cell uncordon {second}")
         self.wait_for_replicas()
-        self.operator.run("diegod cell uncordon m3")
+        self.operator.run(f"diegod cell uncordon {third}")
 
-    def _is_up(self, database: Database) -> bool:
+    def _is_up(self, database: Database, machine: str) -> bool:
         try:
-            return bool(self.query(database, "m1", "select 1"))
+            return bool(self.query(database, machine, "select 1"))
         except (OSError, SqlError):
             return False
 
@@ -77,7 +78,7 @@ class DatabaseCluster:
                 Parse(line, VolumeStatus(), ignore_unknown_fields=True)
                 for line in done.stdout.splitlines()
             )
-            found = {each.volume.name: each.volume for each in listed}
+            found = {each.volume.name: each.volume for each in listed if each.volume.replicas > 1}
             return found if all(map(holds, found.values())) else {}
 
         return until(what, read, WAIT_S)

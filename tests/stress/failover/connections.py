@@ -65,14 +65,25 @@ class PostgresConnection(Connection):
 class SqliteConnection(Connection):
     """The server prints the writer's id and runs `sqlite3 -bail`, which exits on any error."""
 
+    _PRINT = ".print"
+
     def start(self) -> None:
         self.writer, _ = self.query("pragma busy_timeout = 60000; pragma synchronous = full")
 
     def query(self, sql: str) -> list[str]:
-        self._socket.sendall(f"{sql};\n.print {_END}\n".encode())
+        self._socket.sendall(f"{sql};\n{self._PRINT} {_END}\n".encode())
         rows: list[str] = []
         for line in self._input:
             if (row := line.decode().rstrip("\n")) == _END:
                 return rows
             rows.append(row)
-        raise SqlError(f"sqlite3 exited: {rows[-2:]}")
+        raise SqlError(f"the client exited: {rows[-2:]}")
+
+
+class PsqlConnection(SqliteConnection):
+    """The server runs psql, which exits on any error."""
+
+    _PRINT = "\\echo"
+
+    def start(self) -> None:
+        [self.writer] = self.query("select inet_server_addr(), pg_postmaster_start_time()")

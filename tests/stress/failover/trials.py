@@ -14,7 +14,7 @@ from diegod.v1.record_pb2 import Volume
 from tests.cluster.waiting import until
 from tests.stress.failover.cluster import MACHINES, DatabaseCluster, load_average
 from tests.stress.failover.connections import SqlError
-from tests.stress.failover.databases import DATABASES, Database
+from tests.stress.failover.databases import SQLITE, Database
 from tests.stress.failover.faults import FAULTS, Outcome, Scene
 from tests.stress.failover.history import Failover, HistoryChecker, Write, longest_pause_s
 
@@ -52,7 +52,9 @@ class TrialRunner:
     def __init__(self, cluster: DatabaseCluster, random: Random) -> None:
         self._cluster = cluster
         self._random = random
-        self._checkers = {each: HistoryChecker(VOLUME_MAX_LOSS_MS / 1000) for each in DATABASES}
+        self._checkers = {
+            each: HistoryChecker(VOLUME_MAX_LOSS_MS / 1000) for each in cluster.clients
+        }
 
     def run(self, fault: str) -> Trial:
         """Raises AssertionError if the cluster has not recovered from the previous fault."""
@@ -61,7 +63,7 @@ class TrialRunner:
         started_at = time.time()
         # The fault must hit every phase of the snapshot interval.
         time.sleep(1 + self._random.uniform(0, SNAPSHOT_EVERY_S))
-        primary, replica = _placement(before[DATABASES[0].name])
+        primary, replica = _placement(before[SQLITE.name])
         [spare] = set(MACHINES) - {primary, replica}
         hosts = (cluster.site.hosts[each] for each in (primary, replica, spare))
         scene = Scene(cluster, self._random, *hosts)
@@ -77,7 +79,7 @@ class TrialRunner:
             cluster.wait_for_replicas()
             cluster.wait_for_writes()
         after = cluster.volumes()
-        for database in DATABASES:
+        for database in cluster.clients:
             with trial.recording_failure():
                 old, new = before[database.name], after[database.name]
                 self._check_rows(trial, database, _failover(old, new), started_at, scene)
@@ -88,7 +90,8 @@ class TrialRunner:
 
     def _gather(self) -> dict[str, Volume]:
         """Give both volumes the same primary and replica, so that each fault affects both."""
-        cluster, (first, second) = self._cluster, (each.name for each in DATABASES)
+        cluster, names = self._cluster, [each.name for each in self._cluster.clients]
+        first, second = names[0], names[-1]
         volumes = cluster.wait_for_replicas()
         primary, replica = _placement(volumes[first])
         if _placement(volumes[second])[0] != primary:
@@ -149,7 +152,7 @@ class TrialRunner:
             "the old primary's data is listed as set aside",
             lambda volume: bool(volume.set_aside) or not lost.get(volume.name),
         )
-        for database in DATABASES:
+        for database in cluster.clients:
             name, missing = database.name, lost.get(database.name, set())
             for data in volumes[name].set_aside:
                 paths.append(cluster.site.hosts[data.cell_id].path(data.path))

@@ -70,3 +70,17 @@ def test_an_error_omits_the_http_exchange():
         *** Response Content ***:
         <Error><Code>ExpiredToken</Code><Token-0>confidential</Token-0></Error>"""
     assert error_summary(output) == "HTTP request failed with 403 (Forbidden): ExpiredToken"
+
+
+def test_a_window_follows_failovers_and_ignores_what_a_replaced_primary_archives():
+    first, third = TIMELINE_SEGMENTS, 3 * TIMELINE_SEGMENTS
+    segments = {*range(first + 1, first + 9), third + 5, third + 6}
+    contents = ArchiveContents([backup(100, first + 1), backup(700, first + 6)], segments)
+    contents.follow_history(3, "1\t0/50000A0\tno target\n\n2\t0/5000F00\tno target\n")
+    contents.add_marks({third + 6: 900})
+    assert contents.windows() == [(100, 900)]
+    assert not contents.has_open_gap(third + 6)
+
+    contents.segments -= {first + 4, first + 5, first + 6}
+    assert contents.has_open_gap(third + 6)
+    assert [*filter(contents.lacks_inherited, range(first, first + 20))] == [first + 4]

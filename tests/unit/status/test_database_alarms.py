@@ -125,7 +125,8 @@ def test_the_json_form_is_stable():
         "name domain engine version state host port cell_id memory_mb volume apps alarms "
         "volume_backup_at has_offsite_repository replica_cell_ids checked_at data_bytes "
         "disk_free_bytes disk_total_bytes repository restorable archived_until base_backup_at "
-        "trial_at trial_error restore_obstacle"
+        "trial_at trial_error restore_obstacle members primary_cell_id can_fail_over "
+        "failover_obstacle bbs_needs_cell_ids"
     )
     assert form["restorable"] == [{"start": "2027-01-14T08:00:00Z", "end": "2027-01-15T07:59:40Z"}]
     assert list(form["alarms"][0]) == ["kind", "what", "fix", "command"]
@@ -153,3 +154,32 @@ def test_only_a_checked_archive_can_replace_the_tables_in_a_backup(age_s, fields
     recovery = {"windows": [{"start": ago(DAY_S), "end": ago(30)}]} | fields
     report = DatabaseReport(checked_at=ago(age_s), recovery=recovery)
     assert has_complete_archive(report, NOW) is expected
+
+
+def replicated(**fields):
+    members = [{"role": "STANDBY", "lag_bytes": 2048}, {"index": 1, "role": "PRIMARY"}]
+    members.append({"index": 2, "role": "SYNCHRONOUS"})
+    database = stored(status_of(**{"replication": {"members": members}, **fields}))
+    database.volume.volume.replicated_by = "db"
+    for index in (1, 2):
+        database.volume.volume.folders.add(index=index, cell_id=f"c{index + 1}")
+    return database
+
+
+def test_a_failover_is_ready_only_with_a_current_primary_all_cells_and_the_bbs():
+    database = replicated()
+    [(_, line)] = status_fields([summary_of(database)], NOW, 5)
+    assert "running; primary on c2, lag 2.0 KB; failover ready" in line
+    assert "majority without c3" in summary_of(database, bbs_needs={"c3"}).failover_obstacle
+    database.volume.missing_cells.append("c1")
+    assert shown(database)["failover"] == "not ready: cell c1 is missing"
+    assert not summary_of(replicated(checked_at=ago(30))).can_fail_over
+    of_standby = summary_of(replicated(replication=None))
+    assert (of_standby.state, of_standby.can_fail_over) == ("failing", False)
+
+
+@pytest.mark.parametrize(("degraded_s", "kinds"), [(60, []), (200, ["database_failover"])])
+def test_a_planned_restart_of_a_member_raises_no_alarm(degraded_s, kinds):
+    report = status_of(replication={"failover_obstacle": "member 1 is unreachable"}).report
+    alarms = database_status(SERVER, report, 600, NOW, degraded_s).alarms
+    assert [each.kind for each in alarms if not each.is_warning] == kinds

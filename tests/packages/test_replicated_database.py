@@ -1,0 +1,188 @@
+"""The life of a database with three members. The tests share it, and run in this order."""
+
+import json
+import shutil
+import time
+from contextlib import ExitStack
+
+import pytest
+
+from tests.cluster.waiting import until
+from tests.packages import app_sources, members
+from tests.packages.pages import follow, steps
+from tests.packages.reboots import run_with_reboots
+from tests.packages.releases import with_version
+from tests.packages.sftp_accounts import add_sftp_account
+from tests.packages.test_rebuild import PAGE as BACKUP_PAGE
+from tests.stress.failover.cluster import MACHINES, DatabaseCluster
+from tests.stress.postgres.database import NAME, PAGE, REPOSITORY, ReplicatedDatabase
+
+pytestmark = [pytest.mark.root, pytest.mark.cluster]
+
+#: It is the pause without a switchover, so this is no check of speed.
+LOCK_EXPIRY_S = 18
+CALL_WITHOUT_CERTIFICATE = """
+import ssl, sys, urllib.request
+for port in (2379, 2380, 8008):
+    try:
+        url = "https:" + f"//0.shop-db.internal:{port}/version"
+        urllib.request.urlopen(url, context=ssl._create_unverified_context())
+    except OSError as error:
+        print(isinstance(error, urllib.request.HTTPError) or "refused" in str(error) or "rejected")
+"""
+
+
+@pytest.fixture(scope="module")
+def db(module_site):
+    with ExitStack() as stack:
+        database = ReplicatedDatabase(DatabaseCluster(module_site), stack)
+        database.run(f"db create {NAME} -m 256 --cell m2")
+        database.start_clients()
+        image = database.client_flags().split()[1]
+        app = {"name": "shop", "docker": {"image": image}, "command": "sleep 9999"}
+        app |= {"no-route": True, "health-check-type": "process", "services": [NAME]}
+        manifest = json.dumps({"applications": [app]})
+        database.operator.run("mkdir shop; cd shop; cat >manifest.yml; diegod push", input=manifest)
+        yield database
+
+
+def rejected(db, arguments, status, text):
+    done = db.run(arguments, check=False)
+    assert (done.returncode, text in done.stderr) == (status, True), done.stderr
+
+
+def as_app(db, script, **options):
+    return db.run(f"exec shop -- sh -c '{script}'", **options)
+
+
+def run_section(db, heading):
+    print(*follow(db.site, PAGE, heading, on="operator"))
+
+
+def test_a_conversion_retains_the_data_and_the_bindings(db):
+    rejected(db, f"db update {NAME} --replicas 3", 2, "S3 or SFTP")
+    rejected(db, f"db update {NAME} --replicas 2", 2, "1 or 3")
+    rejected(db, "db create jobs --engine valkey --replicas 3", 2, "Valkey")
+    rejected(db, f"db recover {NAME}", 4, "volume recover")
+    db.run("cell cordon m3")
+    rejected(db, f"db create other --replicas 3 {REPOSITORY}", 6, "needs 3 machines, but only 2")
+    db.run("cell uncordon m3")
+    db.run(f"exec {NAME} -- psql -c 'alter system set max_locks_per_transaction = 70'")
+    db.sql("create unlogged table cache as select 1")
+    rejected(db, f"db update {NAME} --replicas 3 {REPOSITORY}", 1, "public.cache")
+    db.sql("alter table cache set logged")
+    started_at = time.time()
+    run_section(db, "## Convert a database")
+    print(f"writes paused for {db.pause_since(started_at):.1f} s")
+    db.run("lrp rm index -d packages")
+
+    shown = db.show()
+    assert (shown["primary_cell_id"], shown["can_fail_over"]) == ("m2", True)
+    assert (bool(shown["trial_at"]), shown["trial_error"]) == (True, "")
+    assert "primary on m2, lag" in db.run("status").stdout
+    assert as_app(db, 'psql $DATABASE_URL -Atc "show max_locks_per_transaction"').stdout == "70\n"
+    rejected(db, f"db update {NAME} --repository local", 2, "S3 or SFTP")
+    rejected(db, f"db update {NAME} --replicas 1", 4, "db restore")
+    for command in (f"lrp scale {NAME} 2", f"lrp rollback {NAME}"):
+        rejected(db, command, 4, "only the 3 members")
+    rejected(db, f"volume restore db_{NAME}_default", 4, "db restore")
+    assert db.violations() == []
+
+
+def test_an_app_reaches_only_the_primary_and_receives_no_wal(db):
+    called = db.run("exec -i shop -- python3 -", input=CALL_WITHOUT_CERTIFICATE)
+    assert called.stdout.split() == ["rejected"] * 3
+    for option in (f"host=1.{NAME}", "replication=true"):
+        assert "no pg_hba.conf" in as_app(db, f"psql $DATABASE_URL?{option}", check=False).stderr
+
+
+def test_planned_work_switches_over_and_stops_one_member_at_a_time(db, package, tmp_path):
+    started_at, roles = time.time(), db.roles()
+    first, second = roles["primary"].name, roles["standby"].name
+    with db.pause_reported("drain"):
+        db.run(f"cell drain {first}")
+        rejected(db, f"cell drain {second} --deadline 10s", 1, f"still runs {NAME}/")
+        db.run(f"cell uncordon {second}; diegod cell uncordon {first}")
+        db.roles()
+    with db.pause_reported("update"):
+        db.run(f"db update {NAME} -m 512")
+    with db.pause_reported("reboot"):
+        run_with_reboots(db.site, db.operator, "diegod machine reboot --all --stable-for 5s")
+    shutil.copy(with_version(package, "99.0.0", tmp_path), db.operator.path("/root"))
+    with db.pause_reported("upgrade"):
+        db.run("upgrade run diegod_*.deb --stable-for 5s")
+    assert db.pause_since(started_at) < LOCK_EXPIRY_S
+    assert db.violations() + db.restore_violations(time.time()) == []
+
+
+def test_a_member_that_is_too_far_behind_gets_a_new_copy(db):
+    name = db.roles()["standby"].name
+    db.run(f"cell drain {name}")
+    switch = "psql -c 'select pg_current_xact_id()' -c 'select pg_switch_wal()'"
+    db.in_primary(f'sh -c "for _ in \\$(seq 30); do {switch}; done"')
+    db.in_primary("sh -c 'python3 -m diegod.database_tools.wal_queue && psql -c checkpoint'")
+    db.run(f"cell uncordon {name}")
+    assert db.roles()["standby"].name == name
+    assert "too far behind" in db.run(f"logs {NAME} --since 5m 2>&1").stdout
+
+
+def test_a_damaged_store_is_replaced(db):
+    db.run(f"exec {NAME}/1 -- sh -c 'for f in /data/etcd/member/wal/*.wal; do echo >$f; done'")
+    db.run(f"lrp retire {NAME}/1", check=False)
+    members.wait_for_output(db.operator, f"diegod logs {NAME} --since 5m 2>&1", "etcd cannot start")
+    assert len(db.roles()) == 3
+
+
+def test_a_removed_database_starts_again_with_its_members(db):
+    db.run(f"db unbind {NAME} shop; diegod db rm {NAME}; diegod db create {NAME}")
+    assert db.show()["can_fail_over"]
+    db.run(f"db bind {NAME} shop")
+    assert db.violations() == []
+
+
+def test_one_command_replaces_a_lost_machine(db):
+    lost = db.site.hosts["m2"]  # member 0 has created the store
+    lost.cut_power()
+    members.wait_for_alarm(db.operator, f"diegod db recover {NAME}")
+    db.wait_for_writes(["m1", "m3"])
+    rejected(db, f"db recover {NAME}", 6, "needs 3 machines")
+    db.run("machine rm m2")
+    new = db.site.boot("m4", 4, data_mb=5000)
+    token = db.run("token create --role bbs --role cell").stdout
+    new.run("diegod join 10.0.0.1:8889 --token-file -", input=token)
+    db.run("context refresh")
+    with db.pause_reported("replacement"):
+        run_section(db, "## Replace a lost machine")
+    assert {each.name for each in db.roles().values()} == {"m1", "m3", "m4"}
+
+    # The failover needs the new member's vote in etcd.
+    (primary := db.roles()["primary"]).cut_power()
+    db.wait_for_writes({"m1", "m3"} - {primary.name})
+    db.cluster.boot(primary)
+    db.roles()
+    assert db.violations() == []
+
+
+def test_a_rebuild_starts_from_the_repository(db):
+    operator, site = db.operator, db.site
+    add_sftp_account(operator, operator)
+    output = operator.run(steps(BACKUP_PAGE, "## Set up off-site backups")[0].command).stderr
+    assert f"db_{NAME}" not in output
+    assert "crash-consistent" not in db.run(f"volume show db_{NAME}_default").stdout
+    written = {each.id for each in db.clients.writes.copy()}
+    time.sleep(60)  # the promised limit for an own repository
+    db.clients.stop()
+    for name in (*MACHINES, "m4"):
+        site.wipe(name)
+
+    new = n1, *_ = site.boot("n1", 11), site.boot("m2", 12), site.boot("n3", 13)
+    for host in new:
+        app_sources.add_settings(host, db.settings)
+    n1.run("cat > prod.recovery", input=operator.run("cat prod.recovery").stdout)
+    follow(site, BACKUP_PAGE, "## Rebuild from nothing")
+    db.operator = n1
+    db.roles()
+    assert written <= db.ids()
+    until("the app connects", lambda: not as_app(db, "psql $DATABASE_URL", check=False).returncode)
+    db.run(f"task dispatch trial_db_{NAME}_default --wait")
+    members.wait_until_healthy(n1)

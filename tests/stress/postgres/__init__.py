@@ -1,0 +1,1 @@
+"""`make stress KIND=postgres`: faults under a database from `db create --replicas 3`."""

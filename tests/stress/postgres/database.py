@@ -1,0 +1,140 @@
+"""A database on three machines, with a writing client in a container on each of them."""
+
+import json
+import re
+import shlex
+import time
+from contextlib import ExitStack, contextmanager
+from dataclasses import replace
+
+from tests.cluster.waiting import until
+from tests.packages import app_sources
+from tests.packages.pages import follow
+from tests.packages.sftp_accounts import add_sftp_account
+from tests.push.database_packages import BASE_IMAGE
+from tests.stress.failover.clients import Clients
+from tests.stress.failover.cluster import MACHINES, DatabaseCluster
+from tests.stress.failover.connections import PsqlConnection
+from tests.stress.failover.databases import POSTGRES
+from tests.stress.failover.history import HistoryChecker, longest_pause_s
+
+PAGE = "docs/howto/replicated-databases.md"
+NAME = "shop-db"
+REPOSITORY = "--repository sftp:archive@10.0.0.9:/srv/archive --ssh-key archive-key"
+#: The promised pause of writes after the loss of a machine.
+FAILOVER_S = 30
+_THROUGH_PSQL = replace(POSTGRES, name=NAME, port=7001, connection=PsqlConnection)
+#: Runs psql for each connection. Like most apps, it sets no timeouts.
+_RELAY = """
+import socket, subprocess
+server = socket.create_server(("", 7001))
+while True:
+    with server.accept()[0] as c:
+        subprocess.Popen(["psql", "-XqAt", "-vON_ERROR_STOP=1"], stdin=c, stdout=c, stderr=c)
+"""
+
+
+class ReplicatedDatabase:
+    """The operator's machine also has the repository."""
+
+    def __init__(self, cluster: DatabaseCluster, stack: ExitStack) -> None:
+        self.cluster, self.site, self.operator = cluster, cluster.site, cluster.operator
+        self.clients = Clients(self.site, _THROUGH_PSQL)
+        self._stack = stack
+        self._checker = HistoryChecker(max_loss_s=0)
+        self.settings = app_sources.start_registry(stack, self.site, self.site.shared, [BASE_IMAGE])
+        machines = [self.site.hosts[each] for each in MACHINES]
+        for host in machines:
+            app_sources.add_settings(host, self.settings)
+            host.run("systemctl restart diegod-cell")
+        self.site.allow_ssh(self.operator, self.operator, *machines)
+        add_sftp_account(self.operator, self.operator, "archive", "/srv/archive", "archive-key")
+        app_sources.start_debian_mirror(self.site, self.operator)
+
+    def run(self, arguments, **options):
+        return self.operator.run(f"diegod {arguments}", timeout_s=900, **options)
+
+    def create(self):
+        follow(self.site, PAGE, "## Create a database", on="operator")
+        self.run("lrp rm index -d packages")
+
+    def sql(self, script, name=NAME):
+        return self.run(f"db shell {name} -- -qAt -vON_ERROR_STOP=1", input=script).stdout.strip()
+
+    def client_flags(self, name=NAME):
+        """Return the flags of a workload that has PostgreSQL's clients, and an app's rights."""
+        shown = self.run(f"lrp show {name} -o json").stdout
+        image = re.search(r'"rootfs": "docker://(.*?)"', shown)[1]
+        variables = f"-e PGHOST={name} -e PGUSER=diegod -e PGDATABASE=app"
+        return f"--image {image} {variables} --secret db_{name}/role.diegod=PGPASSWORD"
+
+    def start_clients(self):
+        self.sql(POSTGRES.schema.partition(";")[2])
+        command = f"python3 -Sc {shlex.quote(_RELAY)}"
+        self.run(f"lrp run client -p 7001:7001 {self.client_flags()} -- {command}")
+        spec = self.run("lrp show client -o yaml").stdout
+        self.run("lrp rm client")
+        self.run("apply -", input=re.sub(r"(?m)^instances: 1\n", "", spec) + "mode: GLOBAL\n")
+        self._stack.enter_context(self.clients.running(MACHINES))
+        self.wait_for_writes(MACHINES)
+
+    def show(self):
+        return json.loads(self.run(f"db show {NAME} -o json", check=False).stdout or "{}")
+
+    def wait_until(self, what, holds):
+        def read():
+            time.sleep(1)
+            return (shown := self.show()) and holds(shown) and shown
+
+        return until(what, read, 300)
+
+    def roles(self):
+        """Return the machine of each role, as soon as a failover would work."""
+        shown = self.wait_until("a failover would work", lambda shown: shown["can_fail_over"])
+        return {each["role"]: self.site.hosts[each["cell_id"]] for each in shown["members"]}
+
+    def in_primary(self, command):
+        shown = self.wait_until("it has a primary", lambda shown: shown["primary_cell_id"])
+        [index] = (each["index"] for each in shown["members"] if each["role"] == "primary")
+        return self.run(f"exec {NAME}/{index} -- {command}").stdout
+
+    def wait_for_writes(self, machines):
+        """Return the time at which the last of these machines had a new write acknowledged."""
+        now, start = time.time(), len(self.clients.writes)
+
+        def first_writes():
+            new = (each for each in self.clients.writes[start:][::-1] if each.sent_at > now)
+            times = {x.machine: x.acknowledged_at for x in new if x.machine in machines}
+            return len(times) == len(machines) and max(times.values())
+
+        return until(f"{', '.join(machines)} can write", first_writes, 240)
+
+    def pause_since(self, moment):
+        return longest_pause_s(self.clients.since(moment - 1))
+
+    @contextmanager
+    def pause_reported(self, what):
+        started_at = time.time()
+        yield
+        print(f"{what}: {time.time() - started_at:.0f} s, ", end="")
+        print(f"writes paused for {self.pause_since(started_at):.1f} s")
+
+    def ids(self, name=NAME):
+        return set(map(int, self.sql("select id from writes", name).split()))
+
+    def violations(self):
+        writes = self.clients.writes.copy()
+        verdict = self._checker.check(writes, self.ids(), self.clients.sent, None)
+        self.in_primary("pg_amcheck --all --install-missing --heapallindexed")
+        found = [f"{rule.value}: {text}" for rule, text in verdict.violations.items()]
+        return found + [why for _, why in self.clients.failures if "read-only" in why]
+
+    def restore_violations(self, moment):
+        """A restore must have each write that was acknowledged earlier, and no later one."""
+        text = time.strftime("%FT%TZ", time.gmtime(moment := int(moment)))
+        self.run(f"db restore {NAME} --to {text} --as restored")
+        rows, writes = self.ids("restored"), self.clients.writes
+        self.run("db rm restored --delete-data")
+        wrong = [x for x in writes if x.acknowledged_at < moment and x.id not in rows]
+        wrong += [x for x in writes if x.sent_at > moment and x.id in rows]
+        return [f"the restore to {text} is wrong about {each}" for each in wrong[:3]]
