@@ -71,9 +71,9 @@ def test_a_conversion_retains_the_data_and_the_bindings(db):
     db.sql("create unlogged table cache as select 1")
     rejected(db, f"db update {NAME} --replicas 3 {REPOSITORY}", 1, "public.cache")
     db.sql("alter table cache set logged")
-    started_at = time.time()
-    run_section(db, "## Convert a database")
-    print(f"writes paused for {db.pause_since(started_at):.1f} s")
+    db.wait_for_writes(MACHINES)
+    with db.pause_reported("conversion"):
+        run_section(db, "## Convert a database")
     db.run("lrp rm index -d packages")
 
     shown = db.show()

@@ -41,6 +41,8 @@ class MemberMonitor:
     def state(self) -> MemberState:
         if not Path(layout.MEMBER_FILE).exists():
             return MemberState.EMPTY
+        if Path(layout.CONVERTING_FILE).exists():
+            return MemberState.ALONE
         return MemberState.BEHIND if self._problem else MemberState.CURRENT
 
     def keep_checking(self) -> None:
@@ -83,7 +85,7 @@ class MemberMonitor:
         if members.keys() - {rules.member_name(peers.own_index())}:
             _end_single_server()
         if is_primary := self._duties.are_active:
-            self._check_primary(candidates)
+            self._check_primary(members, candidates)
         else:
             self.can_fail_over, self._replication = False, None
             self._check_standby(members)
@@ -93,8 +95,14 @@ class MemberMonitor:
         if is_primary or candidates or not patroni.call("/config").get("synchronous_mode"):
             Path(layout.READY_FILE).touch()
 
-    def _check_primary(self, candidates: list[str]) -> None:
-        others = {each: peers.state_of(each) for each in peers.other_indexes()}
+    def _check_primary(self, members: dict[str, Any], candidates: list[str]) -> None:
+        """The name of a member that does not exist yet can take long to resolve."""
+        others = {
+            each: peers.state_of(each)
+            if rules.member_name(each) in members
+            else MemberState.UNREACHABLE
+            for each in peers.other_indexes()
+        }
         rows = (each.split("|") for each in query(_STANDBYS, timeout_s=5).splitlines())
         streaming = {x: rules.StreamingStandby(mode == "sync", int(lag)) for x, mode, lag in rows}
         config = patroni.call("/config")

@@ -63,6 +63,10 @@ def serve_state(state: Callable[[], MemberState]) -> None:
                 client.sendall(state().encode())
 
 
+def other_states() -> list[MemberState]:
+    return [state_of(each) for each in other_indexes()]
+
+
 def state_of(index: int) -> MemberState:
     try:
         with socket.create_connection((host(index), _STATE_PORT), 2) as link:

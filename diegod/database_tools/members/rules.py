@@ -11,6 +11,7 @@ LAG_BYTES_MAX = 64 << 20
 class MemberState(StrEnum):
     UNREACHABLE = "unreachable"
     EMPTY = "empty"  # it has never had data
+    ALONE = "alone"  # it was converted, and would create a new store if it restarted now
     BEHIND = "behind"
     CURRENT = "current"  # it votes in the store, and is the primary or has caught up
 
@@ -24,11 +25,13 @@ def member_name(index: int) -> str:
     return f"member{index}"
 
 
-def may_create_store(index: int, others: Collection[MemberState], *, is_converting: bool) -> bool:
+def may_create_store(index: int, others: Collection[MemberState]) -> bool:
     """An unreachable member could be the primary, so an empty directory alone proves nothing."""
-    if is_converting:
-        return index == 0 and MemberState.CURRENT not in others
     return index == 0 and {*others} == {MemberState.EMPTY}
+
+
+def may_join_store(others: Collection[MemberState]) -> bool:
+    return {*others} <= {MemberState.BEHIND, MemberState.CURRENT}
 
 
 def has_caught_up(member: Mapping[str, Any]) -> bool:

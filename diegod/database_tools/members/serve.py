@@ -74,10 +74,10 @@ class MemberSupervisor:
             raise DatabaseToolError("the disk is full, so another member takes over")
         # Without these votes, no standby can take over. That protects the data of a conversion.
         if self._store is None and self._monitor.have_all_caught_up:
-            try:
-                self._store = system.start(*etcd.command(etcd.join()))
-            except DatabaseToolError:  # etcd accepts one new member every few seconds
-                system.sleep(1)
+            with suppress(DatabaseToolError):  # etcd accepts one new member every few seconds
+                if rules.may_join_store(peers.other_states()):
+                    self._store = system.start(*etcd.command(etcd.join()))
+            system.sleep(1)
 
     def _stop(self, server: "Popen[bytes]") -> None:
         """Patroni releases its lock when the synchronous standby has all WAL."""
@@ -91,7 +91,7 @@ class MemberSupervisor:
                 system.run("pg_ctl", "stop", "--mode=fast", "--pgdata", PGDATA)
         with suppress(OSError):
             self._duties.stop()
-        if self._store is not None:
+        if self._store is not None and not Path(layout.CONVERTING_FILE).exists():
             system.sleep(3 if was_primary else 0)  # the next primary can be using this etcd
             current = rules.MemberState.CURRENT
             with suppress(DatabaseToolError):
@@ -109,9 +109,8 @@ def _prepare_directory() -> bool:
     """Wait until this member can join a store or create it. Return True for the latter."""
     is_converting = Path(layout.CONVERTING_FILE).exists()
     Path(layout.PROBLEM_FILE).write_text("it waits for the other members", "utf-8")
-    while not (exists := etcd.exists_elsewhere()):
-        others = [peers.state_of(each) for each in peers.other_indexes()]
-        if rules.may_create_store(peers.own_index(), others, is_converting=is_converting):
+    while not (exists := not is_converting and etcd.exists_elsewhere()):
+        if is_converting or rules.may_create_store(peers.own_index(), peers.other_states()):
             break
         system.sleep(1)
     is_new = not Path(layout.MEMBER_FILE).exists()

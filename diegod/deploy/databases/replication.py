@@ -13,13 +13,14 @@ from diegod.deploy.databases.member_machines import require_machines
 from diegod.deploy.databases.programs import await_task, run_in_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.databases.server import start_server
+from diegod.deploy.databases.trials import schedule_trial
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.errors import Reason
 from diegod.models.replication.directories import is_replicated
 from diegod.security.shared_certificate import shared_certificate
-from diegod.specs.databases.definitions import tool_command
+from diegod.specs.databases.definitions import tool_command, updated_server
 from diegod.specs.databases.engines import POSTGRES, DatabaseEngine
 from diegod.specs.databases.repositories import LOCAL
 from diegod.specs.databases.restores import trial_name
@@ -95,6 +96,9 @@ async def _convert(
     caller.report(StepStarted(f"Taking a backup of {database.name}"))
     await run_in_server(client, database, "be converted", tool_command("conversion"))
     caller.report(StepStarted("Verifying the backup with a trial restore"))
+    # The trial uses the new image, so the restart does not wait for its download.
+    server = updated_server(database.require_lrp().definition, image.rootfs, memory_mb)
+    await schedule_trial(client, database, server)
     trial = trial_name(database.domain, database.name)
     task = (await client.schedules.dispatch(trial, cause=_CAUSE)).task
     await await_task(caller, client, task, "the trial restore")

@@ -65,7 +65,8 @@ async def update_database(
         variables = database.require_lrp().definition.environment_variables
         variables["DATABASE_SECRET_VERSION"] = str(database.secret.version)
     if not database.has_members:
-        database = await start_server(caller, client, database, image, memory_mb)
+        single_mb = server.memory_mb if has_members else memory_mb  # it can avoid a restart
+        database = await start_server(caller, client, database, image, single_mb)
     if not has_members:
         return database
     if DATABASE_MEMBER_TAG not in server.metric_tags:

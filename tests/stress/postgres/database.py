@@ -110,7 +110,10 @@ class ReplicatedDatabase:
         return until(f"{', '.join(machines)} can write", first_writes, 240)
 
     def pause_since(self, moment):
-        return longest_pause_s(self.clients.since(moment - 1))
+        """A pause that spans `moment` or the present counts completely."""
+        writes, count = self.clients.writes, len(self.clients.writes)
+        until("a write succeeds", lambda: len(writes) > count, 240)
+        return longest_pause_s(writes[sum(x.acknowledged_at < moment for x in writes) - 1 :])
 
     @contextmanager
     def pause_reported(self, what):

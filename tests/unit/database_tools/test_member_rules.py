@@ -10,6 +10,7 @@ from diegod.database_tools.members.rules import (
     StreamingStandby,
     has_caught_up,
     may_create_store,
+    may_join_store,
     replication_report,
 )
 from diegod.v1.database_pb2 import ReplicationReport
@@ -25,13 +26,14 @@ HEALTHY = {
 
 def test_only_member_0_creates_a_store_and_only_if_both_others_are_empty():
     cases = product(range(3), product(MemberState, repeat=2))
-    allowed = [each for each in cases if may_create_store(*each, is_converting=False)]
+    allowed = [each for each in cases if may_create_store(*each)]
     assert allowed == [(0, (MemberState.EMPTY, MemberState.EMPTY))]
 
 
-def test_a_converted_server_starts_alone_unless_another_member_votes():
-    assert may_create_store(0, [MemberState.UNREACHABLE] * 2, is_converting=True)
-    assert not may_create_store(0, [MemberState.CURRENT, MemberState.EMPTY], is_converting=True)
+@pytest.mark.parametrize("first", [MemberState.ALONE, MemberState.UNREACHABLE])
+def test_no_member_joins_a_store_that_a_converted_server_could_still_discard(first):
+    assert may_join_store([MemberState.CURRENT, MemberState.BEHIND])
+    assert not may_join_store([first, MemberState.BEHIND])
 
 
 @pytest.mark.parametrize(

@@ -44,6 +44,7 @@ cell:
   - cache-mounts
   - confined-domains
   - container-options
+  - database-members
   - detached-exec
   - drain-timeout
   - egress-rules
