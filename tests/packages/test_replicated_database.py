@@ -1,12 +1,14 @@
 """The life of a database with three members. The tests share it, and run in this order."""
 
 import json
+import shlex
 import shutil
 import time
 from contextlib import ExitStack
 
 import pytest
 
+from diegod.database_tools import pgbackrest
 from tests.cluster.waiting import until
 from tests.packages import app_sources, members
 from tests.packages.pages import follow, steps
@@ -133,6 +135,31 @@ def test_a_damaged_store_is_replaced(db):
     assert len(db.roles()) == 3
 
 
+def test_patronictl_changes_settings_and_repairs_a_standby(db):
+    patronictl = f"exec {NAME}/0 -- patronictl"
+    successor = db.roles()["synchronous"].name
+    db.run(f"{patronictl} edit-config --force --pg work_mem=7MB")
+    db.run(f"{patronictl} switchover --force")
+    db.wait_until("it has switched over", lambda shown: shown["primary_cell_id"] == successor)
+    db.roles()
+    [index] = (each["index"] for each in db.show()["members"] if each["role"] == "standby")
+    assert "Success" in db.run(f"{patronictl} reinit db member{index} --force --wait").stdout
+    db.roles()
+    assert db.sql("show work_mem") == "7MB"
+    assert db.violations() == []
+
+
+def test_the_timeline_of_a_copy_is_not_restored(db):
+    push = " ".join((*pgbackrest.COMMAND, "archive-push"))
+    copy = "/tmp/000000FF0000000000000001"
+    segment = "/data/postgres/pg_wal/$(psql -Atc 'select pg_walfile_name(pg_current_wal_lsn())')"
+    db.in_primary(f"sh -ec {shlex.quote(f'cp {segment} {copy}; {push} {copy}')}")
+    db.wait_until("it is reported", lambda shown: "a copy of" in str(shown["alarms"]))
+    rejected(db, f"db restore {NAME} --as wrong", 1, "another path")
+    db.run(f"db update {NAME} {REPOSITORY.replace('/srv/archive', '/srv/archive/new')}")
+    db.wait_until("it has a new archive", lambda shown: shown["restorable"] and not shown["alarms"])
+
+
 def test_a_removed_database_starts_again_with_its_members(db):
     db.run(f"db unbind {NAME} shop; diegod db rm {NAME}; diegod db create {NAME}")
     assert db.show()["can_fail_over"]
@@ -163,6 +190,14 @@ def test_one_command_replaces_a_lost_machine(db):
     assert db.violations() == []
 
 
+def test_a_member_moves_to_another_machine(db):
+    members.join(db.site.hosts["m1"], db.site.boot("m5", 5), "cell")
+    rejected(db, f"volume move db_{NAME}_default m1 --index 0", 4, "already has member")
+    with db.pause_reported("move"):
+        db.run(f"volume move db_{NAME}_default m5 --index 0")
+    assert {each.name for each in db.roles().values()} == {"m1", "m3", "m5"}
+
+
 def test_a_rebuild_starts_from_the_repository(db):
     operator, site = db.operator, db.site
     add_sftp_account(operator, operator)
@@ -172,14 +207,16 @@ def test_a_rebuild_starts_from_the_repository(db):
     written = {each.id for each in db.clients.writes.copy()}
     time.sleep(60)  # the promised limit for an own repository
     db.clients.stop()
-    for name in (*MACHINES, "m4"):
+    for name in site.hosts.keys() - {operator.name}:
         site.wipe(name)
 
     new = n1, *_ = site.boot("n1", 11), site.boot("m2", 12), site.boot("n3", 13)
     for host in new:
         app_sources.add_settings(host, db.settings)
     n1.run("cat > prod.recovery", input=operator.run("cat prod.recovery").stdout)
-    follow(site, BACKUP_PAGE, "## Rebuild from nothing")
+    n1.run(steps(BACKUP_PAGE, "## Rebuild from nothing")[0].command)
+    for host in new[1:]:
+        members.join(n1, host, "bbs --role cell")
     db.operator = n1
     db.roles()
     assert written <= db.ids()

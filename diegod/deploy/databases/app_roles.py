@@ -51,7 +51,7 @@ async def roles_for(app: LockedApp, config: AppConfig) -> AsyncIterator[None]:
             if database.name in needed:
                 await grant_role(app, database)
                 if why := tunnel_warning(database.name, database.cell_id, network):
-                    app.caller.warn(why)
+                    app.caller.warn(f"warning: {why}")
         yield
     except DeployError:
         if not app.is_changing:

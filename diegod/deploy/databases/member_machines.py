@@ -57,7 +57,7 @@ async def require_machines(
     network, domain = await client.network(), caller_domain(client)
     for cell in usable:
         if why := tunnel_warning(name, cell.cell_id, network, {x.cell_id for x in usable}):
-            raise DeployError(Reason.NOT_PLACED, why.removeprefix("warning: "))
+            raise DeployError(Reason.NOT_PLACED, why)
     if (quota_mb := await free_quota_mb(client, domain)) is not None:
         counted = 1 if len(own) == 1 else MEMBERS  # a lost member still counts
         require_quota(domain, "the database", MEMBERS * memory_mb, quota_mb + counted * reserved_mb)

@@ -21,6 +21,6 @@ def tunnel_warning(
         return ""
     fix = next((each.fix for each in peer_findings(problems, network.nodes)), "diegod status")
     return (
-        f"warning: containers on {named(sorted(others))} cannot reach database {name}, because "
+        f"containers on {named(sorted(others))} cannot reach database {name}, because "
         f"they have no tunnel to {cell_id}. Fix: {fix}"
     )

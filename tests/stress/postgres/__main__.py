@@ -61,7 +61,7 @@ def _run_asynchronously(database, random, _options):
 
 def _save_logs(database, directory):
     database.cluster.save_logs(directory)
-    logs = database.run(f"logs {NAME} --timestamps 2>&1", check=False).stdout
+    logs = database.run(f"logs {NAME} --since 24h -t 2>&1", check=False).stdout
     (directory / "members.log").write_text(logs)
 
 

@@ -71,7 +71,9 @@ class ReplicatedDatabase:
     def start_clients(self):
         self.sql(POSTGRES.schema.partition(";")[2])
         command = f"python3 -Sc {shlex.quote(_RELAY)}"
-        self.run(f"lrp run client -p 7001:7001 {self.client_flags()} -- {command}")
+        self.run(
+            f"lrp run client --drain-timeout 1s -p 7001:7001 {self.client_flags()} -- {command}"
+        )
         spec = self.run("lrp show client -o yaml").stdout
         self.run("lrp rm client")
         self.run("apply -", input=re.sub(r"(?m)^instances: 1\n", "", spec) + "mode: GLOBAL\n")

@@ -24,7 +24,7 @@ from diegod.v1.app_pb2 import GetAppReply, ListAppsReply, ListReleasesReply, Rel
 from diegod.v1.brain_pb2 import ExplainReply
 from diegod.v1.cell_pb2 import ListCellsReply
 from diegod.v1.container_pb2 import GetUsageReply
-from diegod.v1.database_pb2 import DatabaseReport
+from diegod.v1.database_pb2 import DatabaseReport, ReplicationReport
 from diegod.v1.domain_pb2 import ListDomainsReply
 from diegod.v1.event_pb2 import StoryReply, WatchReply
 from diegod.v1.git_pb2 import GitReply
@@ -211,9 +211,14 @@ def add_database(site: Site, error: str) -> None:
     lrp.needs.volumes.add(volume=server.volume)
     report = DatabaseReport(checked_at={"seconds": now}, recovery={"backup_error": error})
     report.recovery.windows.add(start={"seconds": now - 300_000}, end={"seconds": now})
+    report.replication.MergeFrom(
+        ReplicationReport(members=[{"role": "PRIMARY"}], failover_obstacle=error)
+    )
     status = database_status(server, report, 0, now)
     volume = {"name": server.volume, "domain": "default", "folders": [{"cell_id": "cell-1"}]}
-    calls["VolumeService/List"].volumes.add(volume=volume, database=status)
+    calls["VolumeService/List"].volumes.add(
+        volume=volume | {"replicated_by": "shop-db"}, database=status
+    )
 
 
 @asynccontextmanager
