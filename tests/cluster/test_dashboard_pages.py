@@ -222,7 +222,9 @@ async def test_every_page_is_readable_and_shows_text_as_text(tab: Tab, site: Sit
         await tab.value(
             """document.querySelector('a[href="#/database/default/shop-db"]').click()"""
         )
-        await tab.shows("main", "PostgreSQL 17", "no trial restore yet", "nothing survives")
+        await tab.shows(
+            "main", "PostgreSQL 17", "no trial restore yet", "cell-1: primary", "not ready"
+        )
         assert await tab.value("""!!document.querySelector('main a[href="#/app/default/shop"]')""")
 
 

@@ -216,7 +216,7 @@ def test_a_rebuild_starts_from_the_repository(db):
     n1.run("cat > prod.recovery", input=operator.run("cat prod.recovery").stdout)
     n1.run(steps(BACKUP_PAGE, "## Rebuild from nothing")[0].command)
     for host in new[1:]:
-        members.join(n1, host, "bbs --role cell")
+        members.join(n1, host, "bbs", "cell")
     db.operator = n1
     db.roles()
     assert written <= db.ids()

@@ -214,6 +214,7 @@ def add_database(site: Site, error: str) -> None:
     report.replication.MergeFrom(
         ReplicationReport(members=[{"role": "PRIMARY"}], failover_obstacle=error)
     )
+    calls["ClusterService/GetBbsStatus"] = calls["ClusterService/GetStatus"].bbs
     status = database_status(server, report, 0, now)
     volume = {"name": server.volume, "domain": "default", "folders": [{"cell_id": "cell-1"}]}
     calls["VolumeService/List"].volumes.add(
