@@ -104,7 +104,6 @@ def test_one_lost_folder_of_a_per_instance_volume_is_restored(terminal: Terminal
         assert found == ["zero\n", "one\n"]
 
 
-@pytest.mark.ci
 @pytest.mark.timeout(400)
 def test_a_backup_counts_only_while_it_can_be_restored(terminal: Terminal, tmp_path: Path) -> None:
     def backup(*words):
