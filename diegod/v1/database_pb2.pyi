@@ -106,7 +106,7 @@ class ReplicationReport(_message.Message):
         LAG_BYTES_FIELD_NUMBER: _builtins.int
         index: _builtins.int
         role: Global___ReplicationReport.Member.Role.ValueType
-        """SYNCHRONOUS: each commit waits for this standby, and only it can be promoted"""
+        """SYNCHRONOUS: each commit waits for this standby, so it can be promoted"""
         lag_bytes: _builtins.int
         """The WAL that it has not replayed yet"""
         def __init__(

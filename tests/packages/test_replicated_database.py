@@ -137,12 +137,12 @@ def test_a_damaged_store_is_replaced(db):
 
 def test_patronictl_changes_settings_and_repairs_a_standby(db):
     patronictl = f"exec {NAME}/0 -- patronictl"
-    successor = db.roles()["synchronous"].name
+    old = db.roles()["primary"].name
     db.run(f"{patronictl} edit-config --force --pg work_mem=7MB")
     db.run(f"{patronictl} switchover --force")
-    db.wait_until("it has switched over", lambda shown: shown["primary_cell_id"] == successor)
+    db.wait_until("it has switched over", lambda shown: shown["primary_cell_id"] not in ("", old))
     db.roles()
-    [index] = (each["index"] for each in db.show()["members"] if each["role"] == "standby")
+    index, _ = (each["index"] for each in db.show()["members"] if each["role"] != "primary")
     assert "Success" in db.run(f"{patronictl} reinit db member{index} --force --wait").stdout
     db.roles()
     assert db.sql("show work_mem") == "7MB"

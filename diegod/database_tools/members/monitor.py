@@ -112,7 +112,7 @@ class MemberMonitor:
             if config.get(patroni.CONVERTING):
                 patroni.call("/config", {"synchronous_mode_strict": True, patroni.CONVERTING: None})
             # A new leader of etcd extends all leases, which would delay a failover.
-            etcd.hand_over(sorted(others, key=lambda each: rules.member_name(each) in candidates))
+            etcd.hand_over(others)
 
     def _check_standby(self, members: dict[str, Any]) -> None:
         status = patroni.call("/patroni")

@@ -149,9 +149,12 @@ def _first_configuration() -> dict[str, Any]:
         "retry_timeout": 6,
         "primary_start_timeout": 0,
         "primary_stop_timeout": 60,
-        "maximum_lag_on_failover": 1 << 50,  # the synchronous standby has every commit
+        "maximum_lag_on_failover": 1 << 50,  # a synchronous standby has every commit
         "failsafe_mode": True,
         "synchronous_mode": True,
+        # An asynchronous standby can be ahead of the promoted one, and writes would then wait for
+        # its rewind. Patroni lowers the count to 1 while a standby is down.
+        "synchronous_node_count": 2,
         "synchronous_mode_strict": not is_converting,
         CONVERTING: is_converting,
         "postgresql": {

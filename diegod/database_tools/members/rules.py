@@ -68,6 +68,6 @@ def replication_report(
         obstacles.append("Patroni is paused")
     if not (config.get("synchronous_mode") and config.get("synchronous_mode_strict")):
         obstacles.append("strict synchronous mode is off")
-    elif all(each.get("role") != "SYNCHRONOUS" for each in members):
-        obstacles.append("no standby is synchronous")
+    elif any(each.get("role") == "STANDBY" for each in members):
+        obstacles.append("a standby is not synchronous")
     return {"members": members, "failover_obstacle": "; ".join(obstacles)}

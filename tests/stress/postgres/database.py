@@ -93,7 +93,9 @@ class ReplicatedDatabase:
     def roles(self):
         """Return the machine of each role, as soon as a failover would work."""
         shown = self.wait_until("a failover would work", lambda shown: shown["can_fail_over"])
-        return {each["role"]: self.site.hosts[each["cell_id"]] for each in shown["members"]}
+        members = sorted(shown["members"], key=lambda each: each["role"] != "primary")
+        hosts = (self.site.hosts[each["cell_id"]] for each in members)
+        return dict(zip(("primary", "standby", "second standby"), hosts, strict=True))
 
     def in_primary(self, command):
         shown = self.wait_until("it has a primary", lambda shown: shown["primary_cell_id"])

@@ -40,6 +40,16 @@ class MemberFaults:
         self._cut(host)
         self._expect_writes_without(host, since)
 
+    def uneven_power_cut(self):
+        """One standby misses the last WAL. If it were promoted, the other would need a rewind."""
+        ahead, behind = self.random.sample([self.roles["standby"], self.roles["second standby"]], 2)
+        primary, since = self.roles["primary"], time.time()
+        primary.run(f"ip route add blackhole {behind.address}; sleep 0.3")
+        self._cut(primary)
+        self._expect_writes_without(primary, since)
+        if self.db.wait_until("it has a primary", lambda x: x["cell_id"])["cell_id"] != ahead.name:
+            self.violations.append(f"{behind.name} was promoted, although it had less WAL")
+
     def short_power_cut(self):
         """The primary returns at about the time when its lock expires."""
         self._cut(self.roles["primary"])
@@ -69,9 +79,11 @@ class MemberFaults:
             )
             if role != "primary":  # it must need a new file
                 self.db.sql(POSTGRES.bulk_write)
-            return any(x["role"] == role and x["cell_id"] != host.name for x in shown["members"])
+            return any(
+                x["role"] == "disconnected" and x["cell_id"] == host.name for x in shown["members"]
+            )
 
-        self.db.wait_until("another member has its role", has_lost_role)
+        self.db.wait_until("its member has failed", has_lost_role)
         self._expect_writes_without(host, time.time())
 
     def dead_archive(self):
@@ -102,15 +114,10 @@ class MemberFaults:
         self.db.run(f"db update {NAME} -m {self.db.show()['memory_mb'] + 1}")
 
 
-_FOR_STANDBYS = {
-    "synchronous": ("power_cut", "partition", "full_disk", "drain"),
-    "standby": ("power_cut", "partition"),
-}
 FAULTS = {name: each for name, each in vars(MemberFaults).items() if not name.startswith("_")}
 FAULTS |= {
-    f"{role}_{name}": partial(FAULTS[name], role=role)
-    for role, names in _FOR_STANDBYS.items()
-    for name in names
+    f"standby_{name}": partial(FAULTS[name], role="standby")
+    for name in ("power_cut", "partition", "full_disk", "drain")
 }
 
 

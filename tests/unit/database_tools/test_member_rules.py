@@ -18,8 +18,8 @@ from diegod.v1.database_pb2 import ReplicationReport
 STRICT = {"synchronous_mode": True, "synchronous_mode_strict": True}
 HEALTHY = {
     "others": {0: MemberState.CURRENT, 2: MemberState.CURRENT},
-    "streaming": {"member0": StreamingStandby(True, 0), "member2": StreamingStandby(False, 9)},
-    "candidates": ["member0"],
+    "streaming": {"member0": StreamingStandby(True, 0), "member2": StreamingStandby(True, 9)},
+    "candidates": ["member0", "member2"],
     "config": STRICT,
 }
 
@@ -44,15 +44,15 @@ def test_no_member_joins_a_store_that_a_converted_server_could_still_discard(fir
         ({"streaming": {"member0": StreamingStandby(True, 0)}}, "member 2 has not caught up"),
         (
             {"others": {0: MemberState.UNREACHABLE, 2: MemberState.CURRENT}},
-            "member 0 is unreachable; no standby is synchronous",
+            "member 0 is unreachable",
         ),
-        ({"candidates": []}, "no standby is synchronous"),
-        ({"candidates": ["member2"]}, "no standby is synchronous"),
+        ({"candidates": []}, "a standby is not synchronous"),
+        ({"candidates": ["member2"]}, "a standby is not synchronous"),
         ({"config": {"synchronous_mode": True}}, "strict synchronous mode is off"),
         ({"config": STRICT | {"pause": True}}, "Patroni is paused"),
     ],
 )
-def test_a_failover_needs_all_members_and_a_standby_that_patroni_may_promote(change, obstacle):
+def test_a_failover_needs_all_members_and_standbys_that_patroni_may_promote(change, obstacle):
     report = ParseDict(replication_report(1, **HEALTHY | change), ReplicationReport())
     assert report.failover_obstacle == obstacle
     assert sorted(each.index for each in report.members) == [0, 1, 2]
