@@ -9,7 +9,8 @@ from dataclasses import replace
 
 from tests.cluster.waiting import until
 from tests.packages import app_sources
-from tests.packages.pages import follow
+from tests.packages.members import wait_for_output
+from tests.packages.pages import steps
 from tests.packages.sftp_accounts import add_sftp_account
 from tests.push.database_packages import BASE_IMAGE
 from tests.stress.failover.clients import Clients
@@ -55,7 +56,10 @@ class ReplicatedDatabase:
         return self.operator.run(f"diegod {arguments}", timeout_s=900, **options)
 
     def create(self):
-        follow(self.site, PAGE, "## Create a database", on="operator")
+        """On a busy host, a single `db show` can miss the report of a cell."""
+        create, show = steps(PAGE, "## Create a database", on="operator")
+        create.run(self.site)
+        wait_for_output(self.operator, f"{show.command} | tr -s ' '", "failover ready")
         self.run("lrp rm index -d packages")
 
     def sql(self, script, name=NAME):

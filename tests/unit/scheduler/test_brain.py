@@ -241,6 +241,7 @@ class TestWork:
                     "app-expiry",
                     "task-arrays",
                     "volume-moves",
+                    "database-members",
                 ],
             )
 
