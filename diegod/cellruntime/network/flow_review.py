@@ -83,4 +83,4 @@ class FlowReview:
             broken = [each for each in established if judge_target(each) is FlowAction.FORGET]
         await asyncio.to_thread(conntrack.run_commands, commands)
         if broken:
-            await asyncio.to_thread(wake_clients, [(x, port) for x in broken for port in flows[x]])
+            await wake_clients([(x, port) for x in broken for port in flows[x]])

@@ -5,19 +5,28 @@ two hours. TCP answers an unexpected SYN-ACK with an ACK (RFC 5961). Without its
 that ACK passes the rules again and gets a reset. The SYN-ACK itself creates no entry.
 """
 
+import asyncio
 import socket
 import struct
-from collections.abc import Iterable
+from collections.abc import Collection
 from contextlib import suppress
 
 from diegod.cellruntime.network.conntrack import TrackedFlow
 
 _SYN_ACK = 0x5012  # with the header's length
 _TTL = 64
+#: Linux sends one such ACK in 500 ms, and the last one can have passed the outdated rules.
+_REPEAT_AFTER_S = 0.6
 
 
-def wake_clients(connections: Iterable[tuple[TrackedFlow, int]]) -> None:
-    """Each flow has one of its source ports. Blocking."""
+async def wake_clients(connections: Collection[tuple[TrackedFlow, int]]) -> None:
+    """Each flow has one of its source ports."""
+    await asyncio.to_thread(_send, connections)
+    await asyncio.sleep(_REPEAT_AFTER_S)
+    await asyncio.to_thread(_send, connections)
+
+
+def _send(connections: Collection[tuple[TrackedFlow, int]]) -> None:
     with suppress(OSError), socket.socket(type=socket.SOCK_RAW, proto=socket.IPPROTO_RAW) as raw:
         raw.settimeout(1)
         for flow, source_port in connections:

@@ -135,9 +135,9 @@ def test_a_waiting_client_gets_a_reset_when_its_server_is_lost(any_host, has_suc
         any_host.write(view.receive(gone(1, 5), *[instance(1, 6)] * has_successor))
         with any_host.namespace.entered():
             [(flow, [port])] = conntrack.list_flows([BRIDGE.subnet]).items()
+        any_host.run(wake_clients([(flow, port)]))  # too early: its ACK goes to the lost server
         any_host.review(lambda _: conntrack.FlowAction.FORGET)
-        with any_host.namespace.entered():
-            wake_clients([(flow, port)])
+        any_host.run(wake_clients([(flow, port)]))
         with pytest.raises(ConnectionResetError):
             client.recv(1)
 
