@@ -98,6 +98,9 @@ class InMemoryBbs:
     def has_instances(self, process_guid: str) -> bool:
         return bool(self.instances(process_guid))
 
+    def volume(self, name: str) -> None:
+        return None
+
     def address_count(self) -> int:
         return 0
 
