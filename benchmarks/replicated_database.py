@@ -30,20 +30,18 @@ def _lines():
             db.run(f"db create {name} --size 2g {REPOSITORY}")
         db.run("volume update db_volume_default --replicas 2")
         db.create()
-        yield from _memory(db, "single", "idle")
-        yield from _memory(db, NAME, "idle")
+        yield from _memory(db, "single")
+        yield from _memory(db, NAME)
         for name in _TITLES:
             _pgbench(db, name, "--initialize --quiet --scale=10")
             db.run(f"lrp stop {name}")
         rates = {name: [] for name in _TITLES}
-        for number in range(_ROUNDS):
+        for _ in range(_ROUNDS):
             for name, each in rates.items():
                 db.run(f"lrp start {name}")
                 wait_for_output(db.operator, f"diegod db show {name}", "has the writes until")
                 output = _pgbench(db, name, "--client=4 --jobs=2 --time=15")
                 each.append(float(re.search(r"tps = ([\d.]+)", output)[1]))
-                if number == 0 and name != "volume":
-                    yield from _memory(db, name, "after pgbench")
                 db.run(f"lrp stop {name}")
     for name, each in rates.items():
         yield f"{figure(_TITLES[name], median(each), 'transactions/s')}   {[*map(round, each)]}"
@@ -60,7 +58,7 @@ def _pgbench(db, name, options):
     return db.run(f"task run {flags} -- pgbench {options}").stdout
 
 
-def _memory(db, name, when):
+def _memory(db, name):
     for each in _shown(db, name)["members"] or [{"index": 0, "role": "single server"}]:
         sizes = re.findall(r"\d+", db.run(f"exec {name}/{each['index']} -- {_MEMORY}").stdout)
-        yield figure(f"memory (PSS), {when}: {each['role']}", sum(map(int, sizes)) / 1024, "MB")
+        yield figure(f"idle memory (PSS): {each['role']}", sum(map(int, sizes)) / 1024, "MB")
