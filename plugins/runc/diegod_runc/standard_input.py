@@ -165,7 +165,7 @@ async def attach(
     connection = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     connection.setblocking(False)
     try:
-        await asyncio.get_running_loop().sock_connect(connection, str(address))
+        await connect_to_path(connection, address)
         connection.shutdown(socket.SHUT_RD)  # the container's output goes to its log
     except OSError as error:
         connection.close()
@@ -174,6 +174,15 @@ async def attach(
     attached = Attached(conmon, bundle, process, connection)
     attached.start(streams)
     return attached
+
+
+async def connect_to_path(connection: socket.socket, path: Path) -> None:
+    """The path can be longer than the 107 bytes of a socket's address."""
+    descriptor = os.open(path, os.O_PATH)
+    try:
+        await asyncio.get_running_loop().sock_connect(connection, f"/proc/self/fd/{descriptor}")
+    finally:
+        os.close(descriptor)
 
 
 async def _read(descriptor: int) -> bytes:
