@@ -212,6 +212,9 @@ class _ImportRun:
             async def receive() -> None:
                 async for _ in program:
                     pass
+                if program.end and program.end.failure:
+                    why = f"cannot send the dump: {one_line(program.end.failure)}"
+                    raise DomainError(Reason.FAILED, why)
 
             receiving = asyncio.create_task(receive())
             writing = asyncio.create_task(self._upload.send(self._caller, program))
