@@ -157,6 +157,8 @@ class Agent:
         self._stopped.set()
         #: Set for a moment whenever a container has moved on.
         self._changed = asyncio.Event()
+        #: The cell serves requests before it knows the containers of the previous agent.
+        self._recovered = asyncio.Event()
 
     async def run(self) -> None:
         self._stopped.clear()
@@ -257,9 +259,9 @@ class Agent:
     def may_still_write(self, handle: str) -> bool:
         """Whether output of this container may still come."""
         container = self.machine.containers.get(handle)
-        if container is None or container.ended:
-            return False
-        return container.state in (*NOT_STARTED, *MAY_RUN)
+        if container is None:
+            return not self._recovered.is_set()
+        return not container.ended and container.state in (*NOT_STARTED, *MAY_RUN)
 
     def running(self) -> dict[str, ReachableContainer]:
         return {
@@ -296,7 +298,8 @@ class Agent:
         return [handle for handle in self.machine.containers if handle.startswith(prefix)]
 
     async def until_started(self, task_guid: str) -> None:
-        """Return when no container of the task is on its way to running."""
+        """Return when the agent knows its containers, and none of this task is starting."""
+        await self._recovered.wait()
         containers, starting = self.machine.containers, (*NOT_STARTED, State.STARTING)
         while any(containers[each].state in starting for each in self.handles_of_task(task_guid)):
             await self.await_change(1.0)
@@ -475,6 +478,8 @@ class Agent:
         self.on_event(event)
         instructions = self.machine.handle(event, self._clock.monotonic())
         self._log_story(event)
+        if isinstance(event, e.Recovered):
+            self._recovered.set()
         if isinstance(event, e.RowsListed):  # recovered containers now have their definitions
             for handle in self.machine.containers:
                 self._announce_log(handle, is_new=False)

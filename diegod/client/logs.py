@@ -49,10 +49,21 @@ class Logs:
         self._timeout_s = timeout_s
         #: Whether older output is missing because the cell retains only the end of a long log.
         self.has_gap = False
+        #: Whether a connection has failed, even if the read was resumed.
+        self.was_interrupted = False
+        self._remaining = _Reading(request)
 
     async def __aiter__(self) -> AsyncIterator[LogChunk]:
         """Yield the log in chunks. Raise DomainError if it cannot be read or resumed."""
-        reading, now = _Reading(self._request), asyncio.get_running_loop().time
+        async for chunk in self._read(_Reading(self._request)):
+            yield chunk
+
+    def remaining(self) -> AsyncIterator[LogChunk]:
+        """Yield what earlier calls of this method have not, also after an error. Not for arrays."""
+        return self._read(self._remaining)
+
+    async def _read(self, reading: "_Reading") -> AsyncIterator[LogChunk]:
+        now = asyncio.get_running_loop().time
         tries_left, period = _TRIES, LogPeriod.from_request(self._request)
         while True:
             before, began_at = reading.bytes_read, now()
@@ -64,6 +75,7 @@ class Logs:
             except NoResponseError:
                 raise
             except DomainError as error:
+                self.was_interrupted = True
                 # The server closes every stream after a few minutes, even an idle one.
                 went_on = reading.bytes_read > before or now() - began_at > _LIVED_S
                 tries_left = _TRIES if went_on else tries_left - 1

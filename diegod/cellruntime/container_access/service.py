@@ -67,7 +67,7 @@ class ContainerService:
         reconnect_timeout_s: float = RECONNECT_TIMEOUT_S,
         until_started: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
-        """`until_started` returns when the container of a task is no longer being started."""
+        """`until_started` waits for the agent's start, and for that of a task's container."""
         self._until_started = until_started
         self._cell_id = cell_id
         self._containers = containers
@@ -92,7 +92,7 @@ class ContainerService:
     ) -> AsyncIterator[ExecReply]:
         first = await anext(requests, ExecRequest())
         begin = first.begin
-        if self._until_started and begin.task_guid and not (begin.goes_on or begin.attach):
+        if self._until_started and not (begin.goes_on or begin.attach):
             # A task is RUNNING as soon as its start is granted.
             await self._until_started(begin.task_guid)
         program = self._program(begin, caller)

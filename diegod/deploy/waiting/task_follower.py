@@ -2,21 +2,24 @@
 
 import asyncio
 from collections.abc import Callable
+from itertools import count
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.limits import warn_of_unenforced_limit
 from diegod.deploy.texts import size_hint
-from diegod.models.errors import DomainError
+from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import Task
 
 if TYPE_CHECKING:
     from diegod.client import Client
+    from diegod.client.logs import Logs
 
 #: After the task has finished, its output is awaited until there has been none for this long.
 _OUTPUT_SILENCE_S = 10.0
 #: A placement error is reported only if it lasts this long.
 _PLACEMENT_NOTE_S = 3.0
+_RETRY_S = 0.5
 
 
 class TaskFollower:
@@ -31,6 +34,7 @@ class TaskFollower:
         self._write = write
         self._note: asyncio.TimerHandle | None = None
         self._chunks = 0
+        self._has_finished = asyncio.Event()
         self.is_incomplete = False  # some output is missing
 
     async def follow(self, on_start: Callable[[Task], None] = lambda task: None) -> Task:
@@ -48,6 +52,7 @@ class TaskFollower:
                     await warn_of_unenforced_limit(
                         self._caller, self._client, f"task {self._guid}", last.needs, last.cell_id
                     )
+            self._has_finished.set()
             if output is not None:
                 await self._drain(output)
             return last
@@ -71,15 +76,31 @@ class TaskFollower:
     async def _copy(self, task: Task) -> None:
         try:
             logs = self._client.logs(task, follow=True)
-            async for chunk in logs:
-                if logs.has_gap and not self._chunks:
-                    self._caller.warn("diegod: earlier log output has been deleted")
-                self._write(chunk.stream, chunk.data)
-                self._chunks += 1
+            await self._copy_remaining(logs)
+            if logs.was_interrupted:  # a starting agent of release 0.4 ends the stream too early
+                await self._has_finished.wait()
+                await self._copy_remaining(logs)
             self.is_incomplete = logs.has_gap
         except DomainError as error:
             self.is_incomplete = True
             self._caller.note(f"diegod: the output is incomplete ({error.message})")
+
+    async def _copy_remaining(self, logs: "Logs") -> None:
+        """Retry while the cell is unreachable. `_drain` limits that once the task has finished."""
+        for failures in count():
+            try:
+                async for chunk in logs.remaining():
+                    if logs.has_gap and not self._chunks:
+                        self._caller.warn("diegod: earlier log output has been deleted")
+                    self._write(chunk.stream, chunk.data)
+                    self._chunks += 1
+                return
+            except DomainError as error:
+                if error.reason not in (Reason.UNAVAILABLE, Reason.UNKNOWN_OUTCOME):
+                    raise
+                if not failures:
+                    self._caller.note(f"diegod: waiting for the output ({error.message})")
+            await asyncio.sleep(_RETRY_S)
 
     async def _drain(self, output: asyncio.Task[None]) -> None:
         """Wait for the rest of the output, unless the cell never closes the stream."""

@@ -172,3 +172,17 @@ async def test_the_result_of_a_task_and_the_story_of_its_container(
     ]
     assert story[4].startswith("started at 127.0.0.1")
     assert story[-2:] == ["exited with status 0", "destroyed"]
+
+
+async def test_requests_to_a_starting_agent_wait_for_its_containers(host):
+    action = shell(f"echo 1; until [ -e {host.data}/end ]; do sleep 0.05; done; echo 2")
+    host.board.desire_task(TaskDefinition(task_guid="job", rootfs="dir:/", action=action))
+    host.board.place_task("job", ME)
+    await host.until(lambda: "running" in [c.state for c in host.agent.status().containers])
+    await host.agent.stop()
+    host.live()
+    output = asyncio.create_task(host.output("job", LogChunk.STDOUT))
+    await host.agent.until_started("job")
+    assert host.agent.running()
+    (host.data / "end").touch()
+    assert await output == b"1\n2\n"
