@@ -208,13 +208,15 @@ class Client:
         user: str = "",
         working_dir: str = "",
         detach: bool = False,
+        keep_background: bool = False,
     ) -> RemoteProgram:
         """Run a command in a running container. It starts when you iterate over the result.
 
         `environment` adds variables. `terminal` is the (columns, rows) of a terminal to allocate;
         without it, the process's standard streams are pipes. `user` and `working_dir` replace those
         of the main process; a cell needs the feature `exec-overrides` for them. With `detach`, the
-        result ends once the command has started, and the command continues.
+        result ends once the command has started, and the command continues. With `keep_background`,
+        its background processes continue after it has exited.
         """
         begin = ExecBeginning(
             command=command,
@@ -222,6 +224,7 @@ class Client:
             user=user,
             working_dir=working_dir,
             detach=detach,
+            keep_background=keep_background,
         )
         if terminal is not None:
             begin.terminal.columns, begin.terminal.rows = terminal
@@ -253,9 +256,25 @@ class Client:
         """Copy a file or directory out of a running container. The output is a tar stream."""
         return self._remote_program(of, ExecBeginning(files=FileTransfer(path=path)))
 
-    def read_file(self, of: record_pb2.Task | record_pb2.ActualLrp, path: str) -> RemoteProgram:
+    def read_file(
+        self, of: record_pb2.Task | record_pb2.ActualLrp, path: str, *, user: str = ""
+    ) -> RemoteProgram:
         """Read one regular file of a running container. `end.error_code` names a failure."""
-        return self._remote_program(of, ExecBeginning(files=FileTransfer(path=path, content=True)))
+        transfer = FileTransfer(path=path, content=True)
+        return self._remote_program(of, ExecBeginning(files=transfer, user=user))
+
+    def write_file(
+        self,
+        of: record_pb2.Task | record_pb2.ActualLrp,
+        path: str,
+        size: int,
+        *,
+        mode: int | None = None,
+        user: str = "",
+    ) -> RemoteProgram:
+        """Create a file or replace its content. Send `size` bytes as the result's input."""
+        transfer = FileTransfer(path=path, content=True, write=True, size=size, mode=mode)
+        return self._remote_program(of, ExecBeginning(files=transfer, user=user))
 
     def write_files(self, of: record_pb2.Task | record_pb2.ActualLrp, path: str) -> RemoteProgram:
         """Copy files into a running container. Send a tar stream as the result's input.

@@ -21,4 +21,5 @@ INTERFACE_VERSION = 1
 #: Version 1.8 added `SandboxBackend.pass_variables`.
 #: Version 1.9 added `BuildPlan.tool_images`, $DIEGOD_JOBS and $DIEGOD_MEMORY_MB.
 #: Version 1.10 added `Mount.chown_if_empty` and `Mount.image_volumes`.
+#: It also added `ExecOverrides.keep_background`, and `oom_killed` of an `ExecProcess`.
 INTERFACE_MINOR = 10

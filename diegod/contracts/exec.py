@@ -22,7 +22,11 @@ class StandardStreams:
 
 
 class ExecProcess(Protocol):
-    """A process in a container, as returned by `start_exec` or `attach`."""
+    """A process in a container, as returned by `start_exec` or `attach`.
+
+    After `wait`, the optional attribute `oom_killed` reports that the kernel killed a process at
+    the container's memory limit while this one ran.
+    """
 
     async def wait(self) -> int:
         """Wait for the process to exit. Return its exit status: 0–255, or 128+n for signal n.
@@ -67,6 +71,9 @@ class ExecOverrides:
 
     user: str = ""  # same format as `ContainerSpec.user`
     working_dir: str = ""  # an absolute path in the container
+    #: Its background processes continue if it exits before `kill`, and its output ends without
+    #: waiting for them. Only a backend whose attribute `keeps_background` is true receives this.
+    keep_background: bool = False
 
 
 @runtime_checkable

@@ -182,3 +182,21 @@ class ExecOverridesSuite(SuiteFixtures):
             for wrong in (ExecOverrides(user="no-such-user"), ExecOverrides(working_dir="/none")):
                 with pytest.raises(BackendError):
                     await backend.start_exec_as(spec.handle, argv, {}, streams, wrong)
+
+    async def test_background_processes_can_outlive_their_command(
+        self, bench: Bench, backend: ContainerBackend
+    ) -> None:
+        declared(getattr(backend, "keeps_background", False), "keeps_background")
+        assert isinstance(backend, SupportsExecOverrides)
+        spec, keep = bench.spec(*WITNESS), ExecOverrides(keep_background=True)
+        await bench.start(backend, spec)
+        for last, survives in (("exit 3", True), ("wait", False)):
+            with _pipes() as (streams, _, output):
+                argv = ("sh", "-c", f"sleep 600 & echo $!; {last}")
+                program = await backend.start_exec_as(spec.handle, argv, {}, streams, keep)
+                pid = int(await bench.in_time(_read_until(output, b"\n")))
+                if survives:
+                    assert await bench.in_time(program.wait()) == 3
+                await bench.in_time(program.kill())
+            found = await backend.exec(spec.handle, ("cat", f"/proc/{pid}/cmdline"), {}, 30)
+            assert found.output.startswith(b"sleep") is survives

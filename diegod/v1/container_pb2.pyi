@@ -109,6 +109,7 @@ class ExecBeginning(_message.Message):
     FORWARD_FIELD_NUMBER: _builtins.int
     DETACH_FIELD_NUMBER: _builtins.int
     FOLLOW_FIELD_NUMBER: _builtins.int
+    KEEP_BACKGROUND_FIELD_NUMBER: _builtins.int
     task_guid: _builtins.str
     instance_guid: _builtins.str
     cell_id: _builtins.str
@@ -120,7 +121,7 @@ class ExecBeginning(_message.Message):
     attach: _builtins.bool
     """Attach to the input of a task that has `standard_input`, instead of running a command. Allowed once"""
     user: _builtins.str
-    """Run the command as NAME or UID, optionally followed by :GROUP or :GID. It needs the cell feature exec-overrides"""
+    """Run the command as NAME or UID, optionally followed by :GROUP or :GID. It needs the cell feature exec-overrides, and file-edits for `files`"""
     working_dir: _builtins.str
     """Run the command in this absolute directory. It needs the same feature"""
     detach: _builtins.bool
@@ -130,6 +131,10 @@ class ExecBeginning(_message.Message):
     follow: _builtins.str
     """Instead of running a command, follow the one that was detached with this `conversation_id`: receive the last 64 KiB
     of its output, then new output and its exit status. Signals reach it, and leaving does not stop it.
+    """
+    keep_background: _builtins.bool
+    """Do not kill the command's background processes when it exits. Their later output is discarded. It excludes a
+    terminal, and needs the cell feature background-processes.
     """
     @_builtins.property
     def command(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
@@ -167,10 +172,11 @@ class ExecBeginning(_message.Message):
         forward: Global___PortForward | None = ...,
         detach: _builtins.bool = ...,
         follow: _builtins.str = ...,
+        keep_background: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["files", b"files", "forward", b"forward", "instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid", "terminal", b"terminal"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attach", b"attach", "cell_id", b"cell_id", "command", b"command", "conversation_id", b"conversation_id", "detach", b"detach", "environment", b"environment", "files", b"files", "follow", b"follow", "forward", b"forward", "goes_on", b"goes_on", "instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid", "terminal", b"terminal", "user", b"user", "working_dir", b"working_dir"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attach", b"attach", "cell_id", b"cell_id", "command", b"command", "conversation_id", b"conversation_id", "detach", b"detach", "environment", b"environment", "files", b"files", "follow", b"follow", "forward", b"forward", "goes_on", b"goes_on", "instance_guid", b"instance_guid", "keep_background", b"keep_background", "of", b"of", "task_guid", b"task_guid", "terminal", b"terminal", "user", b"user", "working_dir", b"working_dir"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_of: _TypeAlias = _typing.Literal["task_guid", "instance_guid"]  # noqa: Y015
     _WhichOneofArgType_of: _TypeAlias = _typing.Literal["of", b"of"]  # noqa: Y015
@@ -216,23 +222,35 @@ class FileTransfer(_message.Message):
     PATH_FIELD_NUMBER: _builtins.int
     WRITE_FIELD_NUMBER: _builtins.int
     CONTENT_FIELD_NUMBER: _builtins.int
+    SIZE_FIELD_NUMBER: _builtins.int
+    MODE_FIELD_NUMBER: _builtins.int
     path: _builtins.str
     """Absolute in the container, or relative to its working directory"""
     write: _builtins.bool
     content: _builtins.bool
-    """Read the bytes of one regular file, instead of a tar stream. It needs the cell feature file-content"""
+    """Copy the bytes of one regular file, instead of a tar stream. It needs the cell feature file-content"""
+    size: _builtins.int
+    """With `content` and `write`, which need the cell feature file-edits: the number of bytes. The write follows links, creates
+    directories, and retains the owner and mode of an existing file.
+    """
+    mode: _builtins.int
+    """For such a write: the new permissions. Without them, a read-only file is rejected, even for root"""
     def __init__(
         self,
         *,
         path: _builtins.str = ...,
         write: _builtins.bool = ...,
         content: _builtins.bool = ...,
+        size: _builtins.int = ...,
+        mode: _builtins.int | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_mode", b"_mode", "mode", b"mode"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["content", b"content", "path", b"path", "write", b"write"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_mode", b"_mode", "content", b"content", "mode", b"mode", "path", b"path", "size", b"size", "write", b"write"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__mode: _TypeAlias = _typing.Literal["mode"]  # noqa: Y015
+    _WhichOneofArgType__mode: _TypeAlias = _typing.Literal["_mode", b"_mode"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__mode) -> _WhichOneofReturnType__mode | None: ...
 
 Global___FileTransfer: _TypeAlias = FileTransfer  # noqa: Y015
 
@@ -268,6 +286,7 @@ class ExecReply(_message.Message):
     ERRORS_FIELD_NUMBER: _builtins.int
     END_FIELD_NUMBER: _builtins.int
     OUTPUT_ENDS_FIELD_NUMBER: _builtins.int
+    HAS_GAP_FIELD_NUMBER: _builtins.int
     received: _builtins.int
     """The number of the client's last step that the cell has processed"""
     number: _builtins.int
@@ -277,6 +296,8 @@ class ExecReply(_message.Message):
     """Not used with a terminal, which has a single output stream"""
     output_ends: _builtins.bool
     """Only for a port: the container sends no more, and may still receive"""
+    has_gap: _builtins.bool
+    """Only with `follow`: output before this step has been discarded"""
     @_builtins.property
     def end(self) -> Global___ExecEnd:
         """The last step"""
@@ -290,10 +311,11 @@ class ExecReply(_message.Message):
         errors: _builtins.bytes = ...,
         end: Global___ExecEnd | None = ...,
         output_ends: _builtins.bool = ...,
+        has_gap: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["end", b"end", "errors", b"errors", "output", b"output", "output_ends", b"output_ends", "step", b"step"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["end", b"end", "errors", b"errors", "number", b"number", "output", b"output", "output_ends", b"output_ends", "received", b"received", "step", b"step"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["end", b"end", "errors", b"errors", "has_gap", b"has_gap", "number", b"number", "output", b"output", "output_ends", b"output_ends", "received", b"received", "step", b"step"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_step: _TypeAlias = _typing.Literal["output", "errors", "end", "output_ends"]  # noqa: Y015
     _WhichOneofArgType_step: _TypeAlias = _typing.Literal["step", b"step"]  # noqa: Y015
@@ -308,22 +330,26 @@ class ExecEnd(_message.Message):
     EXIT_STATUS_FIELD_NUMBER: _builtins.int
     FAILURE_FIELD_NUMBER: _builtins.int
     ERROR_CODE_FIELD_NUMBER: _builtins.int
+    OUT_OF_MEMORY_FIELD_NUMBER: _builtins.int
     exit_status: _builtins.int
     """0–255; 128+n for signal n"""
     failure: _builtins.str
     """Why the command could not run. The status is then 125, 126 or 127"""
     error_code: _builtins.str
     """Why a file transfer failed, as a POSIX name such as ENOENT, EISDIR or EACCES. Empty: another cause"""
+    out_of_memory: _builtins.bool
+    """The command failed, and the kernel killed a process at the container's memory limit meanwhile"""
     def __init__(
         self,
         *,
         exit_status: _builtins.int = ...,
         failure: _builtins.str = ...,
         error_code: _builtins.str = ...,
+        out_of_memory: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["error_code", b"error_code", "exit_status", b"exit_status", "failure", b"failure"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["error_code", b"error_code", "exit_status", b"exit_status", "failure", b"failure", "out_of_memory", b"out_of_memory"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

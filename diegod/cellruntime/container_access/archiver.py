@@ -19,6 +19,7 @@ import sys
 import zlib  # noqa: F401
 from typing import Any
 
+from diegod.cellruntime.container_access.file_edit import replace_content
 from diegod.world import file_trees
 
 _FAILED = 1
@@ -31,6 +32,9 @@ def main(argument: str) -> int:
     request: dict[str, Any] = json.loads(argument)
     try:
         _enter(request)
+        if request["write"] and request["content"]:
+            replace_content(request["path"], sys.stdin.buffer, request["size"], request["mode"])
+            return 0
         if request["write"]:
             tally = file_trees.unpack(sys.stdin.buffer, request["path"], follows_links=True)
         elif request["content"]:
@@ -65,7 +69,8 @@ def _enter(request: dict[str, Any]) -> None:
         os.setuid(request["uid"])
     if request["capabilities"] is not None and request["uid"] == 0:  # others have none
         _keep_capabilities(request["capabilities"])
-    os.chdir(request["working_dir"])
+    if request["root"] is None or not os.path.isabs(request["path"]):  # a user may lack access
+        os.chdir(request["working_dir"])
     os.umask(0o022)
 
 

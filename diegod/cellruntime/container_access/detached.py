@@ -39,11 +39,13 @@ class DetachedCommand:
         """A reader that is slower than the command misses output."""
         position = 0
         while True:
-            position = max(position, self._dropped)
+            has_gap, position = position < self._dropped, max(position, self._dropped)
             if position < self._dropped + len(self._parts):
                 is_error, data = self._parts[position - self._dropped]
                 position += 1
-                yield ExecReply(errors=data) if is_error else ExecReply(output=data)
+                reply = ExecReply(errors=data) if is_error else ExecReply(output=data)
+                reply.has_gap = has_gap
+                yield reply
             elif self.result.done():
                 return
             else:
@@ -78,8 +80,9 @@ class DetachedCommand:
 
     async def _retain(self, read: Callable[[], Awaitable[bytes]], *, is_error: bool) -> None:
         while data := await read():
-            self._parts.append((is_error, data[-OUTPUT_BYTES_MAX:]))
-            self._bytes += len(self._parts[-1][1])
+            for part in filter(None, (data[:-OUTPUT_BYTES_MAX], data[-OUTPUT_BYTES_MAX:])):
+                self._parts.append((is_error, part))
+            self._bytes += len(data)
             while (
                 len(self._parts) > _PARTS_MAX
                 or self._bytes - len(self._parts[0][1]) >= OUTPUT_BYTES_MAX

@@ -7,13 +7,18 @@ import os
 import signal
 import sys
 from contextlib import suppress
+from dataclasses import asdict, replace
 from pathlib import Path
 
 import diegod
+from diegod.contracts.backend import BackendError
 from diegod.contracts.exec import FileAccess, StandardStreams
+from diegod.rootfs.identity import identify
 from diegod.v1.container_pb2 import FileTransfer
 
 _ARCHIVER = "diegod.cellruntime.container_access.archiver"
+_CLEANUP_S = 0.5
+_ACCOUNTS_BYTES_MAX = 1 << 20
 
 
 class Archiver:
@@ -35,29 +40,29 @@ class Archiver:
     async def resized(self) -> None: ...
 
     async def kill(self) -> None:
+        with suppress(TimeoutError):  # at the end of its input, it removes its temporary file
+            await asyncio.wait_for(self._process.wait(), _CLEANUP_S)
         with suppress(ProcessLookupError):
             self._process.send_signal(signal.SIGKILL)
         await self._process.wait()
 
 
 async def start_archiver(
-    files: FileAccess, transfer: FileTransfer, streams: StandardStreams
+    files: FileAccess, transfer: FileTransfer, streams: StandardStreams, user: str = ""
 ) -> Archiver:
-    """Starts the archiver, and closes the descriptors in `files`."""
-    request = {
-        "path": transfer.path,
-        "write": transfer.write,
-        "content": transfer.content,
-        "root": files.root,
-        "working_dir": files.working_dir,
-        "uid": files.uid,
-        "gid": files.gid,
-        "groups": list(files.groups),
-        "user_namespace": files.user_namespace,
-        "capabilities": files.capabilities,
-    }
+    """Start the archiver, and close the descriptors in `files`. Raises BackendError."""
     opened = [each for each in (files.root, files.user_namespace) if each is not None]
     try:
+        if user:
+            files = await asyncio.to_thread(_as_user, files, user)
+        request = asdict(files) | {
+            "groups": list(files.groups),
+            "path": transfer.path,
+            "write": transfer.write,
+            "content": transfer.content,
+            "size": transfer.size,
+            "mode": transfer.mode & 0o7777 if transfer.HasField("mode") else None,
+        }
         process = await asyncio.create_subprocess_exec(
             *(sys.executable, "-P", "-S", "-X", "utf8", "-m", _ARCHIVER, json.dumps(request)),
             stdin=streams.stdin,
@@ -72,3 +77,17 @@ async def start_archiver(
         for each in opened:
             os.close(each)
     return Archiver(process)
+
+
+def _as_user(files: FileAccess, name: str) -> FileAccess:
+    if files.root is None or files.capabilities is None:  # root would have the agent's privileges
+        raise BackendError("this cell's backend cannot access files as another user")
+    from diegod.rootfs.within import read_beginning  # not on Windows
+
+    root = Path(f"/proc/self/fd/{files.root}")
+    passwd, group = (
+        (read_beginning(root, each, _ACCOUNTS_BYTES_MAX) or b"").decode(errors="replace")
+        for each in ("etc/passwd", "etc/group")
+    )
+    user = identify(name, passwd, group)
+    return replace(files, uid=user.uid, gid=user.gid, groups=user.groups)

@@ -86,7 +86,9 @@ async def wait_for_exit(program: ExecProcess) -> ExecEnd:
         await program.kill()  # else its output might never end
         return failure_of(error)
     return ExecEnd(
-        exit_status=status, error_code=program.error_code if isinstance(program, Archiver) else ""
+        exit_status=status,
+        error_code=program.error_code if isinstance(program, Archiver) else "",
+        out_of_memory=bool(status) and getattr(program, "oom_killed", False),
     )
 
 

@@ -188,7 +188,7 @@ class ContainerService:
         backend, argv, env = container.backend, list(begin.command), dict(begin.environment)
         if not argv:
             raise _invalid("begin.command: a command is required")
-        if begin.user or begin.working_dir:
+        if begin.user or begin.working_dir or begin.keep_background:
             return self._overridden_command(container, begin)
         able = as_interactive_exec(backend)
         if able is None:
@@ -199,9 +199,16 @@ class ContainerService:
         backend, argv, env = container.backend, list(begin.command), dict(begin.environment)
         if begin.working_dir and not begin.working_dir.startswith("/"):
             raise _invalid("the working directory must be an absolute path")
+        if begin.keep_background and begin.HasField("terminal"):
+            raise _invalid("begin.keep_background: cannot be combined with a terminal")
+        if begin.keep_background and not getattr(backend, "keeps_background", False):
+            raise self._unsupported_error(container, "keep the background processes of a command")
         if not isinstance(backend, SupportsExecOverrides):
             raise self._unsupported_error(container, "change the user or directory of a command")
-        able, overrides = backend, ExecOverrides(begin.user, begin.working_dir)
+        able, overrides = (
+            backend,
+            ExecOverrides(begin.user, begin.working_dir, begin.keep_background),
+        )
         return lambda streams: able.start_exec_as(container.handle, argv, env, streams, overrides)
 
     def _attachment(self, begin: ExecBeginning) -> Start:
@@ -225,8 +232,6 @@ class ContainerService:
         if not begin.HasField("files"):
             return None
         backend = container.backend
-        if begin.files.content and begin.files.write:
-            raise _invalid("begin.files.content: is only for reading")
         if not begin.files.path:
             raise _invalid("begin.files.path: a file or directory is required")
         if not isinstance(backend, SupportsFileAccess):
@@ -235,7 +240,7 @@ class ContainerService:
 
         async def start(streams: StandardStreams) -> ExecProcess:
             files = await able.open_files(container.handle)
-            return await start_archiver(files, begin.files, streams)
+            return await start_archiver(files, begin.files, streams, begin.user)
 
         return start
 

@@ -67,6 +67,8 @@ async def run_attached(
                 return BROKEN_PIPE
     if program.end is None:
         return 128 + signal.SIGINT
+    if program.end.out_of_memory:
+        print("diegod: a process was killed at the container's memory limit", file=sys.stderr)
     if program.end.failure:
         print(f"diegod: {one_line(program.end.failure)}", file=sys.stderr)
     return program.end.exit_status

@@ -24,6 +24,10 @@ EXEC_OVERRIDES = "exec-overrides"
 DETACHED_EXEC = "detached-exec"
 #: The cell applies `content` of a file transfer.
 FILE_CONTENT = "file-content"
+#: The cell writes the content of one file, and transfers files as another user.
+FILE_EDITS = "file-edits"
+#: The cell applies `keep_background` of an exec request.
+BACKGROUND_PROCESSES = "background-processes"
 #: The cell connects an exec request to a port of the container.
 PORT_FORWARD = "port-forward"
 #: In a request for the service feed: the cell needs the cluster network, not only a proxy's rows.
@@ -226,6 +230,7 @@ CELL_FEATURES = frozenset(
         *_PREDICATE_BY_FEATURE,
         *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS, PORT_FILTER),
         *(DETACHED_EXEC, FILE_CONTENT, NESTED_IMAGE_VOLUMES, CONFINED_DOMAINS, API_SOCKET),
+        *(FILE_EDITS, BACKGROUND_PROCESSES),
     }
 )
 ROUTER_FEATURES = frozenset({*_FEATURE_BY_ROUTE_FIELD.values(), CANARY_SHARE})
@@ -265,6 +270,9 @@ def used_by_exec(begin: ExecBeginning) -> list[str]:
         EXEC_OVERRIDES: begin.user or begin.working_dir,
         DETACHED_EXEC: begin.detach or begin.follow,
         FILE_CONTENT: begin.files.content,
+        FILE_EDITS: (begin.files.content and begin.files.write)
+        or (begin.files.path and begin.user),
+        BACKGROUND_PROCESSES: begin.keep_background,
     }
     return [feature for feature, is_used in used.items() if is_used]
 

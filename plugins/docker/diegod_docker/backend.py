@@ -101,6 +101,8 @@ def supported_capabilities(*, has_init: bool, has_memory: bool, has_shell: bool)
 
 
 class DockerBackend:
+    keeps_background = True
+
     def __init__(self, owner: Owner, state_dir: Path, settings: Mapping[str, object]) -> None:
         self._owner = owner
         self._settings = DockerSettings.parse(settings)

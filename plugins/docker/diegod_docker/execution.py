@@ -149,12 +149,20 @@ class DockerExecProcess:
     """Implements `diegod.contracts.exec.ExecProcess`. Created by `start_interactive`."""
 
     def __init__(
-        self, program: DockerExec, pid: int, streams: StandardStreams, marker: Path
+        self,
+        program: DockerExec,
+        pid: int,
+        streams: StandardStreams,
+        marker: Path,
+        *,
+        keep_background: bool = False,
     ) -> None:
         """Start forwarding the streams.
 
         `marker` is a file that records the process, so that the next agent can find and kill it.
         """
+        self.oom_killed = False
+        self._keep_background = keep_background
         self._program = program
         self._process = processes.find(pid)
         self._pid = pid
@@ -185,6 +193,8 @@ class DockerExecProcess:
             await self._program.resize(size)
 
     async def kill(self) -> None:
+        if self._keep_background and self._exit_task.done():
+            return
         await processes.kill_session(self._pid)
         _, pending = await asyncio.wait([self._exit_task], timeout=_OUTPUT_DRAIN_S)
         if pending:  # blocked on output that the client does not read
@@ -194,10 +204,14 @@ class DockerExecProcess:
     async def _wait_for_exit(self) -> int:
         output_task = asyncio.create_task(self._forward_output())
         input_task = asyncio.create_task(self._forward_input())
+        oom_kills = processes.oom_counter(self._pid)
+        before = oom_kills()
         try:
             if self._process is not None:
                 await self._process.wait_exited()
-            await processes.kill_session(self._pid)
+            self.oom_killed = oom_kills() > before
+            if not self._keep_background:  # otherwise Docker closes their output after 2 s
+                await processes.kill_session(self._pid)
             await output_task
             return await self._program.status()
         except asyncio.CancelledError:
@@ -252,7 +266,9 @@ async def start_interactive(
         raise
     if is_terminal:  # the process has its own terminal in the container, so only relay bytes
         tty.setraw(streams.stdin)
-    process = DockerExecProcess(program, pid, streams, marker)
+    process = DockerExecProcess(
+        program, pid, streams, marker, keep_background=overrides.keep_background
+    )
     await process.resized()
     return process
 

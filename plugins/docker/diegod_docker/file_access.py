@@ -34,5 +34,5 @@ def open_access(pid: int, working_dir: str) -> FileAccess | None:
         uid=int(fields["Uid"].split()[0]),
         gid=int(fields["Gid"].split()[0]),
         groups=[int(group) for group in fields["Groups"].split()],
-        capabilities=int(fields["CapEff"], 16),
+        capabilities=int(fields["CapBnd"], 16),
     )

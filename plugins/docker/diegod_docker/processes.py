@@ -3,7 +3,7 @@
 import asyncio
 import os
 import signal
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -12,6 +12,7 @@ from diegod.contracts.backend import BackendError
 from diegod.world import linux
 
 _PROC = Path("/proc")
+_OOM_FILES = {"": "memory.events", "memory": "memory.oom_control"}  # in cgroup v2 and v1
 _PAUSE_S = 0.01
 _SESSION, _STARTED = 3, 19  # indexes in /proc/PID/stat, counted after the name
 
@@ -75,6 +76,24 @@ def _stat(pid: int) -> list[str] | None:
         return None
     fields = text.rpartition(")")[2].split()
     return None if fields[0] in ("Z", "X") else fields
+
+
+def oom_counter(pid: int) -> Callable[[], int]:
+    """Return a function that counts the OOM kills in the cgroup that the process has now."""
+    files = []
+    with suppress(OSError):  # the process has exited
+        for line in (_PROC / f"{pid}/cgroup").read_text().splitlines():
+            _, controllers, path = line.split(":", 2)
+            if name := _OOM_FILES.get(controllers):
+                files.append(Path(f"/sys/fs/cgroup/{controllers}/{path}/{name}"))
+
+    def count() -> int:
+        for file in files:
+            with suppress(OSError, KeyError):
+                return int(dict(map(str.split, file.read_text().splitlines()))["oom_kill"])
+        return 0
+
+    return count
 
 
 def signal_number(name: str) -> signal.Signals:

@@ -19,6 +19,7 @@ from diegod_runc.small_files import write_kernel_file
 
 _ROOT = Path("/sys/fs/cgroup")
 _HOLD_TRIES_MAX = 5
+_MOVE_ROUNDS_MAX = 100
 _REMOVE_TRIES_MAX = 500
 _REMOVE_PAUSE_S = 0.01
 
@@ -127,6 +128,17 @@ class Cgroups:
                     if not os.access(group, os.F_OK):
                         os.makedirs(group, exist_ok=True)
                     write_kernel_file(f"{group}/cgroup.procs", pid)
+
+    def move_all(self, path: str, target: str) -> None:
+        """Move the processes of a cgroup to another one, and those that they start meanwhile."""
+        for root in self.roots:
+            with suppress(OSError):  # runc does not use this hierarchy, or the container is gone
+                for _ in range(_MOVE_ROUNDS_MAX):
+                    if not (pids := Path(f"{root}/{path}/cgroup.procs").read_text().split()):
+                        break
+                    for pid in pids:
+                        with suppress(ProcessLookupError):
+                            write_kernel_file(f"{root}/{target}/cgroup.procs", int(pid))
 
     async def remove(self, path: str) -> None:
         """Remove the cgroup and its descendants. They must not contain processes."""

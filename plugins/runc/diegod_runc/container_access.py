@@ -31,6 +31,8 @@ from diegod_runc.state import POLL_S, RuncState
 
 
 class RuncAccess(RuncState):
+    keeps_background = True
+
     async def exec(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], timeout_s: float
     ) -> ExecResult:

@@ -10,6 +10,7 @@ import os
 import shutil
 import signal as signals
 import subprocess
+import sys
 import tempfile
 import tty
 from collections.abc import Mapping, Sequence
@@ -33,6 +34,8 @@ from diegod_runc.termination import destroy_cgroup
 
 #: The name prefix of an exec's cgroup, and of its directory in the bundle.
 _PREFIX = "beside-"
+#: The cgroup of the processes that have outlived their exec.
+_BACKGROUND = "background"
 _START_TIMEOUT_S = 60.0
 _PAUSE_S = 0.005
 _FINAL_OUTPUT_S = 2.0
@@ -58,7 +61,11 @@ class RuncExecProcess:
         exec_dir: Path,
         child: "subprocess.Popen[bytes]",
         relay: TerminalRelay | None,
+        *,
+        keep_background: bool = False,
     ) -> None:
+        self.oom_killed = False
+        self._keep_background = keep_background
         self._relay = relay
         self._target = target
         self._exec_dir = exec_dir
@@ -66,6 +73,7 @@ class RuncExecProcess:
         self._runc_exit = asyncio.create_task(processes.wait_for_exit(child))
         self._program: procfs.Process | None = None
         self._exit_task: asyncio.Task[int] | None = None
+        self._oom_kills_before = self._oom_kills()
 
     async def wait(self) -> int:
         assert self._exit_task is not None
@@ -98,6 +106,7 @@ class RuncExecProcess:
             self._child.send_signal(signals.SIGWINCH)
 
     async def kill(self) -> None:
+        self._keep_background = False
         self._target.cgroups.kill(self._cgroup)
         if self._exit_task is None:  # the command has not started
             await kill_exec(self._child)
@@ -112,6 +121,18 @@ class RuncExecProcess:
     @property
     def _cgroup(self) -> str:
         return f"{self._target.cgroup}/{self._exec_dir.name}"
+
+    def _oom_kills(self) -> int:
+        """Version 1 counts a kill only in the process's cgroup, and 2 only in the container's."""
+        cgroups = self._target.cgroups
+        return cgroups.oom_kills(self._cgroup if cgroups.version == 1 else self._target.cgroup)
+
+    def _release_background(self) -> None:
+        cgroups, container = self._target.cgroups, self._target.cgroup
+        if self._keep_background and cgroups.pids(self._cgroup):
+            with suppress(OSError):  # the container has just been removed
+                cgroups.create_child(container, _BACKGROUND)
+            cgroups.move_all(self._cgroup, f"{container}/{_BACKGROUND}")
 
     async def wait_until_started(self, program: str) -> None:
         """Wait until the command runs. Raise the runtime's error if it cannot start."""
@@ -141,6 +162,10 @@ class RuncExecProcess:
         """
         if self._program is not None:
             await self._program.wait_for_exit()
+        self.oom_killed = self._oom_kills() > self._oom_kills_before
+        if self._keep_background:
+            await self._runc_exit
+            await asyncio.to_thread(self._release_background)
         await destroy_cgroup(self._target.cgroups, self._cgroup)
         status = await self._runc_exit
         if self._relay is not None:
@@ -170,20 +195,29 @@ async def start_process(
         target.cgroups.create_child(target.cgroup, exec_dir.name)
         if streams.is_terminal:  # runc relays to a terminal in the container
             tty.setraw(streams.stdin)
-        child = target.runc.spawn_interactive(target.handle, exec_dir, streams)
+        parent = _parent_command(target, exec_dir) if overrides.keep_background else ()
+        child = target.runc.spawn_interactive(target.handle, exec_dir, streams, parent)
     except BaseException:
         if relay is not None:
             await relay.close()
         shutil.rmtree(exec_dir, ignore_errors=True)
         await target.cgroups.remove(f"{target.cgroup}/{exec_dir.name}")
         raise
-    program = RuncExecProcess(target, exec_dir, child, relay)
+    program = RuncExecProcess(
+        target, exec_dir, child, relay, keep_background=overrides.keep_background
+    )
     try:
         await program.wait_until_started(argv[0])
     except BaseException:
         await asyncio.shield(program.kill())
         raise
     return program
+
+
+def _parent_command(target: ExecTarget, exec_dir: Path) -> Sequence[str]:
+    program = Path(__file__).with_name("exec_parent.py")
+    cgroups = (f"{root}/{target.cgroup}/{exec_dir.name}" for root in target.cgroups.roots)
+    return (sys.executable, "-I", "-S", str(program), str(exec_dir / "pid"), *cgroups, "--")
 
 
 def _process_with_overrides(bundle_dir: Path, overrides: ExecOverrides) -> dict[str, Any]:

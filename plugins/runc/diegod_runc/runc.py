@@ -122,19 +122,22 @@ class Runc:
         return self._spawn([self.path, *self.options(log), *command], streams, Path("/"))
 
     def spawn_interactive(
-        self, handle: str, exec_dir: Path, streams: StandardStreams
+        self, handle: str, exec_dir: Path, streams: StandardStreams, parent: Sequence[str] = ()
     ) -> "subprocess.Popen[bytes]":
         """Start `runc exec` for an interactive process, in its own cgroup.
 
         `exec_dir` holds its process.json, and gives the cgroup its name. If the agent dies, runc
-        gets SIGTERM and forwards it to the process.
+        gets SIGTERM and forwards it to the process. `parent` is a command that starts runc, and
+        replaces it as the parent of the process.
         """
         setpriv = shutil.which("setpriv", path=DEFAULT_PATH)
         sends_terminal = streams.is_terminal and not self.relays_terminal
         command = [
             *([setpriv, "--pdeathsig", "TERM"] if setpriv else []),
+            *parent,
             *(self.path, *self.options(exec_dir / "runc.log"), "exec", *self.exec_options),
             *("--cgroup", exec_dir.name),
+            *(["--detach"] if parent else []),
             *(["--console-socket", CONSOLE_SOCKET] if sends_terminal else []),
             *("--process", str(exec_dir / "process.json")),
             *("--pid-file", str(exec_dir / "pid"), handle),

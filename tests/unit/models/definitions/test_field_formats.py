@@ -15,6 +15,7 @@ def test_each_cell_feature_added_after_format_3_is_mapped_to_its_fields() -> Non
     without_fields |= {features.NESTED_IMAGE_VOLUMES, features.API_SOCKET}
     without_fields |= {features.CONFINED_DOMAINS, features.GIT_POLLS, features.DATABASE_MEMBERS}
     without_fields |= {features.ROUTE_OPTIONS, features.DETACHED_EXEC, features.FILE_CONTENT}
+    without_fields |= {features.FILE_EDITS, features.BACKGROUND_PROCESSES}
     assert FIELDS_OF_FEATURE.keys() == newer - without_fields - {features.SHARED_NETWORKS}
 
 
