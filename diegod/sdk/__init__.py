@@ -18,7 +18,7 @@ from diegod.deploy.databases.summary import (
     RestorablePeriod,
 )
 from diegod.deploy.errors import DeployError
-from diegod.sdk.blocking import SyncCluster, SyncProcess, SyncSandbox, connect
+from diegod.sdk.blocking import SyncCluster, SyncForward, SyncProcess, SyncSandbox, connect
 from diegod.sdk.cluster import AsyncCluster, connect_async
 from diegod.sdk.deployments import DeployedService
 from diegod.sdk.errors import (
@@ -29,11 +29,13 @@ from diegod.sdk.errors import (
     TimedOutError,
     UnknownOutcomeError,
 )
+from diegod.sdk.forwards import AsyncForward
 from diegod.sdk.results import CommandResult
 from diegod.sdk.sandbox import AsyncProcess, AsyncSandbox
 
 __all__ = [
     "AsyncCluster",
+    "AsyncForward",
     "AsyncProcess",
     "AsyncSandbox",
     "CellLostError",
@@ -55,6 +57,7 @@ __all__ = [
     "SecurityError",
     "StoppedError",
     "SyncCluster",
+    "SyncForward",
     "SyncProcess",
     "SyncSandbox",
     "TimedOutError",

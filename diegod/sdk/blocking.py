@@ -3,15 +3,15 @@
 import asyncio
 import os
 import threading
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable
 from concurrent.futures import Future, wait
-from contextlib import AbstractAsyncContextManager, contextmanager
 from functools import cache, wraps
 from types import TracebackType
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
 from diegod.sdk.cluster import AsyncCluster, connect_async
 from diegod.sdk.connection import OnEvent
+from diegod.sdk.forwards import AsyncForward
 from diegod.sdk.results import CommandResult
 from diegod.sdk.sandbox import AsyncProcess, AsyncSandbox
 
@@ -120,6 +120,22 @@ class SyncProcess(_Blocking[AsyncProcess]):
     stop = _blocking(AsyncProcess.stop)
 
 
+class SyncForward(_Blocking[AsyncForward]):
+    """A local port that leads to a port of a sandbox."""
+
+    def __init__(self, inner: AsyncForward) -> None:
+        super().__init__(inner)
+        self.host, self.port, self.url = inner.host, inner.port, inner.url
+
+    close = _blocking(AsyncForward.close)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+
 class SyncSandbox(_Blocking[AsyncSandbox]):
     """A running container. Several threads may use it at once."""
 
@@ -133,16 +149,14 @@ class SyncSandbox(_Blocking[AsyncSandbox]):
     read = _blocking(AsyncSandbox.read)
     upload = _blocking(AsyncSandbox.upload)
     download = _blocking(AsyncSandbox.download)
+    forward = _converted(AsyncSandbox.forward, SyncForward)
     close = _blocking(AsyncSandbox.close)
 
+    def __enter__(self) -> Self:
+        return self
 
-@contextmanager
-def _sandbox_block(block: AbstractAsyncContextManager[AsyncSandbox]) -> Iterator[SyncSandbox]:
-    box = _call(block.__aenter__)
-    try:
-        yield SyncSandbox(box)
-    finally:
-        _call(lambda: block.__aexit__(None, None, None))
+    def __exit__(self, *exception: object) -> None:
+        self.close()
 
 
 def _futures_of(jobs: Iterable["asyncio.Task[CommandResult]"]) -> list[Future[CommandResult]]:
@@ -155,13 +169,20 @@ class SyncCluster(_Blocking[AsyncCluster]):
     run = _blocking(AsyncCluster.run)
     submit = _on_loop(AsyncCluster.submit, _future_of)
     map = _on_loop(AsyncCluster.map, _futures_of)
-    sandbox = _on_loop(AsyncCluster.sandbox, _sandbox_block)
+    sandbox = _converted(AsyncCluster.sandbox, SyncSandbox)
+    find_sandbox = _converted(AsyncCluster.find_sandbox, SyncSandbox)
     apply = _blocking(AsyncCluster.apply)
     wait = _blocking(AsyncCluster.wait)
     compose_up = _blocking(AsyncCluster.compose_up)
     compose_down = _blocking(AsyncCluster.compose_down)
     push = _blocking(AsyncCluster.push)
     rollback = _blocking(AsyncCluster.rollback)
+    app_env = _blocking(AsyncCluster.app_env)
+    app_scale = _blocking(AsyncCluster.app_scale)
+    app_restart = _blocking(AsyncCluster.app_restart)
+    app_stop = _blocking(AsyncCluster.app_stop)
+    app_start = _blocking(AsyncCluster.app_start)
+    app_run = _blocking(AsyncCluster.app_run)
     logs = _blocking(AsyncCluster.logs)
     db_create = _blocking(AsyncCluster.db_create)
     db_list = _blocking(AsyncCluster.db_list)

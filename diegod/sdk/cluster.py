@@ -1,16 +1,19 @@
 """The SDK's connection for asyncio: commands, sandboxes and deployments."""
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Iterable
-from contextlib import aclosing, asynccontextmanager
+from collections.abc import AsyncGenerator, Iterable
+from contextlib import aclosing
 from types import TracebackType
 from typing import IO, Self, Unpack, cast
 
 from diegod.client import Client
 from diegod.client.cluster_format import FormatCheck
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
+from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.deploy.waiting.task_follower import cancel_all
 from diegod.models.definitions.field_formats import NewerFields
+from diegod.models.errors import DomainError, Reason
+from diegod.sdk.apps import AppMethods
 from diegod.sdk.connection import OnEvent, ProgramCaller
 from diegod.sdk.databases import DatabaseMethods
 from diegod.sdk.definitions import (
@@ -22,7 +25,8 @@ from diegod.sdk.definitions import (
     task_of,
 )
 from diegod.sdk.deployments import Deployments
-from diegod.sdk.errors import checked, error_of
+from diegod.sdk.errors import StoppedError, checked, error_of
+from diegod.sdk.opening import opening
 from diegod.sdk.results import CommandResult, OutputCollector
 from diegod.sdk.sandbox import AsyncSandbox
 from diegod.sdk.tasks import run_task, submitted
@@ -30,6 +34,8 @@ from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 
 _REQUEST_TIMEOUT_S = 30.0
+#: The guid of a sandbox starts with this.
+_SANDBOX = "sandbox"
 _SANDBOX_MEMORY_MB = 512
 #: The record of a sandbox that has ended explains for this long why.
 _SANDBOX_RETENTION_MS = 60_000
@@ -49,7 +55,7 @@ def connect_async(
     return AsyncCluster(client, on_event)
 
 
-class AsyncCluster(Deployments, DatabaseMethods):
+class AsyncCluster(Deployments, AppMethods, DatabaseMethods):
     """At the end of its block, it waits for the jobs of `submit` and `map`, or cancels them after
     an exception."""
 
@@ -116,23 +122,24 @@ class AsyncCluster(Deployments, DatabaseMethods):
             job.add_done_callback(self._jobs.discard)
         return jobs
 
-    @asynccontextmanager
+    @opening
     async def sandbox(
         self,
         image: str,
         *,
+        name: str = "",
         timeout: Duration = "1h",
         start_timeout: Duration = "5m",
         internet: bool = True,
         workloads: bool = False,
         **settings: Unpack[ContainerSettings],
-    ) -> AsyncIterator[AsyncSandbox]:
+    ) -> AsyncSandbox:
         """Start a container for commands and files. The image needs the program `sleep`.
 
-        It is removed at the end of the block, or after `timeout` even if this program has died.
-        `internet` and `workloads` select what it can reach.
+        It runs until `close` or the end of its `with` block, and at most for `timeout`, even if
+        this program has exited. `internet` and `workloads` select what it can reach.
         """
-        guid = self.client.tasks.new_guid().replace("task", "sandbox", 1)
+        guid = self.client.tasks.new_guid().replace("task", _SANDBOX, 1)
         task = task_of(guid, self.client.domain, image, (), settings)
         task.action.run.path, task.action.run.args[:] = "sleep", [_IDLE_S]
         task.memory_mb = task.memory_mb or _SANDBOX_MEMORY_MB
@@ -143,14 +150,26 @@ class AsyncCluster(Deployments, DatabaseMethods):
         await self._format.require(newer)
         own = await self._own_networks() if internet and not workloads else ()
         restrict_network(task, internet=internet, workloads=workloads, own_networks=own)
+        task.name = name
         _configure(task, settings)
+        if name:
+            await self._free_name(name)
         async with submitted(self._caller, task):
             box = AsyncSandbox(self._caller, await self._running(guid))
             await box.exec(["sleep", "0"], check=True)
-        try:
-            yield box
-        finally:
-            await box.close()
+        return box
+
+    async def find_sandbox(self, name: str) -> AsyncSandbox:
+        """Return a sandbox of this domain that any program has created.
+
+        Raises StoppedError if there is none, or the exception for the cause of its end.
+        """
+        task = await self._named(name)
+        if task is None or not task.task_guid.startswith(_SANDBOX):
+            raise StoppedError(
+                f"sandbox {name!r} does not exist in domain {caller_domain(self.client)}"
+            )
+        return AsyncSandbox(self._caller, await self._running(task.task_guid))
 
     async def close(self, *, cancel: bool = False) -> None:
         """Wait for the jobs, or cancel them, and close the connection."""
@@ -158,7 +177,7 @@ class AsyncCluster(Deployments, DatabaseMethods):
             if self._jobs and not cancel:
                 await asyncio.wait(self._jobs)
         finally:
-            await cancel_all(*self._jobs)
+            await cancel_all(*self._jobs, *self._caller.forwards)
             await self.client.close()
 
     async def __aenter__(self) -> Self:
@@ -186,6 +205,19 @@ class AsyncCluster(Deployments, DatabaseMethods):
     ) -> CommandResult:
         result = await run_task(self._caller, task, output)
         return checked(result) if check else result
+
+    async def _named(self, name: str) -> Task | None:
+        return await or_none(self.client.tasks.get(name, in_domain=caller_domain(self.client)))
+
+    async def _free_name(self, name: str) -> None:
+        """Delete the record of an expired sandbox with this name."""
+        task = await self._named(name)
+        if task is None or not task.task_guid.startswith(_SANDBOX):
+            return
+        if task.state in (Task.PENDING, Task.RUNNING):
+            why = f"sandbox {name} already exists. To use it, call find_sandbox({name!r})"
+            raise DomainError(Reason.RESOURCE_EXISTS, why)
+        await AsyncSandbox(self._caller, task).close()
 
     async def _running(self, guid: str) -> Task:
         obstacle = ""

@@ -1,5 +1,6 @@
 """The SDK's side of a deployment: one shared client, and a callback for the events."""
 
+import asyncio
 import logging
 import os
 from collections.abc import Callable, Iterator
@@ -24,6 +25,7 @@ class ProgramCaller(Caller):
         self.clock, self.environ = SystemClock(), os.environ
         self.connected = client
         self.on_event = on_event
+        self.forwards: set[asyncio.Task[None]] = set()  # they end with the connection
         self._build_output = ""
 
     def report(self, event: DeployEvent) -> None:

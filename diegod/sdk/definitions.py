@@ -10,6 +10,7 @@ from typing import TypedDict
 from diegod.models import limits
 from diegod.models.definitions.image_reference import from_flag, is_image
 from diegod.models.hints.units import number_for
+from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import ContainerOptions, EgressRule, TaskDefinition
 
 #: Seconds, a timedelta, or a text such as "10m".
@@ -85,6 +86,14 @@ def task_of(
     if "cpus" in settings:
         task.container.cpu_percent = ceil(100 * settings["cpus"])
     return task
+
+
+def app_config(env: Mapping[str, str] | None, secrets: Mapping[str, str] | None) -> AppConfig:
+    config = AppConfig(environment_variables=env)
+    for variable, source in (secrets or {}).items():
+        name, _, key = source.partition("/")
+        config.secrets.add(name=name, key=key, environment_variable=variable)
+    return config
 
 
 def restrict_network(

@@ -32,7 +32,7 @@ from diegod.models.errors import Reason
 from diegod.models.network.routes import convert_to_ascii
 from diegod.models.network.workload_names import name_of
 from diegod.sdk.connection import ProgramCaller
-from diegod.sdk.definitions import Duration, megabytes, milliseconds
+from diegod.sdk.definitions import Duration, app_config, megabytes, milliseconds
 from diegod.sdk.tasks import CAUSE
 from diegod.specs import route_syntax
 from diegod.specs.apps.procfile import WEB
@@ -62,14 +62,14 @@ class Deployments:
     async def apply(self, *files: File, wait: bool = True) -> list[DeployedService]:
         """Store the documents of spec files, as `diegod apply` does, and wait until they run."""
         documents = read_documents([os.fspath(each) for each in files])
-        return _services(await apply_documents(self._caller, documents, wait=wait))
+        return deployed_services(await apply_documents(self._caller, documents, wait=wait))
 
     async def wait(self, service: str) -> DeployedService:
         """Wait until the latest version of an LRP is running."""
         client = self._caller.connected
         lrp = (await find_lrp(client, service, "wait")).desired_lrp
         await wait_for_workloads(self._caller, client, [lrp])
-        return _services([lrp])[0]
+        return deployed_services([lrp])[0]
 
     async def compose_up(
         self,
@@ -97,7 +97,7 @@ class Deployments:
             project = selected_project(await keep_tasks_during_upgrade(caller, model))
             result = await deploy_project(caller, project, options)
             await wait_until_healthy(caller, model.name, model.selected, 0)
-        return _services(result.lrps)
+        return deployed_services(result.lrps)
 
     async def compose_down(
         self,
@@ -136,10 +136,7 @@ class Deployments:
         """Build and deploy an app, as `diegod push` does. Omitted settings stay as they are."""
         if expires is not None and not name:
             raise ValueError("expires requires name, so that it cannot remove the wrong app")
-        config = AppConfig(environment_variables=env)
-        for variable, source in (secrets or {}).items():
-            secret, _, key = source.partition("/")
-            config.secrets.add(name=secret, key=key, environment_variable=variable)
+        config = app_config(env, secrets)
         for path, volume in (volumes or {}).items():
             config.volumes.add(volume=volume, path=path)
         for route in routes:
@@ -230,7 +227,7 @@ def _project(
     )
 
 
-def _services(lrps: Iterable[DesiredLrp]) -> list[DeployedService]:
+def deployed_services(lrps: Iterable[DesiredLrp]) -> list[DeployedService]:
     return [
         DeployedService(name_of(each), each.domain, each.version, each.instances) for each in lrps
     ]

@@ -3,6 +3,7 @@
 from diegod.deploy.waiting.task_status import failure_line
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
+from diegod.models.network.workload_names import name_of
 from diegod.sdk.results import CommandResult
 from diegod.v1.record_pb2 import Task
 
@@ -57,9 +58,16 @@ def checked(result: CommandResult) -> CommandResult:
     return result
 
 
+def memory_advice(task: Task) -> str:
+    limit = "" if task.needs.may_exceed_memory else f" (limit {task.needs.resources.memory_mb} MB)"
+    return f"task {name_of(task)}: out of memory{limit}. Raise the limit with the argument memory="
+
+
 def error_of(task: Task, result: CommandResult | None = None) -> DomainError:
     """Return the exception for a task that has completed without an ordinary exit."""
     message = failure_line(task) or f"task {task.task_guid} has exited"
+    if task.failure == Task.OUT_OF_MEMORY:
+        return StoppedError(memory_advice(task), result)
     if task.failure == Task.TIMED_OUT:
         return TimedOutError(message, result)
     if task.failure == Task.CELL_LOST:

@@ -15,6 +15,7 @@ class CommandResult:
     stderr_bytes: bytes = b""
     is_truncated: bool = False  # some output is missing
     task: str = ""  # the name of the task in which it ran
+    is_out_of_memory: bool = False  # it failed, and a process was killed at the memory limit
 
     @property
     def stdout(self) -> str:
@@ -32,6 +33,7 @@ class OutputCollector:
     stdout: IO[bytes] | None = None
     stderr: IO[bytes] | None = None
     is_truncated: bool = False
+    is_out_of_memory: bool = False
     _retained: tuple[bytearray, bytearray] = field(
         default_factory=lambda: (bytearray(), bytearray())
     )
@@ -49,4 +51,6 @@ class OutputCollector:
 
     def result(self, exit_status: int, task: str) -> CommandResult:
         stdout, stderr = map(bytes, self._retained)
-        return CommandResult(exit_status, stdout, stderr, self.is_truncated, task)
+        return CommandResult(
+            exit_status, stdout, stderr, self.is_truncated, task, self.is_out_of_memory
+        )

@@ -4,8 +4,7 @@ import asyncio
 import errno
 import io
 import os
-import posixpath
-import tarfile
+import shutil
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
@@ -15,13 +14,25 @@ from typing import IO
 from diegod.client import RemoteProgram
 from diegod.deploy.copying import TransferError, copy_in, copy_out
 from diegod.deploy.errors import DeployError
+from diegod.deploy.forwarding.relay import PortForwarder
+from diegod.deploy.forwarding.target import ForwardTarget
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.waiting.task_follower import cancel_all
+from diegod.models.definitions.features import (
+    BACKGROUND_PROCESSES,
+    FILE_EDITS,
+    cell_features,
+    missing_features_reason,
+)
 from diegod.models.errors import DomainError, Reason
+from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds
 from diegod.sdk import errors
 from diegod.sdk.connection import ProgramCaller
 from diegod.sdk.definitions import Command, Duration, milliseconds, words_of
+from diegod.sdk.forwards import AsyncForward
+from diegod.sdk.opening import opening
+from diegod.sdk.paths import SandboxPath, path_text, single_file_archive
 from diegod.sdk.results import CommandResult, OutputCollector
 from diegod.sdk.tasks import CAUSE, cancel_task
 from diegod.v1.record_pb2 import Task
@@ -33,6 +44,7 @@ _INPUT_BYTES = 128 << 10
 _COULD_NOT_RUN, _KILLED = 125, 137
 #: The record of a container that has just stopped follows within this time.
 _REPORT_S = 2.0
+_LISTEN_S, _LISTEN_POLL_S = 10.0, 0.1
 _BROKEN = (Reason.UNKNOWN_OUTCOME, Reason.UNAVAILABLE, Reason.NOT_LEADER, Reason.RESOURCE_NOT_FOUND)
 
 
@@ -43,11 +55,14 @@ class AsyncSandbox:
         self._caller = caller
         self._client = caller.connected
         self._task = task
+        self._guid = task.task_guid
+        self._features: frozenset[str] = frozenset()
+        self._forwards: list[AsyncForward] = []
 
     @property
     def name(self) -> str:
         """The name of its task, as in `diegod exec task:NAME sh`."""
-        return self._task.task_guid
+        return name_of(self._task)
 
     async def exec(
         self,
@@ -55,19 +70,28 @@ class AsyncSandbox:
         *,
         stdin: bytes | str | IO[bytes] = b"",
         env: Mapping[str, str] | None = None,
-        workdir: str = "",
+        workdir: SandboxPath = "",
         user: str = "",
         timeout: Duration | None = None,
         check: bool = False,
+        keep_background: bool = False,
         stdout: IO[bytes] | None = None,
         stderr: IO[bytes] | None = None,
     ) -> CommandResult:
-        """Run a command, and wait for it. Its child processes are killed when it exits.
+        """Run a command, and wait for it.
 
+        Its background processes are killed when it exits, unless `keep_background` is set.
         A stream that has a file in `stdout` or `stderr` is written there as it arrives.
         """
+        if keep_background:
+            await self._require(BACKGROUND_PROCESSES)
         program = self._client.exec(
-            self._task, words_of(command), environment=env, user=user, working_dir=workdir
+            self._task,
+            words_of(command),
+            environment=env,
+            user=user,
+            working_dir=path_text(workdir),
+            keep_background=keep_background,
         )
         result = await self._finish(program, OutputCollector(stdout, stderr), timeout, stdin)
         return errors.checked(result) if check else result
@@ -77,42 +101,58 @@ class AsyncSandbox:
         command: Command,
         *,
         env: Mapping[str, str] | None = None,
-        workdir: str = "",
+        workdir: SandboxPath = "",
         user: str = "",
+        keep_background: bool = False,
     ) -> "AsyncProcess":
         """Start a command that outlives this call. Raises CommandFailedError if it cannot start."""
+        if keep_background:
+            await self._require(BACKGROUND_PROCESSES)
         program = self._client.exec(
             self._task,
             words_of(command),
             environment=env,
             user=user,
-            working_dir=workdir,
+            working_dir=path_text(workdir),
             detach=True,
+            keep_background=keep_background,
         )
         errors.checked(await self._finish(program, OutputCollector()))
         return AsyncProcess(self, program.id)
 
-    async def write(self, path: str, content: bytes | str, *, mode: int = 0o644) -> None:
-        """Create or replace a file atomically, and create its directories. Raises OSError."""
-        data = content.encode() if isinstance(content, str) else content
-        member = tarfile.TarInfo(posixpath.normpath(path).lstrip("/"))
-        member.size, member.mode, member.mtime = len(data), mode, int(self._caller.clock.wall())
-        if path.endswith("/") or member.name == ".":
-            raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), path)
+    async def write(
+        self, path: SandboxPath, content: bytes | str, *, mode: int | None = None, user: str = ""
+    ) -> None:
+        """Create or replace a file atomically, and create its directories. Raises OSError.
 
-        def pack(out: IO[bytes]) -> file_trees.Tally:
-            with tarfile.open(fileobj=out, mode="w|", bufsize=_INPUT_BYTES) as archive:
-                archive.addfile(member, io.BytesIO(data))
+        It follows links, and an existing file retains its owner and mode. A new one has mode 644.
+        """
+        path, data = path_text(path), content.encode() if isinstance(content, str) else content
+        if user:
+            await self._require(FILE_EDITS)
+        if why := await self._lacks(FILE_EDITS):
+            self._caller.warn(f"write resets the owner and mode of {path}, because {why}")
+            data = single_file_archive(path, data, mode, self._caller.clock.wall())
+            target = self._client.write_files(self._task, "/" if path.startswith("/") else ".")
+        else:
+            target = self._client.write_file(
+                self._task, path or ".", len(data), mode=mode, user=user
+            )
+
+        def send(out: IO[bytes]) -> file_trees.Tally:
+            shutil.copyfileobj(io.BytesIO(data), out, _INPUT_BYTES)
             return file_trees.Tally()
 
-        target = self._client.write_files(self._task, "/" if path.startswith("/") else ".")
         async with self._transferring(path):
-            await copy_in(self._caller, target, pack)
+            await copy_in(self._caller, target, send)
 
-    async def read(self, path: str) -> bytes:
+    async def read(self, path: SandboxPath, *, user: str = "") -> bytes:
         """Return a file's content. Raises an OSError, such as FileNotFoundError."""
-        content, messages = bytearray(), b""
-        async with self._transferring(path), self._client.read_file(self._task, path) as program:
+        if user:
+            await self._require(FILE_EDITS)
+        path, content, messages = path_text(path), bytearray(), b""
+        program = self._client.read_file(self._task, path, user=user)
+        async with self._transferring(path), program:
             async for reply in program:
                 content += reply.output
                 messages += reply.errors
@@ -123,23 +163,62 @@ class AsyncSandbox:
                 raise TransferError(program.end, messages)
         return bytes(content)
 
-    async def upload(self, source: str | os.PathLike[str], path: str) -> None:
+    async def upload(self, source: str | os.PathLike[str], path: SandboxPath) -> None:
         """Copy a local file or directory into the sandbox, as `cp -r` does. Raises OSError."""
         os.stat(source)
+        path = path_text(path)
         pack = partial(file_trees.pack, os.fspath(source))
         async with self._transferring(path):
             await copy_in(self._caller, self._client.write_files(self._task, path), pack)
 
-    async def download(self, path: str, target: str | os.PathLike[str]) -> None:
+    async def download(self, path: SandboxPath, target: str | os.PathLike[str]) -> None:
         """Copy a file or directory out of the sandbox, as `cp -r` does. Raises OSError."""
+        path = path_text(path)
         unpack = partial(file_trees.unpack, target=os.fspath(target))
         async with self._transferring(path):
             await copy_out(self._caller, self._client.read_files(self._task, path), unpack)
 
+    @opening
+    async def forward(self, port: int, *, local_port: int = 0) -> AsyncForward:
+        """Forward a local port, by default a free one, to a TCP port of the sandbox.
+
+        It waits up to 10 s for a server that is starting, and otherwise warns.
+        """
+        target = ForwardTarget(self._client, self.name, self._task, None)
+        forwarder = PortForwarder(self._caller, self._client, target, self._caller.warn)
+        clock = self._caller.clock
+        deadline = clock.monotonic() + _LISTEN_S
+        try:
+            while problem := await forwarder.check(port):
+                if clock.monotonic() > deadline:
+                    self._caller.warn(f"sandbox {self.name}: {problem}")
+                    break
+                await asyncio.sleep(_LISTEN_POLL_S)
+        except DomainError:
+            await self._require_running(OutputCollector())
+            raise
+        self._forwards.append(AsyncForward(self._caller, forwarder, port, local_port))
+        return self._forwards[-1]
+
     async def close(self) -> None:
         """Stop the sandbox, and delete its files and its record."""
-        await cancel_task(self._client, self.name)
-        await or_none(self._client.tasks.delete(self.name, CAUSE))
+        while self._forwards:
+            await self._forwards.pop().close()
+        await cancel_task(self._client, self._guid)
+        await or_none(self._client.tasks.delete(self._guid, CAUSE))
+
+    async def _lacks(self, feature: str) -> str:
+        """Return why the cell cannot do this, or "". An earlier BBS does not check new features."""
+        if feature not in self._features:
+            async with self._explaining(OutputCollector()):
+                cell = (await self._client.cells.get(self._task.cell_id)).cell
+            self._features = cell_features(cell)
+        why = missing_features_reason(self._features, [feature])
+        return why and f"cell {self._task.cell_id} {why}"
+
+    async def _require(self, feature: str) -> None:
+        if why := await self._lacks(feature):
+            raise DomainError(Reason.UNIMPLEMENTED, why)
 
     async def _finish(
         self,
@@ -159,6 +238,7 @@ class AsyncSandbox:
             try:
                 async with limit:
                     async for reply in program:
+                        output.is_truncated |= reply.has_gap
                         output.add(reply.errors or reply.output, is_error=bool(reply.errors))
             except TimeoutError:
                 if not limit.expired():
@@ -172,6 +252,8 @@ class AsyncSandbox:
                 await cancel_all(feeding)
         assert program.end is not None
         status, failure = program.end.exit_status, program.end.failure
+        if program.end.out_of_memory:
+            output.is_out_of_memory, failure = True, errors.memory_advice(self._task)
         if status == _KILLED or (failure and status == _COULD_NOT_RUN):
             await self._require_running(output)
         if failure:
@@ -200,6 +282,7 @@ class AsyncSandbox:
                 Reason.CELL_MISSING,
             ):
                 raise
+            output.is_truncated = True
             result = output.result(-1, self.name)
             await self._require_running(output)
             if error.reason is Reason.CELL_MISSING:
@@ -212,7 +295,7 @@ class AsyncSandbox:
         result = output.result(-1, self.name)
         try:
             async with asyncio.timeout(_REPORT_S):
-                task = await self._client.tasks.wait(self.name)
+                task = await self._client.tasks.wait(self._guid)
         except TimeoutError:
             return
         except DomainError as error:

@@ -61,9 +61,15 @@ async def run_task(
         output.add(data, is_error=stream == LogChunk.STDERR)
 
     follower = TaskFollower(caller, caller.connected, definition.task_guid, write)
-    async with submitted(caller, definition):
-        task = await follower.follow()
+    try:
+        async with submitted(caller, definition):
+            task = await follower.follow()
+    except UnknownOutcomeError as error:
+        output.is_truncated = True
+        error.result = output.result(-1, definition.task_guid)
+        raise
     output.is_truncated |= follower.is_incomplete
+    output.is_out_of_memory = task.failure == Task.OUT_OF_MEMORY
     if task.failure in _STATUSES:
         output.add(f"{task.failure_reason}\n".encode(), is_error=True)
         return output.result(_STATUSES[task.failure], task.task_guid)

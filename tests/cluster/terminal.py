@@ -8,10 +8,12 @@ import json
 import os
 import subprocess
 import sysconfig
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 from tests.cluster import ready_program
 from tools.leaks import RUN_VARIABLE
@@ -150,3 +152,11 @@ def ended(process: "subprocess.Popen[bytes]", timeout_s: float = COMMAND_S) -> D
         done = Done(process.returncode, stdout, stderr)
         raise AssertionError(f"still there after {timeout_s:.0f} s\n{done.shown}") from None
     return Done(process.returncode, stdout, stderr)
+
+
+@contextmanager
+def use_in_process(terminal: Terminal) -> Iterator[None]:
+    """Make the SDK in this process select the terminal's cluster."""
+    own = {k: v for k, v in os.environ.items() if not k.startswith(("DIEGOD_", "XDG_"))}
+    with patch.dict(os.environ, own | terminal.environ, clear=True):
+        yield

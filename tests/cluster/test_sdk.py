@@ -2,6 +2,7 @@
 
 import asyncio
 import concurrent.futures
+import gc
 import hashlib
 import io
 import json
@@ -9,9 +10,12 @@ import os
 import random
 import re
 import signal
+import socket
 import subprocess
 import sys
 import tracemalloc
+from pathlib import Path
+from urllib.request import urlopen
 
 import pytest
 
@@ -21,7 +25,7 @@ from diegod.v1.definition_pb2 import Action, RunAction, TaskDefinition
 from diegod.v1.record_pb2 import Task
 from tests.cluster.dev import dev_cluster
 from tests.cluster.pushed_app import SERVE, busybox_archive, install_plugin
-from tests.cluster.terminal import new_terminal
+from tests.cluster.terminal import new_terminal, use_in_process
 from tests.cluster.waiting import until
 from tests.repo import tree
 
@@ -38,11 +42,7 @@ def dev(tmp_path_factory):
     with dev_cluster(new_terminal(directory / "home"), "runc") as dev:
         archive = str(busybox_archive(directory))
         dev.run("image", "import", archive, "--name", IMAGE, "--cmd", "sh", "--wait").succeeded()
-        with pytest.MonkeyPatch.context() as patch:
-            for name in [each for each in os.environ if each.startswith(("DIEGOD_", "XDG_"))]:
-                patch.delenv(name)
-            for name, value in dev.terminal.environ.items():
-                patch.setenv(name, value)
+        with use_in_process(dev.terminal):
             yield dev
 
 
@@ -134,6 +134,80 @@ def test_file_errors_are_typed(box, tmp_path):
         assert raised.type is expected
 
 
+def test_an_edit_retains_the_mode_the_owner_and_links(box):
+    setup = "echo old | tee run key real; chmod 755 run; chmod 600 key; chown 1000:7 key"
+    box.exec(f"mkdir /e; cd /e; {setup}; ln -s /e/real link", check=True)
+    state = "stat -c '%a %u %g %F %n' /e/*; cat /e/*"
+    before = box.exec(state).stdout
+    for path in ("/e/run", Path("/e/key"), "../e/link"):
+        box.write(path, box.read(path).replace(b"old", b"new"))
+    assert box.exec(state).stdout == before.replace("old", "new")
+    box.write("/e/key", "final", mode=0o400)
+    with pytest.raises(PermissionError):
+        box.write("/e/key", "")
+    assert box.exec("stat -c '%a %u %s' /e/key").stdout == "400 1000 5\n"
+
+
+def test_files_are_accessed_with_the_permissions_of_the_user(box):
+    box.write("/etc/passwd", "ann:x:1000:100::/:/bin/sh\n")
+    box.write("/tmp/private", "root", mode=0o600)
+    for call in (box.read, lambda path, user: box.write(path, "", user=user)):
+        with pytest.raises(PermissionError):
+            call("/tmp/private", user="ann")
+    box.exec("mkdir -m 777 /open; umask 0; echo older | tee /shared /open/shared", check=True)
+    for path in ("/shared", "/open/shared", "/open/own"):  # ann cannot rename the first two
+        box.write(path, "new", user="ann")
+    state = box.exec("stat -c '%u:%g %s' /shared /open/shared /open/own; ls -A /open").stdout
+    assert state == "0:0 3\n0:0 3\n1000:100 3\nown\nshared\n"
+    with pytest.raises(sdk.DomainError, match="user 'bob' not found"):
+        box.read("/shared", user="bob")
+
+
+def test_a_kept_server_is_reached_through_a_forward(box):
+    """The server logs each request to the output of a command that has exited."""
+    box.write("/kept/big", NOISE)
+    line = "httpd -vv -f -p 127.0.0.1:8001 -h /kept & cat /dev/stdin >/dev/stdout; exit 3"
+    result = box.exec(line, stdin=NOISE, user="1000", keep_background=True, timeout=60)
+    assert (result.exit_status, result.stdout_bytes == NOISE) == (3, True)
+    assert box.start("httpd -p 8002 -h /kept", keep_background=True).wait(60).exit_status == 0
+    for port in (8001, 8002):
+        with box.forward(port) as local, urlopen(f"{local.url}/big", timeout=60) as response:
+            assert response.read() == NOISE
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection((local.host, local.port))
+    assert box.exec(["no-such-program"], keep_background=True).exit_status == 127
+    signals = ["grep", "^Sig[IB]", "/proc/self/status"]
+    assert box.exec(signals, keep_background=True).stdout == box.exec(signals).stdout
+
+
+def test_a_sandbox_outlives_its_connection_and_is_found_by_name(dev, cluster):
+    with sdk.connect() as first:
+        first.sandbox(IMAGE, name="notebook").__enter__().write("/state", "kept")
+    gc.collect()
+    with pytest.raises(sdk.DomainError, match="find_sandbox"):
+        cluster.sandbox(IMAGE, name="notebook")
+    box = cluster.find_sandbox("notebook")
+    assert (box.name, box.read("/state")) == ("notebook", b"kept")
+    dev.run("task", "cancel", "notebook").succeeded()
+    with cluster.sandbox(IMAGE, name="notebook") as second:
+        box.close()
+        assert second.exec("test -e /state").exit_status == 1
+    with pytest.raises(sdk.StoppedError, match="does not exist"):
+        cluster.find_sandbox("notebook")
+
+
+def test_exceeding_the_memory_limit_names_the_cause_and_the_argument(cluster):
+    greedy, advice = "dd if=/dev/zero of=/dev/null bs=200M count=1", r"limit 32 MB.*memory=$"
+    with pytest.raises(sdk.StoppedError, match=advice) as raised:
+        cluster.run(IMAGE, greedy, memory=32)
+    assert raised.value.result.is_out_of_memory
+    with cluster.sandbox(IMAGE, memory=32) as box:
+        with pytest.raises(sdk.CommandFailedError, match=advice) as raised:
+            box.exec(greedy, check=True)
+        assert raised.value.result.is_out_of_memory
+        assert not box.exec("exit 1").is_out_of_memory
+
+
 def test_a_started_command_outlives_the_call(box):
     box.write("/www/index.html", "served")
     server = box.start("echo listening; exec httpd -f -p 8000 -h /www")
@@ -148,8 +222,12 @@ def test_a_started_command_outlives_the_call(box):
 
 
 def test_a_started_command_is_not_blocked_by_its_output(box):
-    result = box.start("head -c 3000000 /dev/zero; echo end; exit 5").wait(60)
+    command = box.start("head -c 3000000 /dev/zero; echo end; exit 5")
+    result = command.wait(60)
     assert (result.exit_status, result.stdout[-4:]) == (5, "end\n")
+    assert result.is_truncated is (len(result.stdout) < 3_000_004)
+    assert command.wait(60).is_truncated
+    assert not box.start("echo all").wait(60).is_truncated
 
 
 def test_a_command_that_times_out_is_killed_and_its_sandbox_continues(box):
@@ -223,7 +301,7 @@ def test_a_sandbox_that_no_cell_can_run_reports_why(cluster):
 
 async def test_asyncio_has_the_same_api(dev):
     async with sdk.connect_async() as cluster, cluster.sandbox(IMAGE) as box:
-        await box.write("/x", "1")
+        await (await cluster.find_sandbox(box.name)).write("/x", "1")
         results = await asyncio.gather(box.exec("cat /x"), *cluster.map(IMAGE, ["printf 2"]))
     assert [each.stdout for each in results] == ["1", "2"]
 
@@ -281,17 +359,52 @@ def test_a_compose_project_is_deployed_and_removed(dev, cluster, tmp_path, capfd
     assert capfd.readouterr() == ("", "")
 
 
+def write_app(directory):
+    install_plugin(directory / "plugins")
+    (directory / "shop").mkdir()
+    (directory / "shop/build.sh").write_text("echo one >built\n")
+    (directory / "shop/serve").write_text(f"#!/bin/sh\n{SERVE}\n")
+    (directory / "shop/serve").chmod(0o755)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(400)
+def test_the_everyday_commands_of_an_app(dev, cluster, tmp_path):
+    def instances():
+        rows = dev.run("lrp", "ps", "shop", "-o", "json").succeeded().records
+        return {row["instance_guid"] for row in rows if row["routable"] and not row["stopping"]}
+
+    write_app(tmp_path)
+    terminal = dev.terminal.with_environ(PYTHONPATH=str(tmp_path / "plugins"))
+    try:
+        terminal.run("push", str(tmp_path / "shop"), "-e", "OLD=1", timeout_s=200).succeeded()
+        dev.run("secret", "set", "mail", "key=-", given=b"hidden").succeeded()
+        changed = cluster.app_env("shop", {"A": "é"}, secrets={"K": "mail/key"}, unset="OLD")
+        assert changed == cluster.app_env("shop") == {"A": "é"}
+        result = cluster.app_run("shop", 'echo "$A $K $B" $(cat built); exit 3', env={"B": "b"})
+        assert (result.exit_status, result.stdout) == (3, "é hidden b one\n")
+        assert cluster.app_run("shop", ["echo", "$A; x"]).stdout == "$A; x\n"
+        assert [each.instances for each in cluster.app_scale("shop", {"web": 2})] == [2]
+        before = instances()
+        cluster.app_restart("shop")
+        assert len(before) == len(instances() - before) == 2
+        cluster.app_stop("shop")
+        assert not instances()
+        cluster.app_start("shop")
+        assert len(instances()) == 2
+        with pytest.raises(sdk.DeployError, match="worker"):
+            cluster.app_scale("shop", 1, process="worker")
+    finally:
+        dev.run("app", "rm", "shop", "--force", "--yes")
+
+
 @pytest.mark.ci
 def test_the_manual_runs(dev, tmp_path):
     """The page's image is replaced, because this cluster has no registry."""
     page = (tree.ROOT / "docs/python-sdk.md").read_text()
     examples = re.findall(r"```python\n(.*?)^```\n\n```text\n(.*?)^```", page, re.S | re.M)
     assert len(examples) == page.count("```text")
-    install_plugin(tmp_path / "plugins")
-    (tmp_path / "shop").mkdir()
-    (tmp_path / "shop/build.sh").write_text("echo one >built\n")
-    (tmp_path / "shop/serve").write_text(f"#!/bin/sh\n{SERVE}\n")
-    (tmp_path / "shop/serve").chmod(0o755)
+    write_app(tmp_path)
     environ = os.environ | {"PYTHONPATH": str(tmp_path / "plugins")}
     try:
         for program, expected in examples:

@@ -13,11 +13,9 @@ from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.tty_flags import InteractiveOption, NoTtyOption, TtyOption, wants_terminal
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.naming import app_name
-from diegod.deploy.apps.one_off import app_task
+from diegod.deploy.apps.one_off import app_task, override_task
 from diegod.deploy.checks.definitions import admitted
-from diegod.models.definitions.repeated_fields import remove_where
 from diegod.specs.apps.memory import set_memory
-from diegod.v1.definition_pb2 import TaskDefinition
 
 _CAUSE = "diegod app run"
 
@@ -87,7 +85,7 @@ async def run(
     session.invocation.passes_status = not flags.detach
     async with session.client() as client:
         task = await app_task(client, app_name(name), command or [], flags.process)
-    _override(task, overrides, session)
+    override_task(task, overrides.variables(session), overrides.user, overrides.workdir)
     if flags.memory:
         set_memory(task, memory_of(flags.memory))
     task.standard_input = not flags.detach
@@ -98,10 +96,3 @@ async def run(
     from diegod.cli.definition.attached import run_attached
 
     return await run_attached(session, task, remove=flags.remove, cause=_CAUSE)
-
-
-def _override(task: TaskDefinition, flags: ExecFlags, session: Session) -> None:
-    variables, action = flags.variables(session), task.action.run
-    remove_where(task.secrets, lambda secret: secret.environment_variable in variables)
-    task.environment_variables.update(variables)
-    action.user, action.dir = flags.user or action.user, flags.workdir or action.dir

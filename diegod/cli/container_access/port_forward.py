@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.container_access.forward_target import ForwardTarget, NoInstanceError
+from diegod.cli.container_access.container import find_workload
 from diegod.cli.container_access.local_ports import (
     LOCALHOST,
     check_address,
@@ -19,9 +19,11 @@ from diegod.cli.terminal.errors import NOT_FOUND, CliError
 from diegod.cli.terminal.render import print_json, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.deploy.forwarding.target import ForwardTarget, NoInstanceError
 from diegod.models.definitions import features
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
+from diegod.models.network.workload_names import name_of
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -71,13 +73,13 @@ async def port_forward(
         # Use another local port, and a free one, for a specific instance
         diegod port-forward web/1 8000:8080 0:9229
     """
-    from diegod.cli.container_access.forwarding import PortForwarder
+    from diegod.deploy.forwarding.relay import PortForwarder
 
     pairs, addresses = [parse_pair(each) for each in ports], address or [LOCALHOST]
     exposed = [each for each in addresses if not check_address(each)]
     async with session.client() as client:
-        target = await ForwardTarget.find(client, ref)
-        forwarder = PortForwarder(session, client, target)
+        target = await _find_target(client, ref)
+        forwarder = PortForwarder(session, client, target, lambda why: print(why, file=sys.stderr))
         with ExitStack() as sockets:
             listeners = [
                 (sockets.enter_context(listener), pair.remote)
@@ -99,6 +101,15 @@ async def port_forward(
                 _announce(session, listener, label, port)
             sys.stdout.flush()
             await forwarder.run(listeners)
+
+
+async def _find_target(client: "Client", ref: str) -> ForwardTarget:
+    subject = await find_workload(client, ref, "diegod port-forward")
+    if subject.task is not None:
+        return ForwardTarget(client, name_of(subject.task), subject.task, None)
+    assert subject.lrp is not None
+    lrp = subject.lrp.desired_lrp
+    return ForwardTarget(client, name_of(lrp), lrp.process_guid, subject.index)
 
 
 async def _check_cell(client: "Client", cell_id: str) -> None:

@@ -1,10 +1,12 @@
 """Defines a one-off task with the image and the configuration of an app's release."""
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.sizing import process_memory
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app, find_process, processes, usable_release
+from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.errors import Reason
 from diegod.specs.apps.definitions import one_off_task
 from diegod.v1.definition_pb2 import TaskDefinition
@@ -35,3 +37,12 @@ async def app_task(client: "Client", name: str, command: list[str], process: str
         memory.apply(task)
     memory.apply_quota(task)
     return task
+
+
+def override_task(
+    task: TaskDefinition, variables: Mapping[str, str], user: str, workdir: str
+) -> None:
+    remove_where(task.secrets, lambda secret: secret.environment_variable in variables)
+    task.environment_variables.update(variables)
+    action = task.action.run
+    action.user, action.dir = user or action.user, workdir or action.dir

@@ -11,7 +11,7 @@ for name in {_LACKING}:
     sys.modules[name] = None
 sys.modules["msvcrt"] = sys
 import diegod.node.roles.cell, diegod.node.supervisor.run
-import diegod.cli.container_access.port_forward, diegod.cli.container_access.forwarding
+import diegod.cli.container_access.port_forward, diegod.deploy.forwarding.relay
 import diegod.cli.route.logs, diegod.client, diegod.cli.app
 """
 

@@ -1,15 +1,15 @@
-"""Relays the local connections of `diegod port-forward` to a container."""
+"""Relays local connections to a container."""
 
 import asyncio
 import socket
 import struct
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import aclosing, suppress
 from typing import TYPE_CHECKING
 
-from diegod.cli.container_access.forward_target import ForwardTarget, NoInstanceError
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
+from diegod.deploy.forwarding.target import ForwardTarget, NoInstanceError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.v1.record_pb2 import ActualLrp, Task
@@ -31,8 +31,12 @@ _RESET = struct.pack("hh" if sys.platform == "win32" else "ii", 1, 0)
 
 
 class PortForwarder:
-    def __init__(self, session: Session, client: "Client", target: ForwardTarget) -> None:
-        self._session = session
+    def __init__(
+        self, caller: Caller, client: "Client", target: ForwardTarget, warn: Callable[[str], None]
+    ) -> None:
+        """`warn` receives the cause of each failed connection."""
+        self._warn = warn
+        self._caller = caller
         self._client = client
         self._target = target
         self._forward_id = RandomIds().new_id()
@@ -52,7 +56,7 @@ class PortForwarder:
         if isinstance(container, ActualLrp):
             if self._instance_guid not in ("", container.instance_guid):
                 label = one_line(self._target.label(container))
-                self._session.say(f"The instance was replaced. New connections go to {label}")
+                self._caller.note(f"The instance was replaced. New connections go to {label}")
             self._instance_guid = container.instance_guid
         return container
 
@@ -62,6 +66,9 @@ class PortForwarder:
             tasks.create_task(self._watch_access(listeners[0][1]))
             for listener, port in listeners:
                 tasks.create_task(self._accept(listener, port, tasks))
+
+    def _report(self, port: int, why: str) -> None:
+        self._warn(f"diegod: a connection to port {port} failed: {one_line(why)}")
 
     async def _watch_access(self, port: int) -> None:
         while True:
@@ -91,7 +98,7 @@ class PortForwarder:
             try:
                 local, _ = await asyncio.get_running_loop().sock_accept(listener)
             except OSError as error:  # such as too many open files
-                _warn(port, f"cannot accept a connection: {error.strerror}")
+                self._report(port, f"cannot accept a connection: {error.strerror}")
                 await asyncio.sleep(1.0)
             else:
                 tasks.create_task(self._serve(local, port))
@@ -106,10 +113,10 @@ class PortForwarder:
             except OSError:
                 pass  # the local client has reset the connection
             except NoInstanceError as error:
-                _warn(port, str(error))
+                self._report(port, str(error))
             except DomainError as error:
                 await self._raise_if_final(error)
-                _warn(port, error.message)
+                self._report(port, error.message)
             finally:
                 if not is_complete:
                     with suppress(OSError):
@@ -131,16 +138,16 @@ class PortForwarder:
                 receiving.cancel()
                 await asyncio.gather(sending, receiving, return_exceptions=True)
         if remote.end is not None and remote.end.failure:
-            _warn(port, f"{self._target.label(container)}: {remote.end.failure}")
+            self._report(port, f"{self._target.label(container)}: {remote.end.failure}")
         return remote.end is not None and not remote.end.exit_status
 
     async def _running_container(self) -> Task | ActualLrp:
-        deadline_s = self._session.clock.monotonic() + _REPLACEMENT_S
+        deadline_s = self._caller.clock.monotonic() + _REPLACEMENT_S
         while True:
             try:
                 return await self.choose()
             except NoInstanceError:
-                if self._session.clock.monotonic() > deadline_s:
+                if self._caller.clock.monotonic() > deadline_s:
                     raise
             await asyncio.sleep(_RETRY_S)
 
@@ -158,7 +165,3 @@ async def _receive(remote: "ForwardedConnection", local: socket.socket) -> None:
                 await asyncio.get_running_loop().sock_sendall(local, data)
             else:
                 local.shutdown(socket.SHUT_WR)
-
-
-def _warn(port: int, message: str) -> None:
-    print(f"diegod: a connection to port {port} failed: {one_line(message)}", file=sys.stderr)

@@ -1,10 +1,9 @@
-"""Chooses the container for the connections of `diegod port-forward`, also after a replacement."""
+"""Chooses the container for forwarded connections, also after a replacement."""
 
 from typing import TYPE_CHECKING
 
-from diegod.cli.container_access.container import find_workload
-from diegod.cli.terminal.errors import NOT_FOUND, CliError
-from diegod.models.network.workload_names import name_of
+from diegod.deploy.errors import DeployError
+from diegod.models.errors import Reason
 from diegod.v1.record_pb2 import ActualLrp, Task
 
 if TYPE_CHECKING:
@@ -26,28 +25,20 @@ class ForwardTarget:
         self._index = index
         self._chosen_guid = ""
 
-    @classmethod
-    async def find(cls, client: "Client", ref: str) -> "ForwardTarget":
-        """Raises CliError."""
-        subject = await find_workload(client, ref, "diegod port-forward")
-        if subject.task is not None:
-            return cls(client, name_of(subject.task), subject.task, None)
-        assert subject.lrp is not None
-        lrp = subject.lrp.desired_lrp
-        return cls(client, name_of(lrp), lrp.process_guid, subject.index)
-
     def label(self, container: Task | ActualLrp) -> str:
         return self._name if isinstance(container, Task) else f"{self._name}/{container.index}"
 
     async def current(self) -> Task | ActualLrp:
         """The same instance for as long as it is among the best.
 
-        Raises NoInstanceError, CliError if the task has finished, or DomainError.
+        Raises NoInstanceError, or DomainError, such as when the task has finished.
         """
         if isinstance(self._of, Task):
             task = await self._client.tasks.get(self._of.task_guid)
             if task.state != Task.RUNNING:
-                raise CliError(f"task {self._name} is no longer running", NOT_FOUND)
+                raise DeployError(
+                    Reason.RESOURCE_NOT_FOUND, f"task {self._name} is no longer running"
+                )
             return task
         running = [
             row

@@ -1,0 +1,1 @@
+"""Forwards local TCP ports to containers, for `diegod port-forward` and the SDK."""
