@@ -17,6 +17,7 @@ import typer
 from diegod.cli.terminal import errors
 from diegod.cli.terminal.errors import CliError, as_cli_error
 from diegod.cli.terminal.groups import OptionsReachVerbs, command_of
+from diegod.cli.terminal.other_tools import equivalent
 from diegod.cli.terminal.session import Invocation
 from diegod.cli.terminal.verbs import drop_stdout
 from diegod.models.hints.printable import one_line
@@ -264,7 +265,7 @@ def run(arguments: Sequence[str]) -> int:
         from typer._completion_classes import completion_init
 
         completion_init()
-    invocation = Invocation()
+    invocation = Invocation(arguments=arguments)
     try:
         status = command_of(app).main(
             list(arguments), prog_name="diegod", standalone_mode=False, obj=invocation
@@ -272,7 +273,7 @@ def run(arguments: Sequence[str]) -> int:
         sys.stdout.flush()
         return status if isinstance(status, int) else errors.DONE
     except typer.TyperException as error:
-        return _wrong_usage(error)
+        return _wrong_usage(error, arguments)
     except (KeyboardInterrupt, typer.Abort):
         return errors.INTERRUPTED
     except BrokenPipeError:
@@ -306,13 +307,15 @@ def _configure_output() -> None:
             stream.reconfigure(errors="replace")
 
 
-def _wrong_usage(error: Exception) -> int:
+def _wrong_usage(error: Exception, arguments: Sequence[str]) -> int:
     """Print typer's usage error in diegod's one-line format, and return the exit status."""
     message = error.format_message() if isinstance(error, typer.TyperException) else str(error)
     context = getattr(error, "ctx", None)
     path = context.command_path if context is not None else "diegod"
     message = one_line(message).removesuffix(".").replace("Value error, ", "")
     hint = "" if message.endswith("?") else f". See {path} --help"
+    if instead := equivalent(arguments):
+        hint = f"{'.' if hint else ''} Use {one_line(instead)}"
     print(f"diegod: {message[:1].lower()}{message[1:]}{hint}", file=sys.stderr)
     return errors.COULD_NOT_RUN if path in _RUN_A_PROGRAM else errors.USAGE
 

@@ -43,6 +43,11 @@ _KEYS = {
 }
 #: What a tmpfs is in any case.
 _GIVEN_ANYWAY = ("rw", "nosuid", "nodev", "noexec")
+_LOCAL_DIRECTORY = (
+    "is a local directory, but the container runs on a cell (worker node). To upload the "
+    "directory, mount it in a Compose file, or use diegod push. For one file, use --file. "
+    "To mount a directory of the cell, specify its absolute path"
+)
 
 
 @dataclass(frozen=True)
@@ -88,6 +93,9 @@ class MountFlags:
                 each.mode, each.owner = before.mode, before.owner
         put_by_key(definition.volume_mounted_files, files, lambda each: clean_path(each.path))
         mounts = [*map(_tmpfs, self.tmpfs or ()), *map(parse_mount, self.mount or ())]
+        for mount in mounts:
+            if mount.volume in (".", ".."):
+                raise CliError(f'--mount: "{mount.volume}" {_LOCAL_DIRECTORY}', USAGE)
         put_by_key(definition.volume_mounts, mounts, lambda each: clean_path(each.path))
 
 

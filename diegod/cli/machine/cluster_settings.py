@@ -12,6 +12,7 @@ from diegod.cli.machine.settings_rollout import offer_mesh_first, wait_until_app
 from diegod.cli.record.dashboard_address import dashboard_url
 from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.other_tools import equivalent, is_assignment
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
@@ -137,6 +138,9 @@ async def set_setting(
         # Build Python apps on the slim images
         diegod config set base-image.python 'python:{version}-slim'
     """
+    if is_assignment(key):
+        instead = equivalent(session.invocation.arguments) or "diegod app env"
+        raise CliError(f"config set changes cluster settings, not variables. Use {instead}", USAGE)
     values = _read_values() if values == ["-"] else values
     _require_valid(change_problems(key, domain, cells or (), values, is_set=True))
     async with session.client() as client:

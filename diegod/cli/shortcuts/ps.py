@@ -1,12 +1,13 @@
 """`diegod ps`: lists LRP instances and tasks in one table, as `docker ps` lists containers."""
 
+import sys
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from diegod.cli.terminal.render import print_rows
-from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import CellOption, DomainOption, single, verb
 from diegod.deploy.texts import (
     instance_ref,
@@ -74,6 +75,8 @@ async def ps(
         for each in instances_in_order(instances)
     ]
     print_rows(session, CONTAINER_VIEW, [*rows, *(task_row(task, now) for task in tasks)])
+    if session.quiet and session.output is Output.TABLE and sys.stdout.isatty():
+        print("-q only hides status messages. To print only names, use -o name", file=sys.stderr)
 
 
 async def _list_tasks(

@@ -18,6 +18,7 @@ from diegod.cli.lrp.route_flags import lead_to_exposed_port
 from diegod.cli.shortcuts.run_flags import ServiceFlags
 from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.other_tools import equivalent, is_heroku_run
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.deploy.checks.definitions import admitted
@@ -87,6 +88,7 @@ class SharedRunFlags:
         for mount in definition.volume_mounts:
             if mount.host_folder.startswith("."):
                 mount.host_folder = os.path.abspath(mount.host_folder)
+                session.say(f"note: {mount.host_folder} is mounted from the cell, and not uploaded")
         definition.metric_tags.update(dict(e.partition("=")[::2] for e in self.label or ()))
         definition.stop_signal = self.stop_signal.upper().removeprefix("SIG")
         if self.stop_timeout_ms is not None:
@@ -143,6 +145,11 @@ async def run(
         diegod run -d --name web -p 8080:80 -v site:/usr/share/nginx/html nginx:1.27
     """
     session.invocation.passes_status = True
+    words = [image, *(command or ())]
+    if flags.entrypoint is None and not flags.mounts.mount and is_heroku_run(words):
+        context = ("--context", session.context) if session.context else ()
+        why = f"run starts an image (if {image} is one, write {image}:latest)"
+        raise CliError(f"{why}. For an app, use {equivalent([*context, 'run', *words])}", USAGE)
     suffix = RandomIds().new_id()[:8]
     definition: Work
     if detach:

@@ -14,7 +14,7 @@ import typer
 from typer.main import get_command, get_group
 
 from diegod.cli.terminal.help import Group
-from diegod.cli.terminal.other_tools import unknown_command
+from diegod.cli.terminal.other_tools import equivalent, unknown_command
 
 _GIVEN = "diegod.options_before_the_verb"
 
@@ -82,7 +82,9 @@ class OptionsReachVerbs(Group):
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         if self.get_command(ctx, args[0]) is None and not ctx.resilient_parsing:
-            ctx.fail(unknown_command(args[0], self.shown(ctx), is_top_level=ctx.parent is None))
+            # The error handler adds the equivalent, which is better than a similar name.
+            has_equivalent = equivalent([*ctx.command_path.split()[1:], *args])
+            ctx.fail(unknown_command(args[0], () if has_equivalent else self.shown(ctx)))
         name, command, rest = super().resolve_command(ctx, args)
         given = ctx.meta.setdefault(_GIVEN, [])
         given += [_Given(each, ctx.params[each.name]) for each in self.params if _typed(ctx, each)]

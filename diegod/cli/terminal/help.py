@@ -96,10 +96,10 @@ class Command(_HelpLayout, TyperCommand):
             return super().parse_args(ctx, [*words])
         except typer.TyperException as error:
             options = {name: each for each in params for name in each.opts if not each.hidden}
-            if near := similar_option(flag := getattr(error, "option_name", ""), options):
-                ctx.fail(f"no such option: {flag}. Did you mean {near}?")
             if "-d" in words and (hint := detach_hint(options)) and _took_argument(words, error):
                 ctx.fail(error.format_message().removesuffix(".") + hint)
+            if near := similar_option(flag := getattr(error, "option_name", ""), options):
+                ctx.fail(f"no such option: {flag}. Did you mean {near}?")
             raise
 
     def format_options(self, ctx: Any, formatter: Any) -> None:

@@ -2,7 +2,7 @@
 
 import os
 import sys
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
@@ -43,6 +43,7 @@ class Output(StrEnum):
 class Invocation:
     """What the outermost error handler must know of the command that failed."""
 
+    arguments: Sequence[str] = ()  # the command line, without `diegod`
     debug: bool = False
     passes_status: bool = False  # a program's status is passed on: our own failures are 125
     expiry_checked: bool = False  # a command may open several clients, but warns only once

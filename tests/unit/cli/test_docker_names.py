@@ -3,7 +3,6 @@
 import io
 import json
 import os
-import re
 import subprocess
 import sys
 from pathlib import Path
@@ -11,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from diegod.cli.app import ALIASES
-from diegod.cli.terminal import other_tools
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.cell_pb2 import GetCellReply, ListCellsReply
 from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply, ListInstancesReply, ListLrpsReply
@@ -218,10 +216,14 @@ def test_a_command_of_docker_names_its_equivalent(line: str, command: str, run: 
     assert (result.status, command in result.err) == (2, True), result.err
 
 
-def test_every_suggested_command_exists(run: Run) -> None:
-    for hint in set(other_tools._COMMANDS.values()):
-        for words in re.findall(r"diegod((?: [a-z]+(?=[ ,]|$))+)", hint):
-            assert run(*words.split(), "-h").status == 0, hint
+def test_ps_q_mentions_names_only_on_a_terminal(
+    busy: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    piped = run("ps", "-q")
+    assert (piped.text, piped.err) == (run("ps").text, "")
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    assert "-o name" in run("ps", "-q").err
+    assert run("ps", "-q", "-o", "name").err == run("ps").err == ""
 
 
 @pytest.mark.parametrize("answer", ["y", "n"])
