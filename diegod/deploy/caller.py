@@ -26,6 +26,11 @@ class Caller(ABC):
     clock: Clock
     environ: Mapping[str, str]
 
+    @property
+    def cli(self) -> str:
+        """The start of a suggested command: `diegod`, with the option that selects the cluster."""
+        return "diegod"
+
     @abstractmethod
     def report(self, event: DeployEvent) -> None:
         """Receive an event, on the thread of the event loop."""

@@ -1,5 +1,6 @@
 """Deploys a project for a command, and prints the result."""
 
+import shlex
 from dataclasses import replace
 
 from diegod.cli.definition.plans import print_plans
@@ -20,7 +21,8 @@ async def deploy_and_print(
         session.say("nothing was stored")
         return FAILED
     if options.dry_run:
-        print_plans(session, result.plans, options.command, can_name_revision=False)
+        words = (each for each in session.invocation.arguments if each != "--dry-run")
+        print_plans(session, result.plans, shlex.join(["diegod", *words]), can_name_revision=False)
     else:
         print_changed(session, [*result.lrps])
     return DONE

@@ -55,12 +55,15 @@ async def execute(
         raise CliError(f"specify a COMMAND after {service}, and options before it", USAGE)
     model = await model_of(session, project.options())
     async with session.client() as client:
-        container = _running(await find_project(session, client, model, [service]), service, index)
+        deployed = await find_project(session, client, model, [service])
+        container = _running(deployed, service, index, model.options.command)
         terminal = wants_terminal(no_tty=no_tty)
         return await flags.run(session, client, container, argv, interactive=True, tty=terminal)
 
 
-def _running(deployed: DeployedProject, service: str, index: int | None) -> ActualLrp | Task:
+def _running(
+    deployed: DeployedProject, service: str, index: int | None, compose: str
+) -> ActualLrp | Task:
     instances = [
         row
         for reply in deployed.lrps
@@ -73,4 +76,4 @@ def _running(deployed: DeployedProject, service: str, index: int | None) -> Actu
         if task.state == Task.RUNNING and not is_one_off(task):
             return task
     what = f"service {service}" if index is None else f"replica {index} of service {service}"
-    raise CliError(f"{what} is not running. See diegod compose ps -a", NOT_FOUND)
+    raise CliError(f"{what} is not running. See {compose} ps -a", NOT_FOUND)

@@ -1,6 +1,5 @@
 """The `diegod compose` group, and the flags that select a project."""
 
-import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated, ClassVar
@@ -73,17 +72,6 @@ class ProjectFlags:
     project_directory: ProjectDirectoryOption = ""
     profiles: ProfileOption = None
     env_files: EnvFileOption = None
-
-    def command_line(self) -> str:
-        """Return `diegod compose` with these flags."""
-        flags = (
-            *(("-f", each) for each in self.files or ()),
-            ("-p", self.project_name),
-            ("--project-directory", self.project_directory),
-            *(("--profile", each) for each in self.profiles or ()),
-            *(("--env-file", each) for each in self.env_files or ()),
-        )
-        return shlex.join(["diegod", "compose", *(word for e in flags if e[1] for word in e)])
 
     def options(
         self, services: Sequence[str] | None = None, *, with_dependencies: bool = True

@@ -113,7 +113,9 @@ async def run(
     if others := [each for each in model.selected if each != service]:
         again = await loaded_model(session, selection)  # a conversion adds to its model's log
         await deploy_and_print(session, selected_project(again, others), options)
-        await wait_until_healthy(session, model.name, healthy_dependencies(own.services[0]), 0)
+        await wait_until_healthy(
+            session, model.name, healthy_dependencies(own.services[0]), 0, model.options.command
+        )
     if flags.detach:
         return await desired(session, [task], wait=False, cause=_COMMAND)
     from diegod.cli.definition.attached import run_attached

@@ -151,14 +151,16 @@ async def up(
         start_stopped=True,
         force_recreate=(services or model.selected) if flags.force_recreate else (),
         approve=partial(_is_approved, session, flags, asks=not yes),
-        command_line=f"{project.command_line()} up{' -d' * detach}{' --wait' * wait}",
+        command_line=f"{model.options.command} up{' -d' * detach}{' --wait' * wait}",
     )
     began_at = session.clock.wall()
     status = await deploy_and_print(session, selected, options)
     if status or flags.dry_run:
         return status
     if wait:
-        await wait_until_healthy(session, model.name, model.selected, wait_timeout)
+        await wait_until_healthy(
+            session, model.name, model.selected, wait_timeout, model.options.command
+        )
     if wait or detach:
         return 0
     return await _attach(session, model.name, [*(services or model.selected)], began_at)

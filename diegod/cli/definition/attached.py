@@ -50,7 +50,7 @@ async def run_attached(
         session.say("standard input is not forwarded to the task. Use -i to forward it")
     async with session.client() as client:
         await check_format(client, [definition])
-        await require_grants(client, [definition])
+        await require_grants(client, [definition], session.cli)
         await _require_capacity(client, definition)
         reply = await client.tasks.desire(definition, cause=cause, by_name=True)
         set_identity(definition, reply.task.task_guid, reply.task.name)

@@ -1,5 +1,6 @@
 """`diegod lrp run|apply|plan|update`: the commands that set an LRP's definition."""
 
+import shlex
 from typing import Annotated
 
 import typer
@@ -83,7 +84,7 @@ async def run(
     await lead_to_exposed_port(session, definition)
     admitted(definition)
     async with session.client() as client:
-        await require_grants(client, [definition])
+        await require_grants(client, [definition], session.cli)
         found = await stored_lrp(client, definition)
         before = found.desired_lrp if found and not found.desired_lrp.removing else DesiredLrp()
         for route in flags.routes.retain_protection(definition, before.definition.routes):
@@ -129,7 +130,7 @@ async def apply(
     if at is not None and len(definitions) != 1:
         raise CliError(f"--at requires exactly one LRP, but found {len(definitions)}", USAGE)
     async with session.client() as client:
-        await require_grants(client, definitions)
+        await require_grants(client, definitions, session.cli)
         stored = await store_each(session, client, definitions, at=at)
         await wait_and_print(session, client, stored, detach=detach)
 
@@ -144,8 +145,8 @@ async def plan(
     definitions = read_lrps(file)
     async with session.client() as client:
         plans = [await lrp_plan_of(client, each) for each in definitions]
-        obstacles = await grant_obstacles(client, definitions)
-    print_plans(session, plans, f"diegod lrp apply {' '.join(file)}")
+        obstacles = await grant_obstacles(client, definitions, session.cli)
+    print_plans(session, plans, f"{session.cli} lrp apply {shlex.join(file)}")
     refuse(plans, obstacles)
     return WOULD_CHANGE if exit_code and any(each.changes_something for each in plans) else 0
 
@@ -209,7 +210,7 @@ async def update(
         admitted(new)
         if flags.update_policy.canary_percent and (why := no_stable_instance(new)):
             raise CliError(f"--canary-percent: {why}", USAGE)
-        await require_grants(client, [new])
+        await require_grants(client, [new], session.cli)
         if changed_in_place(before.definition, new) is None:
             await confirm_data_loss(session, client, before)
         revision = before.provenance.revision

@@ -172,7 +172,7 @@ async def run(
     admitted(definition)
     async with session.client() as client:
         await set_default_limits(client, definition)
-        await require_grants(client, [definition])
+        await require_grants(client, [definition], session.cli)
         if isinstance(definition, LrpDefinition):
             await _run_service(session, client, definition, remove=remove)
             return 0
@@ -191,12 +191,13 @@ async def _run_service(
 ) -> None:
     name = lrp.process_guid
     ref = name if lrp.domain == (client.domain or DEFAULT_DOMAIN) else f"{name} -d {lrp.domain}"
+    removal = f"{session.cli} lrp rm {ref}"
     found = await or_none(client.lrps.find(name, lrp.domain))
     if found is not None and found.desired_lrp.domain == lrp.domain:
-        fix = f"Change it with diegod lrp update {ref}, or remove it with diegod lrp rm {ref}"
+        fix = f"Change it with {session.cli} lrp update {ref}, or remove it with {removal}"
         raise CliError(f"the service {name} already exists. {fix}")
     if remove:
-        session.say(f"--rm does not apply to a service. Remove it with diegod lrp rm {ref}")
+        session.say(f"--rm does not apply to a service. Remove it with {removal}")
     await warn_of_unsaved_data(session, client, lrp)
     await create_missing_volumes(session, client, lrp, _COMMAND)
     stored = await store(session, client, lrp, at=0, cause=_COMMAND)

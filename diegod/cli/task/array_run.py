@@ -27,7 +27,7 @@ _REPORT_EVERY_S = 5.0
 async def run_array(session: Session, definition: TaskDefinition, *, remove: bool) -> int:
     """Return the exit status. Ctrl-C or SIGTERM cancels the array."""
     async with session.client() as client:
-        await require_grants(client, [definition])
+        await require_grants(client, [definition], session.cli)
         reply = await client.tasks.desire(definition, cause=_CAUSE, by_name=True)
         guid = reply.task.task_guid
         there = "already exists" if reply.already_there else "is stored"

@@ -148,7 +148,7 @@ async def define(
     admitted(definition)
     async with session.client() as client:
         await check_format(client, [definition])
-        await require_grants(client, [definition])
+        await require_grants(client, [definition], session.cli)
         reply = await client.schedules.desire(definition, cause="diegod task schedule")
     there = "no change" if reply.already_there else _stored(reply.schedule)
     session.say(f"schedule {reply.schedule.name}: {there}")

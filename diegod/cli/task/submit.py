@@ -129,7 +129,7 @@ async def answers_of(
     """One each, in order, told as they come: a long file need not be waited for."""
     answers: list[DesireTaskReply] = []
     await check_format(client, definitions)
-    await require_grants(client, definitions)
+    await require_grants(client, definitions, session.cli)
     for batch in _batches(definitions):
         async for reply in client.tasks.desire_many(batch, cause=cause, by_name=True):
             session.say(_line(name_of(definitions[len(answers)]), reply))

@@ -1,6 +1,7 @@
 """The session of one command: its output settings, messages and connection to the cluster."""
 
 import os
+import shlex
 import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
@@ -73,6 +74,10 @@ class Session(Caller):
         target = resolve(self.environ, self.context)
         domain = self.selected_domain
         return target if domain is None else replace(target, domain=FlaggedDomain(domain))
+
+    @property
+    def cli(self) -> str:
+        return f"diegod --context {shlex.quote(self.context)}" if self.context else "diegod"
 
     @property
     def uses_credentials(self) -> bool:

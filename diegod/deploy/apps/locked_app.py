@@ -65,7 +65,7 @@ class LockedApp:
     def command(self, verb: str) -> str:
         """Return a `diegod app` command for this app, for a hint."""
         flag = f" -d {self.domain}" if isinstance(self.client.domain, FlaggedDomain) else ""
-        return f"diegod app {verb} {self.name}{flag}"
+        return f"{self.caller.cli} app {verb} {self.name}{flag}"
 
     async def lrps(self) -> dict[str, DesiredLrp]:
         """Return its LRPs with their definitions, by name."""

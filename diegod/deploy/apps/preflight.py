@@ -48,7 +48,8 @@ async def _missing_secrets(app: LockedApp, references: Sequence[SecretReference]
     keys = {each.name: ("", *each.keys) for each in stored}
     return [
         f"secret {each.name}{each.key and '/'}{each.key} does not exist in domain {app.domain}. "
-        f"Create it with: diegod secret set {each.name} -d {app.domain} {each.key or 'KEY'}=@FILE"
+        f"Create it with: {app.caller.cli} secret set {each.name} "
+        f"-d {app.domain} {each.key or 'KEY'}=@FILE"
         for each in references
         if each.key not in keys.get(each.name, ())
     ]

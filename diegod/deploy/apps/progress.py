@@ -69,7 +69,7 @@ class ReleaseProgress(RolloutProgress):
         if rollout.state == Rollout.PAUSED and rollout.reason:
             return WaitResult(Reason.FAILED, f"{name} did not start: {self._reason()}")
         if rollout.state == Rollout.CANARIES and self.desired.version == self.version:
-            hint = f"To continue: diegod lrp promote {self.desired.process_guid}"
+            hint = f"To continue: {self._command('lrp promote')}"
             return WaitResult(None, f"{name}: the canaries of the release are healthy. {hint}")
         result = super().verdict(now)
         if result is None or result.failure is not Reason.NOT_PLACED:

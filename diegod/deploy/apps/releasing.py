@@ -177,7 +177,7 @@ async def _run_release_command(app: LockedApp, release: Release, like: LrpDefini
     except asyncio.CancelledError:
         app.caller.note(
             "the release command continues, so that a migration is not cut off. "
-            f"To stop it: diegod task cancel {guid}"
+            f"To stop it: {app.caller.cli} task cancel {guid}"
         )
         raise
     if task.outcome_unknown:

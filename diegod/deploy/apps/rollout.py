@@ -130,7 +130,9 @@ async def _check_start_page(app: LockedApp, web: DesiredLrp) -> None:
 
 async def _wait(app: LockedApp, lrp: DesiredLrp, old: DesiredLrp, must_work: bool) -> None:
     now = app.caller.clock.monotonic()
-    progress = ReleaseProgress(lrp, now, awaited_revision=lrp.waiting.definition_revision)
+    progress = ReleaseProgress(
+        lrp, now, awaited_revision=lrp.waiting.definition_revision, cli=app.caller.cli
+    )
     if must_work and name_of(lrp) == app.name:
         progress.start_timeout_s = lrp.definition.start_timeout_ms / 1000
     if not old.ports:  # with a port, the stop signal follows a wait of unknown length

@@ -1,5 +1,6 @@
 """Checks and creates the volumes that a release mounts for the first time."""
 
+import shlex
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
 
@@ -39,7 +40,8 @@ async def check_volumes(
             why = f"the volume {name} is being removed. Push again when it is gone"
         elif name in writers and not mount.read_only:
             fix += (
-                f". To share it, mount it with: diegod lrp update {app.name} -v {name}:{mount.path}"
+                f". To share it, mount it with: {app.caller.cli} lrp update {app.name} "
+                f"-v {shlex.quote(f'{name}:{mount.path}')} -d {app.domain}"
             )
             why = f"{writers[name]} writes to the volume {name}. {fix}"
         else:

@@ -43,9 +43,8 @@ class WantedGrants:
     cell_ids: Sequence[str]
     grants: Sequence[Grant]
 
-    @property
-    def command(self) -> str:
-        return set_command(GRANTS, self.domain, self.cell_ids, self.grants)
+    def command(self, cli: str) -> str:
+        return set_command(GRANTS, self.domain, self.cell_ids, self.grants, cli)
 
 
 @dataclass(frozen=True)
@@ -54,18 +53,24 @@ class MissingGrants:
     wanted: Sequence[WantedGrants] = ()  # empty if the cluster cannot store grants
 
 
-async def require_grants(client: "Client", documents: Iterable[Document]) -> None:
+async def require_grants(
+    client: "Client", documents: Iterable[Document], cli: str = "diegod"
+) -> None:
     """Raise DeployError if a workload has its grants on no cell that could run it."""
-    if obstacles := await grant_obstacles(client, documents):
+    if obstacles := await grant_obstacles(client, documents, cli):
         raise DeployError(Reason.RESOURCE_CONFLICT, "nothing was stored", obstacles)
 
 
-async def grant_obstacles(client: "Client", documents: Iterable[Document]) -> list[str]:
+async def grant_obstacles(
+    client: "Client", documents: Iterable[Document], cli: str = "diegod"
+) -> list[str]:
     """Return a line for each workload that lacks a grant, followed by the commands to run."""
-    return [*(await grants_to_add(client, documents)).lines]
+    return [*(await grants_to_add(client, documents, cli)).lines]
 
 
-async def grants_to_add(client: "Client", documents: Iterable[Document]) -> MissingGrants:
+async def grants_to_add(
+    client: "Client", documents: Iterable[Document], cli: str = "diegod"
+) -> MissingGrants:
     workloads = [each for document in documents for each in _workloads(document)]
     if not workloads:
         return MissingGrants()
@@ -75,7 +80,7 @@ async def grants_to_add(client: "Client", documents: Iterable[Document]) -> Miss
     needs, wanted = _GrantPlan(workloads, cells, volumes, await settings_of(client)).missing()
     if needs and (await client.bbs_status()).cluster_format < SETTINGS_FORMAT:
         return MissingGrants([*needs, _NOT_YET])
-    commands = [f"an admin can run: {each.command}" for each in wanted]
+    commands = [f"an admin can run: {each.command(cli)}" for each in wanted]
     if commands and len(cells) > 1:
         commands.append("if the data or the device is on another cell, change --cell")
     return MissingGrants([*needs, *commands], wanted)

@@ -69,27 +69,30 @@ async def start_services(
 ) -> None:
     """`confirm` receives the chosen services first, and may raise an error."""
     cause = f"diegod compose {'restart' if restart else 'start'}"
+    compose = model.options.command
     async with caller.client() as client:
-        _check_deployed(await find_project(caller, client, model, services), services or ())
+        _check_deployed(
+            await find_project(caller, client, model, services), services or (), compose
+        )
         deployed = await find_project(caller, client, model, None)
         names = [*(services or active_part(caller, deployed, model).services)]
         if services and with_dependants:
             names = _with_dependants(model, services, deployed)
         graph = _with_dependencies(deployed, names, of_stopped_only=restart)
         chosen = [each for each in graph.lrps if service_of(each) in names]
-        _report_copies(caller, chosen)
+        _report_copies(caller, chosen, compose)
         confirm(chosen)
         await start_in_order(
             caller, caller.patient(client), graph, cause, restart=names if restart else ()
         )
 
 
-def _report_copies(caller: Caller, lrps: Sequence[DesiredLrp]) -> None:
+def _report_copies(caller: Caller, lrps: Sequence[DesiredLrp], compose: str) -> None:
     """Under Docker, a restart is the usual way to apply an edit of a mounted file."""
     if names := sorted(service_of(each) for each in lrps if _has_copies(each.definition)):
         caller.note(
             f"{', '.join(names)}: local edits of mounted files and secrets are not applied. "
-            "To apply them, run diegod compose up -d"
+            f"To apply them, run {compose} up -d"
         )
 
 
@@ -121,19 +124,19 @@ def _with_dependants(
     return names
 
 
-def _check_deployed(deployed: DeployedProject, services: Sequence[str]) -> None:
+def _check_deployed(deployed: DeployedProject, services: Sequence[str], compose: str) -> None:
     running = {service_of(each.desired_lrp) for each in deployed.lrps}
     jobs = {service_of(each) for each in deployed.jobs}
     for name in services:
         if name in jobs and name not in running:
-            why = f"service {name} is a job. To run it again: diegod compose run --rm {name}"
+            why = f"service {name} is a job. To run it again: {compose} run --rm {name}"
             raise DeployError(Reason.RESOURCE_NOT_FOUND, why)
         if name not in running:
             raise DeployError(
-                Reason.RESOURCE_NOT_FOUND, f"service {name} is not deployed. Run diegod compose up"
+                Reason.RESOURCE_NOT_FOUND, f"service {name} is not deployed. Run {compose} up"
             )
     if not running:
         raise DeployError(
             Reason.RESOURCE_NOT_FOUND,
-            f"project {deployed.name} is not deployed. Run diegod compose up",
+            f"project {deployed.name} is not deployed. Run {compose} up",
         )

@@ -141,6 +141,6 @@ def active_part(
         elif name in model.all_services:
             caller.note(f"{name} is skipped, because its profile is not active. Use --profile")
         else:
-            removal = f"To remove it: diegod compose down {name}"
+            removal = f"To remove it: {model.options.command} down {name}"
             caller.note(f"{name} is skipped, because it is not in the file. {removal}")
     return deployed.only(names)

@@ -270,7 +270,10 @@ class _Deployment:
         volumes = await plan_volumes(client, self.project)
         obstacles += volumes.obstacles
         needed = Prerequisites(
-            self.project, await grants_to_add(client, documents), volumes.external
+            self.project,
+            await grants_to_add(client, documents, self.caller.cli),
+            volumes.external,
+            self.caller.cli,
         )
         if obstacles or (needed.obstacles() and not (self.options.approve and needed.can_be_added)):
             obstacles += needed.obstacles()

@@ -68,7 +68,7 @@ async def adopt_former_tasks(
         if task is not None and is_active(task):
             obstacles.append(
                 f"service {service.name} is still running as a task. Wait for it, or run: "
-                f"diegod task cancel {task.task_guid}"
+                f"{service.around.options.cli} task cancel {task.task_guid}"
             )
         elif task is not None and not task.failed and _is_same(task.definition, service, images):
             definition.instances = 0

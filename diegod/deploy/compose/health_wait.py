@@ -16,7 +16,11 @@ if TYPE_CHECKING:
 
 
 async def wait_until_healthy(
-    caller: Caller, project: str, services: Sequence[str], timeout_s: float
+    caller: Caller,
+    project: str,
+    services: Sequence[str],
+    timeout_s: float,
+    compose: str = "diegod compose",
 ) -> None:
     """Raises DeployError if a service is unhealthy or crashes, or at the timeout (0: none)."""
     async with caller.client() as client:
@@ -26,15 +30,15 @@ async def wait_until_healthy(
         try:
             async with asyncio.timeout(timeout_s or None):
                 while pending:
-                    await _healthy(client, pending[0])
+                    await _healthy(client, pending[0], compose)
                     caller.status(service_of(pending.pop(0)), "is healthy", is_over=True)
         except TimeoutError:
             name = service_of(pending[0])
-            why = f"{name} is not healthy after {timeout_s:g} s. See diegod compose logs {name}"
+            why = f"{name} is not healthy after {timeout_s:g} s. See {compose} logs {name}"
             raise DeployError(Reason.FAILED, why) from None
 
 
-async def _healthy(client: "Client", lrp: DesiredLrp) -> None:
+async def _healthy(client: "Client", lrp: DesiredLrp, compose: str) -> None:
     name, has_all_rows = service_of(lrp), False
     rows: dict[tuple[int, int], ActualLrp] = {}
     async for reply in client.lrps.watch(lrp.process_guid):
@@ -48,7 +52,7 @@ async def _healthy(client: "Client", lrp: DesiredLrp) -> None:
         current = [e for e in rows.values() if e.presence == ActualLrp.ORDINARY and not e.stopping]
         for row in current:
             if why := _failure(row):
-                raise DeployError(Reason.FAILED, f"{name} {why}. See diegod compose logs {name}")
+                raise DeployError(Reason.FAILED, f"{name} {why}. See {compose} logs {name}")
         if has_all_rows and all(map(_is_ready, current)):
             return
 

@@ -22,6 +22,7 @@ class Prerequisites:
     project: ComposeProject
     grants: MissingGrants
     volumes: Sequence[ComposeVolume]
+    cli: str
 
     @property
     def can_be_added(self) -> bool:
@@ -31,7 +32,7 @@ class Prerequisites:
         """Return what is missing, with the commands that add it."""
         volumes = (
             f"{each.place} the external volume {each.name} does not exist. Create it: "
-            f"diegod volume create {each.name} -d {self.project.name}"
+            f"{self.cli} volume create {each.name} -d {self.project.name}"
             for each in self.volumes
         )
         return [*volumes, *self.grants.lines]

@@ -48,7 +48,8 @@ async def pull_project(
                     await _record(client, lrp.process_guid, version)
                     if version != lrp.definition.rootfs:
                         name = service_of(lrp)
-                        caller.note(f"{name} has a new image. Run diegod compose up to deploy it")
+                        up = f"{model.options.command} up"
+                        caller.note(f"{name} has a new image. Run {up} to deploy it")
     return len(images), failures
 
 

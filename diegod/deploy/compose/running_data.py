@@ -47,11 +47,11 @@ async def keep_running_data(
             for path in paths:
                 del service.volumes[anonymous_name(service.definition, path, prefix)]
         effect = "the service is left as it is deployed" if is_kept else "the update deletes data"
-        name = f"-d {new.domain} {new.process_guid}"
+        cli, name = service.around.options.cli, f"-d {new.domain} {new.process_guid}"
         why = (
             f"{effect}, because its container has {', '.join(paths)} outside of a volume. Save "
-            f"that data with `diegod cp` or a dump, run `diegod lrp stop {name}`, deploy again, "
-            f"run `diegod lrp start {name}`, and restore the data"
+            f"that data with `diegod cp` or a dump, run `{cli} lrp stop {name}`, deploy again, "
+            f"run `{cli} lrp start {name}`, and restore the data"
         )
         service.changed(service.fields, "volumes", why, breaking=True)
 

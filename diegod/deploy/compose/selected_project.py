@@ -16,6 +16,7 @@ from diegod.specs.compose.project import ComposeProject, convert_project
 
 
 async def loaded_model(caller: Caller, options: ComposeOptions) -> ComposeModel:
+    options = replace(options, cli=caller.cli)
     return await keep_earlier_names(caller, options, load_model(options, caller.environ))
 
 

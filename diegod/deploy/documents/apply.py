@@ -41,7 +41,7 @@ async def apply_documents(
         documents = await without_succeeded(caller, client, documents)
         plans = await plans_of(caller, client, documents)
         refuse(plans, await volume_obstacles(client, documents))
-        await require_grants(client, documents)
+        await require_grants(client, documents, caller.cli)
         await record_jobs(client, documents, "diegod apply")
         lrps = await store_documents(caller, client, documents)
         if wait:
@@ -59,7 +59,7 @@ async def plan_documents(
     async with caller.client() as client:
         documents = await without_succeeded(caller, client, documents)
         plans = await plans_of(caller, client, documents)
-        obstacles = await grant_obstacles(client, documents)
+        obstacles = await grant_obstacles(client, documents, caller.cli)
         return plans, obstacles + await volume_obstacles(client, documents)
 
 

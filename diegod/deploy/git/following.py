@@ -58,5 +58,5 @@ async def _copy_log(caller: Caller, client: "Client", guid: str) -> None:
     try:
         await or_none(TaskFollower(caller, client, guid, write).follow())
     except asyncio.CancelledError:
-        caller.note(f"the deployment continues. To stop it: diegod task cancel {guid}")
+        caller.note(f"the deployment continues. To stop it: {caller.cli} task cancel {guid}")
         raise

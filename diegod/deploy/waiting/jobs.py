@@ -77,7 +77,7 @@ async def _wait(
         await dependencies.during(waiting, job.task, lambda: progress.task, label)
     task = progress.task
     if not has_completed(task):
-        state = f"is still running. To wait for it: diegod task wait {task.task_guid}"
+        state = f"is still running. To wait for it: {caller.cli} task wait {task.task_guid}"
         caller.status(job.task, state, label=label, is_over=True)
     elif not task.failed:
         is_earlier = had_completed and not job.is_new
@@ -86,7 +86,7 @@ async def _wait(
     else:
         await dependencies.report_logs(label, task)
         if not job.may_fail:
-            logs = f". Logs: diegod logs {task.task_guid}" if task.cell_id else ""
+            logs = f". Logs: {caller.cli} logs {task.task_guid}" if task.cell_id else ""
             raise DeployError(Reason.FAILED, f"{failure_text(label, task)}{logs}")
         text = f"{failure_text(label, task)}; nothing requires its success"
         caller.report(WorkloadStatus(text, job.task, is_over=True))
@@ -113,9 +113,8 @@ class _JobProgress:
                         )
                 if is_refused(task) and now - since >= PLACEMENT_PATIENCE_S:
                     why = f"{self.label} could not be placed: {task.placement_error}"
-                    raise DeployError(
-                        Reason.NOT_PLACED, f"{why}. For details: diegod explain {task.task_guid}"
-                    )
+                    explain = f"{self.caller.cli} explain {task.task_guid}"
+                    raise DeployError(Reason.NOT_PLACED, f"{why}. For details: {explain}")
                 is_long = task.state == Task.RUNNING and now - since >= _UNAWAITED_JOB_S
                 if is_long and not job.must_complete:
                     return

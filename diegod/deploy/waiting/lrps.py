@@ -60,7 +60,9 @@ async def wait_until_up(
         caller.step(f"{guid}  version {desired.version} stays until the dependencies are met")
     else:
         caller.step(f"{guid}  {_headline(desired)}", name)
-    progress = RolloutProgress(desired, caller.clock.monotonic(), awaited_revision=awaited)
+    progress = RolloutProgress(
+        desired, caller.clock.monotonic(), awaited_revision=awaited, cli=caller.cli
+    )
     with _interruption_reported(caller, guid):
         verdict = await follow_rollout(caller, client, progress, dependencies)
     cell_id = next((row.cell_id for row in progress.rows.values() if row.cell_id), "")
@@ -138,7 +140,7 @@ def _interruption_reported(caller: Caller, guid: str) -> Iterator[None]:
     try:
         yield
     except asyncio.CancelledError:
-        caller.note(f"\nstopped waiting; the cluster continues. See diegod lrp show {guid}")
+        caller.note(f"\nstopped waiting; the cluster continues. See {caller.cli} lrp show {guid}")
         raise
 
 

@@ -19,6 +19,7 @@ from diegod.models.lifecycle.restart import RestartAt, fails_update, restart
 from diegod.models.lifecycle.retirement import starts_first
 from diegod.models.lifecycle.standbys import are_all_standbys, is_ready_or_standby
 from diegod.models.network.workload_names import name_of
+from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, PlacementObstacle, Rollout, Task
 
@@ -39,6 +40,7 @@ class RolloutProgress:
     began_at: float
     must_go: frozenset[str] = frozenset()  # instances that are being replaced
     awaited_revision: int = 0  # of a waiting version, until its rollout starts
+    cli: str = "diegod"  # the start of a suggested command
     removed: bool = False
     rows: dict[str, ActualLrp] = field(default_factory=dict)  # by instance_guid
     refused_since: dict[int, float] = field(default_factory=dict)  # by index: can't be placed
@@ -195,7 +197,7 @@ class RolloutProgress:
         if self.removed or self.desired.removing:
             return WaitResult(Reason.FAILED, f"{guid} was removed during the wait")
         if self.desired.stopped:
-            return WaitResult(None, f"{guid} is stopped. To start it: diegod lrp start {guid}")
+            return WaitResult(None, f"{guid} is stopped. To start it: {self._command('lrp start')}")
         if self.awaited_revision:
             if self.desired.waiting.definition_revision == self.awaited_revision:
                 return None
@@ -216,24 +218,30 @@ class RolloutProgress:
         if rollout.state == Rollout.PAUSED:
             why = f": {rollout.reason}" if rollout.reason else ""
             what = f"version {self.desired.version} is paused{why}"
-            hint = f"To continue: diegod lrp resume {guid}{self._or_back()}"
+            hint = f"To continue: {self._command('lrp resume')}{self._or_back()}"
             return WaitResult(Reason.FAILED, f"{guid} {what}. {hint}")
         if rollout.state == Rollout.CANARIES:
             what = f"{guid}: the canaries of version {self.desired.version} are healthy"
             if share := share_text(self.desired):
                 what += f" and receive {share} of the routed requests"
-            hint = f"To continue: diegod lrp promote {guid}{self._or_back()}"
+            hint = f"To continue: {self._command('lrp promote')}{self._or_back()}"
             return WaitResult(None, f"{what}. {hint}")
         return None
 
+    def _command(self, verb: str, ref: str = "") -> str:
+        """Return a hint. Without -d, the guid could be the name of another domain's LRP."""
+        domain = self.desired.domain
+        flag = "" if domain in ("", DEFAULT_DOMAIN) else f" -d {domain}"
+        return f"{self.cli} {verb} {ref or self.desired.process_guid}{flag}"
+
     def _or_back(self) -> str:
         """Return the rollback hint. Without a stable version, `rollback` needs --to."""
-        guid, version = self.desired.process_guid, self.desired.version
+        version = self.desired.version
         if self.desired.rollout.stable_definition_revision:
-            return f". To roll back: diegod lrp rollback {guid}"
+            return f". To roll back: {self._command('lrp rollback')}"
         if version > 1:
-            return f". To roll back: diegod lrp rollback {guid} --to {version - 1}"
-        return f". For details: diegod explain {guid}"
+            return f". To roll back: {self._command('lrp rollback')} --to {version - 1}"
+        return f". For details: {self._command('explain')}"
 
     def _up_verdict(self, now: float) -> WaitResult | None:
         up = {row.index for row in self.rows.values() if self._is_up(row)}
@@ -247,7 +255,7 @@ class RolloutProgress:
         guid = self.desired.process_guid
         if self._is_rolled_back():
             what = f"{guid} version {self.version} failed: {self._reason()}"
-            back = f"Rolled back: {len(up)} of {wanted} running. See diegod lrp history {guid}"
+            back = f"Rolled back: {len(up)} of {wanted} running. See {self._command('lrp history')}"
             return WaitResult(Reason.FAILED, f"{what}. {back}")
         return WaitResult(None, self._up_message(len(up), wanted) + self._warning(), runs=True)
 
@@ -344,7 +352,7 @@ class RolloutProgress:
                 ref = instance_ref(row)
                 message = (
                     f"{ref} could not be placed: {row.placement_error}{size_hint(row)}. It starts "
-                    f"when a cell can run it. For details: diegod explain {ref}"
+                    f"when a cell can run it. For details: {self._command('explain', ref)}"
                     f"{self._without_more_room()}"
                 )
                 return WaitResult(Reason.NOT_PLACED, message)
@@ -352,18 +360,17 @@ class RolloutProgress:
 
     def _without_more_room(self) -> str:
         """Return hints that need no extra capacity. None of them causes an outage."""
-        guid, version = self.desired.process_guid, self.desired.version
+        version = self.desired.version
         if not self._is_rolling():
             count = len(self.up_since)
             if count:
-                return f". To scale down: diegod lrp scale {guid} {count}"
-            return f". To remove it: diegod lrp rm {guid}"
+                return f". To scale down: {self._command('lrp scale')} {count}"
+            return f". To remove it: {self._command('lrp rm')}"
         to = "" if self.desired.rollout.stable_definition_revision else f" --to {version - 1}"
-        ways = f". To roll back: diegod lrp rollback {guid}{to}"
+        ways = f". To roll back: {self._command('lrp rollback')}{to}"
         if starts_first(self.desired):
-            ways += (
-                f". To stop each old instance first: diegod lrp update {guid} --order stop-first"
-            )
+            update = self._command("lrp update")
+            ways += f". To stop each old instance first: {update} --order stop-first"
         return ways
 
     def deadline(self, now: float) -> float | None:

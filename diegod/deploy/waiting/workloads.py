@@ -36,7 +36,7 @@ async def wait_for_workloads(
     except DomainError as error:
         if not isinstance(error, DeployError):
             what = lrps[0].process_guid if len(lrps) == 1 else f"all {len(lrps)} LRPs"
-            caller.note(f"{what}: stored; only the wait failed. Check with: diegod lrp ls")
+            caller.note(f"{what}: stored; only the wait failed. Check with: {caller.cli} lrp ls")
         raise
 
 

@@ -100,8 +100,10 @@ def setting_key(key: str, domain: str = "", cell_id: str = "") -> str:
     return f"{key}/{domain}/{cell_id}"
 
 
-def set_command(key: str, domain: str, cell_ids: Iterable[str], values: Iterable[object]) -> str:
+def set_command(
+    key: str, domain: str, cell_ids: Iterable[str], values: Iterable[object], cli: str = "diegod"
+) -> str:
     """Return the shell command that sets these values."""
     cells = (word for cell_id in cell_ids for word in ("--cell", cell_id))
-    words = ["diegod", "config", "set", key, "--domain", domain, *cells, *map(str, values)]
-    return shlex.join(words)
+    words = ["config", "set", key, "--domain", domain, *cells, *map(str, values)]
+    return f"{cli} {shlex.join(words)}"

@@ -116,8 +116,8 @@ def report_proxy_routes(services: Mapping[str, ComposeService], selected: Collec
             sentences.append(f"A route cannot express {'; '.join(lost)}")
         if lrp is not None and (usable := {each: flag for each, flag in flags if flag}):
             _declare_ports(lrp, [each.port for each in usable])
-            sentences += _secret_hints(lrp, usable)
-            command = " && ".join(_commands(lrp, usable))
+            sentences += _secret_hints(service.around.options.cli, lrp, usable)
+            command = " && ".join(_commands(service.around.options.cli, lrp, usable))
             sentences.append(f"To use diegod's router, deploy and then run: {command}")
         key = next(_keys_with_routes(service))
         service.changed(service.fields.members[key], key, ". ".join(sentences), breaking=has_proxy)
@@ -136,21 +136,21 @@ def _is_declared(route: ProxyRoute, service: ComposeService) -> bool:
     return isinstance(lrp, LrpDefinition) and same_route(wanted, lrp.routes) is not None
 
 
-def _commands(lrp: LrpDefinition, routes: Mapping[ProxyRoute, Flag]) -> Iterator[str]:
+def _commands(cli: str, lrp: LrpDefinition, routes: Mapping[ProxyRoute, Flag]) -> Iterator[str]:
     """One command for each set of options. Routes with options are first: they may be protected."""
     by_options: dict[tuple[Flag, ...], list[Flag]] = {}
     for route in sorted(routes, key=lambda each: (not each.options, -len(each.path.rstrip("/")))):
         by_options.setdefault(route.options, []).append(routes[route])
     for options, flags in by_options.items():
         words = [word for flag in dict.fromkeys([*flags, *options]) for word in flag]
-        yield shlex.join(["diegod", "lrp", "update", lrp.process_guid, "-d", lrp.domain, *words])
+        yield f"{cli} lrp update {shlex.join([lrp.process_guid, '-d', lrp.domain, *words])}"
 
 
-def _secret_hints(lrp: LrpDefinition, routes: Iterable[ProxyRoute]) -> Iterator[str]:
+def _secret_hints(cli: str, lrp: LrpDefinition, routes: Iterable[ProxyRoute]) -> Iterator[str]:
     names = (flag[1] for route in routes for flag in route.options if flag[0] == "--basic-auth")
     for name in dict.fromkeys(names):
-        command = shlex.join(["diegod", "secret", "set", name, "-d", lrp.domain, "htpasswd=@FILE"])
-        yield f"First store the users of the middleware {name} with `{command}`"
+        command = shlex.join(["secret", "set", name, "-d", lrp.domain, "htpasswd=@FILE"])
+        yield f"First store the users of the middleware {name} with `{cli} {command}`"
 
 
 def _keys_with_routes(service: ComposeService) -> Iterator[str]:

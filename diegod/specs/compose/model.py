@@ -35,6 +35,7 @@ class ComposeModel:
     log: ConversionReport
     files: MachineFiles
     document: ComposeMap
+    options: ComposeOptions
     file_names: tuple[str, ...] = ()  # empty if no Compose file was found
     directory: Path = Path()
     variables: Mapping[str, str] = field(default_factory=dict, repr=False)
@@ -74,7 +75,7 @@ def _load(
 ) -> ComposeModel:
     log, files = ConversionReport(), MachineFiles(environment.get("HOME", ""))
     place = ComposePlace((options.files or FILE_NAMES)[0], 1)
-    model = ComposeModel("", log, files, ComposeMap({}, place, {}), texts=texts)
+    model = ComposeModel("", log, files, ComposeMap({}, place, {}), options, texts=texts)
     with suppress(ExpansionError), log.refusing(place, ""):  # the log has the error
         sources = find_sources(options, environment, files, log)
         if sources.files:

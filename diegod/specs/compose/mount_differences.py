@@ -28,7 +28,7 @@ def report_mount_differences(
             if not any(contains(each, mount.source) for each in writable):
                 why = (
                     f"it stays on the existing volume {volume.name}, which may have data. To mount "
-                    f"only the local files, {_how_to_remove(volume)}"
+                    f"only the local files, {_how_to_remove(service, volume)}"
                 )
                 notes.append((why, False))
         for why, is_breaking in notes:
@@ -87,10 +87,11 @@ def _shared_differently(
             why = (
                 f"an earlier release put {inner.root.relative_to(mount.source)} in a separate "
                 f"volume, so it is not shared. To share it, copy its data with `diegod cp`, then "
-                f"{_how_to_remove(inner)}"
+                f"{_how_to_remove(service, inner)}"
             )
             yield why, True
 
 
-def _how_to_remove(volume: BindVolume) -> str:
-    return f"run `diegod compose down` and `diegod volume rm {volume.name}`"
+def _how_to_remove(service: ComposeService, volume: BindVolume) -> str:
+    options = service.around.options
+    return f"run `{options.command} down` and `{options.cli} volume rm {volume.name}`"

@@ -1,5 +1,6 @@
 """The command-line options that select a Compose project and its services. Pure."""
 
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -22,3 +23,17 @@ class ComposeOptions:
     services: Sequence[str] = ()
     #: False for `--no-deps`: the selected services do not bring their dependencies.
     with_dependencies: bool = True
+    #: The start of a suggested command. It has no flag in Docker Compose.
+    cli: str = "diegod"
+
+    @property
+    def command(self) -> str:
+        """`diegod compose` with the flags that select this project, for a hint."""
+        flags = (
+            *(("-f", each) for each in self.files),
+            ("-p", self.project_name),
+            ("--project-directory", self.project_directory),
+            *(("--profile", each) for each in self.profiles),
+            *(("--env-file", each) for each in self.env_files),
+        )
+        return f"{self.cli} {shlex.join(['compose', *(word for e in flags if e[1] for word in e)])}"

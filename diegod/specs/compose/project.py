@@ -133,7 +133,12 @@ class _Project:
             kind: model.section(kind) for kind in ("volumes", "configs", "secrets", "networks")
         }
         self._around = ComposeSurroundings(
-            model.name, model.files, model.variables, directory=model.directory, **parts
+            model.name,
+            model.files,
+            model.variables,
+            directory=model.directory,
+            options=model.options,
+            **parts,
         )
 
     def read(self, kept: Mapping[str, ComposePart]) -> ComposeProject:

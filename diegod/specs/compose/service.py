@@ -12,6 +12,7 @@ from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.local_mounts import LocalMount
 from diegod.specs.compose.machine_files import MachineFiles
 from diegod.specs.compose.mount_entries import ServiceMounts
+from diegod.specs.compose.options import ComposeOptions
 from diegod.specs.compose.parts import ComposeMap, ComposePart, ComposePlace
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 from diegod.v1.record_pb2 import Volume
@@ -56,6 +57,7 @@ class ComposeSurroundings:
     secrets: ComposeMap
     networks: ComposeMap
     directory: Path  # the project directory
+    options: ComposeOptions
 
 
 class DockerUse(IntEnum):
