@@ -1,6 +1,8 @@
 """`diegod compose up`: deploys a project, and by default stays attached to its logs."""
 
 import asyncio
+import math
+import shlex
 import signal
 import sys
 from collections.abc import Sequence
@@ -28,10 +30,12 @@ from diegod.deploy.compose.health_wait import wait_until_healthy
 from diegod.deploy.compose.image_versions import ImagePolicy
 from diegod.deploy.compose.logs import prefix_width, project_source
 from diegod.deploy.compose.selected_project import loaded_model, selected_project
+from diegod.deploy.compose.without_docker import commands_without_docker
 from diegod.deploy.logs.follower import LogFollower
 from diegod.deploy.logs.selection import LogSelection
 from diegod.models import limits
 from diegod.models.hints.printable import one_line
+from diegod.specs.compose.options import ComposeOptions
 from diegod.specs.compose.project import ComposeProject
 from diegod.v1.definition_pb2 import LrpDefinition
 
@@ -90,6 +94,18 @@ class UpFlags:
         bool, typer.Option("--dry-run", help="Show the changes without making them.")
     ] = False
 
+    def words(self) -> list[str]:
+        """Return the flags that apply to any selection of services."""
+        given = {
+            "--build": self.build,
+            "--no-build": self.build is False,
+            "--pull=always": self.pull is PullPolicy.ALWAYS,
+            "--remove-orphans": self.remove_orphans,
+            "--grant": self.grant,
+            "--dry-run": self.dry_run,
+        }
+        return [flag for flag, is_set in given.items() if is_set]
+
 
 @verb(app, "up", common="-d --wait --build --remove-orphans --grant --dry-run")
 async def up(
@@ -140,6 +156,12 @@ async def up(
     model = await loaded_model(session, project.options(services, with_dependencies=not no_deps))
     selected = selected_project(await keep_tasks_during_upgrade(session, model))
     _scale(selected, scale or [])
+    words = ["-d"] * detach + ["--wait"] * wait + ["-y"] * yes + flags.words()
+    words += ["--wait-timeout", f"{math.ceil(wait_timeout)}"] * bool(wait_timeout)
+    # A suggested command also names the dependencies of `services`, which must not be replaced.
+    words += ["--force-recreate"] * (flags.force_recreate and not services)
+    command_line = partial(_command_line, words, scale or [])
+    alternatives = commands_without_docker(model, selected, session.environ, command_line)
     options = DeployOptions(
         command=_COMMAND,
         strict=flags.strict,
@@ -151,7 +173,7 @@ async def up(
         start_stopped=True,
         force_recreate=(services or model.selected) if flags.force_recreate else (),
         approve=partial(_is_approved, session, flags, asks=not yes),
-        command_line=f"{model.options.command} up{' -d' * detach}{' --wait' * wait}",
+        alternatives=[*alternatives] if flags.strict else (),
     )
     began_at = session.clock.wall()
     status = await deploy_and_print(session, selected, options)
@@ -164,6 +186,15 @@ async def up(
     if wait or detach:
         return 0
     return await _attach(session, model.name, [*(services or model.selected)], began_at)
+
+
+def _command_line(
+    flags: list[str], scale: list[str], options: ComposeOptions, no_strict: bool
+) -> str:
+    names = options.services
+    words = flags + ["--no-strict"] * no_strict + ["--no-deps"] * (not options.with_dependencies)
+    words += (f"--scale={each}" for each in scale if not names or each.partition("=")[0] in names)
+    return f"{options.command} up {shlex.join([*words, *names])}"
 
 
 def _is_approved(session: Session, flags: UpFlags, needs: Sequence[str], *, asks: bool) -> bool:

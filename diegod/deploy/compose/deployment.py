@@ -41,7 +41,6 @@ from diegod.deploy.compose.terminals import drop_unsupported_terminals
 from diegod.deploy.compose.unapplied_files import report_unapplied
 from diegod.deploy.compose.unchanged_services import start_unchanged
 from diegod.deploy.compose.volume_steps import create_volumes, plan_volumes
-from diegod.deploy.compose.without_docker import commands_without_docker
 from diegod.deploy.documents.apply import store_documents
 from diegod.deploy.documents.kinds import ordered, plans_of
 from diegod.deploy.documents.plan_texts import plan_lines
@@ -86,7 +85,7 @@ class DeployOptions:
     force_recreate: Collection[str] = ()  # services to replace even if they have not changed
     #: Receives a line for each missing grant or external volume, and returns whether to add them.
     approve: Callable[[Sequence[str]], bool] | None = None
-    command_line: str = ""  # of `compose up`, without its services; for hints
+    alternatives: Sequence[str] = ()  # lines to print if `strict` rejects the project
 
 
 @dataclass(frozen=True)
@@ -125,7 +124,7 @@ async def deploy_project(
         project.log,
         strict=options.strict,
         every_field=options.every_field,
-        alternatives=commands_without_docker(project, options.command_line),
+        alternatives=options.alternatives,
     )
     differences.report()
     async with caller.client() as client:

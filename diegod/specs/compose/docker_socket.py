@@ -76,6 +76,17 @@ def report_docker_socket(
     return True
 
 
+def socket_proxy_clients(services: Collection[ComposeService]) -> list[str]:
+    """Return the services without the socket whose images need it, if there is a socket proxy.
+
+    The proxy's address is often in a mounted file, so only the images are compared.
+    """
+    if not any(each.docker_use and "socket-proxy" in _image_name(each) for each in services):
+        return []
+    others = (each for each in services if not each.docker_use)
+    return [e.name for e in others if _is_proxy(e) or _alternative(_image_name(e), _ALTERNATIVES)]
+
+
 def _alternative(image: str, known: Mapping[tuple[str, ...], str]) -> str:
     return next((text for names, text in known.items() if any(e in image for e in names)), "")
 

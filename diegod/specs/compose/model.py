@@ -59,6 +59,14 @@ def load_model(options: ComposeOptions, environment: Mapping[str, str]) -> Compo
     return _load(options, environment, {}, is_earlier=False)
 
 
+def with_options(
+    model: ComposeModel, options: ComposeOptions, environment: Mapping[str, str]
+) -> ComposeModel:
+    """Load the same files again, with another selection of services and a new log."""
+    loaded = _load(options, environment, model.texts, is_earlier=False)
+    return replace(loaded, earlier_tasks=model.earlier_tasks)
+
+
 def with_earlier_names(
     model: ComposeModel, options: ComposeOptions, environment: Mapping[str, str]
 ) -> ComposeModel:

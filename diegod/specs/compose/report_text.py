@@ -13,6 +13,11 @@ def breaking_lines(conversions: Iterable[FieldConversion]) -> Iterator[str]:
     return _grouped(_BREAKING_LABEL, [each for each in conversions if each.is_breaking])
 
 
+def breaking_fields(breaking: list[FieldConversion]) -> str:
+    """List the fields of these differences, grouped as in `breaking_lines`."""
+    return "; ".join(dict.fromkeys(_group_path(*group) for group in _alike(breaking)))
+
+
 def applied_line(conversions: Iterable[FieldConversion]) -> str:
     """Count the fields that mean what they do in Docker. Return "" if there are none."""
     taken = [each for each in conversions if each.conversion is Conversion.TAKEN]
@@ -39,8 +44,11 @@ def report_lines(
 
 def _grouped(label: str, conversions: list[FieldConversion]) -> Iterator[str]:
     for first, *others in _alike(conversions):
-        also = f" (and {_others(first, others)})" if others else ""
-        yield f"{label:<8}  {replace(first, path=f'{first.path}{also}')}"
+        yield f"{label:<8}  {replace(first, path=_group_path(first, *others))}"
+
+
+def _group_path(first: FieldConversion, *others: FieldConversion) -> str:
+    return f"{first.path} (and {_others(first, [*others])})" if others else first.path
 
 
 def _count(count: int, noun: str) -> str:

@@ -42,9 +42,17 @@ def report_unreachable_hosts(services: Mapping[str, ComposeService]) -> None:
                 service.changed(service.fields.get(key) or service.fields, key, why, breaking=True)
 
 
+def used_host_names(service: ComposeService) -> set[str]:
+    return {name for _, text in _settings(service) for name in _host_names(text)}
+
+
+def _host_names(text: str) -> set[str]:
+    return {name for found in _HOST.findall(text) for name in found if name}
+
+
 def _problems(service: ComposeService, text: str, hosts: _Hosts) -> Iterator[str]:
     own = {service.name, *(split_extra_host(each)[0] for each in service.definition.extra_hosts)}
-    for name in sorted({name for found in _HOST.findall(text) for name in found if name} - own):
+    for name in sorted(_host_names(text) - own):
         if name in hosts.tasks:
             yield f"it uses the host name {name}, but that service runs as a task, which has none"
     for address in sorted(hosts.owners.keys() & _ADDRESS.findall(text)):

@@ -200,6 +200,57 @@ def test_each_printed_command_deploys_without_the_docker_socket(run):
         assert (again.status, "proxy:" in again.text) == (0, False), again.err
 
 
+@pytest.mark.parametrize(
+    ("services", "arguments", "advice"),
+    [
+        pytest.param(
+            "proxy: {image: traefik, volumes: SOCKET}, web: {image: app, ipc: host}",
+            "--grant --scale proxy=2 --scale web=3",
+            [
+                "To deploy without proxy: UP --grant --no-strict --scale=web=3 web",
+                "- its --no-strict accepts the warnings about services.web.ipc",
+            ],
+            id="another warning remains",
+        ),
+        pytest.param(
+            "api: {image: docker-socket-proxy, volumes: SOCKET}, proxy: {image: traefik},"
+            "web: {image: app, environment: ['DOCKER_HOST=tcp://api:2375']},"
+            "side: {image: app, network_mode: 'service:proxy'}",
+            "",
+            [
+                "proxy normally uses Docker's API, which the socket proxy cannot provide",
+                "To deploy without api, proxy, side: UP web",
+                "- web may fail without api",
+            ],
+            id="socket proxy",
+        ),
+        pytest.param(
+            "api: {image: app, volumes: SOCKET}, web: {image: app, dns: 172.22.1.254},"
+            "other: {image: app}",
+            "--no-deps api web",
+            [
+                "To deploy without the mount in api: UP --no-strict --no-deps api web",
+                "- its --no-strict accepts the warnings about services.api.volumes[0]; "
+                "services.web.dns",
+                "To deploy without api: UP --no-strict --no-deps web",
+                "- its --no-strict accepts the warnings about services.web.dns",
+            ],
+            id="broken DNS and named services",
+        ),
+    ],
+)
+def test_the_advice_is_accepted_and_lists_its_effects(run, services, arguments, advice):
+    Path("compose.yaml").write_text(
+        f"name: shop\nservices: {{{services.replace('SOCKET', SOCKET)}}}"
+    )
+    result = run("compose", "up", "-d", *arguments.split())
+    lines = [each for each in result.err.splitlines()[:-1] if not each.startswith("WARNING")]
+    assert lines == [each.replace("UP", "diegod compose up -d") for each in advice]
+    for command in re.findall("To deploy .*: diegod (.*)", result.err):
+        again = run(*shlex.split(command), "--dry-run")
+        assert again.status == 0, again.err
+
+
 @pytest.mark.parametrize("verb", ["stop", "restart"])
 def test_stop_and_restart_ask_before_they_delete_files(cluster, run, monkeypatch, verb):
     deployed(cluster, "web", "db")
