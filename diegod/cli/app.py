@@ -326,7 +326,7 @@ def _failed(error: CliError, invocation: Invocation) -> int:
     for line in (*invocation.progress.failure_details(), *error.details):
         print(one_line(line), file=sys.stderr)
     if error.message:
-        print(f"diegod: {one_line(error.message)}", file=sys.stderr)
+        print(f"diegod: {one_line(invocation.with_context(error.message))}", file=sys.stderr)
     if invocation.passes_status and error.status < errors.TIMED_OUT:
         return errors.COULD_NOT_RUN  # lower statuses belong to the container's command
     return error.status

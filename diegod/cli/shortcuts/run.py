@@ -2,6 +2,7 @@
 
 import os
 import sys
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated
 
@@ -17,7 +18,7 @@ from diegod.cli.lrp.group import wait_and_print
 from diegod.cli.lrp.route_flags import lead_to_exposed_port
 from diegod.cli.shortcuts.run_flags import ServiceFlags
 from diegod.cli.terminal.durations import duration_option
-from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.errors import EXPECTED, USAGE, CliError
 from diegod.cli.terminal.other_tools import equivalent, is_heroku_run
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
@@ -31,7 +32,7 @@ from diegod.deploy.single_container import (
     set_default_limits,
     warn_of_unsaved_data,
 )
-from diegod.models.definitions.image_reference import from_flag
+from diegod.models.definitions.image_reference import from_flag, full_name
 from diegod.models.validation.admission import Work
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
@@ -146,7 +147,8 @@ async def run(
     """
     session.invocation.passes_status = True
     words = [image, *(command or ())]
-    if flags.entrypoint is None and not flags.mounts.mount and is_heroku_run(words):
+    is_habit = flags.entrypoint is None and not flags.mounts.mount and is_heroku_run(words)
+    if is_habit and not await _is_imported(session, image):
         context = ("--context", session.context) if session.context else ()
         why = f"run starts an image (if {image} is one, write {image}:latest)"
         raise CliError(f"{why}. For an app, use {equivalent([*context, 'run', *words])}", USAGE)
@@ -184,6 +186,14 @@ async def run(
 
 def _without_separator(command: list[str]) -> list[str]:
     return command[1:] if command[:1] == ["--"] else command
+
+
+async def _is_imported(session: Session, image: str) -> bool:
+    with suppress(*EXPECTED):  # the hint needs no cluster
+        async with session.client() as client:
+            images = await client.imported_images.list()
+        return any(full_name(image) in each.names for each in images)
+    return False
 
 
 async def _run_service(

@@ -1,6 +1,7 @@
 """The session of one command: its output settings, messages and connection to the cluster."""
 
 import os
+import re
 import shlex
 import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -30,6 +31,11 @@ TIMEOUT_S = 5.0
 #: Once the cluster has answered a command that makes many calls: it is there, and may be busy.
 BUSY_TIMEOUT_S = 60.0
 _PROBE_S = 2.0
+#: The start of a command for the selected cluster. Others, such as `doctor`, may be for a server.
+_SUGGESTION = re.compile(
+    r"(?<![\w/-])(?<!sudo )diegod(?= (app|cell|compose|db|domain|exec|explain|image|logs|lrp|ps"
+    r"|push|route|secret|status|task|volume)\b(?![^.\n]* --context))"
+)
 
 
 class Output(StrEnum):
@@ -49,6 +55,11 @@ class Invocation:
     passes_status: bool = False  # a program's status is passed on: our own failures are 125
     expiry_checked: bool = False  # a command may open several clients, but warns only once
     progress: ProgressLines = field(default_factory=ProgressLines)
+    cli: str = "diegod"  # see `Caller.cli`
+
+    def with_context(self, message: str) -> str:
+        """Add `--context` to suggested commands. The cluster writes some, and does not know it."""
+        return _SUGGESTION.sub(lambda _: self.cli, message) if self.cli != "diegod" else message
 
 
 @dataclass(frozen=True)
@@ -108,7 +119,7 @@ class Session(Caller):
     def say(self, message: str) -> None:
         """A message for a person: on stderr, and not at all with -q."""
         if not self.quiet:
-            self.invocation.progress.say(message)
+            self.invocation.progress.say(self.invocation.with_context(message))
 
     @cached_property
     def meter(self) -> Meter:

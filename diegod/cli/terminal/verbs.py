@@ -235,4 +235,6 @@ def _keyword(name: str, kind: Any, default: Any) -> inspect.Parameter:
 def _session(ctx: typer.Context, options: dict[str, Any]) -> Session:
     invocation = ctx.find_object(Invocation) or Invocation()
     invocation.debug = options.pop("debug", False)
-    return Session(invocation=invocation, **options)
+    session = Session(invocation=invocation, **options)
+    invocation.cli = session.cli
+    return session

@@ -9,9 +9,17 @@ from diegod.cli.shortcuts import run as run_command
 from diegod.cli.terminal import other_tools
 from diegod.cli.terminal.errors import CliError
 from diegod.cli.terminal.help import Command
+from diegod.models.definitions.image_reference import full_name
 from diegod.v1.definition_pb2 import TaskDefinition
+from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from tests.unit.cli.conftest import Run
 from tests.unit.client.fake_cluster import FakeCluster
+
+
+@pytest.fixture(autouse=True)
+def _imported_image(cluster):
+    reply = ListImportedImagesReply(images=[{"names": [full_name("yarn")]}])
+    cluster.calls["ImportedImageService/List"] = reply
 
 
 def parser_error(run: Run, command: str) -> str:
@@ -99,6 +107,7 @@ def test_the_parser_accepts_every_suggested_command(run: Run) -> None:
         "--entrypoint ls bash -a dir",
         "node app.js -a dir",
         "acme/tool -a dir",
+        "yarn -a dir",  # an imported image
     ],
 )
 def test_run_passes_a_to_the_container(

@@ -7,6 +7,7 @@ import pytest
 
 from diegod.config import contexts
 from diegod.deploy.waiting.progress import RolloutProgress
+from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import DesiredLrp
 from tests.unit.cli.compose.test_deploy import shop  # noqa: F401 - a fixture
 from tests.unit.cli.compose.test_home_server import MEDIA, _current_release  # noqa: F401
@@ -56,3 +57,19 @@ def test_the_hint_of_a_rollout_has_the_context_and_the_domain(run: Run) -> None:
     assert result is not None
     assert result.message.endswith(f"diegod {command}")
     assert parser_error(run, command) == ""
+
+
+@pytest.mark.parametrize(
+    ("message", "printed"),
+    [
+        ("See diegod cell ls", "See diegod --context prod cell ls"),
+        ("Run diegod doctor, or sudo diegod status, on the server", None),
+        ("Run diegod ps --context other", None),
+    ],
+)
+def test_a_command_in_an_error_of_the_cluster_gets_the_context(message, printed, cluster, run):
+    def reject(request):
+        raise DomainError(Reason.FAILED, message)
+
+    cluster.calls["SecretService/List"] = reject
+    assert run("secret", "ls", "--context", "prod").err == f"diegod: {printed or message}\n"
