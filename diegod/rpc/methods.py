@@ -531,6 +531,7 @@ _ROWS: Iterable[Method] = (
         "diegod.v1.ContainerService/Exec", container_pb2.ExecRequest, container_pb2.ExecReply,
         CLIENTS | MEMBERS, None, permission=UserAccess.DOMAIN_OPERATOR, repeatable=False,
         request_stream=True, reply_stream=True, served_by="bbs cell", outlives_record=True,
+        request_bytes_max=2 * MIB,  # Linux's usual limit for a command's arguments and variables
     ),
     Method(
         "diegod.v1.ContainerService/GetUsage", container_pb2.GetUsageRequest,
