@@ -163,6 +163,16 @@ def test_files_are_accessed_with_the_permissions_of_the_user(box):
         box.read("/shared", user="bob")
 
 
+def test_a_user_namespace_does_not_bypass_permissions(cluster):
+    def configure(task):
+        task.container.user_namespace = True
+
+    with cluster.sandbox(IMAGE, user="1000", configure=configure) as box:
+        box.write("/private", "root", mode=0o600, user="0")
+        with pytest.raises(PermissionError):
+            box.read("/private")
+
+
 def test_a_kept_server_is_reached_through_a_forward(box):
     """The server logs each request to the output of a command that has exited."""
     box.write("/kept/big", NOISE)

@@ -67,15 +67,15 @@ def _enter(request: dict[str, Any]) -> None:
         os.setgroups(request["groups"])
         os.setgid(request["gid"])
         os.setuid(request["uid"])
-    if request["capabilities"] is not None and request["uid"] == 0:  # others have none
-        _keep_capabilities(request["capabilities"])
+        if request["capabilities"] is not None:  # after `setns`, `setuid` drops none of them
+            _keep_capabilities(0 if request["uid"] else request["capabilities"])
     if request["root"] is None or not os.path.isabs(request["path"]):  # a user may lack access
         os.chdir(request["working_dir"])
     os.umask(0o022)
 
 
 def _keep_capabilities(mask: int) -> None:
-    """Of root's, those of the program."""
+    """Drop all capabilities except those in `mask`."""
     halves = (mask & 0xFFFFFFFF, mask >> 32)
     header = struct.pack("=Ii", _CAPABILITIES_VERSION_3, 0)
     sets = b"".join(struct.pack("=III", half, half, 0) for half in halves)
