@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager, contextmanager
 import pytest
 
 from diegod.contracts.adapters import as_interactive_exec
-from diegod.contracts.backend import BackendError, ContainerBackend, ProgramNotFound
+from diegod.contracts.backend import BackendError, ContainerBackend, Limits, ProgramNotFound
 from diegod.contracts.exec import (
     ExecOverrides,
     ExecProcess,
@@ -200,3 +200,23 @@ class ExecOverridesSuite(SuiteFixtures):
                 await bench.in_time(program.kill())
             found = await backend.exec(spec.handle, ("cat", f"/proc/{pid}/cmdline"), {}, 30)
             assert found.output.startswith(b"sleep") is survives
+
+    async def test_a_command_reports_a_kill_at_the_memory_limit(
+        self, bench: Bench, backend: ContainerBackend
+    ) -> None:
+        declared(isinstance(backend, SupportsInteractiveExec), "start_exec")
+        declared(backend.capabilities.limits, "resource limits")
+        assert isinstance(backend, SupportsInteractiveExec)
+        limits = Limits(memory_mb=32, cpu_weight=50, max_pids=64, disk_mb=64)
+        spec = bench.spec(*WITNESS, limits=limits)
+        await bench.start(backend, spec)
+        for line, expected in (
+            ("kill -9 $$", False),
+            ("tail /dev/zero", True),
+            ("exit 137", False),
+        ):
+            with _pipes() as (streams, _, _):
+                program = await backend.start_exec(spec.handle, ("sh", "-c", line), {}, streams)
+                status = await bench.in_time(program.wait())
+                declared(hasattr(program, "oom_killed"), "oom_killed")
+                assert (status, getattr(program, "oom_killed", None)) == (137, expected)

@@ -7,7 +7,7 @@ process is a session leader, which lets the backend find all of its descendants.
 import asyncio
 import os
 import tty
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
@@ -156,12 +156,14 @@ class DockerExecProcess:
         marker: Path,
         *,
         keep_background: bool = False,
+        has_oom_kill: Callable[[], bool] = bool,
     ) -> None:
         """Start forwarding the streams.
 
         `marker` is a file that records the process, so that the next agent can find and kill it.
         """
         self.oom_killed = False
+        self._has_oom_kill = has_oom_kill
         self._keep_background = keep_background
         self._program = program
         self._process = processes.find(pid)
@@ -204,12 +206,10 @@ class DockerExecProcess:
     async def _wait_for_exit(self) -> int:
         output_task = asyncio.create_task(self._forward_output())
         input_task = asyncio.create_task(self._forward_input())
-        oom_kills = processes.oom_counter(self._pid)
-        before = oom_kills()
         try:
             if self._process is not None:
                 await self._process.wait_exited()
-            self.oom_killed = oom_kills() > before
+            self.oom_killed = self._has_oom_kill()
             if not self._keep_background:  # otherwise Docker closes their output after 2 s
                 await processes.kill_session(self._pid)
             await output_task
@@ -252,6 +252,8 @@ async def start_interactive(
     The process is recorded in `markers_dir`, so that the next agent can kill it if this agent dies.
     """
     is_terminal = streams.is_terminal
+    found = await engine.find(f"/containers/{container}/json")
+    has_oom_kill = processes.watch_oom_kills(found["State"]["Pid"] if found else 0)
     program = await execute(
         engine, container, argv, env, takes_input=True, is_terminal=is_terminal, overrides=overrides
     )
@@ -267,7 +269,12 @@ async def start_interactive(
     if is_terminal:  # the process has its own terminal in the container, so only relay bytes
         tty.setraw(streams.stdin)
     process = DockerExecProcess(
-        program, pid, streams, marker, keep_background=overrides.keep_background
+        program,
+        pid,
+        streams,
+        marker,
+        keep_background=overrides.keep_background,
+        has_oom_kill=has_oom_kill,
     )
     await process.resized()
     return process

@@ -78,8 +78,8 @@ def _stat(pid: int) -> list[str] | None:
     return None if fields[0] in ("Z", "X") else fields
 
 
-def oom_counter(pid: int) -> Callable[[], int]:
-    """Return a function that counts the OOM kills in the cgroup that the process has now."""
+def watch_oom_kills(pid: int) -> Callable[[], bool]:
+    """Return a function that reports whether the process's cgroup has had an OOM kill since now."""
     files = []
     with suppress(OSError):  # the process has exited
         for line in (_PROC / f"{pid}/cgroup").read_text().splitlines():
@@ -93,7 +93,8 @@ def oom_counter(pid: int) -> Callable[[], int]:
                 return int(dict(map(str.split, file.read_text().splitlines()))["oom_kill"])
         return 0
 
-    return count
+    before = count()
+    return lambda: count() > before
 
 
 def signal_number(name: str) -> signal.Signals:
