@@ -32,7 +32,7 @@ PARTITION = (
     Suite("compose", 17, "Compose projects under Docker and diegod", 2, "tests/compose/"),
     Suite("push", 70, "real builds of apps in each language", 0, "tests/push/", 1800),
     Suite("databases", 35, "diegod db with real drivers and dumps", 0, "tests/databases/", 1800),
-    Suite("apps", 5, "the examples of etcd and Redis", 2, "tests/apps/"),
+    Suite("apps", 10, "the examples of etcd, Redis, Inspect and LangChain", 2, "tests/apps/"),
     Suite(
         "ingress",
         18,
