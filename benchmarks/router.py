@@ -7,10 +7,12 @@ import json
 import os
 import shutil
 import subprocess
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from statistics import median
+from typing import NamedTuple
 
 from benchmarks import wrk
 from benchmarks.dev import running_dev
@@ -19,8 +21,9 @@ from diegod.process.ports import free_ports
 from tests.cluster.dev import Dev
 from tests.cluster.router_process import router
 from tests.cluster.waiting import until
+from tests.unit.router.self_signed import self_signed
 
-_TURNS = 3
+_TURNS = 5
 HOST = "web.test"
 _PLAIN = """
 defaults
@@ -29,9 +32,16 @@ defaults
     timeout client 1m
     timeout server 1m
 listen web
-    bind 127.0.0.1:{port}
+    bind 127.0.0.1:{ports.http}
+    bind 127.0.0.1:{ports.https} ssl crt {certificate} alpn h2,http/1.1
+    {option}
     server web {app}
 """
+
+
+class Ports(NamedTuple):
+    http: int
+    https: int
 
 
 async def run() -> Iterator[str]:
@@ -43,34 +53,47 @@ async def run_alone() -> Iterator[str]:
 
 
 def _lines(*, with_baselines: bool) -> Iterator[str]:
-    if shutil.which("wrk") is None:
-        yield "needs wrk: apt-get install wrk"
+    if not all(map(shutil.which, ("wrk", "h2load"))):
+        yield "needs wrk and h2load: apt-get install wrk nghttp2-client"
         return
+    yield subprocess.check_output(["haproxy", "-v"], text=True).partition(" - ")[0]
     with ExitStack() as stack:
         dev = stack.enter_context(running_dev())
         directory = dev.terminal.home
-        app = start_nginx(dev, directory)
-        ours = stack.enter_context(router(dev, directory, *free_ports(1)))
-        ports = {"router": ours.port}
+        app, certificate = start_nginx(dev, directory), directory / "certificates/web.pem"
+        certificate.parent.mkdir()
+        certificate.write_text(self_signed(HOST))
+        ours = Ports(*free_ports(2))
+        tls = (f"https_port = {ours.https}", f'[router]\ncertificates = "{certificate.parent}"')
+        stack.enter_context(router(dev, directory, ours.http, *tls))
+        ports = {"router": ours}
         if with_baselines:
-            ports["plain HAProxy"] = stack.enter_context(_plain(directory, app))
+            ports["plain HAProxy"] = stack.enter_context(_plain(directory, app, certificate))
             if shutil.which("traefik"):
-                ports["Traefik"] = stack.enter_context(_traefik(directory, app))
+                ports["Traefik"] = stack.enter_context(_traefik(directory, app, certificate))
             else:
                 yield "Traefik is not in PATH"
-        for port in ports.values():
-            until("the proxy answers", lambda: wrk.answers(port, HOST))  # noqa: B023
+        for each in ports.values():
+            until("the proxy answers", partial(wrk.answers, each.http, HOST))
         (directory / "post.lua").write_text('wrk.method = "POST"\nwrk.body = "{}"\n')
-        yield from _compared("GET", ports)
-        yield from _compared("POST", ports, "-s", str(directory / "post.lua"))
+        yield from _compared("GET", ports, _http1)
+        yield from _compared("GET, HTTP/2", ports, lambda to: wrk.measure_http2(HOST, to.https))
+        if with_baselines:
+            closing = _plain(directory, app, certificate, "option http-server-close")
+            ports["plain without reuse"] = last = stack.enter_context(closing)
+            until("the proxy answers", partial(wrk.answers, last.http, HOST))
+        yield from _compared("POST", ports, lambda to: _http1(to, "-s", f"{directory}/post.lua"))
 
 
-def _compared(method: str, ports: Mapping[str, int], *options: str) -> Iterator[str]:
+def _http1(to: Ports, *options: str) -> float:
     command = ["wrk", "-c16", "-H", f"Host: {HOST}", *options]
-    turns = [
-        {name: wrk.measure(command, f"127.0.0.1:{port}").per_s for name, port in ports.items()}
-        for _ in range(_TURNS)
-    ]
+    return wrk.measure(command, f"127.0.0.1:{to.http}").per_s
+
+
+def _compared(
+    method: str, ports: Mapping[str, Ports], measure: Callable[[Ports], float]
+) -> Iterator[str]:
+    turns = [{name: measure(each) for name, each in ports.items()} for _ in range(_TURNS)]
     for name in ports:
         yield figure(f"{method}, {name}", median(each[name] for each in turns), "requests/s")
     for name in [*ports][1:]:
@@ -88,27 +111,31 @@ def start_nginx(dev: Dev, directory: Path) -> str:
 
 
 @contextmanager
-def _plain(directory: Path, app: str) -> Iterator[int]:
-    [port], file = free_ports(1), directory / "plain.cfg"
-    file.write_text(_PLAIN.format(port=port, app=app))
+def _plain(directory: Path, app: str, certificate: Path, option: str = "") -> Iterator[Ports]:
+    ports = Ports(*free_ports(2))
+    file = directory / f"plain-{ports.http}.cfg"
+    file.write_text(_PLAIN.format(ports=ports, app=app, certificate=certificate, option=option))
     with _running("haproxy", "-db", "-f", str(file)):
-        yield port
+        yield ports
 
 
 @contextmanager
-def _traefik(directory: Path, app: str) -> Iterator[int]:
-    [port], file = free_ports(1), directory / "traefik.yml"
-    routers = {"web": {"rule": f"Host(`{HOST}`)", "service": "web"}}
+def _traefik(directory: Path, app: str, certificate: Path) -> Iterator[Ports]:
+    ports, file = Ports(*free_ports(2)), directory / "traefik.yml"
+    route = {"rule": f"Host(`{HOST}`)", "service": "web"}
+    routers = {"web": route, "tls": route | {"tls": {}}}
     services = {"web": {"loadBalancer": {"servers": [{"url": f"http://{app}"}]}}}
-    file.write_text(json.dumps({"http": {"routers": routers, "services": services}}))
+    tls = {"certificates": [{"certFile": str(certificate), "keyFile": str(certificate)}]}
+    file.write_text(json.dumps({"http": {"routers": routers, "services": services}, "tls": tls}))
     with _running(
         "traefik",
         "--global.checknewversion=false",
-        f"--entrypoints.web.address=127.0.0.1:{port}",
+        f"--entrypoints.web.address=127.0.0.1:{ports.http}",
+        f"--entrypoints.tls.address=127.0.0.1:{ports.https}",
         f"--providers.file.filename={file}",
         f"--accesslog.filepath={directory / 'traefik.log'}",
     ):
-        yield port
+        yield ports
 
 
 @contextmanager

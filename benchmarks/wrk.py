@@ -1,4 +1,4 @@
-"""HTTP load from wrk, and the nginx that receives it."""
+"""HTTP load from wrk and h2load, and the nginx that receives it."""
 
 import re
 import subprocess
@@ -33,6 +33,16 @@ def measure(wrk: Sequence[str], host: str) -> Throughput:
     assert "Socket errors" not in output, output
     assert "Non-2xx" not in output, output
     return Throughput(float(rate[1]), float(p99[1]) * _UNITS_MS[p99[2]])
+
+
+def measure_http2(hostname: str, port: int) -> float:
+    """Return the requests per second over TLS. As in a browser, a connection carries several."""
+    target = (f"--connect-to=127.0.0.1:{port}", f"https://{hostname}/")
+    command = ["h2load", "-c4", "-m4", f"-D{_SECONDS}", *target]
+    output = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    for expected in ("Application protocol: h2", " 0 failed, 0 errored", " 0 3xx, 0 4xx, 0 5xx"):
+        assert expected in output, output
+    return float(re.findall(r"([\d.]+) req/s", output)[0])
 
 
 def answers(port: int, host: str) -> bool:
