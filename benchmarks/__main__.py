@@ -13,7 +13,7 @@ _SECTIONS = (
     *("writes", "tasks", "sandbox", "first_container", "instances", "docker", "at_rest"),
     *("convergence", "dashboard", "lost", "machine", "ring", "scheduler", "slices", "images"),
     *("nginx", "push", "builds", "router", "services", "many_services", "rotation", "failover"),
-    *("database", "replicated_database", "history", "git", "scale"),
+    *("database", "replicated_database", "history", "git", "round_trips", "scale"),
 )
 #: The sections with another function. Except for `scale`, they run only when they are named.
 _FUNCTIONS = {
@@ -39,6 +39,7 @@ _MINUTES = {
     "replicated_database": 12,
     "history": 9,
     "git": 6,
+    "round_trips": 4,
     "push": 10,
     "builds": 10,
     "many_services_full": 5,
