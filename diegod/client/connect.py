@@ -45,6 +45,10 @@ async def _no_findings(timeout_s: float) -> Sequence["Diagnosis"]:
     return ()
 
 
+async def _no_preparation() -> None:
+    pass
+
+
 @dataclass(frozen=True)
 class Connection:
     """An open connection to a cluster."""
@@ -65,6 +69,8 @@ class Connection:
     ca_pem: bytes = b""
     #: Returns the address of a member that has responded, or "" if that is not known.
     responding: Callable[[], str] = str
+    #: Opens the separate connection for uploads and pulls in the background.
+    prepare_transfer: Callable[[], Awaitable[None]] = _no_preparation
 
     def member(self, address: str) -> Cluster:
         """Return a connection to the member at `address`, for requests about that member."""
@@ -127,6 +133,7 @@ def connect(target: ClusterTarget, *, socket: str = "") -> Connection:
         target.addresses,
         first.ca_pem,
         lambda: cluster.reader_address,
+        lambda: dialer.prepare_transfer(cluster.reader_address),
     )
 
 

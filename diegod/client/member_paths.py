@@ -19,9 +19,12 @@ from diegod.security.hosts import MEMBER_NAME
 from diegod.v1.cluster_pb2 import GetVersionRequest
 
 _PROBE = method("diegod.v1.ClusterService/GetVersion")
+_TRANSFER = method("diegod.v1.ImportedImageService/Send")
 _PROBE_S = 3.0
 #: A call waits this long for a direct connection, which later calls use as soon as it exists.
 HEAD_START_S = 0.25
+#: TCP, TLS, the settings of HTTP/2, and the call.
+_PROBE_ROUND_TRIPS = 4
 
 
 class MemberDialer:
@@ -34,6 +37,7 @@ class MemberDialer:
         self._names: dict[str, str] = {}  # the verified name, by address
         self._responding: set[str] = set()
         self._relays: dict[str, str] = {}  # by the address of a leader
+        self._round_trip_s = 0.0  # the duration of the latest redirect
         self._probes: dict[str, asyncio.Task[None]] = {}
 
     async def call(
@@ -74,6 +78,9 @@ class MemberDialer:
     ) -> AsyncIterator[Any]:
         return self.stream(address, method, requests, timeout_s)
 
+    async def prepare_transfer(self, address: str) -> None:
+        await self._grpc.start_connecting(await self.path_to(address, _TRANSFER), _TRANSFER)
+
     async def close(self) -> None:
         for probe in self._probes.values():
             probe.cancel()
@@ -95,7 +102,7 @@ class MemberDialer:
             earlier = self._probes.get(address)
             if earlier is None or earlier.done():
                 self._probes[address] = asyncio.create_task(self._probe(address))
-            if earlier is None:
+            if earlier is None and self._round_trip_s * _PROBE_ROUND_TRIPS < HEAD_START_S:
                 await asyncio.wait([self._probes[address]], timeout=HEAD_START_S)
         return address in self._responding
 
@@ -121,6 +128,8 @@ class MemberDialer:
     @contextmanager
     def _observing(self, path: CallPath) -> Iterator[None]:
         """Record whether the address has responded, and which leader it has named."""
+        time = asyncio.get_running_loop().time
+        started_at, was_connected = time(), path.address in self._responding
         try:
             yield
         except DomainError as error:
@@ -130,6 +139,7 @@ class MemberDialer:
                 self._responding.add(path.address)
             if error.leader_address:
                 self._relays[error.leader_address] = path.address
+                self._round_trip_s = time() - started_at if was_connected else 0.0
             raise
         self._responding.add(path.address)
 

@@ -183,6 +183,11 @@ class GrpcDialer:
             finally:
                 sending.stop()
 
+    async def start_connecting(self, path: CallPath, method: Method) -> None:
+        """Open the connection that this method uses, without waiting for it."""
+        async with self._channel(path, method) as channel:
+            channel.get_state(try_to_connect=True)
+
     async def close(self) -> None:
         if self._checking is not None:
             self._checking.cancel()

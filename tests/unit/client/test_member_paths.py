@@ -1,5 +1,6 @@
 """A client that reaches one member, at any address. The servers and certificates are real."""
 
+import asyncio
 import socket
 import time
 from contextlib import AsyncExitStack
@@ -172,3 +173,18 @@ async def test_a_cell_is_not_accepted_as_a_member(members, tmp_path):
 def test_a_cell_cannot_request_the_name_of_members(name):
     with pytest.raises(SecurityError, match="BBS members"):
         new_request(Role.CELL, "c1", [name])
+
+
+async def test_a_distant_client_does_not_wait_for_the_leader(client, monkeypatch):
+    monkeypatch.setattr(member_paths, "HEAD_START_S", 60)
+    monkeypatch.setattr(member_paths, "_PROBE_S", 60)
+    monkeypatch.setattr(member_paths, "_PROBE_ROUND_TRIPS", 10**9)
+    assert await asyncio.wait_for(client.members.transfer(), 10) == "m1"
+
+
+async def test_the_connection_for_transfers_opens_before_its_first_call(members, tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        server.settimeout(10)
+        async with Client([f"127.0.0.1:{server.getsockname()[1]}"], tmp_path / "ann") as client:
+            await client.connection.prepare_transfer()
+            (await asyncio.to_thread(server.accept))[0].close()
