@@ -1,7 +1,9 @@
 """The `Client` class: one connection to a cluster, and the operations available on it."""
 
 import os
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from types import TracebackType
@@ -28,6 +30,7 @@ from diegod.client.logs import ArrayLogs, Logs, list_logs
 from diegod.client.lrps import Lrps
 from diegod.client.machines import Machines
 from diegod.client.members import Members
+from diegod.client.read_cache import ReadCache
 from diegod.client.registries import Registries
 from diegod.client.remote_program import RemoteProgram
 from diegod.client.schedules import Schedules
@@ -43,6 +46,7 @@ from diegod.v1 import cluster_pb2, record_pb2, stream_pb2
 from diegod.v1.container_pb2 import ExecBeginning, FileTransfer, PortForward
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
 from diegod.world import Ids, RandomIds
+from diegod.world.concurrent_calls import ConcurrentCalls
 
 TIMEOUT_S = 10.0  # the default timeout of each call of `diegod.client`
 
@@ -106,6 +110,25 @@ class Client:
     def with_timeout(self, timeout_s: float) -> Self:
         """Return a client with another timeout on the same connection. Closing one closes both."""
         return self.over(self.connection, ids=self._ids, domain=self.domain, timeout_s=timeout_s)
+
+    @asynccontextmanager
+    async def cached_reads(
+        self, prefetch: Callable[[Self], Iterable[Awaitable[object]]] = lambda _: ()
+    ) -> AsyncIterator[Self]:
+        """Yield a client that reuses the replies of its reads until it writes. Do not poll with it.
+
+        `prefetch` receives that client, and returns the reads to start concurrently. Their errors
+        are raised only if the block makes the same calls.
+        """
+        async with AsyncExitStack() as streams, ConcurrentCalls() as calls:
+            cache = ReadCache(self.connection.cluster, calls, streams)
+            connection = replace(self.connection, cluster=cache)
+            client = self.over(
+                connection, ids=self._ids, domain=self.domain, timeout_s=self.timeout_s
+            )
+            for read in prefetch(client):
+                calls.start(read)
+            yield client
 
     def _begin(self, connection: Connection, ids: Ids, domain: str, timeout_s: float) -> None:
         self.connection = connection
