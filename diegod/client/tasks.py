@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from functools import partial
 from itertools import groupby
 from typing import Any
 
@@ -16,6 +17,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.v1 import definition_pb2, record_pb2, task_pb2
 from diegod.v1.event_pb2 import WatchRequest
 from diegod.world import Ids
+from diegod.world.concurrent_calls import ConcurrentCalls
 
 _SERVICE = "diegod.v1.TaskService"
 _ARRAY_POLL_S = 0.2
@@ -244,10 +246,28 @@ class Tasks:
             array_guid=array_guid,
             without_elements=without_elements,
         )
+        return [*(await self._list(request)).tasks]
+
+    async def list_active(
+        self, *, domain: str = "", cell_id: str = ""
+    ) -> Sequence[record_pb2.Task]:
+        """Return the pending and running tasks, including those that start during the call."""
+        request = partial(task_pb2.ListTasksRequest, domain=domain, cell_id=cell_id)
+        of_running = request(state=record_pb2.Task.RUNNING)
+        async with ConcurrentCalls() as calls:
+            listing = calls.start(self._list(of_running))
+            pending = await self._list(request(state=record_pb2.Task.PENDING))
+            running = await listing
+        if running.revision < pending.revision:  # a task that started in between is in neither
+            running = await self._list(of_running)
+        return [*{task.task_guid: task for task in (*pending.tasks, *running.tasks)}.values()]
+
+    async def _list(self, request: task_pb2.ListTasksRequest) -> task_pb2.ListTasksReply:
+        complete = task_pb2.ListTasksReply()
         replies = self._cluster.stream(f"{_SERVICE}/List", request)
-        return [
-            task async for reply in begun_within(replies, self._timeout_s) for task in reply.tasks
-        ]
+        async for reply in begun_within(replies, self._timeout_s):
+            complete.MergeFrom(reply)
+        return complete
 
     async def elements(
         self, array: record_pb2.Task, *, follow: bool = False

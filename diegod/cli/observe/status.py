@@ -1,7 +1,9 @@
 """`diegod status`: prints a one-screen summary of the cluster's health."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Awaitable, Iterator, Sequence
+from contextlib import AsyncExitStack
 from dataclasses import asdict
+from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -96,15 +98,16 @@ async def status(
         diegod status --check
     """
     now = session.clock.wall()
-    async with session.client() as client:
+    is_read = session.output in (Output.TABLE, Output.WIDE)
+    async with session.client() as uncached, AsyncExitStack() as stack:
         if accept_loss:
-            await _accept_loss(session, client, yes)
+            await _accept_loss(session, uncached, yes)
+        client = await stack.enter_async_context(uncached.cached_reads(partial(_reads, is_read)))
         health = await read_health(client)
         reply, ingress, findings = health.status, health.ingress, health.findings
         reply.bbs.alarms.extend(client.connection.endings())
         domains = await client.domains.list() if reply.stale_domains else []
         missing = [cell for cell in health.cells if cell.state == Cell.MISSING]
-        is_read = session.output in (Output.TABLE, Output.WIDE)
         crowded = await _crowded(client) if is_read and reply.brain_id else []
         volumes = await _replicated_volumes(client, health.cells)
         databases = await _databases(client) if reply.bbs.cluster_format >= _DATABASE_FORMAT else []
@@ -147,6 +150,15 @@ async def status(
         raise CliError(f"{reply.bbs.member_id} has no leader", NO_ANSWER)
     if check and not health.is_healthy:
         raise CliError("the cluster is not healthy", FAILED)
+
+
+def _reads(with_crowded: bool, client: "Client") -> Iterator[Awaitable[object]]:
+    async def volumes() -> None:
+        await _replicated_volumes(client, [each.cell for each in await client.cells.list()])
+
+    yield from (client.network(), client.ingress.get(), volumes(), _databases(client))
+    if with_crowded:
+        yield _crowded(client)
 
 
 async def _accept_loss(session: Session, client: "Client", yes: bool) -> None:

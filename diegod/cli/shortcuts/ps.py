@@ -2,7 +2,7 @@
 
 import sys
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
 
@@ -22,9 +22,7 @@ from diegod.specs.json_form import json_form
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, PlacementNeeds, Task
 from diegod.views import records
 from diegod.views.tables import Column, RecordView
-
-if TYPE_CHECKING:
-    from diegod.client import Client
+from diegod.world.concurrent_calls import ConcurrentCalls
 
 app = single()
 
@@ -65,10 +63,13 @@ async def ps(
         diegod ps -o name
     """
     wanted = session.domain(domain)
-    async with session.client() as client:
+    async with session.client() as client, ConcurrentCalls() as calls:
+        list_tasks = client.tasks.list if all_ else client.tasks.list_active
+        reading_lrps = calls.start(client.lrps.list(domain=wanted))
+        reading_tasks = calls.start(list_tasks(domain=wanted, cell_id=cell))
         instances = await client.lrps.instances(domain=wanted, cell_id=cell)
-        lrps = {lrp.process_guid: lrp for lrp in await client.lrps.list(domain=wanted)}
-        tasks = await _list_tasks(client, wanted, cell, finished_too=all_)
+        lrps = {lrp.process_guid: lrp for lrp in await reading_lrps}
+        tasks = sorted(await reading_tasks, key=lambda task: task.task_guid)
     now = session.clock.wall()
     rows = [
         instance_row(each, lrps.get(each.process_guid), now)
@@ -77,18 +78,6 @@ async def ps(
     print_rows(session, CONTAINER_VIEW, [*rows, *(task_row(task, now) for task in tasks)])
     if session.quiet and session.output is Output.TABLE and sys.stdout.isatty():
         print("-q only hides status messages. To print only names, use -o name", file=sys.stderr)
-
-
-async def _list_tasks(
-    client: "Client", domain: str, cell: str, *, finished_too: bool
-) -> list[Task]:
-    """Query PENDING before RUNNING, so that a task that starts in between is not missed."""
-    states = [Task.INVALID] if finished_too else [Task.PENDING, Task.RUNNING]
-    found: dict[str, Task] = {}
-    for state in states:
-        for task in await client.tasks.list(domain=domain, cell_id=cell, state=state):
-            found[task.task_guid] = task
-    return [found[guid] for guid in sorted(found)]
 
 
 def instance_row(instance: ActualLrp, lrp: DesiredLrp | None, now: float) -> ContainerRow:

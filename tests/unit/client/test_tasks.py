@@ -100,3 +100,18 @@ async def test_events_are_the_changes_from_now_on() -> None:
         break
     (request,) = cluster.asked("watch")
     assert request.changes_only
+
+
+@pytest.mark.parametrize(("running_at", "requests"), [([1, 2], 3), ([2], 2)])
+async def test_a_task_that_starts_between_two_lists_is_not_missed(running_at, requests):
+    revisions = iter(running_at)
+
+    def listed(request):  # the task starts at revision 2
+        if request.state == Task.PENDING:
+            return [ListTasksReply(revision=2)]
+        revision = next(revisions)
+        return [ListTasksReply(revision=revision, tasks=[{}] if revision == 2 else [])]
+
+    cluster = FakeCluster(streams={"TaskService/List": listed})
+    assert len(await Client.over(Connection(cluster, close=None)).tasks.list_active()) == 1
+    assert len(cluster.requests) == requests
