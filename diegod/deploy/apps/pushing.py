@@ -68,6 +68,7 @@ async def push_app(
     present = await _present_settings(client, found or GetAppReply())
     bindings = await _bindings(caller, client, target, options, found or GetAppReply())
     prepared = await prepare(current)
+    await client.connection.prepare_transfer()
     await check_cells_run_images(client)
     ids = await asyncio.to_thread(source_ids, prepared.source.directory) if prepared.source else []
     if current is not None and ids and not target.is_named:

@@ -1,9 +1,10 @@
 """Deploys a release: records it, runs its release command, rolls it out, and records the result."""
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.preflight import check_definitions
@@ -24,6 +25,9 @@ from diegod.specs.apps.retained import has_app_settings
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp
+
+if TYPE_CHECKING:
+    from diegod.client import Client
 
 REASON_CHARS_MAX = 250
 
@@ -46,11 +50,13 @@ class Deployment:
             raise DeployError(Reason.INVALID_REQUEST, "nothing was deployed", problems)
         if has_app_settings(self.release.config):
             self.app.require_settings()
-        present = await self.app.lrps()
-        definitions = await self._definitions(present)
-        await check_definitions(self.app, definitions, present)
-        await check_volumes(self.app, definitions, present)
-        await check_sizes(self.app, definitions, present)
+        async with self.app.client.cached_reads(self._reads) as cached:
+            app = replace(self.app, client=cached)
+            present = await app.lrps()
+            definitions = await self._definitions(cached, present)
+            await check_definitions(app, definitions, present)
+            await check_volumes(app, definitions, present)
+            await check_sizes(app, definitions, present)
         task = release_task(self.release, guid="", like=definitions[0])
         if with_release_command and task is not None:
             await check_release_task(self.app.client, task)
@@ -91,8 +97,10 @@ class Deployment:
         if has_own_image(release):
             images = app.client.images
             self._exposed_ports = await images.exposed_ports(release.image, domain=app.domain)
-        present = await app.lrps()  # they can change during the release command
-        definitions = await self._definitions(present)
+        async with app.client.cached_reads(self._reads) as cached:
+            # The LRPs can change during the release command.
+            present = await replace(app, client=cached).lrps()
+            definitions = await self._definitions(cached, present)
         await roll_out(app, definitions, present, must_work=release.HasField("rollout_check"))
 
     @asynccontextmanager
@@ -118,7 +126,15 @@ class Deployment:
             reason = reason[:REASON_CHARS_MAX]
             await self.app.lock.finish_release(self.release.number, failure_reason=reason)
 
-    async def _definitions(self, present: Mapping[str, DesiredLrp]) -> list[LrpDefinition]:
+    def _reads(self, client: "Client") -> Iterator[Awaitable[object]]:
+        """Yield the reads to prefetch for `_definitions`."""
+        yield client.bbs_status()
+        yield app_ingress(client, self.app.name, self.app.domain)
+        yield process_memory(client, self.release)
+
+    async def _definitions(
+        self, client: "Client", present: Mapping[str, DesiredLrp]
+    ) -> list[LrpDefinition]:
         """The definition of `web` comes first."""
         previous = self.previous
         if previous is None and present:
@@ -129,9 +145,9 @@ class Deployment:
                 present=present,
                 previous=previous,
                 exposed_ports=self._exposed_ports,
-                ingress=await app_ingress(self.app.client, self.app.name, self.app.domain),
+                ingress=await app_ingress(client, self.app.name, self.app.domain),
                 flags=self.flags,
-                memory=await process_memory(self.app.client, self.release),
+                memory=await process_memory(client, self.release),
             )
         except AppConfigError as error:
             raise DeployError(Reason.INVALID_REQUEST, f"nothing was deployed: {error}") from None
