@@ -28,6 +28,7 @@ from diegod.deploy.compose.network_owners import absent_network_owners
 from diegod.deploy.compose.network_steps import complete_network
 from diegod.deploy.compose.newer_options import remove_unsupported_options
 from diegod.deploy.compose.port_conflicts import port_conflicts
+from diegod.deploy.compose.prefetching import completion_reads, planning_reads
 from diegod.deploy.compose.prerequisites import Prerequisites
 from diegod.deploy.compose.private_ports import close_unpublished_ports, closing_notes
 from diegod.deploy.compose.project_parts import build_images, import_images, orphans, set_secrets
@@ -48,13 +49,13 @@ from diegod.deploy.documents.volumes import store_volume
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import DeployEvent, DocumentStored
 from diegod.deploy.images.builders import BuiltImage
-from diegod.deploy.waiting.addresses import report_urls
+from diegod.deploy.waiting.addresses import report_urls, url_reads
 from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.definitions.features import SCOPED_NAMES, used_by
 from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.admission import Work
-from diegod.specs.apply_order import Document
+from diegod.specs.apply_order import Document, ref_of
 from diegod.specs.compose.assembly import assembled
 from diegod.specs.compose.builds import pull_policy
 from diegod.specs.compose.project import ComposeProject
@@ -132,9 +133,7 @@ async def deploy_project(
             caller, client, await _needed_builds(caller, client, project, options)
         )
         deployment = _Deployment(caller, client, project, options, built)
-        order = await plan_order(client, project, await deployment.prepare())
-        changes = await deployment.check(order.documents)
-        await order.report_unordered(client, changes.plans)
+        order, changes = await deployment.plan(await deployment.complete_services())
         differences.report()
         plans = [*changes.volume_updates, *changes.plans]
         deployment.require_approval(changes.prerequisites)
@@ -155,13 +154,7 @@ async def deploy_project(
                 options.command,
             )
         if not options.detach:
-            settled = await settled_guids(caller.patient(client), lrps, changes.plans)
-            for name in (name_of(each) for each in lrps if each.process_guid in settled):
-                caller.status(name, "is up to date", is_over=True)
-            awaited = [each for each in lrps if each.process_guid not in settled]
-            await wait_for_workloads(caller, client, awaited, order.jobs())
-            await report_unapplied(caller, client, changes.changed)
-            await report_urls(caller, client, lrps)
+            await deployment.wait(lrps, changes, order)
     return ProjectResult(plans, lrps)
 
 
@@ -222,7 +215,13 @@ class _Deployment:
     async def complete_services(self) -> dict[ImageBuild, str]:
         """Complete each `service.definition` with what only the cluster knows. Return the name of
         each build's image. Stores nothing."""
-        client, project = self.client, self.project
+        await self.client.connection.prepare_transfer()
+        reads = partial(completion_reads, self.project, self.options.prefix)
+        async with self.client.cached_reads(reads) as cached:
+            return await self._complete_services(cached)
+
+    async def _complete_services(self, client: "Client") -> dict[ImageBuild, str]:
+        project = self.project
         names = {build: name for build, (name, _) in self.built.items()}
         if self.options.dry_run or not self.options.build:
             names = await earlier_builds(client, project) | names
@@ -241,10 +240,19 @@ class _Deployment:
         await remove_unsupported_options(client, project)
         return names
 
-    async def prepare(self) -> list[Document]:
+    async def plan(self, names: dict[ImageBuild, str]) -> tuple[DeploymentOrder, _Changes]:
+        """Read the cluster again, because it may have changed while images were pulled."""
+        reads = partial(planning_reads, self.project, self.options.prefix)
+        async with self.client.cached_reads(reads) as cached:
+            planning = replace(self, client=cached)
+            order = await plan_order(cached, self.project, await planning.prepare(names))
+            changes = await planning.check(order.documents)
+            await order.report_unordered(cached, changes.plans)
+        return order, changes
+
+    async def prepare(self, names: dict[ImageBuild, str]) -> list[Document]:
         """Return the documents, completed with what only the cluster knows. Stores nothing."""
         client, project, prefix = self.client, self.project, self.options.prefix
-        names = await self.complete_services()
         await adopt_former_tasks(client, project, names)
         documents = ordered(assembled(project, names, prefix=prefix))
         scoped_names = await self._has_scoped_names(documents)
@@ -341,14 +349,30 @@ class _Deployment:
             await ask_images(caller, client, inferred)
             await close_unpublished_ports(client, inferred)
         await order.store_jobs(client, cause)
+        unchanged = {*map(ref_of, changes.documents)} - {*map(ref_of, changes.changed)}
         lrps = await store_documents(
-            _WithoutResults(caller), client, order.without_existing_tasks(), cause
+            _WithoutResults(caller), client, order.without_existing_tasks(), cause, unchanged
         )
         lrps = await order.restart_dependants(caller, client, lrps, changes.plans, cause)
         for lrp in changes.orphans if self.options.remove_orphans else ():
             await client.lrps.remove(lrp.process_guid, cause=cause)
             caller.status(name_of(lrp), "is removed; its instances are being stopped", is_over=True)
         return lrps
+
+    async def wait(
+        self, lrps: Sequence[DesiredLrp], changes: _Changes, order: DeploymentOrder
+    ) -> None:
+        """Wait for the workloads, and report their addresses."""
+        caller, client = self.caller, self.client
+        async with client.cached_reads(partial(url_reads, lrps)) as cached:
+            settled = await settled_guids(caller.patient(client), lrps, changes.plans)
+            for name in (name_of(each) for each in lrps if each.process_guid in settled):
+                caller.status(name, "is up to date", is_over=True)
+            awaited = [each for each in lrps if each.process_guid not in settled]
+            await wait_for_workloads(caller, client, awaited, order.jobs())
+            await report_unapplied(caller, client, changes.changed)
+            # The prefetched addresses are current only if there was no wait.
+            await report_urls(caller, client if awaited or order.jobs() else cached, lrps)
 
     async def _has_scoped_names(self, documents: Sequence[Document]) -> bool:
         """During an upgrade, a project is deployed without the fields that old nodes ignore."""

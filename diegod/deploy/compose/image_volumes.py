@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -55,7 +55,8 @@ class ImageVolumeReader:
             image = stored.rootfs  # the tag may name another image by now
         if not self.may_pull:
             return ImageVolumes(is_known=False)
-        async with self._pulls:
+        # An earlier deployment has pulled a deployed image, so its request needs no limit.
+        async with nullcontext() if self.keeps_image(service, stored) else self._pulls:
             try:
                 with slow_read_reported(self.caller, service.name):
                     domain = service.definition.domain

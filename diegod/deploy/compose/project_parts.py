@@ -56,6 +56,8 @@ async def import_images(
     cause: str,
 ) -> None:
     """Those that the cluster does not have for this domain, which then owns them."""
+    if not images:
+        return
     known = {
         name
         for each in await client.imported_images.list()

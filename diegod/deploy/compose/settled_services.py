@@ -7,6 +7,7 @@ from diegod.deploy.waiting.progress import RolloutProgress
 from diegod.specs.plan import Plan
 from diegod.v1.lrp_pb2 import GetLrpReply
 from diegod.v1.record_pb2 import Change, DesiredLrp
+from diegod.world.concurrent_calls import ConcurrentCalls
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -19,11 +20,11 @@ async def settled_guids(
 
     `plans` has the plans of these LRPs in the same order, and those of other documents.
     """
-    settled = set()
-    for lrp, plan in zip(lrps, (each for each in plans if each.kind == "lrp"), strict=True):
-        if not plan.changes_something and _is_up(await client.lrps.get(lrp.process_guid)):
-            settled.add(lrp.process_guid)
-    return settled
+    pairs = zip(lrps, (each for each in plans if each.kind == "lrp"), strict=True)
+    guids = [lrp.process_guid for lrp, plan in pairs if not plan.changes_something]
+    async with ConcurrentCalls() as calls:
+        reads = {guid: calls.start(client.lrps.get(guid)) for guid in guids}
+        return {guid for guid, read in reads.items() if _is_up(await read)}
 
 
 def _is_up(found: GetLrpReply) -> bool:

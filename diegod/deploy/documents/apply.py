@@ -1,6 +1,8 @@
 """Applies documents of any kind: checks all of them, stores them in order, and waits."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import contextmanager, nullcontext
+from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
@@ -18,10 +20,12 @@ from diegod.specs.apply_order import Document, ref_of
 from diegod.specs.plan import Plan
 from diegod.v1.definition_pb2 import VolumeDefinition
 from diegod.v1.record_pb2 import DesiredLrp
+from diegod.world.concurrent_calls import ConcurrentCalls
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
+_CONCURRENT_MAX = 32
 #: Errors that another definition or attempt can fix. A lost connection is reported separately.
 _OF_THE_DOCUMENT = (
     Reason.INVALID_REQUEST,
@@ -64,22 +68,44 @@ async def plan_documents(
 
 
 async def store_documents(
-    caller: Caller, client: "Client", documents: list[Document], cause: str = "diegod apply"
+    caller: Caller,
+    client: "Client",
+    documents: list[Document],
+    cause: str = "diegod apply",
+    unchanged: Collection[tuple[str, str]] = (),
 ) -> list[DesiredLrp]:
-    """Store the documents in order, and return the LRPs."""
+    """Store the documents in order, and return the LRPs.
+
+    `unchanged` has the kinds and names of those whose plan changes nothing. Their order has no
+    effect, so consecutive ones are sent concurrently.
+    """
     lrps, client = [], caller.patient(client)
     ends = (n for n, each in enumerate(documents, 1) if isinstance(each, VolumeDefinition))
-    after_volumes = max(ends, default=0)
-    for number, document in enumerate(documents):
-        if number == after_volumes:
+    after_volumes, done = max(ends, default=0), 0
+    while done < len(documents):
+        following = documents[done : done + _CONCURRENT_MAX] if done >= after_volumes else []
+        batch = [*takewhile(lambda each: ref_of(each) in unchanged, following)]
+        if done == after_volumes:
             await place_volumes_together(client, documents, cause)
-        try:
-            lrp = await apply_one(caller, client, document, cause)
-        except DomainError as error:
-            if error.reason in _OF_THE_DOCUMENT:
-                raise refused(error, document, number, len(documents)) from error
-            report_progress(caller, " ".join(ref_of(document)), number, len(documents))
-            raise
-        if lrp is not None:
-            lrps.append(lrp)
-    return lrps
+        reads = client.cached_reads() if batch else nullcontext(client)
+        async with reads as sender, ConcurrentCalls() as calls:
+            writes = [
+                calls.start(apply_one(caller, sender, each, cause))
+                for each in batch or [documents[done]]
+            ]
+            for write in writes:
+                with _failure_reported(caller, documents, done):
+                    lrps.append(await write)
+                done += 1
+    return [each for each in lrps if each is not None]
+
+
+@contextmanager
+def _failure_reported(caller: Caller, documents: Sequence[Document], done: int) -> Iterator[None]:
+    try:
+        yield
+    except DomainError as error:
+        if error.reason in _OF_THE_DOCUMENT:
+            raise refused(error, documents[done], done, len(documents)) from error
+        report_progress(caller, " ".join(ref_of(documents[done])), done, len(documents))
+        raise

@@ -16,6 +16,7 @@ from diegod.models.network.workload_names import name_of
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply
 from diegod.v1.record_pb2 import DesiredLrp
+from diegod.world.concurrent_calls import ConcurrentCalls
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -35,8 +36,10 @@ async def store(
     `removes_routes`: the user has named each route that the definition no longer has.
     """
     guid = name_of(definition)
-    await check_format(client, [definition])
-    found = await stored_lrp(client, definition)
+    async with ConcurrentCalls() as calls:
+        reading = calls.start(stored_lrp(client, definition))
+        await check_format(client, [definition])
+        found = await reading
     revision = found.desired_lrp.provenance.revision if found else 0
     if at == 0 and revision:
         why = f"{guid} already exists at revision {revision}, but --at 0 requires a new LRP"

@@ -1,7 +1,8 @@
 """Reports the addresses at which the users of deployed services reach them."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.urls import has_router, route_urls
@@ -30,6 +31,11 @@ async def report_urls(caller: Caller, client: "Client", lrps: Sequence[DesiredLr
     ]
     if not lrps:
         return
+    async with client.cached_reads(partial(url_reads, lrps)) as cached:
+        await _report_urls(caller, cached, lrps)
+
+
+async def _report_urls(caller: Caller, client: "Client", lrps: Sequence[DesiredLrp]) -> None:
     with suppress(DomainError):
         ingress = await client.ingress.get()
         cells = await client.cells.list() if any(each.routes.tcp for each in lrps) else []
@@ -45,6 +51,15 @@ async def report_urls(caller: Caller, client: "Client", lrps: Sequence[DesiredLr
                 net.address = public.get(net.address, net.address)
             for url in service_urls(lrp, rows, ingress, hosts)[:_SHOWN_MAX]:
                 caller.note(f"{name_of(lrp)}: {url}")
+
+
+def url_reads(lrps: Sequence[DesiredLrp], client: "Client") -> Iterator[Awaitable[object]]:
+    """Yield the reads to prefetch for `report_urls`."""
+    yield from (client.ingress.get(), client.machines.addresses())
+    if any(each.routes.tcp for each in lrps):
+        yield client.cells.list()
+    for lrp in filter(_is_on_cell, lrps):
+        yield client.lrps.instances(process_guid=lrp.process_guid)
 
 
 def _is_on_cell(lrp: DesiredLrp) -> bool:
