@@ -78,7 +78,7 @@ class Terminal:
             "PWD": str(self.home),
             "XDG_CONFIG_HOME": str(self.home / "config"),
             "XDG_STATE_HOME": str(self.home / "state"),
-            "PATH": f"{PROGRAM.parent}:{os.environ['PATH']}",
+            "PATH": _search_path(),
             "NO_COLOR": "1",
             "TERM": "dumb",
             **self.extra,
@@ -135,6 +135,13 @@ def _network() -> str:
 
 
 _OWN_NETWORK = _network()
+
+
+def _search_path() -> str:
+    """.venv has links to .cache/bin, which must not hide the versions that `make` puts first."""
+    directories = os.environ["PATH"].split(":")
+    at = next((n for n, each in enumerate(directories) if each.endswith("/.cache/bin")), 0)
+    return ":".join([*directories[:at], str(PROGRAM.parent), *directories[at:]])
 
 
 def new_terminal(home: Path) -> Terminal:
