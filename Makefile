@@ -51,7 +51,7 @@ Variables
   PYTHON=python3.12 the interpreter for .venv (3.11 or newer)
   LIBRARIES=newest  install the newest (or lowest) allowed libraries instead of the locked ones
   PROGRAMS=oldest   SUITE=programs uses the oldest supported programs instead of the newest
-  ENGINE=/directory use dockerd and containerd from this directory instead of Debian's
+  ENGINE=/directory prefer this directory's programs, such as dockerd or haproxy
   DIEGOD_NO_APT=1   never install a Debian package
 endef
 

@@ -40,6 +40,7 @@ _MINUTES = {
     "history": 9,
     "git": 6,
     "round_trips": 4,
+    "router": 4,
     "push": 10,
     "builds": 10,
     "many_services_full": 5,

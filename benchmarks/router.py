@@ -93,7 +93,11 @@ def _http1(to: Ports, *options: str) -> float:
 def _compared(
     method: str, ports: Mapping[str, Ports], measure: Callable[[Ports], float]
 ) -> Iterator[str]:
-    turns = [{name: measure(each) for name, each in ports.items()} for _ in range(_TURNS)]
+    def sustained(to: Ports) -> float:
+        measure(to)  # opens connections, and uses up the burst of the router's log forwarding
+        return measure(to)
+
+    turns = [{name: sustained(each) for name, each in ports.items()} for _ in range(_TURNS)]
     for name in ports:
         yield figure(f"{method}, {name}", median(each[name] for each in turns), "requests/s")
     for name in [*ports][1:]:
@@ -121,7 +125,8 @@ def _plain(directory: Path, app: str, certificate: Path, option: str = "") -> It
 
 @contextmanager
 def _traefik(directory: Path, app: str, certificate: Path) -> Iterator[Ports]:
-    ports, file = Ports(*free_ports(2)), directory / "traefik.yml"
+    ports, file = Ports(*free_ports(2)), directory / "traefik/routes.yml"
+    file.parent.mkdir()  # Traefik watches it, so each line of a log there would slow it down
     route = {"rule": f"Host(`{HOST}`)", "service": "web"}
     routers = {"web": route, "tls": route | {"tls": {}}}
     services = {"web": {"loadBalancer": {"servers": [{"url": f"http://{app}"}]}}}
@@ -140,8 +145,11 @@ def _traefik(directory: Path, app: str, certificate: Path) -> Iterator[Ports]:
 
 @contextmanager
 def _running(*command: str) -> Iterator[None]:
+    """Linux shares CPU time by session, and the router's HAProxy has its own."""
     environment = {"PATH": os.environ["PATH"]}
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, env=environment) as process:
+    with subprocess.Popen(
+        command, stdout=subprocess.DEVNULL, env=environment, start_new_session=True
+    ) as process:
         try:
             yield
         finally:
