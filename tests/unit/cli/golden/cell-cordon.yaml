@@ -41,6 +41,7 @@ cell:
   features:
   - action-trees
   - api-socket
+  - background-processes
   - cache-mounts
   - confined-domains
   - container-options
@@ -51,6 +52,7 @@ cell:
   - exec-overrides
   - exit-success
   - file-content
+  - file-edits
   - file-layers
   - git-polls
   - grants
