@@ -1,9 +1,9 @@
 """Relays local connections to a container."""
 
 import asyncio
+import os
 import socket
 import struct
-import sys
 from collections.abc import Callable, Sequence
 from contextlib import aclosing, suppress
 from typing import TYPE_CHECKING
@@ -27,7 +27,7 @@ _RETRY_S = 0.25
 CHECK_EVERY_S = 15.0
 _ACCESS_LOST = (Reason.PERMISSION_DENIED, Reason.UNAUTHENTICATED)
 #: `struct linger` has two shorts on Windows.
-_RESET = struct.pack("hh" if sys.platform == "win32" else "ii", 1, 0)
+_RESET = struct.pack("hh" if os.name == "nt" else "ii", 1, 0)
 
 
 class PortForwarder:
