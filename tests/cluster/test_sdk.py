@@ -159,8 +159,20 @@ def test_files_are_accessed_with_the_permissions_of_the_user(box):
         box.write(path, "new", user="ann")
     state = box.exec("stat -c '%u:%g %s' /shared /open/shared /open/own; ls -A /open").stdout
     assert state == "0:0 3\n0:0 3\n1000:100 3\nown\nshared\n"
+    box.exec("chown ann /shared; chmod 444 /shared", check=True)
+    box.write("/shared", "own", user="ann", mode=0o400)
+    assert box.exec("stat -c %a /shared; cat /shared").stdout == "400\nown"
     with pytest.raises(sdk.DomainError, match="user 'bob' not found"):
         box.read("/shared", user="bob")
+
+
+def test_a_full_disk_leaves_the_old_content(box):
+    fill = "umask 0; echo old >file; cat /dev/zero >rest; truncate -s 62500K rest"
+    box.exec(fill, workdir="/dev/shm", check=True)
+    for user, content in (("0", NOISE * 4), ("1000", NOISE * 2)):  # by rename, and in place
+        with pytest.raises(OSError, match="No space left"):
+            box.write("/dev/shm/file", content, user=user)
+    assert box.exec("rm rest; ls -A; cat file", workdir="/dev/shm").stdout == "file\nold\n"
 
 
 def test_a_user_namespace_does_not_bypass_permissions(cluster):

@@ -94,15 +94,33 @@ def _set_attributes(new: int, path: str, before: os.stat_result | None, mode: in
 
 
 def _overwrite(path: str, before: os.stat_result, content: IO[bytes], mode: int | None) -> None:
-    with open(os.open(path, os.O_WRONLY | os.O_NONBLOCK | os.O_NOCTTY), "wb") as file:
+    with open(_open_for_writing(path, before), "wb") as file:
         opened = os.fstat(file.fileno())
         if not (os.path.samestat(opened, before) and stat.S_ISREG(opened.st_mode)):
             raise _error(errno.ESTALE, path)  # a process has replaced it, perhaps with a device
         if mode is not None and mode != stat.S_IMODE(before.st_mode):
             os.fchmod(file.fileno(), mode)
+        try:
+            if size := content.tell():  # a full disk must not leave a part of the content
+                os.posix_fallocate(file.fileno(), 0, size)
+        except OSError as error:
+            if error.errno in (errno.ENOSPC, errno.EDQUOT):  # not every file system supports it
+                file.truncate(opened.st_size)
+                raise
         content.seek(0)
         shutil.copyfileobj(content, file, _PIECE_BYTES)
         file.truncate()
+
+
+def _open_for_writing(path: str, before: os.stat_result) -> int:
+    flags = os.O_WRONLY | os.O_NONBLOCK | os.O_NOCTTY
+    if os.access(path, os.W_OK):
+        return os.open(path, flags)
+    os.chmod(path, stat.S_IMODE(before.st_mode) | stat.S_IWUSR)  # its owner has passed a mode
+    try:
+        return os.open(path, flags)
+    finally:
+        os.chmod(path, stat.S_IMODE(before.st_mode))
 
 
 def _error(number: int, path: str) -> OSError:

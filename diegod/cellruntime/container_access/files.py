@@ -17,14 +17,16 @@ from diegod.rootfs.identity import identify
 from diegod.v1.container_pb2 import FileTransfer
 
 _ARCHIVER = "diegod.cellruntime.container_access.archiver"
-_CLEANUP_S = 0.5
+#: How long a cancelled archiver may continue. An edit must not stop while it overwrites a file.
+_CLEANUP_S, _EDIT_S = 0.5, 30.0
 _ACCOUNTS_BYTES_MAX = 1 << 20
 
 
 class Archiver:
     """Implements `ExecProcess`."""
 
-    def __init__(self, process: asyncio.subprocess.Process) -> None:
+    def __init__(self, process: asyncio.subprocess.Process, cleanup_s: float) -> None:
+        self._cleanup_s = cleanup_s
         self._process = process
         self.error_code = ""  # after `wait`, such as "ENOENT"
 
@@ -41,7 +43,7 @@ class Archiver:
 
     async def kill(self) -> None:
         with suppress(TimeoutError):  # at the end of its input, it removes its temporary file
-            await asyncio.wait_for(self._process.wait(), _CLEANUP_S)
+            await asyncio.wait_for(self._process.wait(), self._cleanup_s)
         with suppress(ProcessLookupError):
             self._process.send_signal(signal.SIGKILL)
         await self._process.wait()
@@ -76,7 +78,7 @@ async def start_archiver(
     finally:
         for each in opened:
             os.close(each)
-    return Archiver(process)
+    return Archiver(process, _EDIT_S if transfer.write and transfer.content else _CLEANUP_S)
 
 
 def _as_user(files: FileAccess, name: str) -> FileAccess:
@@ -89,5 +91,7 @@ def _as_user(files: FileAccess, name: str) -> FileAccess:
         (read_beginning(root, each, _ACCOUNTS_BYTES_MAX) or b"").decode(errors="replace")
         for each in ("etc/passwd", "etc/group")
     )
-    user = identify(name, passwd, group)
+    # As for a command, the groups that the definition adds apply to every user.
+    own = (files.gid, *identify(str(files.uid), passwd, group).groups)
+    user = identify(name, passwd, group, [str(gid) for gid in files.groups if gid not in own])
     return replace(files, uid=user.uid, gid=user.gid, groups=user.groups)
