@@ -1,6 +1,7 @@
 """The SDK's connection for asyncio: commands, sandboxes and deployments."""
 
 import asyncio
+import re
 from collections.abc import AsyncGenerator, Iterable
 from contextlib import aclosing
 from types import TracebackType
@@ -34,8 +35,7 @@ from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 
 _REQUEST_TIMEOUT_S = 30.0
-#: The guid of a sandbox starts with this.
-_SANDBOX = "sandbox"
+_SANDBOX_GUID = re.compile("sandbox-[0-9a-f]{12}")
 _SANDBOX_MEMORY_MB = 512
 #: The record of a sandbox that has ended explains for this long why.
 _SANDBOX_RETENTION_MS = 60_000
@@ -139,7 +139,7 @@ class AsyncCluster(Deployments, AppMethods, DatabaseMethods):
         It runs until `close` or the end of its `with` block, and at most for `timeout`, even if
         this program has exited. `internet` and `workloads` select what it can reach.
         """
-        guid = self.client.tasks.new_guid().replace("task", _SANDBOX, 1)
+        guid = self.client.tasks.new_guid().replace("task", "sandbox", 1)
         task = task_of(guid, self.client.domain, image, (), settings)
         task.action.run.path, task.action.run.args[:] = "sleep", [_IDLE_S]
         task.memory_mb = task.memory_mb or _SANDBOX_MEMORY_MB
@@ -165,7 +165,7 @@ class AsyncCluster(Deployments, AppMethods, DatabaseMethods):
         Raises StoppedError if there is none, or the exception for the cause of its end.
         """
         task = await self._named(name)
-        if task is None or not task.task_guid.startswith(_SANDBOX):
+        if task is None:
             raise StoppedError(
                 f"sandbox {name!r} does not exist in domain {caller_domain(self.client)}"
             )
@@ -207,12 +207,13 @@ class AsyncCluster(Deployments, AppMethods, DatabaseMethods):
         return checked(result) if check else result
 
     async def _named(self, name: str) -> Task | None:
-        return await or_none(self.client.tasks.get(name, in_domain=caller_domain(self.client)))
+        task = await or_none(self.client.tasks.get(name, in_domain=caller_domain(self.client)))
+        return task if task is not None and _SANDBOX_GUID.fullmatch(task.task_guid) else None
 
     async def _free_name(self, name: str) -> None:
         """Delete the record of an expired sandbox with this name."""
         task = await self._named(name)
-        if task is None or not task.task_guid.startswith(_SANDBOX):
+        if task is None:
             return
         if task.state in (Task.PENDING, Task.RUNNING):
             why = f"sandbox {name} already exists. To use it, call find_sandbox({name!r})"

@@ -30,19 +30,20 @@ class RestartingCell:
 
 
 @pytest.mark.parametrize(
-    ("later", "expected"),
+    ("streams", "expected"),
     [
-        ([[DOWN]] * 20 + [[b"12"]], (b"12", False)),
-        ([[], [b"12"]], (b"12", False)),  # a starting agent of release 0.4
-        ([[DOWN]], (b"1", True)),
+        ([[b"1", DOWN]] * 20 + [[b"12"]], (b"12", False)),
+        ([[], [b"12"]], (b"12", False)),
+        ([[b"1", DOWN], [], [b"12"]], (b"12", False)),  # a starting agent of release 0.4
+        ([[b"1", DOWN], [DOWN]], (b"1", True)),
     ],
 )
-async def test_output_after_a_restart_of_the_agent(later, expected, monkeypatch):
+async def test_output_after_a_restart_of_the_agent(streams, expected, monkeypatch):
     monkeypatch.setattr(logs, "_PAUSE_S", 0)
     monkeypatch.setattr(task_follower, "_RETRY_S", 0)
     if expected[1]:
         monkeypatch.setattr(task_follower, "_OUTPUT_SILENCE_S", 0.05)
-    client = Client.over(Connection(RestartingCell([[b"1", DOWN], *later]), close=None))
+    client = Client.over(Connection(RestartingCell([*streams]), close=None))
     caller, output = ProgramCaller(client, None), bytearray()
     follower = task_follower.TaskFollower(caller, client, "t", lambda _, data: output.extend(data))
     await follower.follow()
