@@ -167,7 +167,7 @@ def equivalent(arguments: Sequence[str]) -> str:
         return ""
     values = {"APP": [app or "APP", *(("-d", domain) if domain else ())]}
     values["diegod"] = ["diegod", "--context", context] if context else []
-    values["TYPE=N"] = [each for each in words if re.fullmatch(r"\w[\w-]*=[0-9]+", each)]
+    values["TYPE=N"] = re.findall(r"(?<!\S)(\w[\w-]*=[0-9]+)(?![^ :])", " ".join(words))
     if words[0] in ("run", "run:detached"):
         values["COMMAND"] = words[2:] if words[1:2] == ["--"] else words[1:]
     template = _template(words, has_app=bool(app))
@@ -189,6 +189,9 @@ def _template(words: Sequence[str], *, has_app: bool) -> str:
     template = next((known[key] for key in keys if key in known), "")
     if template == _APP_COMMANDS["rollback"] and re.fullmatch("v?[0-9]+", second):
         return f"{template} --to {second.removeprefix('v')}"
+    process = re.fullmatch(r"(\w[\w-]*)(\.[0-9]+)?", second)  # such as worker.1
+    if process and template in (_APP_COMMANDS[each] for each in ("restart", "start", "stop")):
+        return f"{template} --process {process[1]}"
     return template
 
 

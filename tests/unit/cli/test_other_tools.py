@@ -76,6 +76,9 @@ def test_the_error_ends_with_the_equivalent(line: str, command: str, run: Run) -
     ("line", "hint"),
     [
         ("rollout undo deployment/web", '"rollout". Use diegod lrp rollback NAME'),
+        ("ps:stop worker -a shop", "diegod app stop shop --process worker"),
+        ("ps:restart worker.1 -a shop", "diegod app restart shop --process worker"),
+        ("ps:scale web=2:standard-2x worker=1 -a shop", "diegod app scale shop web=2 worker=1"),
         ("apply -f web.yaml", "Use diegod apply FILE"),
         ("ps -n shop", "Did you mean --domain?"),
         ("app logs -a shop", "without -a"),
