@@ -111,12 +111,23 @@ class RemoteProgram:
         self._side.has_dealt_with(reply.number)
 
     async def _connection(self) -> AsyncIterator[ExecReply]:
+        """A new command's input waits for the cell's first reply.
+
+        If a request is being sent when a member rejects the call, gRPC replaces the reason with an
+        internal error. It would then be unknown whether the command has started.
+        """
+        may_send = asyncio.Event()
+        if self._begin.goes_on or self._begin.HasField("forward"):
+            may_send.set()
+
         async def requests() -> AsyncIterator[ExecRequest]:
             yield ExecRequest(begin=self._begin, received=self._side.dealt_with)
+            await may_send.wait()
             async for request in self._side.over_connection(lambda: self.end is not None):
                 yield request
 
         async for reply in self._cluster.duplex(_METHOD, requests()):
+            may_send.set()
             yield reply
 
     async def __aenter__(self) -> Self:
