@@ -121,7 +121,7 @@ class SyncProcess(_Blocking[AsyncProcess]):
 
 
 class SyncForward(_Blocking[AsyncForward]):
-    """A local port that leads to a port of a sandbox."""
+    """A local port that is forwarded to a port of a sandbox."""
 
     def __init__(self, inner: AsyncForward) -> None:
         super().__init__(inner)

@@ -1,4 +1,4 @@
-"""A port on this machine's loopback address that leads to a port of a sandbox."""
+"""A port on this machine's loopback address that is forwarded to a port of a sandbox."""
 
 import asyncio
 import socket
@@ -24,7 +24,7 @@ class AsyncForward:
             try:
                 await forwarder.run([(listener, port)])
             except* DomainError as errors:
-                caller.warn(f"port {port} is no longer forwarded: {errors.exceptions[0]}")
+                caller.warn(f"the forward to port {port} has stopped: {errors.exceptions[0]}")
 
         self._serving = asyncio.create_task(serve())
         self._serving.add_done_callback(lambda _: listener.close())

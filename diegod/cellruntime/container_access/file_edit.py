@@ -21,7 +21,7 @@ _DENIED = (errno.EACCES, errno.EPERM, errno.EROFS)
 
 
 def replace_content(path: str, source: IO[bytes], size: int, mode: int | None) -> None:
-    """Write `size` bytes to the file that `path` leads to. Raises OSError.
+    """Write `size` bytes to the file at `path`, following links. Raises OSError.
 
     The file is unchanged until all content has arrived. If a rename is not permitted, or would
     change the owner, the file is then overwritten in place.
