@@ -141,7 +141,9 @@ def _without_details(call: grpc.aio.AioRpcError, address: str) -> DomainError:
         return DomainError(
             Reason.UNIMPLEMENTED, f"{address} runs an older version of diegod: {text}"
         )
-    if code in _NOT_CARRIED_OUT or text.startswith(_REQUEST_TOO_LARGE):
+    if text.startswith(_REQUEST_TOO_LARGE):
+        return DomainError(Reason.INVALID_REQUEST, f"the request is too large ({text})")
+    if code in _NOT_CARRIED_OUT:
         return DomainError(Reason.PERMISSION_DENIED, f"{address}: {text}")
     if code is grpc.StatusCode.UNAVAILABLE and _never_connected(text):
         return NotConnectedError(

@@ -475,7 +475,7 @@ async def test_an_oversized_request_is_rejected_with_a_one_line_error(stage: Sta
     larger = c.Command(cause="x" * (BULK_BYTES_MAX + 1))
     with pytest.raises(DomainError) as refused:
         await stage.clients.submit("cell/a", larger)
-    assert refused.value.applied == "no"
+    assert (refused.value.reason, refused.value.applied) == (Reason.INVALID_REQUEST, "no")
     assert "\n" not in refused.value.message
 
 

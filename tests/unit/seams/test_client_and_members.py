@@ -136,8 +136,8 @@ class Failed(grpc.aio.AioRpcError):
     [
         ("CLIENT: Received message larger than max (20 vs. 10)", Reason.UNKNOWN_OUTCOME),
         ("SERVER: Sent message larger than max (20 vs. 10)", Reason.UNKNOWN_OUTCOME),
-        ("SERVER: Received message larger than max (20 vs. 10)", Reason.PERMISSION_DENIED),
-        ("CLIENT: Sent message larger than max (20 vs. 10)", Reason.PERMISSION_DENIED),
+        ("SERVER: Received message larger than max (20 vs. 10)", Reason.INVALID_REQUEST),
+        ("CLIENT: Sent message larger than max (20 vs. 10)", Reason.INVALID_REQUEST),
     ],
 )
 def test_a_write_with_an_oversized_reply_has_an_unknown_outcome(
@@ -180,8 +180,8 @@ async def test_grpcs_size_errors_contain_the_text_that_the_client_matches() -> N
             ]
             assert said == [
                 Reason.UNKNOWN_OUTCOME,
-                Reason.PERMISSION_DENIED,
-                Reason.PERMISSION_DENIED,
+                Reason.INVALID_REQUEST,
+                Reason.INVALID_REQUEST,
             ]
     finally:
         await server.stop(0)
