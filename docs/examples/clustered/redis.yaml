@@ -33,6 +33,7 @@ check_definition:
   readiness_checks:
     - command_check: {path: sh, args: [-c, "redis-cli info replication | grep -q ^role:master"]}
       interval_ms: 1000
+      timeout_ms: 10000  # so that the primary stays ready on a busy machine
       failure_threshold: 2
 update: {allow_standbys: true, progress_deadline_ms: 120000}
 ---
