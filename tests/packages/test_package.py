@@ -82,3 +82,22 @@ def test_the_package_works_starts_no_service_and_keeps_data_on_purge(
     assert "KillMode=process" in said
     after = set(os.listdir("/etc/systemd/system")) if Path("/etc/systemd/system").exists() else ()
     assert after == before
+
+
+@pytest.mark.parametrize(
+    ("setup", "remaining"),
+    [
+        ("mkdir diegod", ""),
+        ("mkdir diegod; mount -t tmpfs none diegod", "diegod\n"),
+        ("mkdir /run/data; ln -s /run/data diegod", "diegod\n"),
+    ],
+    ids=["directory", "mount point", "link"],
+)
+def test_a_purge_succeeds_with_any_empty_data_directory(package, tmp_path, setup, remaining):
+    script = f"""
+        cd /var/lib; {setup}
+        dpkg --force-depends -i /run/diegod.deb >/dev/null
+        dpkg --purge diegod >/dev/null
+        ls -d diegod 2>/dev/null || true
+        """
+    assert _in_copy(package, tmp_path, script) == remaining
