@@ -134,8 +134,10 @@ def test_a_failed_preflight_check_changes_no_machine(module_site, laptop):
 
 
 def test_an_unfinished_drain_is_cancelled(laptop):
-    laptop.run("diegod lrp run pinned --on m2 -- sleep 9999")
-    rejected(laptop, "m2 --wait-timeout 15s", 1, "pinned/0", "--ignore drain", f"{REBOOT} m2")
+    laptop.run("diegod task run --detach --on m2 -- sleep 9999")
+    rejected(
+        laptop, "m2 --wait-timeout 15s", 1, "has not finished", "--ignore drain", f"{REBOOT} m2"
+    )
     assert not is_any_cordoned(laptop)
     wait_until_healthy(laptop)
     process = laptop.start(f"{REBOOT} m2", stderr=subprocess.PIPE, start_new_session=True)
