@@ -17,7 +17,9 @@ from tests.packages.machines.rented_servers import (
     DEBIAN_12,
     DEBIAN_13,
     boot_rented,
+    install_packages,
     package_mirror,
+    use_mirror,
     use_rust_tools,
 )
 from tests.packages.pages import follow, steps
@@ -73,12 +75,24 @@ def replace_internet(stack, site, server, directory):
     server.run("mkdir -p /etc/diegod/conf.d; cat > /etc/diegod/conf.d/test.toml", input=settings)
 
 
-@pytest.mark.ci
-def test_the_readme_deploys_an_app_with_a_database_on_debian_13(site, stack, tmp_path):
+def install_client_with_pipx(laptop):
+    """Replace the package with a client from a checkout, and then delete that checkout."""
+    laptop.run("dpkg --purge diegod; ! command -v diegod")
+    install_packages(laptop, DEBIAN_12, "pipx")
+    use_mirror(laptop, DEBIAN_12)
+    tree.copy_to(laptop.path("/root/checkout"))
+    laptop.run("cd checkout; PIPX_BIN_DIR=/usr/local/bin pipx install .", timeout_s=600)
+    laptop.run("rm -r checkout")
+
+
+@pytest.mark.parametrize("client", [pytest.param("package", marks=pytest.mark.ci), "pipx"])
+def test_the_readme_deploys_an_app_with_a_database_on_debian_13(site, stack, tmp_path, client):
     """The server is the smallest one, is behind NAT, and has Ubuntu's sudo and coreutils."""
     cloud = Cloud(site)
     laptop, server = cloud.laptop, boot_rented(site, "m1", 1, DEBIAN_13, **SMALLEST)
     cloud.publish(server, PUBLIC)
+    if client == "pipx":
+        install_client_with_pipx(laptop)
     use_rust_tools(server)
     shutil.copytree(tree.ROOT / APP, laptop.path(f"/root/{APP}"))
     replace_internet(stack, site, server, tmp_path)

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -66,3 +67,11 @@ def _python() -> Iterator[Path]:
 
 def _is_product(path: Path) -> bool:
     return re.match(r"(plugins/\w+/diegod_\w+|diegod)/", name_of(path)) is not None
+
+
+def copy_to(directory: Path) -> None:
+    """Copy the working tree's files, without those that Git ignores."""
+    for path in all_files():
+        copy = directory / path.relative_to(ROOT)
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy2(path, copy)

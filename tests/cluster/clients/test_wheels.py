@@ -5,7 +5,6 @@ The most common packaging bug is a dependency on a file that exists only in the 
 
 import email
 import json
-import shutil
 import subprocess
 import sys
 import sysconfig
@@ -43,10 +42,7 @@ def wheels(tmp_path_factory: pytest.TempPathFactory) -> list[Path]:
 def checkout(tmp_path_factory: pytest.TempPathFactory) -> str:
     """The path of a copy of this working tree."""
     folder = tmp_path_factory.mktemp("checkout") / "diegod"
-    for path in tree.all_files():
-        copy = folder / path.relative_to(tree.ROOT)
-        copy.parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy2(path, copy)
+    tree.copy_to(folder)
     return str(folder)
 
 
