@@ -4,5 +4,5 @@
 
 Both clusters have three members, use TLS everywhere, and flush every write to the same disk. They
 are measured alternately, so that a busy machine affects both. There are no assertions: each row
-reports whether its goal was met. `docs/benchmarks.md` has a full run.
+reports whether its goal was met. `docs/benchmarks.md` has results.
 """

@@ -1,4 +1,4 @@
-"""The size parameters of a run. `docs/benchmarks.md` uses the defaults."""
+"""The size parameters of a run."""
 
 from dataclasses import dataclass
 
