@@ -23,7 +23,7 @@ pytestmark = pytest.mark.long
 
 #: The first seeds, which detect the mutants in `tests/mutants/system.py`, and seeds that have found
 #: bugs. They are split into chunks for parallel workers. `make sim` runs many more.
-CHUNKS = [(1, 2, 3, 4), (182, 196, 212, 50022)]
+CHUNKS = [(1, 2, 3, 4), (182, 196, 212, 50022), (52043,)]
 #: Faults in such quick succession that a few seeds have every kind.
 DENSE = Weather(COMMON.weights, pause_s=(0.1, 1.0))
 

@@ -179,14 +179,14 @@ def _of_global(ring: "Ring", lrp: DesiredLrp, running: Running) -> Iterator[str]
     if len(set(cells)) < len(cells) or len(indexes) < len(running):
         yield f"{lrp.process_guid} runs on {cells} as {sorted(indexes)}"
     for cell in open_cells(ring):
-        if cell.name not in cells and _fits_after_tasks(cell, lrp):
+        if cell.name not in cells and _fits_soon(cell, lrp):
             yield f"{lrp.process_guid} does not run on {cell.name}"
 
 
 def _waits_for_room(ring: "Ring", lrp: DesiredLrp, running: Running) -> bool:
     """Whether a cell lacks the capacity for its instance of a GLOBAL LRP."""
     cells = dict.fromkeys(name for _, name in running)
-    short = [c for c in open_cells(ring) if c.name not in cells and not _fits_after_tasks(c, lrp)]
+    short = [c for c in open_cells(ring) if c.name not in cells and not _fits_soon(c, lrp)]
     ring.counts["short of room"] += len(short)
     return bool(short)
 
@@ -205,7 +205,7 @@ def _excused(ring: "Ring", lrp: DesiredLrp, indexes: list[int]) -> bool:
     if lrp.needs.network_of or lrp.needs.published_ports:
         missing = (index for index in range(lrp.instances) if index not in indexes)
         cells = [c for i in missing for c in network_mode_check.possible_cells(ring, lrp, i, cells)]
-    if any(_fits_after_tasks(cell, lrp) for cell in cells):
+    if any(_fits_soon(cell, lrp) for cell in cells):
         return False
     ring.counts["short of room"] += 1
     return True
@@ -245,9 +245,13 @@ def has_room(cell: "SimCell", needs: PlacementNeeds) -> bool:
     return _fits(cell, needs, cell.host.specs())
 
 
-def _fits_after_tasks(cell: "SimCell", lrp: DesiredLrp) -> bool:
-    """Tasks do not excuse a missing instance: it must start when they have finished."""
-    return _fits(cell, lrp.needs, [*filter(is_instance, cell.host.specs())])
+def _fits_soon(cell: "SimCell", lrp: DesiredLrp) -> bool:
+    """A short task does not excuse a missing instance, which must start when it has finished.
+
+    The slow task does, because it runs for longer than the cluster has to converge.
+    """
+    lasting = [s for s in cell.host.specs() if is_instance(s) or s.handle.startswith(f"t-{SLOW}-")]
+    return _fits(cell, lrp.needs, lasting)
 
 
 def _fits(cell: "SimCell", needs: PlacementNeeds, specs: Sequence[ContainerSpec]) -> bool:
