@@ -49,7 +49,7 @@ _MINUTES = {
     "builds": 10,
     "many_services_full": 5,
     "slices": 5,
-    "compare": 8,
+    "compare": 14,
     "bbs": 20,
 }
 _SHORT_MINUTES = 2
