@@ -40,12 +40,14 @@ KINDS = {
     "format-3": _FIRST_KINDS | {"volume", "secret", "login", "user", "imported_image"},
     "format-4": _FORMAT_4_KINDS,
     "format-5": _FORMAT_4_KINDS,
+    "format-6": _FORMAT_4_KINDS,
 }
 STATES = {
     "format-2": {"PENDING", "RUNNING", "COMPLETED", "RESOLVING"},
     "format-3": {"PENDING", "RUNNING", "COMPLETED"},
     "format-4": {"PENDING", "RUNNING", "COMPLETED"},
     "format-5": {"PENDING", "RUNNING", "COMPLETED"},
+    "format-6": {"PENDING", "COMPLETED"},
 }
 
 
