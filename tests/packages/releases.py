@@ -13,7 +13,8 @@ from tests.repo import tree
 FORMAT_3_COMMIT = "350641a"
 FORMAT_4_COMMIT = "77aff79"
 FORMAT_5_COMMIT = "920c60d"
-PREVIOUS_RELEASE = FORMAT_5_COMMIT
+FORMAT_6_COMMIT = "eabdaa4"
+PREVIOUS_RELEASE = FORMAT_6_COMMIT
 
 
 def package_of(commit: str, directory: Path) -> Path:

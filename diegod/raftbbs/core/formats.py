@@ -41,6 +41,7 @@ differ and one of them is quarantined. So each change to a rule applies only fro
         subjects. A cell retains a routed subnet that has a conflict if no other one is free.
         A prune removes an unused built image or file layer even if it was stored recently.
         A domain can be confined.
+    7   A route can redirect to HTTPS from the moment that it has a certificate.
 
 A rule checks `view.cluster_format() >= FORMAT_3`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster
@@ -63,6 +64,7 @@ FORMAT_3 = 3
 FORMAT_4 = 4
 FORMAT_5 = 5
 FORMAT_6 = 6
+FORMAT_7 = 7
 
 
 def supports_health(view: View) -> bool:
