@@ -221,10 +221,14 @@ class AppConfig(_message.Message):
     MANIFEST_FIELD_NUMBER: _builtins.int
     REMOVED_ROUTES_FIELD_NUMBER: _builtins.int
     DATABASE_VARIABLES_FIELD_NUMBER: _builtins.int
+    IS_COPY_FIELD_NUMBER: _builtins.int
+    OWN_VARIABLES_FIELD_NUMBER: _builtins.int
     release_command: _builtins.str
     """A shell command that runs once before the rollout. Empty: none"""
     no_route: _builtins.bool
     """Do not give `web` a default route"""
+    is_copy: _builtins.bool
+    """The manifest names another app"""
     @_builtins.property
     def environment_variables(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]: ...
     @_builtins.property
@@ -275,6 +279,10 @@ class AppConfig(_message.Message):
     def database_variables(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The variables that the app's framework needs from a binding, in addition to DATABASE_URL"""
 
+    @_builtins.property
+    def own_variables(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Of a copy: the variables and secret paths that an operator has set. The manifest does not change them"""
+
     def __init__(
         self,
         *,
@@ -294,10 +302,12 @@ class AppConfig(_message.Message):
         manifest: Global___AppConfig | None = ...,
         removed_routes: _abc.Iterable[_definition_pb2.HttpRoute] | None = ...,
         database_variables: _abc.Iterable[_builtins.str] | None = ...,
+        is_copy: _builtins.bool = ...,
+        own_variables: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "manifest", b"manifest", "routes", b"routes"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "database_variables", b"database_variables", "environment_variables", b"environment_variables", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "processes", b"processes", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "database_variables", b"database_variables", "environment_variables", b"environment_variables", "is_copy", b"is_copy", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "own_variables", b"own_variables", "processes", b"processes", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -546,6 +556,7 @@ class BuildConfig(_message.Message):
     MEMORY_MB_FIELD_NUMBER: _builtins.int
     TIMEOUT_MS_FIELD_NUMBER: _builtins.int
     BUILDPACKS_FIELD_NUMBER: _builtins.int
+    OWN_VARIABLES_FIELD_NUMBER: _builtins.int
     builder: _builtins.str
     """Empty: detect it"""
     base_image: _builtins.str
@@ -564,6 +575,10 @@ class BuildConfig(_message.Message):
     def buildpacks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Only in `manifest`: the builders that its buildpacks correspond to"""
 
+    @_builtins.property
+    def own_variables(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """As in AppConfig"""
+
     def __init__(
         self,
         *,
@@ -574,10 +589,11 @@ class BuildConfig(_message.Message):
         memory_mb: _builtins.int | None = ...,
         timeout_ms: _builtins.int | None = ...,
         buildpacks: _abc.Iterable[_builtins.str] | None = ...,
+        own_variables: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb", "_timeout_ms", b"_timeout_ms", "memory_mb", b"memory_mb", "timeout_ms", b"timeout_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb", "_timeout_ms", b"_timeout_ms", "base_image", b"base_image", "builder", b"builder", "buildpacks", b"buildpacks", "environment_variables", b"environment_variables", "memory_mb", b"memory_mb", "secrets", b"secrets", "timeout_ms", b"timeout_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb", "_timeout_ms", b"_timeout_ms", "base_image", b"base_image", "builder", b"builder", "buildpacks", b"buildpacks", "environment_variables", b"environment_variables", "memory_mb", b"memory_mb", "own_variables", b"own_variables", "secrets", b"secrets", "timeout_ms", b"timeout_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__memory_mb: _TypeAlias = _typing.Literal["memory_mb"]  # noqa: Y015
     _WhichOneofArgType__memory_mb: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb"]  # noqa: Y015

@@ -758,6 +758,7 @@ class GitReply(_message.Message):
     PREVIEW_OBSTACLE_FIELD_NUMBER: _builtins.int
     WEBHOOK_URL_FIELD_NUMBER: _builtins.int
     IS_READABLE_FIELD_NUMBER: _builtins.int
+    PREVIEW_ACCESS_FIELD_NUMBER: _builtins.int
     poll_error: _builtins.str
     obstacle: _builtins.str
     """Why no deployment can start"""
@@ -767,6 +768,8 @@ class GitReply(_message.Message):
     """Empty if the cluster does not serve the dashboard"""
     is_readable: _builtins.bool
     """The last poll has listed the repository, even if that lacks the branch"""
+    preview_access: _builtins.str
+    """Why the previews reject clients. Empty: the app is open to all"""
     @_builtins.property
     def connection(self) -> Global___GitConnection: ...
     @_builtins.property
@@ -783,10 +786,11 @@ class GitReply(_message.Message):
         preview_obstacle: _builtins.str = ...,
         webhook_url: _builtins.str = ...,
         is_readable: _builtins.bool = ...,
+        preview_access: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["connection", b"connection", "polled_at", b"polled_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["connection", b"connection", "is_readable", b"is_readable", "obstacle", b"obstacle", "poll_error", b"poll_error", "polled_at", b"polled_at", "preview_obstacle", b"preview_obstacle", "webhook_url", b"webhook_url"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["connection", b"connection", "is_readable", b"is_readable", "obstacle", b"obstacle", "poll_error", b"poll_error", "polled_at", b"polled_at", "preview_access", b"preview_access", "preview_obstacle", b"preview_obstacle", "webhook_url", b"webhook_url"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
