@@ -14,6 +14,8 @@ from diegod.v1.git_pb2 import GitJob
 
 _TIMEOUT_S = 1200.0
 _RETRY_S = 3.0
+#: The limits of Linux.
+_LINK_HOPS_MAX, _PATH_BYTES_MAX = 40, 4096
 
 
 async def check_out(job: GitJob, directory: Path) -> GitCommit:
@@ -82,7 +84,24 @@ def remove_escaping_links(directory: Path) -> list[str]:
 def _escaping_links(top: Path) -> Iterator[str]:
     for parent, directories, files in os.walk(top):
         for link in filter(Path.is_symlink, (Path(parent, x) for x in (*directories, *files))):
-            target = Path(os.path.realpath(link))
-            is_readable = os.path.exists(link) or target.is_relative_to("/proc")
-            if is_readable and not target.is_relative_to(top):
+            target = _fixed_target(link)
+            if target is None or (os.path.exists(link) and not target.is_relative_to(top)):
                 yield str(link.relative_to(top))
+
+
+def _fixed_target(link: Path) -> Path | None:
+    """Resolve a link. Return None if its target can change, or is too long to check.
+
+    The links in /proc depend on the reader's working directory and open files. `realpath` does not
+    report that it has passed one, and treats a path that is too long as a regular file.
+    """
+    path, remaining, hops = link.parent, [link.name], 0
+    while remaining and hops <= _LINK_HOPS_MAX:
+        part = remaining.pop()
+        path = path.parent if part == ".." else path / part.replace("//", "/")
+        if path.is_relative_to("/proc") or len(bytes(path)) >= _PATH_BYTES_MAX:
+            return None
+        if os.path.islink(path):
+            remaining += reversed(path.readlink().parts)
+            path, hops = path.parent, hops + 1
+    return path

@@ -35,3 +35,26 @@ def test_only_links_to_existing_files_outside_the_checkout_are_removed(tmp_path)
         (top / name).symlink_to(target)
     assert remove_escaping_links(top) == [*removed]
     assert {each.name for each in top.iterdir()} == {"file", *retained}
+
+
+def test_links_through_proc_are_removed_wherever_they_point_now(tmp_path, monkeypatch):
+    (top := tmp_path / "checkout").mkdir()
+    (tmp_path / "secret").touch()
+    monkeypatch.chdir("/")  # the runner enters the checkout later
+    links = {
+        "a": "/proc/self/cwd/../secret",
+        "b": "//proc/thread-self/cwd/../secret",
+        "c": "/dev/fd/../cwd/../secret",
+        "d": "../" * len(top.parts) + "proc/self/cwd/../secret",
+        "e": "a",
+        "f": f"/proc/self/cwd{top}",
+    }
+    for name, target in links.items():
+        (top / name).symlink_to(target)
+    assert remove_escaping_links(top) == [*links]
+
+
+def test_a_link_whose_resolved_path_is_too_long_to_check_is_removed(tmp_path):
+    (top := tmp_path / "checkout").mkdir()
+    (top / "long").symlink_to("/".join(["d" * 200] * 20) + "/" + "d" * 70)
+    assert remove_escaping_links(top) == ["long"]
