@@ -26,6 +26,7 @@ from diegod.specs.apps.config import (
     retain_instances,
     unset_variables,
 )
+from diegod.specs.apps.copy_values import record_own_variables
 from diegod.specs.apps.retained import retain_settings
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -86,7 +87,8 @@ async def change_variables(
         merge_environment(release.config, given)
         for note in add_framework_variables(release.config, name):
             caller.note(f"note: {note}")
-        if not (changed := changed_variables(current.config, release.config)):
+        own = record_own_variables(release.config, given) if release.config.is_copy else ()
+        if not (changed := sorted({*changed_variables(current.config, release.config), *own})):
             caller.note(f"{locked.name}: no change")
             return None
         release.description = f"env {shortened(', '.join(changed))}"

@@ -1,8 +1,7 @@
 """Reads a source directory, and decides how it is built and run. It does not use the cluster."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 
 from diegod.builders.app_source import AppSource
@@ -25,13 +24,16 @@ from diegod.specs.apps.config import (
     AUTO,
     IMAGE_COMMAND,
     AppConfigError,
+    MergedConfig,
     commands_of,
     merge_config,
 )
+from diegod.specs.apps.copy_values import retain_own_values
 from diegod.specs.apps.definitions import DOCKERFILE_BUILDER
 from diegod.specs.apps.procfile import PROCFILE, Procfile, ProcfileError, parse_procfile
 from diegod.specs.apps.profile_scripts import add_profile_scripts
 from diegod.v1.app_pb2 import AppConfig, AppProcess, Release
+from diegod.v1.record_pb2 import DesiredLrp
 
 _NOTE_CHARACTERS_MAX = 1000
 
@@ -54,23 +56,32 @@ def prepare_push(
     unset: Sequence[str],
     present: AppConfig | None = None,
     bindings: Sequence[BindingRequest] = (),
+    lrps: Sequence[DesiredLrp] = (),
 ) -> PreparedPush:
     """Decide how the source is built and run. Raises DeployError.
 
     `current` is the app's release. `present` has the app's volumes and schedules, so that no note
     suggests them again.
     """
-    previous = current.config if current else None
-    try:
-        if not target.image:
-            return _from_source(target, current, flags, unset, present or AppConfig(), bindings)
+    previous = current.config if current else AppConfig()
+
+    def merge(detected: Mapping[str, str], procfile: Procfile | None) -> MergedConfig:
         merged = merge_config(
             previous=previous,
-            detected=IMAGE_COMMAND,
+            detected=detected,
+            procfile=procfile,
             manifest=target.manifest,
             flags=flags,
             unset=unset,
         )
+        is_copy = previous.is_copy if target.manifest is None else target.is_copy
+        notes = retain_own_values(merged.config, previous, flags, unset, lrps) if is_copy else []
+        return MergedConfig(merged.config, (*merged.notes, *notes))
+
+    try:
+        if not target.image:
+            return _from_source(target, current, flags, merge, present or AppConfig(), bindings)
+        merged = merge(IMAGE_COMMAND, None)
         merged.config.database_variables.extend(JAVA_VARIABLES)
         notes = [*merged.notes, *apply_requests(merged.config, target.name, bindings)]
         return PreparedPush(merged.config, notes, "push of an image")
@@ -83,21 +94,13 @@ def _from_source(
     target: PushTarget,
     current: Release | None,
     flags: AppConfig,
-    unset: Sequence[str],
+    merge: Callable[[Mapping[str, str], Procfile], MergedConfig],
     present: AppConfig,
     bindings: Sequence[BindingRequest],
 ) -> PreparedPush:
-    directory, previous = target.directory, current.config if current else None
+    directory = target.directory
     procfile = _procfile(directory)
-    merge = partial(
-        merge_config,
-        previous=previous,
-        procfile=procfile,
-        manifest=target.manifest,
-        flags=flags,
-        unset=unset,
-    )
-    specified = merge(detected=IMAGE_COMMAND).config
+    specified = merge(IMAGE_COMMAND, procfile).config
     is_new_app = current is None or current.state != Release.CURRENT
     has_dockerfile = (directory / DOCKERFILE).is_file()
     builder, reason, plan = specified.build.builder, "--builder", None
@@ -132,7 +135,7 @@ def _from_source(
             notes.append(f"The Dockerfile is not used, because the builder {builder} is selected.")
         if kept not in ("", builder):
             notes.append(f"The builder changes from {kept} to {builder}.")
-    merged = merge(detected=plan.processes if plan else IMAGE_COMMAND)
+    merged = merge(plan.processes if plan else IMAGE_COMMAND, procfile)
     merged.config.database_variables.extend(specified.database_variables)
     notes += apply_requests(merged.config, target.name, bindings)
     if plan is not None and plan.output_directory == ".":

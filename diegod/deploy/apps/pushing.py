@@ -58,8 +58,9 @@ async def push_app(
     async def prepare(base: Release | None) -> PreparedPush:
         is_variable = base is not None and WEB in base.config.environment_variables
         unset = [each for each in options.unset if each != WEB or is_variable]
+        lrps = found.lrps if found else ()
         return await asyncio.to_thread(
-            prepare_push, target, base, options.flags, unset, present, bindings
+            prepare_push, target, base, options.flags, unset, present, bindings, lrps
         )
 
     # The directory is read before the lock, so that a directory without an app creates none.

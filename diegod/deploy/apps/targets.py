@@ -32,6 +32,7 @@ class PushTarget:
     private_files: tuple[Path, ...] = ()  # those of --manifest and --vars-file
     services: tuple[BindingRequest, ...] = ()
     is_renamed: bool = False  # --name is not the name in the manifest
+    is_copy: bool = False  # the manifest names another app
 
 
 def push_targets(
@@ -84,7 +85,7 @@ def _target(caller: Caller, entry: "ManifestApp", name: str, directory: Path) ->
             Reason.INVALID_REQUEST,
             "the manifest does not specify which app owns its volumes. To use --name, add `name`",
         )
-    if name and entry.name not in ("", name):
+    if is_copy := bool(name) and entry.name not in ("", name):
         try:
             for note in adapt_to_preview(config, entry.name, name):
                 caller.note(f"note: {note}")
@@ -103,4 +104,5 @@ def _target(caller: Caller, entry: "ManifestApp", name: str, directory: Path) ->
         is_named,
         services=entry.services,
         is_renamed=is_renamed,
+        is_copy=is_copy,
     )

@@ -131,7 +131,7 @@ def merge_environment(into: AppConfig | BuildConfig, layer: AppConfig | BuildCon
 
 def unset_variables(config: AppConfig, names: Sequence[str]) -> list[str]:
     """Remove variables and secrets from the app and its builds, and return notes."""
-    known = {*_values(config), *_values(config.build)}
+    known = {*variable_values(config), *variable_values(config.build)}
     for scope in (config, config.build):
         secrets = [each for each in scope.secrets if secret_target(each) not in names]
         del scope.secrets[:]
@@ -143,8 +143,8 @@ def unset_variables(config: AppConfig, names: Sequence[str]) -> list[str]:
 
 def changed_variables(old: AppConfig, new: AppConfig) -> list[str]:
     """Return the variables and the paths of secret files that differ, without their values."""
-    of_app = _values(old).items() ^ _values(new).items()
-    of_build = _values(old.build).items() ^ _values(new.build).items()
+    of_app = variable_values(old).items() ^ variable_values(new).items()
+    of_build = variable_values(old.build).items() ^ variable_values(new.build).items()
     return sorted({name for name, _ in of_app | of_build})
 
 
@@ -157,7 +157,7 @@ def retain_instances(config: AppConfig, current: AppConfig) -> None:
                 process.instances = now.instances
 
 
-def _values(config: AppConfig | BuildConfig) -> dict[str, str | tuple[str, str]]:
+def variable_values(config: AppConfig | BuildConfig) -> dict[str, str | tuple[str, str]]:
     secrets = {secret_target(each): (each.name, each.key) for each in config.secrets}
     return {**config.environment_variables, **secrets}
 

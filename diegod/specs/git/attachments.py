@@ -107,11 +107,14 @@ def _is_as_strict(new: HttpRoute, old: HttpRoute) -> bool:
     return not allowed or all(any(x[0] in y and x[-1] in y for y in allowed) for x in networks)
 
 
-def attach_hint(name: str) -> str:
+def attach_hint(name: str, *, is_copy: bool = False) -> str:
     """Describe a missing attachment, with the flag of `app connect` that adds it."""
     kind, _, value = name.removeprefix(_READ_ONLY).rstrip("/").partition(" ")
     if kind == "secret" and (database := binding_of(value)[0]):
         return f"database {database} (--db {database})"
+    if kind == "secret" and is_copy:  # the manifest names the secret of the original
+        own = "OWN/KEY=VARIABLE" if "/" in value else "OWN=/PATH"
+        return f"secret {value} (replace it with this copy's own secret: --secret {own})"
     flag = {
         "secret": f"--secret {value}={'VARIABLE' if '/' in value else '/PATH'}",
         "volume": f"-v {value.partition('/')[0]}:/PATH",
