@@ -8,7 +8,16 @@ from diegod.v1.app_pb2 import GitCommit
 from diegod.v1.git_pb2 import GitDeployment, GitReply
 from diegod.views.git import connection_fields, listed_previews, preview_view, state_text
 
-_FIELDS = ("repository", "branch", "directory", "polled", "problem", "waiting", "previews")
+_FIELDS = (
+    "repository",
+    "branch",
+    "directory",
+    "polled",
+    "problem",
+    "waiting",
+    "previews",
+    "access",
+)
 
 
 def connection_row(reply: GitReply, now: float) -> Mapping[str, Any]:

@@ -26,6 +26,7 @@ def connection_fields(reply: GitReply, now: float) -> Iterator[tuple[str, str]]:
         yield "waiting", f"commit {connection.branch.head[:7]}"
     if previews := connection.previews.patterns:
         yield "previews", f"{' '.join(previews)} in domain {connection.previews.domain}"
+        yield "access", reply.preview_access
 
 
 def state_text(deployment: GitDeployment) -> str:

@@ -42,7 +42,10 @@ def test_a_git_push_deploys_and_a_branch_gets_a_preview(cluster, forge, git_app)
 
     app.run("previews", "--branch", "feature/*").succeeded()
     app.commit("draft", branch="feature/a")
-    cluster.await_text(f"{app.preview('feature/a')['app']}.news-previews", "draft")
+    preview = f"{app.preview('feature/a')['app']}.news-previews"
+    cluster.await_text(preview, "draft")
+    cluster.run("route", "set", "news.localhost", "--allow-from", "192.0.2.0/24")
+    until("the preview is protected", lambda: cluster.request(preview).status == 403, 30)
     app.run("rm", "--yes").succeeded()
     until(
         "the preview is removed",
@@ -155,8 +158,10 @@ def test_a_commit_can_use_only_the_resources_attached_to_its_app(cluster, forge,
         "bin/post_compile": f"#!/bin/sh\n{search}exit 0",
         "release.sh": f"{search}exit 0",
     }
-    app.deploy("two", files, before="ln -s /proc/1/environ environ; ln -s environ app.json")
+    links = "ln -s /proc/1/environ environ; ln -s environ app.json; ln -s /proc/self/cwd/x cwd"
+    app.deploy("two", files, before=links)
     assert "the link app.json is omitted" in (log := app.log())
+    assert "the link cwd is omitted" in log
     assert "HOME=" in log
     assert not any(each in log for each in ("DGC1-", "bbs.sock", "PRIVATE KEY"))
     assert cluster.dev.run("app", "show", "other").status == 3
@@ -170,6 +175,16 @@ def test_a_commit_can_use_only_the_resources_attached_to_its_app(cluster, forge,
     routes = ("--route", "guarded.localhost", "--route", "bank.localhost")
     app.run("connect", "--secret", "billing/key=KEY", "-v", "ledger:/ledger", *routes).succeeded()
     cluster.await_text("bank", "three")
+
+    # With the manifest of another app, it is a staging copy.
+    app.deploy("four", manifest("live", env={"API": "sandbox"}))
+    app.run("env", "API=sandbox").succeeded()
+    shared = manifest("live", env={"API": "live"}, secrets=["live/key=TOKEN"])
+    assert "--secret OWN/KEY=VARIABLE" in app.failure(shared)
+    app.run("connect", "--secret", "billing/key=TOKEN").succeeded()
+    assert "API was set on this copy" in app.log()
+    inside = cluster.run("exec", "guarded", "--", "printenv", "API", "TOKEN").out
+    assert inside == "sandbox\nfor another app\n"
 
 
 def test_the_image_gets_the_builder_plugins_of_a_client(cluster, git_app, tmp_path):

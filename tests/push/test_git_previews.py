@@ -10,6 +10,7 @@ from tests.push.test_git import manifest
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 
 DOMAIN = "store-previews"
+STAFF = {"Authorization": "Basic YW5uOnB3"}  # ann:pw
 TABLES = ("--", "-Atc", "select count(*) from pg_tables where tablename = 'orders'")
 
 
@@ -23,6 +24,34 @@ def records(cluster, preview):
 def connects(cluster, app, domain, host, port):
     program = f"import socket; socket.create_connection(({host!r}, {port}), 5)"
     return cluster.dev.run("exec", "-d", domain, app, "--", "python", "-c", program).status == 0
+
+
+def check_protection(cluster, store, preview):
+    def expect(status, **headers):
+        def has_status():
+            hosts = (preview, f"{preview}.{DOMAIN}")
+            return all(cluster.request(each, **headers).status == status for each in hosts)
+
+        until(f"the preview responds with {status}", has_status, 30)
+
+    store.run("connect", "--no-route").succeeded()
+    expect(403)
+    opening = manifest("store", **{"route-options": {"allow-from": ["0.0.0.0/0"]}})
+    store.commit("closed", opening, branch="feature/a")
+    store.preview("feature/a")
+    expect(403)
+    assert "reject all clients" in store.run("previews").err
+    store.run("connect", "--route", "store.localhost").succeeded()
+    expect(200)
+
+    cluster.run("secret", "set", "staff", "ann=-", given=b"pw")
+    cluster.run("route", "set", "store.localhost", "--basic-auth", "staff")
+    expect(503, **STAFF)  # its domain lacks the secret
+    cluster.run("secret", "set", "staff", "-d", DOMAIN, "ann=-", given=b"pw")
+    store.commit("protected", branch="feature/a")
+    store.preview("feature/a")
+    expect(200, **STAFF)
+    expect(401)
 
 
 @pytest.fixture
@@ -83,6 +112,8 @@ def test_branch_previews_are_created_isolated_updated_and_removed(cluster, forge
     assert "MAIL" not in inside
     assert inside.endswith("slash\nsecond\n")
 
+    check_protection(cluster, store, slash)
+
     cluster.run("volume", "create", f"{slash}-mine", "-d", DOMAIN, "--size", "10")
     cluster.run("domain", "isolate", "forge")
     until("the server is unreachable", lambda: store.poll().poll_error, 30)
@@ -92,7 +123,7 @@ def test_branch_previews_are_created_isolated_updated_and_removed(cluster, forge
     until("the server is reachable", lambda: not store.poll().poll_error, 30)
     until("the preview is removed", lambda: "feature/a" not in store.previews(), 120)
     assert records(cluster, slash) == [f"{slash}-mine"]
-    cluster.await_text(f"{dash}.{DOMAIN}", "dash")
+    assert b"dash" in cluster.request(f"{dash}.{DOMAIN}", **STAFF).body
 
     store.commit("slow", SLOW_BUILD, branch="feature/slow")
     slow = preview_name(DOMAIN, "feature/slow")
@@ -103,4 +134,4 @@ def test_branch_previews_are_created_isolated_updated_and_removed(cluster, forge
     assert records(cluster, slow) + records(cluster, dash) == []
     store.poll()
     assert not store.previews()
-    assert store.migrations() == ["production"]
+    assert store.migrations() == ["production"] * 3

@@ -53,7 +53,8 @@ async def previews(
 
     A preview is a separate app with its own URL and an empty database. It has none of the app's
     variables, secrets, data, routes or schedules, and runs in a domain that cannot connect to other
-    domains. It is removed with its data when its branch is deleted or it expires.
+    domains. It is removed with its data when its branch is deleted or it expires. It has the
+    allow-lists and passwords of the app's routes, and rejects all clients if the app has no route.
 
     Only an admin can use the flags. They apply to the next deployment of each preview.
 
@@ -100,6 +101,8 @@ def _print(session: Session, reply: GitReply) -> None:
         session.say("previews are disabled. An admin can enable them with --branch PATTERN")
     if others := len(connection.preview_branches) - len(rows):
         session.say(f"branches without a preview until their next commit: {others}")
+    if reply.preview_access:
+        session.say(f"note: {reply.preview_access}")
     if why := reply.obstacle or reply.preview_obstacle or reply.poll_error:
         session.warn(f"warning: new commits are not deployed: {why}")
     print_rows(session, preview_view(connection, session.clock.wall()), rows)

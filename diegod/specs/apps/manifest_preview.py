@@ -1,13 +1,12 @@
 """Adapts a manifest's application to a push under another name, such as a preview. Pure."""
 
 from collections.abc import Sequence
-from functools import reduce
-from ipaddress import ip_network
 
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.network.route_options import is_protected
 from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.declared_settings import all_mounts
+from diegod.specs.apps.route_protection import combined_protection
 from diegod.specs.databases.credentials import binding_of
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import HttpRoute, VolumeDefinition
@@ -61,18 +60,9 @@ def omit_other_bindings(config: AppConfig, name: str) -> list[str]:
 
 
 def _combine_protection(into: HttpRoute, routes: Sequence[HttpRoute], name: str) -> None:
-    """Allow only the clients that every route allows."""
-    secrets = {each.basic_auth_secret for each in routes} - {""}
-    lists = [[*each.allow_from] for each in routes if each.allow_from]
-    networks = reduce(_intersection, lists) if lists else []
-    if len(secrets) > 1 or (lists and not networks):
+    if (combined := combined_protection(routes)) is None:
         raise AppConfigError(
             f"the manifest's routes have conflicting basic-auth or allow-from options, so {name} "
             "cannot inherit them. Write a manifest for it with route-options, and pass that with -f"
         )
-    into.basic_auth_secret, into.allow_from[:] = "".join(secrets), networks
-
-
-def _intersection(first: list[str], second: list[str]) -> list[str]:
-    pairs = ((a, b) for a in first for b in second if ip_network(a).overlaps(ip_network(b)))
-    return [*dict.fromkeys(max(pair, key=lambda x: ip_network(x).prefixlen) for pair in pairs)]
+    into.basic_auth_secret, into.allow_from[:] = combined.basic_auth_secret, combined.allow_from

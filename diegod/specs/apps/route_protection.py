@@ -1,6 +1,9 @@
 """Ensures that new routes of an app do not bypass the protection of its earlier routes. Pure."""
 
+from collections.abc import Sequence
 from copy import deepcopy
+from functools import reduce
+from ipaddress import ip_network
 from itertools import product
 
 from diegod.models.network.route_option_text import OPTION_NAMES
@@ -15,6 +18,26 @@ def common_protection(routes: Routes) -> HttpRoute:
     first, *others = _forwarding(routes) or [HttpRoute()]
     values = {name: getattr(first, name) for name in PROTECTION}
     return HttpRoute(**{k: v for k, v in values.items() if all(getattr(x, k) == v for x in others)})
+
+
+def combined_protection(routes: Sequence[HttpRoute]) -> HttpRoute | None:
+    """Return a route for only the clients that every route allows, or None if they conflict."""
+    secrets = {each.basic_auth_secret for each in routes} - {""}
+    lists = [[*each.allow_from] for each in routes if each.allow_from]
+    networks = reduce(common_networks, lists) if lists else []
+    if len(secrets) > 1 or (lists and not networks):
+        return None
+    return HttpRoute(basic_auth_secret="".join(secrets), allow_from=networks)
+
+
+def common_networks(first: Sequence[str], second: Sequence[str]) -> list[str]:
+    """Return the intersection of two allow-lists. That is `first` if `second` includes it."""
+    others, common = {each: ip_network(each) for each in second}, []
+    for text, network in ((each, ip_network(each)) for each in first):
+        shared = [text] if text in others else [k for k, v in others.items() if v.overlaps(network)]
+        is_included = any(others[each].prefixlen <= network.prefixlen for each in shared)
+        common += [text] if is_included else shared
+    return common
 
 
 def check_protection(before: Routes, after: Routes) -> None:

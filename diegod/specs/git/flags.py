@@ -8,8 +8,9 @@ from diegod.models.network.route_options import is_protected
 from diegod.specs.apps.config import merge_environment, process_of, unset_variables
 from diegod.specs.apps.declared_settings import mount_path, mounted_paths, unmount
 from diegod.specs.databases.credentials import URL_KEY, binding_of
+from diegod.specs.git.preview_access import CLOSED
 from diegod.v1.app_pb2 import AppConfig
-from diegod.v1.definition_pb2 import Routes
+from diegod.v1.definition_pb2 import HttpRoute
 from diegod.v1.git_pb2 import GitBranch, GitJob, GitPreviews, GitPushFlags
 
 
@@ -37,7 +38,7 @@ def preview_job(
     previews: GitPreviews,
     branch: GitBranch,
     production: AppConfig,
-    routes: Routes,
+    protection: HttpRoute,
     engines: Mapping[str, str],
 ) -> GitJob:
     """Return the flags and the databases. `engines`: of each database that production uses.
@@ -61,9 +62,9 @@ def preview_job(
         mount.volume = f"{branch.app}-{mount.volume}"
     for route in config.routes.http:
         route.hostname = branch.app + route.hostname.removeprefix("*")
-    if model := min(filter(is_protected, routes.http), key=lambda x: len(x.path), default=None):
+    if is_protected(protection) and protection.allow_from != CLOSED:  # a release would retain that
         config.route_options.add(
-            basic_auth_secret=model.basic_auth_secret, allow_from=model.allow_from
+            basic_auth_secret=protection.basic_auth_secret, allow_from=protection.allow_from
         )
     for secret in production.secrets:
         engine = engines.get(binding_of(secret.name)[0])

@@ -1,4 +1,4 @@
-"""The alarms of an app whose newest commit is not deployed."""
+"""The alarms of a connected app, such as for a commit that is not deployed."""
 
 from collections.abc import Iterator
 
@@ -7,6 +7,7 @@ from diegod.models.git.branches import last_attempt
 from diegod.models.lifecycle.apps import app_key
 from diegod.raftbbs.api.git.credentials import access_obstacle, preview_obstacle
 from diegod.raftbbs.api.git.polling import PollStatus
+from diegod.raftbbs.api.git.preview_protection import protection_updates
 from diegod.raftbbs.core.apps import records
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.cluster_pb2 import Alarm
@@ -38,6 +39,9 @@ def _problems(
         if each.HasField("removing_since") and now > each.removing_since.seconds + _ALARM_AFTER_S:
             why = f"One of them is in use, or on a missing cell: {' '.join(each.owned)}"
             yield each.app, f"the records of a preview in domain {each.domain} remain. {why}"
+    for lrp in (each.desired_lrp for each in protection_updates(state, connection)):
+        fix = f"If that persists, run diegod app rm {lrp.app} -d {lrp.domain}"
+        yield f"{lrp.process_guid} routes", f"the preview {lrp.app} lacks its protection. {fix}"
     if not connection.remote.url:
         return
     if why := access_obstacle(state, connection) or preview_obstacle(state, connection):

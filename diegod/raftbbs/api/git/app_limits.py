@@ -13,6 +13,7 @@ from diegod.models.network.workload_names import name_of
 from diegod.models.validation import admission
 from diegod.raftbbs.api.git.credentials import GitScope
 from diegod.raftbbs.api.git.jobs import deployment_job, usable_config
+from diegod.raftbbs.api.git.preview_protection import preview_limit, restrict_preview
 from diegod.raftbbs.api.member_handle import invalid
 from diegod.raftbbs.api.workloads.lrps import latest_definition
 from diegod.raftbbs.core.apps import records
@@ -104,8 +105,8 @@ class AppLimits:
         found.update(f"secret {binding_secret(x.partition('=')[0], name)}" for x in flags.databases)
         web = self._running.get(name, LrpDefinition())
         routes = [*(web.routes.http or self._removed.get(name, web).routes.http)]
-        if self.scope.is_preview:
-            routes = [*flags.config.route_options]
+        if self.scope.is_preview:  # `check_lrp` adds the protection
+            routes = []
         is_hidden = self._config.no_route or (bool(web.ports) and not is_named(web))
         if flags.config.routes.ByteSize() or not (is_hidden or flags.config.no_route):
             found.update((AUTOMATIC_HOSTNAME, *(f"route {x}/" for x in self._default_hostnames())))
@@ -132,7 +133,10 @@ class AppLimits:
             return bool(guid) and not self.owns(self.state.desired_lrp(guid))
 
         before = self.snapshot()
-        owned = (each.replace("/", " ") for each in self.scope.branch.owned)
+        owned = [each.replace("/", " ") for each in self.scope.branch.owned]
+        if self.scope.is_preview:  # its app can get a password during the rollout
+            limit = preview_limit(self.state, self.scope.connection)
+            owned += used_names(AppConfig(route_options=limit.http))
         return AppAttachments(frozenset([*before.names, *owned]), before.routes, is_foreign)
 
     def _default_hostnames(self) -> Iterator[str]:
@@ -141,14 +145,15 @@ class AppLimits:
         for base in {each.domain for each in self.state.routers()} - {""}:
             yield from (f"{each.replace('_', '-')}.{base}" for each in labels)
 
-    def check_names(self, used: Iterable[str]) -> None:
+    def check_names(self, used: Iterable[str], *, is_copy: bool = False) -> None:
         missing = self.attached.missing(used)
         if self.scope.is_preview:  # it creates its volumes after the build
             missing = [each for each in missing if not self._is_new_volume(each)]
         connection, verb = self.scope.connection, "previews" if self.scope.is_preview else "connect"
+        hints = ", ".join(attach_hint(each, is_copy=is_copy) for each in missing)
         require(
             not missing,
-            f"use what no operator has attached to the app: {', '.join(map(attach_hint, missing))}"
+            f"use what no operator has attached to the app: {hints}"
             f". Pass those flags to diegod app {verb} {connection.app} -d {connection.domain}",
         )
 
@@ -157,7 +162,7 @@ class AppLimits:
         return name.startswith(f"{self.app.name}-") and self.state.volume(name) is None
 
     def check_config(self, config: AppConfig) -> None:
-        self.check_names(used_names(config))
+        self.check_names(used_names(config), is_copy=config.is_copy)
         require(not (self.scope.is_preview and config.schedules), "add schedules to a preview")
         for volume in config.volume_definitions:
             is_plain = not (volume.driver or volume.driver_options)
@@ -178,8 +183,11 @@ class AppLimits:
             require(False, f"set {name} of a task")
 
     def check_lrp(self, lrp: LrpDefinition) -> None:
+        """Also give a preview its app's protection, which can have changed during the build."""
         if problems := admission.problems(lrp):
             raise invalid(problems)
+        if self.scope.is_preview and lrp.app:
+            restrict_preview(self.state, self.scope.connection, lrp)
         name = name_of(lrp)
         row = DesiredLrp(domain=lrp.domain, app=lrp.app, process_guid=name)
         is_process = not lrp.app or f"{name}-".startswith(f"{lrp.app}-")

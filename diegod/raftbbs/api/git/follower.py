@@ -1,4 +1,4 @@
-"""The leader's loop that polls the connections, starts their deployments and removes previews."""
+"""The leader's loop that polls the connections, starts deployments, and manages previews."""
 
 import asyncio
 from collections.abc import Sequence
@@ -6,6 +6,7 @@ from contextlib import suppress
 
 import structlog
 
+from diegod.internal.v1.command_pb2 import Command
 from diegod.models.errors import DomainError, Reason
 from diegod.models.git.branches import all_branches, running_deployment
 from diegod.raftbbs.api.git import steps
@@ -13,6 +14,7 @@ from diegod.raftbbs.api.git.alarms import git_alarms
 from diegod.raftbbs.api.git.connections import GitConnections
 from diegod.raftbbs.api.git.credentials import access_obstacle
 from diegod.raftbbs.api.git.polling import GitPolling
+from diegod.raftbbs.api.git.preview_protection import protection_updates
 from diegod.raftbbs.api.git.preview_removal import remove_owned
 from diegod.raftbbs.api.member_handle import unhurried
 from diegod.rpc.dialer import Dialer
@@ -20,6 +22,7 @@ from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.git_pb2 import GitConnection
+from diegod.v1.record_pb2 import Change
 from diegod.world import Clock, Ids
 
 _POLL_EVERY_S = 60.0
@@ -39,6 +42,8 @@ class GitFollower:
         self._soon: set[tuple[str, str]] = set()
         #: The polls in progress or in their pause, by domain and interval.
         self._polls: dict[tuple[str, float], asyncio.Task[None]] = {}
+        #: The domain and name of each preview, and of each app that has one.
+        self._watched: set[tuple[str, str]] = set()
         self._alarms: list[Alarm] = []
         self._handle.member.alarm_sources.append(lambda: self._alarms)
 
@@ -47,6 +52,7 @@ class GitFollower:
         self.connections.changed.set()
 
     async def keep_following(self, api: Handlers) -> None:
+        self._handle.member.feed.listeners[self._notice] = None
         try:
             while True:
                 self.connections.changed.clear()
@@ -55,8 +61,14 @@ class GitFollower:
                     async with asyncio.timeout(_BUSY_S if is_busy else _IDLE_S):
                         await self.connections.changed.wait()
         finally:
+            del self._handle.member.feed.listeners[self._notice]
             for each in self._polls.values():
                 each.cancel()
+
+    def _notice(self, _revision: int, changes: Sequence[Change]) -> None:
+        lrps = (each.desired_lrp for each in changes)
+        if self._watched and any((each.domain, each.app) in self._watched for each in lrps):
+            self.connections.changed.set()
 
     async def _review(self, api: Handlers) -> bool:
         """Return whether anything is in progress."""
@@ -64,10 +76,15 @@ class GitFollower:
         if self._handle.member.leadership.leads:
             async with self._handle.snapshot() as state:
                 found = [each async for each in unhurried(state.scan(GitConnection))]
+        self._watched = {
+            (x.domain, x.app) for each in found if each.preview_branches for x in all_branches(each)
+        }
         alarms: list[Alarm] = []
         polled: dict[str, list[GitConnection]] = {}
         for each in found:
             await asyncio.sleep(0)
+            with suppress(DomainError):  # a preview that remains open causes an alarm
+                await self._protect_previews(each)
             with self._handle.state() as state:
                 alarms += git_alarms(state, each, self.polling.status(each), self._clock.wall())
                 if each.remote.url and not access_obstacle(state, each):
@@ -100,12 +117,21 @@ class GitFollower:
             self.poll_soon(connection.domain, connection.app)
         for branch in save.connection.preview_branches:
             if branch.HasField("removing_since"):
-                user = Principal(
-                    member.identity.cluster_name, Role.USER, connection.connected_by.name
-                )
                 # The step is retried, and repeated failures cause an alarm.
                 with suppress(DomainError):
-                    await remove_owned(self._handle, api, user, branch)
+                    await remove_owned(self._handle, api, self._user(connection), branch)
+
+    async def _protect_previews(self, connection: GitConnection) -> None:
+        with self._handle.state() as state:
+            updates = [*protection_updates(state, connection)]
+        if updates:
+            by, cause = str(self._user(connection)), f"the protection of app {connection.app}"
+            commands = [Command(desire_lrp=each, by=by, cause=cause) for each in updates]
+            await self._handle.member.submit(commands)
+
+    def _user(self, connection: GitConnection) -> Principal:
+        cluster = self._handle.member.identity.cluster_name
+        return Principal(cluster, Role.USER, connection.connected_by.name)
 
     def _start_polls(self, by_domain: dict[str, list[GitConnection]]) -> None:
         """Start the polls that are due.

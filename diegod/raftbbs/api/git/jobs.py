@@ -3,8 +3,8 @@
 from diegod.internal.v1.command_pb2 import StoredSecret
 from diegod.models.git.branches import last_attempt
 from diegod.raftbbs.api.git.credentials import GitScope
+from diegod.raftbbs.api.git.preview_protection import preview_limit
 from diegod.raftbbs.core.apps import records
-from diegod.raftbbs.core.resources.scoped_names import lrp_in
 from diegod.raftbbs.store.state import StateView
 from diegod.specs.apps.bindings import app_bindings
 from diegod.specs.apps.config import changed_variables
@@ -14,7 +14,7 @@ from diegod.specs.databases.names import secret_name
 from diegod.specs.git.flags import preview_job
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.git_pb2 import GitJob
-from diegod.v1.record_pb2 import App, DesiredLrp
+from diegod.v1.record_pb2 import App
 
 
 def usable_config(state: StateView, app: App) -> AppConfig:
@@ -48,8 +48,8 @@ def deployment_job(state: StateView, scope: GitScope) -> GitJob:
         for engine in ENGINES
         if engine.data_format in version.values
     }
-    routes = (lrp_in(state, domain, name) or DesiredLrp()).routes
-    job.MergeFrom(preview_job(connection.previews, branch, config, routes, engines))
+    protection = preview_limit(state, connection).http[0]
+    job.MergeFrom(preview_job(connection.previews, branch, config, protection, engines))
     own = usable_config(state, records.find_app(state, branch.domain, branch.app) or App())
     unset = connection.previews.unset
     known = {*changed_variables(own, AppConfig()), *mounted_paths(own, unset)}

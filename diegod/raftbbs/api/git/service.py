@@ -15,6 +15,7 @@ from diegod.raftbbs.api.auth.user_certificates import certificate_of
 from diegod.raftbbs.api.git.connections import find_connection
 from diegod.raftbbs.api.git.credentials import NO_CA, access_obstacle, preview_obstacle
 from diegod.raftbbs.api.git.follower import GitFollower
+from diegod.raftbbs.api.git.preview_protection import access_note
 from diegod.raftbbs.api.member_handle import invalid
 from diegod.raftbbs.api.workloads.apps import key_fields
 from diegod.raftbbs.core.apps.git import is_connected
@@ -184,6 +185,7 @@ class GitService:
                 is_readable=status.is_readable,
                 obstacle=access_obstacle(state, connection),
                 preview_obstacle=preview_obstacle(state, connection),
+                preview_access=access_note(state, connection),
                 webhook_url=host and f"https://{host}/hooks/git/{domain}/{name}",
             )
         if status.at:

@@ -17,6 +17,7 @@ from diegod.models.validation import admission
 from diegod.models.validation.defaults import value_of
 from diegod.models.validation.field_rules import at_most_bytes
 from diegod.models.validation.former_defaults import is_same_document
+from diegod.raftbbs.api.git.preview_protection import check_preview_access
 from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.member_handle import (
     PAGE_BYTES_MAX,
@@ -275,8 +276,9 @@ class LrpService:
                 problems += traffic_problems(state, request.definition, before)
             if problems:
                 raise invalid(problems)
-        if not request.replace_route_options:
-            keep_options(routes, before.routes)
+            if not request.replace_route_options:
+                keep_options(routes, before.routes)
+            check_preview_access(state, request.definition)
 
     def _check_lrp_limit(self) -> None:
         """Enforce the maximum number of LRPs.

@@ -42,7 +42,7 @@ def test_a_preview_gets_the_protection_and_the_builder_but_no_values():
     values = {"environment_variables": {"A": "live"}, "secrets": secrets}
     production = AppConfig(**values, build={"builder": "go", **values})
     previews = GitPreviews(config={"routes": {"http": routes("*.preview.test")}})
-    live = Routes(http=routes("live live/admin=staff"))
+    live = HttpRoute(path="/", basic_auth_secret="staff")
     config = preview_job(previews, GitBranch(app="fix-1"), production, live, {}).flags.config
     assert config == AppConfig(
         build={"builder": "go"},
