@@ -5,18 +5,22 @@ import re
 from collections.abc import Iterator
 
 from diegod.builders.app_source import AppSource, readable_text
+from diegod.builders.python.django_uploads import upload_advice
 from diegod.builders.python.start_command import manage_file
-from diegod.builders.storage_advice import directory_advice, storage_note
+from diegod.builders.storage_advice import storage_note
 from diegod.contracts.builder import Source
 
 _SETTINGS_FILE = re.compile(r"([\w-]+/){0,3}(\w*settings\w*|settings/\w+)\.py")
 _IN_PROJECT = r"(?:os\.path\.join\(|str\()?BASE_DIR *[/,] *"
 _GENERATED_DATABASE = re.compile(rf"""NAME["']: *{_IN_PROJECT}["'][\w-]+\.\w+["']""")
-_MEDIA_ROOT = re.compile(rf"""(?m)^MEDIA_ROOT *= *(?:{_IN_PROJECT})?["']([\w/-]+)["']\)?$""")
+
+
+def _settings_paths(source: Source) -> list[str]:
+    return sorted(filter(_SETTINGS_FILE.fullmatch, source.paths()))
 
 
 def settings_text(source: Source) -> str:
-    paths = sorted(filter(_SETTINGS_FILE.fullmatch, source.paths()))
+    paths = _settings_paths(source)
     return re.sub(r"(?m)^[ \t]*#.*", "", "\n".join(readable_text(source, path) for path in paths))
 
 
@@ -64,6 +68,5 @@ def django_storage_advice(app: AppSource) -> Iterator[str]:
     if uses_sqlite and not may_use_volume:
         note = storage_note(app, "Django stores its SQLite database", "/data")
         yield f"{note} (and set NAME in DATABASES to /data/db.sqlite3)"
-    if (media := _MEDIA_ROOT.search(settings)) and "storages.backends" not in settings:
-        directory = posixpath.join(posixpath.dirname(manage), media[1])
-        yield from directory_advice(app, "Django stores uploads", directory)
+    if manage:
+        yield from upload_advice(app, _settings_paths(app), posixpath.dirname(manage))

@@ -118,8 +118,18 @@ def _storage_advice(app: AppSource, files: dict[str, str]) -> Iterator[str]:
             if not path.startswith(f"{storage}/")
         )
         yield storage_note(app, "Rails stores its SQLite database and uploads", _STORAGE, *moves)
-    elif _has_setting(app, "active_storage.service", "local") and _has_attachments(app):
+    elif _may_store_uploads_locally(app) and _has_attachments(app):
         yield from directory_advice(app, "Active Storage stores uploads", _STORAGE)
+
+
+def _may_store_uploads_locally(app: AppSource) -> bool:
+    """The service `local` can also be one branch of a condition, or the default of a variable."""
+    pattern = r"(?m)^[ \t]*config\.active_storage\.service *=\s*((?s:if\b.*?\bend\b)|[^#\n]*)"
+    for value in re.findall(pattern, readable_text(app, _PRODUCTION)):
+        variable = re.match(r"""ENV(?:\.fetch\(|\[)["'](\w+)[^?]*$""", value)
+        if re.search(r"\blocal\b", app.variables.get(variable[1], value) if variable else value):
+            return True
+    return False
 
 
 def _has_setting(source: Source, name: str, symbol: str) -> bool:

@@ -146,6 +146,60 @@ def test_data_in_the_container_is_reported_until_a_volume_has_it(files, flags):
     assert "in a volume" not in notes({}, current, **dict(a.split("=") for a in assignments))
 
 
+MEDIA = "MEDIA_ROOT = BASE_DIR / 'media'\n"
+S3 = '"storages.backends.s3.S3Storage"'
+REMOTE = f'STORAGES = {{"default": {{\n"BACKEND": {S3}}}}}\n'
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        f'{MEDIA}if os.getenv("BUCKET"):\n    {REMOTE}',
+        f"if BUCKET:\n    {REMOTE}else:\n    {MEDIA}",
+        f"{MEDIA}DEFAULT_FILE_STORAGE = {S3} if BUCKET else LOCAL",
+        f"{MEDIA}DEFAULT_FILE_STORAGE = env('STORAGE', {S3})",
+        f"{MEDIA}{REMOTE}if not BUCKET:\n    STORAGES['default'] = LOCAL",
+        f"{MEDIA}STATICFILES_STORAGE = {S3}",
+        MEDIA + REMOTE.replace("default", "staticfiles"),
+        f"{MEDIA}{REMOTE}not Python at all",
+        "MEDIA_ROOT = BASE_DIR / 'media'  # uploads\r\n",
+    ],
+)
+def test_django_uploads_are_reported_if_they_can_be_local(settings):
+    assert "-v shop-media:/app/media" in notes(DJANGO | {"a/settings.py": settings})
+
+
+@pytest.mark.parametrize(
+    "remote", [REMOTE, f"DEFAULT_FILE_STORAGE = {S3}", f"STORAGES['default']['BACKEND'] = {S3}"]
+)
+def test_remote_storage_applies_only_in_the_settings_that_the_server_loads(remote):
+    assert "uploads" in notes(DJANGO | {"a/settings/base.py": MEDIA, "a/settings/live.py": remote})
+    assert "uploads" not in notes({}, DJANGO_SETTINGS_MODULE="a.settings.live")
+    wsgi = 'os.environ.setdefault("DJANGO_SETTINGS_MODULE", "a.settings.live")'
+    assert "uploads" not in notes({"a/wsgi.py": wsgi})
+    assert "uploads" not in notes({"a/wsgi.py": "", "a/settings/base.py": MEDIA + remote})
+
+
+def test_a_computed_media_root_is_reported():
+    settings = {"a/settings.py": "MEDIA_ROOT = os.environ.get('FILES', TOP / 'media')"}
+    assert "-v shop-data:/data (and set MEDIA_ROOT" in notes(DJANGO | settings)
+    assert "-v shop-files:/files" in notes({}, FILES="/files")
+
+
+@pytest.mark.parametrize(
+    ("service", "is_named_by_variable"),
+    [
+        ('ENV["STORE"].present? ? :amazon : :local', False),
+        ('if ENV["STORE"]\n :amazon\nelse\n :local\nend', False),
+        ('ENV.fetch("STORE", "local").to_sym', True),
+    ],
+)
+def test_rails_uploads_are_reported_if_they_can_be_local(service, is_named_by_variable):
+    settings = {"config/environments/production.rb": f"config.active_storage.service = {service}"}
+    assert "uploads" in notes(RAILS_POSTGRES | settings | {"db/schema.rb": "active_storage_blobs"})
+    assert ("uploads" not in notes({}, STORE="amazon")) == is_named_by_variable
+
+
 def test_a_volume_at_another_path_does_not_hide_the_note():
     assert "-v shop-storage" in notes(RAILS, Release(config={"volumes": [{"path": "/app/stor"}]}))
 
