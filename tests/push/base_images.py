@@ -23,7 +23,7 @@ from tests.push.image_parts import (
 from tests.push.language_images import IMAGES
 
 #: A new value rebuilds a cached image.
-_REVISIONS = {"eclipse-temurin:21-jre": ("2",), BASE_IMAGE: ("2",)}
+_REVISIONS = {"eclipse-temurin:21-jre": ("2",), "php:8.2-apache": ("2",), BASE_IMAGE: ("2",)}
 _PIP_VARIABLES = [
     f"PIP_INDEX_URL={INDEX_URL}/pypi",
     f"PIP_TRUSTED_HOST={INDEX_URL.removeprefix('http://')}",
@@ -67,6 +67,7 @@ def _build_image(name: str, version: str, *revision: str) -> None:
         else:
             system, variables = IMAGES[f"{name}:{version}"](root)
             config = flags("env", variables)
+            config += ["--config.stopsignal=SIGWINCH"] if name == "php" else []
         packed = run("umoci", "ls", "--layout", str(LAYOUT)).split() if LAYOUT.exists() else []
         if system.name not in packed:
             pack(LAYOUT, system.name, system, *flags("env", [f"PATH={PATH}"]))

@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 
+from tests.cluster.waiting import until
 from tests.push import language_apps
 from tests.push.cluster import PushCluster
 from tests.push.database import BIND
@@ -26,6 +27,11 @@ def change_and_roll_back(cluster: PushCluster, app: GeneratedApp, *paths: str) -
         cluster.run("app", "rollback", app.name)
     assert b"version-1" in cluster.request(app.name).body
     return output
+
+
+def logs_of(cluster: PushCluster, app: str) -> str:
+    done = cluster.run("app", "logs", app)
+    return done.out + done.err
 
 
 def run_in(cluster: PushCluster, app: str, command: str) -> str:
@@ -168,6 +174,9 @@ def test_plain_php_runs_and_never_sends_its_source(cluster):
     files = {
         **dict.fromkeys(("send.php", "lib/A.PHP", "private/a.php", *hidden), script),
         "index.html": "form",
+        "Procfile": "web: serve-php .\nworker: php worker.php",
+        "worker.php": "<?php pcntl_async_signals(true);"
+        'pcntl_signal(SIGTERM, fn() => exit("finished the job\\n")); while (true) sleep(1);',
         ".php-version": "8.2",
         ".user.ini": "memory_limit = 77M",
         "private/.htaccess": "Require all denied",
@@ -181,7 +190,11 @@ def test_plain_php_runs_and_never_sends_its_source(cluster):
     for path in (*hidden, "private/a.php", ".user.ini", "lib/"):
         assert cluster.request("php", f"/{path}").status == 403, path
     assert cluster.request("php", "/missing").status == 404
-    cluster.write("php", {"Procfile": "web: vendor/bin/heroku-php-apache2 lib/"})
+    cluster.write(
+        "php", {"Procfile": "web: vendor/bin/heroku-php-apache2 lib/\nworker: php worker.php"}
+    )
     cluster.push("php")
     assert cluster.request("php", "/A.PHP").body == b"off77M"
     assert cluster.request("php", "/send.php").status == 404
+    until("Apache stops gracefully", lambda: "caught SIGWINCH" in logs_of(cluster, "php"))
+    until("the worker handles TERM", lambda: "finished the job" in logs_of(cluster, "php"))

@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from tests.cluster.waiting import until
 from tests.push.cluster import PushCluster
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
@@ -44,6 +45,16 @@ def test_the_staticfile_sets_the_root_and_pushstate(cluster: PushCluster) -> Non
     cluster.push("spa")
     assert cluster.request("spa", "/users/1").body == b"page"
     assert cluster.request("spa", "/notes.txt").status == 404
+
+
+def test_an_own_nginx_command_stops_gracefully(cluster: PushCluster) -> None:
+    edits = "s|@PORT@|$PORT|; s|@SITE@|/app|; s|@RUN@|/tmp|"
+    nginx = "nginx -e stderr -c /tmp/own.conf -g 'error_log stderr notice;'"
+    procfile = f'web: sed "{edits}" nginx.conf >/tmp/own.conf && {nginx}'
+    cluster.write("own", {"Staticfile": "", "index.html": "page", "Procfile": procfile})
+    cluster.push("own")
+    cluster.run("app", "stop", "own")
+    until("nginx stops", lambda: "gracefully shutting" in cluster.run("app", "logs", "own").shown)
 
 
 def test_unknown_pages_of_a_multi_page_generator_are_not_found(cluster: PushCluster) -> None:

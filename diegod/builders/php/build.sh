@@ -69,7 +69,8 @@ install_server() {
     mkdir -p "$directory/bin" "$DIEGOD_IMAGE_ROOT$settings/conf.d"
     printf '%s' "$apache_conf" >"$directory/apache.conf"
     printf '%s' "$start_sh" >"$directory/bin/serve-php"
-    chmod 755 "$directory/bin/serve-php"
+    printf '%s' "$graceful_server_sh" >"$directory/bin/apache2"
+    chmod 755 "$directory/bin/serve-php" "$directory/bin/apache2"
     for name in heroku-php-apache2 heroku-php-nginx; do
         ln -s serve-php "$directory/bin/$name"
         mkdir -p vendor/bin

@@ -98,6 +98,7 @@ class PhpBuilder:
                 public=_public_directory(source) or ".",
                 apache_conf=read_script("php/apache.conf"),
                 start_sh=read_script("php/start.sh"),
+                graceful_server_sh=read_script("scripts/graceful_server.sh"),
             ),
             environment=environment,
             processes=_processes(source, project),

@@ -20,8 +20,9 @@ _INCLUDED = (
     *("pdo_sqlite", "posix", "random", "readline", "reflection", "session", "simplexml", "sodium"),
     *("sqlite3", "standard", "tokenizer", "uri", "xml", "xmlreader", "xmlwriter", "zlib"),
 )
-#: Apps rarely declare their database driver, because hosting services install these.
-_DRIVERS = ("mysqli", "pdo_mysql", "pdo_pgsql", "pgsql")
+#: Apps rarely declare their database driver, because hosting services install these. Queue
+#: workers use pcntl, if it is present, to finish their job after SIGTERM.
+_ALWAYS = ("pcntl", "mysqli", "pdo_mysql", "pdo_pgsql", "pgsql")
 #: The Debian packages that each extension is compiled with. These come with PHP's source.
 _BUNDLED = {
     **dict.fromkeys(("bcmath", "calendar", "dba", "exif", "ftp", "gettext", "mysqli", "pcntl"), ""),
@@ -123,7 +124,7 @@ def php_extensions(project: PhpProject, notes: list[str]) -> Extensions:
     if unknown := sorted(listed - known):
         names = in_one_line(", ".join(unknown), 300)
         notes.append(f"Not applied: the extensions {names} in {OPTIONS}. They need a Dockerfile.")
-    wanted = sorted({*required, *listed, *_DRIVERS})
+    wanted = sorted({*required, *listed, *_ALWAYS})
     libraries = {each for name in wanted for each in (_BUNDLED | _PECL).get(name, "").split()}
     bundled, pecl = ([name for name in wanted if name in table] for table in (_BUNDLED, _PECL))
     return Extensions(bundled, pecl, sorted(libraries))

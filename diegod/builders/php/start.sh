@@ -1,5 +1,5 @@
 #!/bin/sh
-# Serves the directory $1 with Apache on $PORT. Apache aborts requests on TERM, so it gets WINCH.
+# Serves the directory $1 with Apache on $PORT.
 set -e
 PHP_DOCUMENT_ROOT=$(cd "${1:-.}" && pwd)
 APACHE_RUN_DIR=$(mktemp -d)
@@ -10,13 +10,4 @@ export PHP_DOCUMENT_ROOT APACHE_RUN_DIR PORT="${PORT:-8080}" WEB_CONCURRENCY="${
 if [ "$PHP_DOCUMENT_ROOT" = /app ]; then set -- -D SERVES_TOP; else set --; fi
 # A framework routes all paths. In a directory of plain files, an unknown path is not found.
 if [ $# = 0 ] && [ -f "$PHP_DOCUMENT_ROOT/index.php" ]; then set -- -D FRONT_CONTROLLER; fi
-# Apache signals its whole process group when it stops, so it gets its own.
-PATH=$PATH:/usr/sbin setsid apache2 -f /opt/diegod/php/apache.conf -D FOREGROUND "$@" &
-apache=$!
-trap 'kill -WINCH $apache' TERM INT QUIT WINCH
-status=0
-while kill -0 $apache 2>/dev/null; do
-    status=0
-    wait $apache || status=$?
-done
-exit $status
+exec /opt/diegod/php/bin/apache2 -f /opt/diegod/php/apache.conf -D FOREGROUND "$@"

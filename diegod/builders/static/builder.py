@@ -76,6 +76,7 @@ class StaticBuilder:
             "output": _OUTPUT,
             "nginx_conf": read_script("static/nginx.conf"),
             "start_sh": read_script("static/start.sh"),
+            "graceful_server_sh": read_script("scripts/graceful_server.sh"),
         }
         build = project.install_functions() + read_script("static/build.sh") if project else ""
         return BuildPlan(
@@ -87,6 +88,7 @@ class StaticBuilder:
             + build
             + read_script("static/publish.sh"),
             output_directory=_OUTPUT,
+            environment={"PATH": f"{APP_DIRECTORY}/bin:${{PATH}}"},
             processes={"web": f"{APP_DIRECTORY}/start"},
             notes=[*settings.notes, *configs, *(project.notes if project else ())],
         )

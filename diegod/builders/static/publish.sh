@@ -8,7 +8,7 @@ fi
 echo "-----> Publishing ${root#./}"
 lists=$(mktemp -d)
 rm -rf "$site"
-mkdir -p "$site/public" "$site/hashed"
+mkdir -p "$site/public" "$site/hashed" "$site/bin"
 (
   cd "$root" || exit
   find -L . \( -name '.?*' ! -name .well-known -o -path ./node_modules \) -prune -o -type f -print |
@@ -55,5 +55,6 @@ done
 
 printf '%s' "$nginx_conf" | sed "s/@PUSHSTATE@/${pushstate:-off}/" >"$site/nginx.conf"
 printf '%s' "$start_sh" >"$site/start"
+printf '%s' "$graceful_server_sh" >"$site/bin/nginx"
 chmod -R a+rX "$site"
-chmod 755 "$site/start"
+chmod 755 "$site/start" "$site/bin/nginx"

@@ -37,10 +37,10 @@ class ImageAssembly:
     budget: WriteBudget
     store: ImportedImageStore
 
-    def from_files(self, settings: ImageOutput, base: ImageBlobs) -> AssembledImage:
+    def from_files(self, settings: ImageOutput, base: ImageBlobs, app: str) -> AssembledImage:
         path = self.scratch / "layer"
         packed = pack_layer(self.output, path, self.budget)
-        config = output_config(base.config, settings, packed.blob.digest)
+        config = output_config(base.config, settings, packed.blob.digest, app)
         image = ImageBlobs(config, [*base.layers, (packed.blob, path)])
         annotations = {BASE_LAYERS_ANNOTATION: str(len(base.layers)), PACKED_ANNOTATION: "true"}
         return AssembledImage(self._store(image, annotations), config, packed.is_exact)

@@ -12,8 +12,8 @@ from diegod.v1.definition_pb2 import ImageOutput
 _REFERENCE = re.compile(r"\$\{([A-Za-z_][A-Za-z0-9_]*)\}")
 
 
-def output_config(base: bytes, output: ImageOutput, layer_digest: str) -> bytes:
-    """Raises InvalidImageError."""
+def output_config(base: bytes, output: ImageOutput, layer_digest: str, app: str = "") -> bytes:
+    """`app` is the app that the image is built for, if any. Raises InvalidImageError."""
     variables = _variables(image_config.read(base).environment, output.environment_variables)
     fields = parse_json(base, "config")
     config = fields["config"] = fields.get("config") or {}
@@ -24,6 +24,8 @@ def output_config(base: bytes, output: ImageOutput, layer_digest: str) -> bytes:
         config["User"] = output.user
     if output.command:
         config["Entrypoint"], config["Cmd"] = None, list(output.command)
+    if app:  # the base's signal is for its own server, and the app's other processes may ignore it
+        config["StopSignal"] = "SIGTERM"
     fields["rootfs"] = {"type": "layers", "diff_ids": [*image_config.diff_ids(base), layer_digest]}
     if isinstance(fields.get("history"), list):
         fields["history"].append({"created_by": "diegod task"})

@@ -140,7 +140,9 @@ class TaskOutputs:
             shared = await self._base_of_layout(handle, config)
             return await self._run(lambda: assembly.from_layout(found, config, shared), cancelled)
         base = await self._images.blobs_of(await self._base(handle, task))
-        return await self._run(lambda: assembly.from_files(task.output_image, base), cancelled)
+        return await self._run(
+            lambda: assembly.from_files(task.output_image, base, task.app), cancelled
+        )
 
     async def _base(self, handle: str, task: TaskDefinition) -> Image:
         return await self._images.provide(task.output_image.base, _base_holder(handle))

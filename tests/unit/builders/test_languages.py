@@ -186,6 +186,7 @@ def test_php_extensions_are_installed_with_their_libraries():
     plan = plan_build(composer(require={"ext-intl": "*", "ext-redis": "*", "ext-json": "*"}))
     assert plan.system_packages == ["libicu-dev", "libpq-dev", "unzip"]
     assert "\npecl=redis\n" in plan.script
+    assert "\nbundled='intl mysqli pcntl " in plan.script
 
 
 @pytest.mark.parametrize("files", [GO, CARGO, BOOT])

@@ -47,7 +47,7 @@ def test_the_build_receives_the_variables_of_the_app_but_not_its_secrets() -> No
     )
     assert dict(task.environment_variables) == {"A": "app", "B": "build", "HOME": "/root"}
     assert [secret.name for secret in task.secrets] == ["npm"]
-    assert dict(task.output_image.environment_variables) == {"HOME": "/app"}
+    assert task.output_image.environment_variables == {"HOME": "/app", "PATH": "/app/bin:${PATH}"}
     assert 0 < task.priority < 50
     assert all((task.memory_mb, task.disk_mb, task.max_pids, task.execution_timeout_ms))
 
