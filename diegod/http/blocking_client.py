@@ -28,7 +28,7 @@ REDIRECTS_MAX = 5
 #: A request fails when the server sends nothing for this long.
 IDLE_TIMEOUT_S = 30.0
 _SUCCESSES = range(200, 300)
-_REDIRECTS = (301, 302, 303, 307, 308)
+REDIRECTS = (301, 302, 303, 307, 308)
 #: Dropped when a redirect points to another origin.
 _PRIVATE_HEADERS = frozenset({"authorization", "cookie", "proxy-authorization"})
 _USER_AGENT = "diegod"
@@ -41,7 +41,10 @@ Resolve = Callable[[str, int], Iterable[str]]
 
 
 class RequestFailedError(Exception):
-    """There is no complete response. `is_transient`: a retry may succeed."""
+    """There is no complete response. `is_transient`: a retry may succeed.
+
+    After a DNS, connection or TLS error, `__cause__` is that error.
+    """
 
     def __init__(self, why: str, *, is_transient: bool = False) -> None:
         super().__init__(why)
@@ -67,6 +70,7 @@ class HttpRequest:
     #: Honour `http_proxy`, `https_proxy` and `no_proxy`. A proxy resolves the name itself, so
     #: this is only for URLs from the operator's settings.
     use_proxy: bool = False
+    follow_redirects: bool = True
 
 
 def any_address(address: str, port: int) -> str:
@@ -102,7 +106,7 @@ def send(
                 route = _direct(url, _allowed(url, refusal, resolve), context, timeout_s)
             with closing(route.connection):
                 response = _exchange(route, request, {"Host": url.host_header, **headers})
-                if response.status not in _REDIRECTS:
+                if response.status not in REDIRECTS or not request.follow_redirects:
                     yield response
                     return
                 url, headers = _follow(request, url, response, headers)
@@ -111,13 +115,15 @@ def send(
         raise RequestFailedError(str(error)) from None
     except ssl.SSLError as error:
         why = getattr(error, "verify_message", "") or error.reason or str(error)
-        raise RequestFailedError(f"{url.host}: {why}") from None
+        raise RequestFailedError(f"{url.host}: {why}") from error
     except TimeoutError:
         why = f"{url.host}: timed out after {timeout_s:g} s without data"
         raise RequestFailedError(why, is_transient=True) from None
     except OSError as error:
         why = error.strerror or str(error) or type(error).__name__
-        raise RequestFailedError(f"{url.host}, port {url.port}: {why}", is_transient=True) from None
+        raise RequestFailedError(
+            f"{url.host}, port {url.port}: {why}", is_transient=True
+        ) from error
     except IncompleteRead:
         why = f"{url.host} closed the connection before the response was complete"
         raise RequestFailedError(why, is_transient=True) from None
@@ -173,7 +179,7 @@ def _allowed(url: HttpUrl, refusal: Refusal, resolve: Resolve) -> list[str]:
     except (OSError, UnicodeError) as error:
         passes = getattr(error, "errno", None) == socket.EAI_AGAIN
         why = f"cannot resolve {url.host}: {error}"
-        raise RequestFailedError(why, is_transient=passes) from None
+        raise RequestFailedError(why, is_transient=passes) from error
     if allowed := [address for address, why in refusals.items() if not why]:
         return allowed
     raise RequestFailedError(f"request to {url.host} denied: {', '.join(refusals.values())}")

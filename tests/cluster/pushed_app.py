@@ -40,6 +40,13 @@ class Shell:
 def diegod_builders():
     yield BuilderPlugin(name="shell", interface_version="1.6", factory=Shell)
 """
+#: A push requests its URLs. Their names must resolve to this machine, without a DNS server.
+_RESOLVER = """
+import socket
+
+resolve = socket.getaddrinfo
+socket.getaddrinfo = lambda host, *more, **named: resolve("127.0.0.1", *more, **named)
+"""
 
 
 @dataclass
@@ -97,8 +104,8 @@ class PushedApp:
     def run(self, *arguments: str, given: bytes = b"") -> Done:
         return self.cluster.operator.run(*arguments, given=given, timeout_s=WAIT_S)
 
-    def push(self, *flags: str) -> Done:
-        terminal = self._with_plugin()
+    def push(self, *flags: str, **environ: str) -> Done:
+        terminal = self._with_plugin().with_environ(**environ)
         return terminal.run("push", str(self.directory), *flags, timeout_s=WAIT_S)
 
     @contextmanager
@@ -165,7 +172,7 @@ class PushedApp:
 
     def _with_plugin(self) -> Terminal:
         operator = self.cluster.operator
-        return operator.with_environ(PYTHONPATH=str(operator.home / "plugins"))
+        return operator.with_environ(PYTHONPATH=str(operator.home / "plugins"), no_proxy="*")
 
 
 @contextmanager
@@ -177,6 +184,7 @@ def push_cluster(directory: Path) -> Iterator[PushCluster]:
         ).succeeded()
         operator = add_operator(dev, "ann", DOMAIN).with_environ(DIEGOD_DOMAIN=DOMAIN)
         install_plugin(operator.home / "plugins")
+        (operator.home / "plugins/sitecustomize.py").write_text(_RESOLVER)
         yield PushCluster(dev, operator)
 
 

@@ -29,7 +29,7 @@ from tests.ingress.site import IMAGE
 
 pytestmark = pytest.mark.timeout(900)
 
-HOST = "shop.test"
+HOST = "checkout.localhost"
 WAIT_S = 120.0
 CLIENTS = 4
 

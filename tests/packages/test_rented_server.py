@@ -99,8 +99,9 @@ def test_the_readme_deploys_an_app_with_a_database_on_debian_13(site, stack, tmp
     init, *deployment = steps("README.md", "## Deploy an app with a database", on="laptop")
     print(init.run(site))
     start_package_index(site, laptop)
-    print(*(step.run(site) for step in deployment))
     name = "visits.apps.example.com"
+    laptop.run(f"echo '{PUBLIC} {name}' >> /etc/hosts")
+    print(*(step.run(site) for step in deployment))
     request = f"curl -sS --cacert /mnt/shared/pebble/root.pem --resolve {name}:443:{PUBLIC}"
     page = laptop.run(f"{request} https://{name}").stdout
     query = "select count(*) || ' visits' from visits"

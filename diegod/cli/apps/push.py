@@ -1,5 +1,6 @@
 """`diegod push`: builds a source directory on the cluster and deploys the result."""
 
+import asyncio
 import sys
 from functools import partial
 from pathlib import Path
@@ -98,6 +99,7 @@ async def push(
     from diegod.deploy.apps.database_requests import requested_bindings
     from diegod.deploy.apps.dry_run import plan_push
     from diegod.deploy.apps.pushing import PushOptions, push_app
+    from diegod.deploy.apps.url_check import url_warnings
 
     options = PushOptions(
         flags=config_flags.config(session),
@@ -126,7 +128,10 @@ async def push(
     async with session.client() as client:
         for target in targets:
             with cancelled_by_sigterm():
-                print_result(session, await push_app(session, client, target, options))
+                result = await push_app(session, client, target, options)
+            for warning in await asyncio.to_thread(url_warnings, result.urls, result.http_status):
+                session.warn(warning)
+            print_result(session, result)
 
 
 def _expiry_ms(text: str, name: str) -> int | None:
