@@ -1,9 +1,10 @@
 """Converts the options of a stored route to the form that emitters receive. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Literal
 
 from diegod.contracts.routes import ClientRateLimit, HttpOptions
+from diegod.models.network.certificate_states import is_covered
 from diegod.v1.definition_pb2 import HttpRoute
 
 _MB = 1024 * 1024
@@ -15,13 +16,13 @@ _PROTOCOLS: Mapping[int, Literal["http1", "http2", "tls"]] = {
 }
 
 
-def options_of(route: HttpRoute) -> HttpOptions:
-    """Convert a stored route's options.
+def options_of(route: HttpRoute, certified: Collection[str] = ()) -> HttpOptions:
+    """Convert a stored route's options. `certified`: the names of the router's certificates.
 
     The route table adds `basic_auth`, `maintenance` and `protected_paths`.
     """
     return HttpOptions(
-        https_redirect=route.https_redirect if route.HasField("https_redirect") else None,
+        https_redirect=_https_redirect(route, certified),
         hsts_s=-(-route.hsts_ms // 1000) if route.HasField("hsts_ms") else None,
         redirect_to=route.redirect_to,
         sticky=route.sticky,
@@ -38,6 +39,13 @@ def options_of(route: HttpRoute) -> HttpOptions:
         error_pages=tuple(sorted(route.error_pages.items())),
         close_connections=route.close_connections,
     )
+
+
+def _https_redirect(route: HttpRoute, certified: Collection[str]) -> bool | None:
+    if route.HasField("https_redirect"):
+        return route.https_redirect
+    is_deferred = route.https_redirect_when_certified and route.protocol != HttpRoute.TLS
+    return True if is_deferred and is_covered(route.hostname, certified) else None
 
 
 def _rate_limit(route: HttpRoute) -> ClientRateLimit | None:

@@ -209,6 +209,9 @@ class Router:
                 await self._users.read_new()
                 if self.dashboard is not None and self._feed.directory.dashboard_host:
                     self._tables.relay_port = await self.dashboard.port()
+                self._tables.certified_names = {
+                    name for each in self._https.certificates for name in each.hostnames
+                }
                 await run_in_slices(self._tables.update_in_steps(self._feed.directory))
                 self._table = self._whole_table()
                 for emitting in self._emitting.values():

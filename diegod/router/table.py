@@ -18,6 +18,7 @@ from diegod.contracts.routes import (
     TcpRoute,
 )
 from diegod.internal.v1.ring_pb2 import Service, ServiceInstance
+from diegod.models.network.certificate_states import is_covered
 from diegod.models.network.exposure import has_automatic_hostname
 from diegod.models.network.instance_preference import preferred
 from diegod.models.network.maintenance import entry_for
@@ -72,6 +73,8 @@ class RouteTables:
         self._moved_hosts: set[str] = set()
         self._auths: dict[tuple[str, str], BasicAuth] = {}  # the same for `auth_of`
         self._dashboard = ("", 0)  # the host name and the relay's port in `latest`
+        self._certified: set[str] = set()  # the `certified_names` in `latest`
+        self.certified_names: set[str] = set()  # the names and wildcards that have a certificate
         self.relay_port = 0
         self.latest = RouteTable()
 
@@ -137,6 +140,10 @@ class RouteTables:
         for guid in directory.services if moved else ():
             if any(each.address in moved for each in directory.instances(guid)):
                 guids.add(guid)
+        changed, self._certified = self._certified ^ self.certified_names, self.certified_names
+        for guid, service in directory.services.items() if changed else ():
+            if any(is_covered(each.hostname, changed) for each in service.routes.http):
+                guids.add(guid)
         return guids
 
     def _winning_tcp_routes(self) -> tuple[TcpRoute, ...]:
@@ -174,7 +181,7 @@ class RouteTables:
         secret = route.basic_auth_secret
         entry = entry_for(maintenance, route.hostname, route.path)
         return replace(
-            options_of(route),
+            options_of(route, self._certified),
             basic_auth=self._auth(to.domain, secret) if secret else None,
             maintenance=maintenance_mode(entry),
         )

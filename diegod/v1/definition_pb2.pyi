@@ -1972,6 +1972,7 @@ class HttpRoute(_message.Message):
     RATE_LIMIT_FIELD_NUMBER: _builtins.int
     ERROR_PAGES_FIELD_NUMBER: _builtins.int
     CLOSE_CONNECTIONS_FIELD_NUMBER: _builtins.int
+    HTTPS_REDIRECT_WHEN_CERTIFIED_FIELD_NUMBER: _builtins.int
     hostname: _builtins.str
     """A host name such as web.example.com. The wildcard *.example.com matches each direct subdomain that has no route of its own"""
     path: _builtins.str
@@ -2002,6 +2003,8 @@ class HttpRoute(_message.Message):
     """Require HTTP basic authentication, with the users in this secret of the LRP's domain"""
     close_connections: _builtins.bool
     """Open a connection to the application for every request, instead of reusing idle ones"""
+    https_redirect_when_certified: _builtins.bool
+    """If `https_redirect` is omitted, redirect as soon as the router has a certificate for the host name. `diegod push` sets it"""
     @_builtins.property
     def request_headers(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """Headers to set in each request. An empty value removes the header"""
@@ -2045,10 +2048,11 @@ class HttpRoute(_message.Message):
         rate_limit: Global___RateLimit | None = ...,
         error_pages: _abc.Mapping[_builtins.int, _builtins.str] | None = ...,
         close_connections: _builtins.bool = ...,
+        https_redirect_when_certified: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_hsts_ms", b"_hsts_ms", "_https_redirect", b"_https_redirect", "hsts_ms", b"hsts_ms", "https_redirect", b"https_redirect", "rate_limit", b"rate_limit"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_hsts_ms", b"_hsts_ms", "_https_redirect", b"_https_redirect", "allow_from", b"allow_from", "basic_auth_secret", b"basic_auth_secret", "close_connections", b"close_connections", "compress", b"compress", "error_pages", b"error_pages", "hostname", b"hostname", "hsts_ms", b"hsts_ms", "https_redirect", b"https_redirect", "max_body_mb", b"max_body_mb", "path", b"path", "port", b"port", "protocol", b"protocol", "rate_limit", b"rate_limit", "redirect_to", b"redirect_to", "request_headers", b"request_headers", "response_headers", b"response_headers", "sticky", b"sticky", "strip_prefix", b"strip_prefix", "timeout_ms", b"timeout_ms", "websocket_timeout_ms", b"websocket_timeout_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_hsts_ms", b"_hsts_ms", "_https_redirect", b"_https_redirect", "allow_from", b"allow_from", "basic_auth_secret", b"basic_auth_secret", "close_connections", b"close_connections", "compress", b"compress", "error_pages", b"error_pages", "hostname", b"hostname", "hsts_ms", b"hsts_ms", "https_redirect", b"https_redirect", "https_redirect_when_certified", b"https_redirect_when_certified", "max_body_mb", b"max_body_mb", "path", b"path", "port", b"port", "protocol", b"protocol", "rate_limit", b"rate_limit", "redirect_to", b"redirect_to", "request_headers", b"request_headers", "response_headers", b"response_headers", "sticky", b"sticky", "strip_prefix", b"strip_prefix", "timeout_ms", b"timeout_ms", "websocket_timeout_ms", b"websocket_timeout_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__hsts_ms: _TypeAlias = _typing.Literal["hsts_ms"]  # noqa: Y015
     _WhichOneofArgType__hsts_ms: _TypeAlias = _typing.Literal["_hsts_ms", b"_hsts_ms"]  # noqa: Y015

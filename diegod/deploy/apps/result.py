@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass
+from functools import partial
 from http import HTTPStatus
 
 from diegod.deploy.apps.locked_app import LockedApp
@@ -21,7 +22,7 @@ from diegod.models.lifecycle.apps import lrp_name
 from diegod.models.network.exposure import has_automatic_hostname
 from diegod.models.network.workload_names import name_of
 from diegod.specs.apps.procfile import WEB
-from diegod.specs.apps.web_routes import redirect_to_https
+from diegod.specs.apps.web_routes import AppIngress, redirect_to_https
 from diegod.specs.json_form import json_form
 from diegod.v1.definition_pb2 import HttpRoute
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
@@ -142,10 +143,15 @@ def is_spreading(ingress: GetIngressReply, hostname: str) -> bool:
 
 
 async def _redirect(app: LockedApp, guid: str, ingress: GetIngressReply) -> None:
-    """Redirect the routes whose certificates were issued during the deployment."""
+    """Redirect the routes whose certificates were issued during the deployment.
+
+    Unlike a deferred redirect, this also applies to routers of release 0.5.
+    """
     web = (await app.client.lrps.get(guid)).desired_lrp
     definition = deepcopy(web.definition)
-    redirect_to_https(definition.routes, lambda hostname: has_certificate(ingress, hostname))
+    redirect_to_https(
+        definition.routes, AppIngress(has_certificate=partial(has_certificate, ingress))
+    )
     if definition != web.definition:
         definition.instances = web.instances
         await store_lrp(app, definition)

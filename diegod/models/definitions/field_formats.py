@@ -54,6 +54,7 @@ class NewerFields(NamedTuple):
 
 #: From this format on, the cluster also records and finishes the rollouts of apps.
 APP_SETTINGS = NewerFields(6, "an app's volumes, schedules, route options and update settings")
+CERTIFIED_REDIRECTS = NewerFields(7, "values for https_redirect_when_certified")
 
 
 def _lrp_only(is_used: Callable[[LrpDefinition], object]) -> Callable[[Definition], object]:
@@ -80,6 +81,10 @@ _OTHERS: Sequence[tuple[int, str, Callable[[Definition], object]]] = (
     (EXPOSURE_FORMAT, "`public: false` and `automatic_hostname: false`", disables_public_access),
     (SHARED_NETWORKS_FORMAT, "shared networks", lambda each: any(map(is_shared, each.networks))),
     (SHARED_NETWORKS_FORMAT, "values for dns_mode", _lrp_only(lambda each: each.dns_mode)),
+    (
+        *CERTIFIED_REDIRECTS,
+        _lrp_only(lambda e: any(x.https_redirect_when_certified for x in e.routes.http)),
+    ),
 )
 
 

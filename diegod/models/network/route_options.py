@@ -4,15 +4,15 @@ from collections.abc import Sequence
 
 from diegod.v1.definition_pb2 import HttpRoute, Routes
 
-#: The fields that select a route and its target. Every other field is an option.
-_ADDRESS = ("hostname", "path", "port")
+#: The fields that select a route and its target, and the default that a push sets.
+_NOT_OPTIONS = ("hostname", "path", "port", "https_redirect_when_certified")
 #: The options that restrict who may use a route.
 PROTECTION = ("basic_auth_secret", "allow_from")
 
 
 def option_fields(route: HttpRoute) -> list[str]:
     """Return the names of the options that are set."""
-    return [field.name for field, _ in route.ListFields() if field.name not in _ADDRESS]
+    return [field.name for field, _ in route.ListFields() if field.name not in _NOT_OPTIONS]
 
 
 def has_options(routes: Routes) -> bool:
@@ -50,6 +50,7 @@ def add_redirect(routes: Routes, target: HttpRoute, host: str) -> None:
     if target.hostname.startswith("*."):
         raise ValueError(f"cannot redirect to {target.hostname}, because it is a wildcard")
     new = HttpRoute(hostname=host, path=target.path, port=target.port)
+    new.https_redirect_when_certified = target.https_redirect_when_certified
     for field in ("https_redirect", "hsts_ms"):
         if target.HasField(field):
             setattr(new, field, getattr(target, field))

@@ -41,7 +41,7 @@ differ and one of them is quarantined. So each change to a rule applies only fro
         subjects. A cell retains a routed subnet that has a conflict if no other one is free.
         A prune removes an unused built image or file layer even if it was stored recently.
         A domain can be confined.
-    7   A route can redirect to HTTPS from the moment that it has a certificate.
+    7   A route can have `https_redirect_when_certified`.
 
 A rule checks `view.cluster_format() >= FORMAT_3`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster

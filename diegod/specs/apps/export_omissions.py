@@ -73,7 +73,7 @@ def _comparable(app: RunningApp, lrp: LrpDefinition) -> LrpDefinition:
     remove_where(lrp.secrets, lambda each: is_implied(each, app.release.config, app.release.app))
     lrp.secrets.sort(key=lambda each: each.environment_variable or each.path)
     lrp.routes.http.sort(key=route_name)
-    redirect_to_https(lrp.routes, app.ingress.has_certificate)
+    redirect_to_https(lrp.routes, app.ingress)
     for route in lrp.routes.http:
         route.ClearField("request_headers")
     # A push sets the values of these, and the role `reader` cannot see them.

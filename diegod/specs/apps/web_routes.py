@@ -29,6 +29,7 @@ class AppIngress:
     has_certificate: Callable[[str], bool] = lambda hostname: False
     has_router: bool = True
     has_exposure: bool = False  # the cluster applies `public` and `automatic_hostname`
+    can_defer_redirect: bool = False  # the cluster accepts `https_redirect_when_certified`
 
 
 def web_routes(
@@ -71,7 +72,7 @@ def web_routes(
         check_protection(before, merged)
         if not merged.http and any(is_protected(x) for x in config.route_options if not x.hostname):
             raise AppConfigError("the app has no route that could protect it. Specify --route HOST")
-    redirect_to_https(merged, ingress.has_certificate)
+    redirect_to_https(merged, ingress)
     return merged
 
 
@@ -95,12 +96,14 @@ def set_exposure(
         port.public, web.metric_tags[_PUBLIC_TAG] = True, "no route"
 
 
-def redirect_to_https(routes: Routes, has_certificate: Callable[[str], bool]) -> None:
-    """Redirect each route that has a certificate, unless a user has decided otherwise."""
+def redirect_to_https(routes: Routes, ingress: AppIngress) -> None:
+    """Redirect each route once it has a certificate, unless a user has decided otherwise."""
     for http in routes.http:
         is_open = not http.HasField("https_redirect") and http.protocol != HttpRoute.TLS
-        if is_open and has_certificate(http.hostname):
-            http.https_redirect = True
+        if is_open and ingress.has_certificate(http.hostname):
+            http.https_redirect, is_open = True, False
+        if not is_open or ingress.can_defer_redirect:
+            http.https_redirect_when_certified = is_open
 
 
 def _each(routes: Routes) -> list[HttpRoute | TcpRoute]:

@@ -10,6 +10,7 @@ from tests.cluster.pebble import pebble, served_certificate
 from tests.cluster.pushed_app import WAIT_S, PushedApp, push_cluster
 from tests.cluster.router_process import router
 from tests.cluster.waiting import until
+from tests.unit.router.self_signed import self_signed
 
 pytestmark = [pytest.mark.long, pytest.mark.root, pytest.mark.timeout(400)]
 
@@ -91,21 +92,33 @@ def test_a_preview_of_a_manifest_has_its_own_route_and_removes_itself(app):
 
 
 def test_a_first_push_waits_for_its_certificate_and_redirects_to_https(app, tmp_path):
+    """The second host name gets its certificate only after the push."""
     http_port, https_port = free_ports(2)
+
+    def status(host):
+        with closing(HTTPConnection("127.0.0.1", http_port, timeout=30)) as connection:
+            connection.request("GET", "/", headers={"Host": host})
+            return connection.getresponse().status
+
+    (files := tmp_path / "certificates").mkdir()
+    settings = (f"https_port = {https_port}", "[router]", f'certificates = "{files}"')
     with (
         pebble(tmp_path / "ca", http_port) as ca,
-        router(
-            app.cluster.dev, tmp_path, http_port, f"https_port = {https_port}", *ca.settings()
-        ) as edge,
+        router(app.cluster.dev, tmp_path, http_port, *settings, *ca.settings()) as edge,
     ):
         until("the router is ready", edge.is_ready)
-        done = app.push("--route", "secure.example.com").succeeded()
-        assert done.out == f"https://secure.example.com:{https_port}\n", done.shown
-
-        def redirects():
-            with closing(HTTPConnection("127.0.0.1", http_port, timeout=30)) as connection:
-                connection.request("GET", "/", headers={"Host": "secure.example.com"})
-                return connection.getresponse().status == 301
-
-        until("HTTP is redirected", redirects)
+        ca.resolve("late.example.com", "127.0.0.2")
+        routes = ("--route", "secure.example.com", "--route", "late.example.com")
+        done = app.push(*routes, SSL_CERT_FILE=str(ca.root_file)).succeeded()
+        secure, late = done.out.splitlines()
+        assert secure == f"https://secure.example.com:{https_port}", done.shown
+        assert late.startswith("http://late.example.com")
+        assert "fails from this machine" not in done.err
+        until("HTTP is redirected", lambda: status("secure.example.com") == 301)
         assert served_certificate(https_port, "secure.example.com", ca.client_context())
+
+        assert status("late.example.com") == 200
+        (files / "late.pem").write_text(self_signed("late.example.com"))
+        until("the redirect starts", lambda: status("late.example.com") == 301, 30)
+        assert served_certificate(https_port, "late.example.com")
+        assert f"warning: {secure} fails from this machine" in app.push().succeeded().err

@@ -141,3 +141,20 @@ def test_automatic_host_names_follow_the_definition_and_the_default_of_the_clust
     assert named(tables, is_private_by_default=True) == {"asks"}
     assert named(RouteTables(str, "localhost", names_all=True)) == rows.keys()
     assert named(tables, is_private_by_default=False) == {"plain", "asks"}
+
+
+def test_only_a_deferred_redirect_follows_the_certificates() -> None:
+    deferred = {"port": 8080, "https_redirect_when_certified": True}
+    web = service(
+        "web",
+        HttpRoute(hostname="a.example.com", **deferred),
+        HttpRoute(hostname="b.example.com", https_redirect=False, **deferred),
+        HttpRoute(hostname="c.example.com", port=8080),
+        HttpRoute(hostname="d.example.com", port=8080, https_redirect=True),
+    )
+    directory, tables = ServiceDirectory(), RouteTables(str)
+    directory.take(WatchServicesReply(services=[web], rows_end=True, revision=7))
+    for name, first in (("other.com", None), ("*.example.com", True), ("example.com", None)):
+        tables.certified_names = {name}
+        redirects = [each.options.https_redirect for each in tables.table(directory).http]
+        assert redirects == [first, False, None, True]

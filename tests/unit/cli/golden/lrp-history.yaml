@@ -115,6 +115,7 @@ definition:
       rate_limit:
       error_pages: {}
       close_connections: false
+      https_redirect_when_certified: false
     tcp: []
   priority:
   preempt: false

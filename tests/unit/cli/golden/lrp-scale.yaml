@@ -156,6 +156,7 @@ definition:
       rate_limit:
       error_pages: {}
       close_connections: false
+      https_redirect_when_certified: false
     tcp: []
   priority:
   preempt: false
@@ -230,6 +231,7 @@ routes:
     rate_limit:
     error_pages: {}
     close_connections: false
+    https_redirect_when_certified: false
   tcp: []
 name: ""
 aliases: []

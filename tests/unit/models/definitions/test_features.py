@@ -93,13 +93,18 @@ WITH_A_FEATURE |= dict.fromkeys(
 )
 WITH_A_FEATURE |= dict.fromkeys(
     (
-        *(f"HttpRoute.{field.name}" for field in HttpRoute.DESCRIPTOR.fields if field.number > 3),
+        *(
+            f"HttpRoute.{field.name}"
+            for field in HttpRoute.DESCRIPTOR.fields
+            if 3 < field.number < 21
+        ),
         *("RateLimit.requests", "RateLimit.period_ms"),
     ),
     features.ROUTE_OPTIONS,
 )
 #: Fields since format 3 that an older cell may ignore, because the workload still works there.
 OPTIONAL_FOR_CELLS = {"LrpDefinition.resolve_to_self", "LrpDefinition.dns_mode"}
+OPTIONAL_FOR_CELLS.add("HttpRoute.https_redirect_when_certified")  # a later push adds the redirect
 
 
 @pytest.mark.parametrize(

@@ -26,7 +26,8 @@ def test_every_option_is_valid_has_a_name_and_needs_format_4():
     route = every_option()
     assert [*option_problems("", route)] == []
     assert {name for name, _ in option_texts(route)} == set(OPTION_NAMES.values())
-    assert {*OPTION_NAMES, "hostname", "path", "port"} == set(HttpRoute.DESCRIPTOR.fields_by_name)
+    others = ("hostname", "path", "port", "https_redirect_when_certified")
+    assert {*OPTION_NAMES, *others} == set(HttpRoute.DESCRIPTOR.fields_by_name)
     assert "hush" not in str([*option_texts(route)])
     assert newer_fields(LrpDefinition(routes={"http": [{"https_redirect": False}]}))
     assert not newer_fields(LrpDefinition(routes={"http": [{"hostname": "a.test"}]}))
