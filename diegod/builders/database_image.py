@@ -29,6 +29,7 @@ def image_task(
     parameters = {
         "build_image": task.rootfs.removeprefix("docker://"),
         "runs_on_build_image": "yes",
+        "upgrades_base": "yes",
         "packages": " ".join(engine.packages),
         "apt_hint": "Check the package mirror, and the cell's free disk space",
         "engine": engine.name,

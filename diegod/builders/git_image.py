@@ -30,6 +30,7 @@ def runner_image_task(
     parameters = {
         "build_image": task.rootfs.removeprefix("docker://"),
         "runs_on_build_image": "yes",
+        "upgrades_base": "yes",
         "packages": " ".join(RUNNER_PACKAGES),
         "apt_hint": "Check the package mirror, and the cell's free disk space",
         "library": _LIBRARY,

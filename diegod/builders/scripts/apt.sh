@@ -39,7 +39,13 @@ install() {
     # The slim images lack these directories, which the scripts of some packages need.
     mkdir -p /usr/share/man/man1 /usr/share/man/man7
     list_files >/tmp/diegod-before-apt
-    apt_get update || fail "apt-get update failed. Check that the cell can reach the package mirror"
+    # By default, apt only warns about an unreachable source, such as that of the security updates.
+    apt_get update ${upgrades_base:+--error-on=any} ||
+        fail "apt-get update failed. Check that the cell can reach the package mirror"
+    if [ -n "${upgrades_base:-}" ]; then
+        apt_get upgrade --with-new-pkgs --no-install-recommends ||
+            fail "apt cannot upgrade the packages of $build_image. $apt_hint"
+    fi
     # shellcheck disable=SC2086  # one argument for each package
     apt_get install --no-install-recommends $packages ||
         fail "apt cannot install the packages. ${apt_hint:-Check that the names in Aptfile exist in $build_image}"
