@@ -1,8 +1,11 @@
 """One cluster for all tests of this directory, so that each engine's image is built once."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.databases.databases import Databases
+from tests.packages.releases import FORMAT_6_COMMIT, unpack_source
 from tests.push.cluster import push_cluster
 
 
@@ -18,3 +21,12 @@ def db(cluster):
     databases = Databases(cluster)
     yield databases
     databases.remove_all()
+
+
+@pytest.fixture(scope="package")
+def earlier_db(cluster, tmp_path_factory):
+    """The commands of a client of release 0.5, which installs that release's tools."""
+    source = tmp_path_factory.mktemp("release")
+    unpack_source(FORMAT_6_COMMIT, source)
+    terminal = cluster.dev.terminal.with_environ(PYTHONPATH=str(source))
+    return Databases(replace(cluster, dev=replace(cluster.dev, terminal=terminal)))

@@ -17,13 +17,17 @@ FORMAT_6_COMMIT = "eabdaa4"
 PREVIOUS_RELEASE = FORMAT_6_COMMIT
 
 
+def unpack_source(commit: str, directory: Path) -> None:
+    archive = subprocess.run(["git", "archive", commit], cwd=tree.ROOT, capture_output=True)
+    assert archive.returncode == 0, f"this test needs {commit}: run git fetch --unshallow"
+    subprocess.run(["tar", "-x"], input=archive.stdout, cwd=directory, check=True)
+
+
 def package_of(commit: str, directory: Path) -> Path:
     """Build a commit's package with its own tools and locked libraries, once."""
     cached = tree.ROOT / f".cache/releases/diegod-{commit}.deb"
     if not cached.exists():
-        archive = subprocess.run(["git", "archive", commit], cwd=tree.ROOT, capture_output=True)
-        assert archive.returncode == 0, f"this test needs {commit}: run git fetch --unshallow"
-        subprocess.run(["tar", "-x"], input=archive.stdout, cwd=directory, check=True)
+        unpack_source(commit, directory)
         (directory / "tools/__init__.py").touch()  # or the checkout's tools would be imported
         _write_metadata(directory)
         subprocess.run([sys.executable, "-m", "tools.packages"], cwd=directory, check=True)

@@ -18,9 +18,9 @@ async def update(
 ) -> None:
     """Resize or replicate a database, or install minor updates.
 
-    Without options, it installs Debian's newest packages of the same major version. A change
-    restarts the server, which closes its connections. For a new major version, export the data, and
-    import it into a new database.
+    Without options, it installs Debian's newest packages of the same major version. Each update
+    also installs diegod's own fixes for the server. A change restarts the server, which closes its
+    connections. For a new major version, export the data, and import it into a new database.
 
     Examples:
         # Install security updates

@@ -20,6 +20,7 @@ from diegod.deploy.errors import DeployError
 from diegod.models.definitions.features import DATABASE_MEMBER_TAG
 from diegod.models.errors import Reason
 from diegod.specs.databases.engines import VALKEY
+from diegod.specs.databases.tool_bundle import TOOLS_VERSION, tools_version
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -59,6 +60,8 @@ async def update_database(
         else:
             caller.note(f"{name} gets the newest packages of {engine.title} {newest.version}")
             image = newest
+    if tools_version(server) < TOOLS_VERSION:
+        caller.note(f"{name} gets version {TOOLS_VERSION} of diegod's database tools")
     if options.repository:
         database = await store_repository(caller, client, database, options.repository)
         # The server reads its secret at its start, and a changed variable restarts it.

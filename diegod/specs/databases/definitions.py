@@ -1,12 +1,12 @@
 """The definitions of a database's server, and of the tasks that work on it."""
 
 from copy import deepcopy
-from importlib.resources import files
 
 from diegod.database_tools import layout
 from diegod.models.limits import DAY_MS, MINUTE_MS
 from diegod.specs.databases.engines import VALKEY, DatabaseEngine
 from diegod.specs.databases.names import secret_name, volume_name
+from diegod.specs.databases.tool_bundle import mount_tools
 from diegod.v1 import definition_pb2 as d
 
 #: Keys of the server's `metric_tags`: its version, and a digest of its packages' versions.
@@ -15,8 +15,7 @@ PACKAGES_TAG = "diegod.database.packages"
 #: Marks the server of a preview, which has no trial restores.
 PREVIEW_TAG = "diegod.database.preview"
 CONSOLE_KEY = layout.ROLE_KEY + layout.CONSOLE_ROLE
-#: Only an import mounts the files with these prefixes.
-_IMPORT_FILES = ("dump_", "import_", "pipes")
+VALKEY_PASSWORD_VARIABLE = "REDISCLI_AUTH"  # noqa: S105
 
 
 def tool_command(module: str, *arguments: str) -> list[str]:
@@ -46,7 +45,7 @@ def server_definition(
     lrp.secrets.add(name=secret_name(name), path=layout.SECRETS)
     if engine.name == VALKEY.name:
         lrp.secrets.add(
-            name=secret_name(name), key=CONSOLE_KEY, environment_variable="REDISCLI_AUTH"
+            name=secret_name(name), key=CONSOLE_KEY, environment_variable=VALKEY_PASSWORD_VARIABLE
         )
     script = f"test -e {layout.READY_FILE} || ! echo the server is not ready yet"
     is_ready = d.CommandCheck(path="sh", args=["-c", script])
@@ -60,10 +59,7 @@ def updated_server(server: d.LrpDefinition, rootfs: str, memory_mb: int) -> d.Lr
     Other changes by `lrp update` remain.
     """
     lrp = deepcopy(server)
-    del lrp.volume_mounted_files[:]
     _run_tool(lrp, lrp.domain, rootfs, memory_mb, tool_command("serve"))
-    others = (x for x in server.volume_mounted_files if not x.path.startswith(layout.TOOLS))
-    lrp.volume_mounted_files.extend(others)
     return lrp
 
 
@@ -87,14 +83,4 @@ def _run_tool(
     work.container.drop_capabilities[:] = ["ALL"]
     if isinstance(work, d.LrpDefinition):
         work.container.shm_mb = memory_mb // 2  # for parallel queries and index builds
-    omitted = () if tool_command("import_dump")[-1] in command else _IMPORT_FILES
-    mount_tools(work, "diegod.database_tools", omitted)
-
-
-def mount_tools(
-    work: d.LrpDefinition | d.TaskDefinition, package: str, omitted: tuple[str, ...] = ()
-) -> None:
-    for file in sorted(files(package).iterdir(), key=lambda each: each.name):
-        if file.name.endswith(".py") and not file.name.startswith(omitted):
-            path = f"{layout.TOOLS}/{package.replace('.', '/')}/{file.name}"
-            work.volume_mounted_files.add(path=path, content=file.read_text("utf-8"))
+    mount_tools(work)

@@ -4,7 +4,7 @@ from diegod.database_tools import layout
 from diegod.models.definitions.features import DATABASE_MEMBER_TAG
 from diegod.models.limits import DAY_MS, HOUR_MS
 from diegod.models.network.workload_names import name_of
-from diegod.specs.databases.definitions import mount_tools, tool_command
+from diegod.specs.databases.definitions import tool_command
 from diegod.v1 import definition_pb2 as d
 
 #: This check exits when the role changes, or after 5 s. Frequent probes would use a tenth of a
@@ -25,7 +25,6 @@ def make_member(lrp: d.LrpDefinition) -> None:
     """
     lrp.metric_tags[DATABASE_MEMBER_TAG] = "true"
     lrp.action.run.args[:] = tool_command("members.serve")[1:]
-    mount_tools(lrp, "diegod.database_tools.members")
     lrp.environment_variables.update(
         DATABASE_NAME=name_of(lrp), PATRONICTL_CONFIG_FILE=layout.PATRONI_CONFIG
     )
