@@ -4,6 +4,7 @@ A WAL segment is an integer whose high bits are its timeline, so the next segmen
 """
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -26,6 +27,16 @@ def segment_name(segment: int) -> str:
     return f"{segment // DIRECTORY_SEGMENTS:016X}{segment % DIRECTORY_SEGMENTS:08X}"
 
 
+def position_of(text: str) -> int:
+    """Parse a position in the WAL, such as 0/3000158."""
+    high, low = text.split("/")
+    return int(high, 16) << 32 | int(low, 16)
+
+
+def position_text(position: int) -> str:
+    return f"{position >> 32:X}/{position % (1 << 32):X}"
+
+
 class BaseBackup(NamedTuple):
     label: str
     is_full: bool
@@ -33,6 +44,7 @@ class BaseBackup(NamedTuple):
     first_segment: int
     last_segment: int
     data_bytes: int
+    end_position: int = 0  # in the WAL. A replay cannot stop earlier
 
     @property
     def full_label(self) -> str:
@@ -58,9 +70,9 @@ class ArchiveContents:
 
     def follow_history(self, timeline: int, history: str) -> None:
         """Read a history file. Omit the backups that a primary finished after it was replaced."""
-        ends = re.findall(r"(?m)^(\d+)\t([0-9A-F]+)/([0-9A-F]+)", history)
-        for parent, high, low in reversed(ends):
-            number = (int(high, 16) << 32 | int(low, 16)) // SEGMENT_BYTES
+        ends = re.findall(r"(?m)^(\d+)\t([0-9A-F]+/[0-9A-F]+)", history)
+        for parent, position in reversed(ends):
+            number = position_of(position) // SEGMENT_BYTES
             fork = int(parent) * TIMELINE_SEGMENTS + number
             self.forks[fork], timeline = timeline * TIMELINE_SEGMENTS + number, int(parent)
             discarded = range(fork, (timeline + 1) * TIMELINE_SEGMENTS)
@@ -72,13 +84,17 @@ class ArchiveContents:
             return False
         return any(end - end % TIMELINE_SEGMENTS <= segment < end for end in self.forks)
 
-    def last_reachable(self, backup: BaseBackup) -> int:
-        """Return the last segment that can be replayed on a backup, or 0 if it is unusable."""
-        last, segment = 0, backup.first_segment
+    def reachable_segments(self, backup: BaseBackup) -> Iterator[int]:
+        segment = backup.first_segment
         while segment in self.segments:
-            last, segment = segment, segment + 1
+            yield segment
+            segment += 1
             while segment in self.forks:
                 segment = self.forks[segment]
+
+    def last_reachable(self, backup: BaseBackup) -> int:
+        """Return the last segment that can be replayed on a backup, or 0 if it is unusable."""
+        last = max(self.reachable_segments(backup), default=0)
         return last if last >= backup.last_segment else 0
 
     def restorable_until(self, backup: BaseBackup) -> float:

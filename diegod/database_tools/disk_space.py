@@ -8,7 +8,7 @@ from pathlib import Path
 
 from diegod.database_tools import system
 from diegod.database_tools.layout import RUNTIME
-from diegod.database_tools.pgbackrest import error_summary
+from diegod.database_tools.pgbackrest import failure_of
 from diegod.database_tools.system import DatabaseToolError
 
 _ERRORS = f"{RUNTIME}/guarded.log"
@@ -39,8 +39,8 @@ def guarded(path: str, argv: list[str], is_ready: Callable[[], bool]) -> Iterato
             require_space(path)
             system.sleep(0.1)
         if process.returncode:
-            why = error_summary(Path(_ERRORS).read_text("utf-8", "replace"))
-            raise DatabaseToolError(why or f"{argv[0]} exited with status {process.returncode}")
+            output = Path(_ERRORS).read_text("utf-8", "replace").strip()
+            raise failure_of(output or f"{argv[0]} exited with status {process.returncode}")
         yield
     finally:
         process.send_signal(signal.SIGINT)

@@ -5,9 +5,9 @@ As a program, it checks that the repository can be written and read.
 
 import json
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar, TypeVarTuple
 
 from diegod.database_tools import layout, system
 from diegod.database_tools.archive import (
@@ -15,6 +15,7 @@ from diegod.database_tools.archive import (
     RETENTION_DAYS,
     ArchiveContents,
     BaseBackup,
+    position_of,
     segment_of,
 )
 from diegod.database_tools.layout import RUNTIME, SECRETS, VOLUME
@@ -28,6 +29,11 @@ _CHECKED = "diegod-databases"
 _MARKS = "marks.json"
 #: The status code of `info` for a repository that it cannot read.
 _UNREADABLE = 99
+#: The codes and names of pgBackRest's errors that show damage. Others can be due to the network.
+_DAMAGE = {"026", "ChecksumError", "029", "FormatError"}
+_DAMAGE |= {"055", "FileMissingError", "095", "CryptoError"}
+#: pgBackRest 2.55 retries neither an SFTP request nor the HTTP status 429.
+RETRY_DELAYS_S = (1, 2, 4, 8, 15)
 _SETTINGS = f"""
 lock-path={RUNTIME}/pgbackrest
 spool-path={RUNTIME}/pgbackrest
@@ -51,6 +57,12 @@ repo1-retention-history=0
 pg1-socket-path={RUNTIME}
 pg1-user=postgres
 """
+_Result = TypeVar("_Result")
+_Arguments = TypeVarTuple("_Arguments")
+
+
+class TransferError(DatabaseToolError):
+    """A request to an S3 or SFTP repository has failed, and nothing shows that it is damaged."""
 
 
 def _secret(key: str) -> str:
@@ -100,18 +112,36 @@ def error_summary(output: str) -> str:
     return " ".join([*text.split(), *s3_code])[:500].rstrip(":")
 
 
+def failure_of(output: str) -> DatabaseToolError:
+    """Return the error for the output of pgBackRest, or of a server that has run it."""
+    codes = re.findall(r"ERROR: \[(\d+)\]", output) + re.findall(r"\[(\w+Error)\]", output)
+    is_transfer = codes and _DAMAGE.isdisjoint(codes) and own_address()
+    return (TransferError if is_transfer else DatabaseToolError)(error_summary(output))
+
+
+def retried(read: Callable[[*_Arguments], _Result], *arguments: *_Arguments) -> _Result:
+    """Repeat a read of the repository after a TransferError."""
+    for delay_s in RETRY_DELAYS_S:
+        try:
+            return read(*arguments)
+        except TransferError as error:
+            system.log(f"retrying in {delay_s} s: {error}")
+            system.sleep(delay_s)
+    return read(*arguments)
+
+
 def call(*arguments: str, given: str = "", timeout_s: float = 120) -> str:
     try:
         return system.run(*COMMAND, *arguments, given=given, timeout_s=timeout_s)
     except DatabaseToolError as error:
-        raise DatabaseToolError(error_summary(str(error))) from None
+        raise failure_of(str(error)) from None
 
 
 def read_backups(timeout_s: float = 120) -> ArchiveContents:
     """Return the contents without their segments and marks."""
     (stanza,) = json.loads(call("info", "--output=json", timeout_s=timeout_s))
     if (status := stanza["repo"][0]["status"])["code"] == _UNREADABLE:
-        raise DatabaseToolError(error_summary(status["message"]))
+        raise failure_of(status["message"])
     contents = ArchiveContents()
     for each in stanza["backup"]:
         backup = BaseBackup(
@@ -121,6 +151,7 @@ def read_backups(timeout_s: float = 120) -> ArchiveContents:
             first_segment=segment_of(each["archive"]["start"]),
             last_segment=segment_of(each["archive"]["stop"]),
             data_bytes=each["info"]["size"],
+            end_position=position_of(each["lsn"]["stop"]),
         )
         contents.backups.append(backup)
     for each in stanza["archive"]:

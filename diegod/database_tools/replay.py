@@ -21,6 +21,20 @@ from diegod.database_tools.sql import query
 
 #: The last record of a segment can continue in the next one.
 _RECORD_BYTES_MAX = 1 << 20
+#: pgBackRest exits with status 1 if the file does not exist. PostgreSQL regards every status below
+#: 126 as the end of the archive. Only the last attempt's error is printed.
+_RESTORE_COMMAND = f"""
+for delay in 0 {" ".join(map(str, pgbackrest.RETRY_DELAYS_S))}; do
+    sleep $delay
+    error=$({" ".join(pgbackrest.COMMAND)} archive-get %f %p 2>&1) && exit
+    test $? = 1 || continue
+    test -e {SAVED_WAL}/%f || exit 1
+    cp {SAVED_WAL}/%f %p && exit
+    exit 255
+done
+echo "$error" >&2
+exit 255
+"""
 _SETTINGS = {
     "listen_addresses": "",
     "archive_mode": "off",
@@ -34,10 +48,7 @@ _SETTINGS = {
     "log_line_prefix": "",
     "recovery_target_action": "promote",
     "recovery_target_timeline": "current",
-    # PostgreSQL regards every status below 126 as the end of the archive.
-    "restore_command": f"{' '.join(pgbackrest.COMMAND)} archive-get %f %p && exit; "
-    f"test $? = 1 || exit 255; test -e {SAVED_WAL}/%f || exit 1; "
-    f"cp {SAVED_WAL}/%f %p || exit 255",
+    "restore_command": _RESTORE_COMMAND,
 }
 
 

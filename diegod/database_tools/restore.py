@@ -1,33 +1,47 @@
 """`restore new [SECONDS]` fills a new database's volume. `restore trial` tests the repository.
 
-Both get the source's secret. The result of `new` is the restored moment, in seconds since 1970.
+Both get the source's secret. The result of `new` is the restored moment, in seconds since 1970,
+and then a line for each warning.
 """
 
 import json
 import math
 import shutil
+from collections.abc import Iterator
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import NamedTuple
 
-from diegod.database_tools import pgbackrest, system, takeover
+from diegod.database_tools import pgbackrest, restore_checks, system, takeover
 from diegod.database_tools.archive import TIMELINE_SEGMENTS, ArchiveContents, BaseBackup
 from diegod.database_tools.archiving import TRIAL_FILE, damaged_backups
 from diegod.database_tools.data_format import claim_volume
 from diegod.database_tools.disk_space import DiskSpaceError, require_space
-from diegod.database_tools.layout import PGDATA, RESULT_FILE, SOURCE_VOLUME, TRIAL_DIRECTORY
+from diegod.database_tools.last_commit import last_commit_target
+from diegod.database_tools.layout import (
+    DATABASE,
+    PGDATA,
+    RESULT_FILE,
+    SOURCE_VOLUME,
+    TRIAL_DIRECTORY,
+    VOLUME,
+)
+from diegod.database_tools.pgbackrest import TransferError, retried
 from diegod.database_tools.replay import last_checkpoint, replayed, restore_backup
 from diegod.database_tools.sql import query
 from diegod.database_tools.system import DatabaseToolError, timestamp
 
 _PARTIAL = f"{PGDATA}.new"
-#: The options override those that the owner has set for its databases.
-_CHECK = (
-    "env",
-    "PGOPTIONS=-crole=none -csearch_path=pg_catalog -cdefault_transaction_read_only=off "
-    "-cstatement_timeout=0 -ctransaction_timeout=0 -clock_timeout=0 -cidle_session_timeout=0",
-    *("pg_amcheck", "-Upostgres", "--all", "--install-missing"),
-)
+
+
+class _Replay(NamedTuple):
+    """The state in which a replay has stopped."""
+
+    position: int
+    last_commit_at: float
+    databases: list[str]
+    half_dropped: list[str]
 
 
 def _restore_new(target: float) -> None:
@@ -40,29 +54,30 @@ def _restore_new(target: float) -> None:
     for leftover in (_PARTIAL, PGDATA):
         shutil.rmtree(leftover, ignore_errors=True)
     source = last_checkpoint(f"{SOURCE_VOLUME}/{Path(PGDATA).name}")
-    contents = _open_repository(target)
+    contents = retried(_open_repository, target)
     contents.damaged = damaged_backups(SOURCE_VOLUME)
     if takeover.was_detected(SOURCE_VOLUME):
         contents.backups = [x for x in contents.backups if x.first_segment <= source.segment]
-    backup = _choose_backup(contents, _PARTIAL, target)
-    restore_backup(_PARTIAL, backup)
+    backup = retried(_choose_backup, contents, _PARTIAL, target)
+    retried(restore_backup, _PARTIAL, backup)
     last = contents.last_reachable(backup)
     # A shutdown archives everything before its checkpoint.
     is_complete = source.is_shutdown and source.segment == last + 1
     until = started_at if is_complete else contents.restorable_until(backup)
     timeline = _timeline(backup, last)
     if target == math.inf:
-        with replayed(_PARTIAL, last, **timeline):
-            target = max(until, _last_commit_at())
-    elif failure := _replay_until(target, timeline):
-        if target > until:
-            raise DatabaseToolError(f"{_not_restorable(contents, target)}\nPostgreSQL: {failure}")
-        # PostgreSQL also fails if no commit follows the target.
-        with replayed(_PARTIAL, last, **timeline):
-            if _last_commit_at() > target:
-                raise DatabaseToolError(failure)
+        replay = _replay(last, timeline)
+        target = max(until, replay.last_commit_at)
+    else:
+        replay = _replay_until(target, until, contents, backup)
+    if replay.half_dropped:
+        # A replay stops only at the next commit, and DROP DATABASE takes effect before its own.
+        stop = last_commit_target(contents, backup, replay.position, VOLUME)
+        retried(restore_backup, _PARTIAL, backup)
+        replay = _replay(0, timeline | stop)
+    lines = [f"{target:.6f}", *_missing_databases(replay, target)]
     system.rename(_PARTIAL, PGDATA)
-    system.write_file(RESULT_FILE, f"{target:.6f}")
+    system.write_file(RESULT_FILE, "\n".join(lines))
 
 
 def _open_repository(target: float) -> ArchiveContents:
@@ -100,20 +115,48 @@ def _timeline(backup: BaseBackup, last_segment: int) -> dict[str, str]:
     return {} if first == last else {"recovery_target_timeline": str(last)}
 
 
-def _replay_until(target: float, timeline: dict[str, str]) -> str:
-    """Return why the target was not reached, or ""."""
-    moment = str(datetime.fromtimestamp(target, UTC))
+def _replay(through_segment: int, settings: dict[str, str]) -> _Replay:
+    """Replay the WAL, and open the databases."""
+    with replayed(_PARTIAL, through_segment, **settings):
+        restore_checks.open_databases()
+        return _Replay(
+            int(query("select pg_last_wal_replay_lsn() - '0/0'")),
+            float(query("select extract(epoch from pg_last_xact_replay_timestamp())") or 0),
+            restore_checks.database_names(),
+            restore_checks.half_dropped_databases(),
+        )
+
+
+def _replay_until(
+    target: float, archived_until: float, contents: ArchiveContents, backup: BaseBackup
+) -> _Replay:
+    last, moment = contents.last_reachable(backup), str(datetime.fromtimestamp(target, UTC))
+    timeline = _timeline(backup, last)
     try:
-        with replayed(_PARTIAL, 0, recovery_target_time=moment, **timeline):
-            return ""
-    except DiskSpaceError:
+        return _replay(0, timeline | {"recovery_target_time": moment})
+    except (DiskSpaceError, TransferError, restore_checks.UnusableDatabaseError):
         raise
     except DatabaseToolError as error:
-        return str(error)
+        if target > archived_until:
+            why = f"{_not_restorable(contents, target)}\nPostgreSQL: {error}"
+            raise DatabaseToolError(why) from None
+        # PostgreSQL also fails if no commit follows the target.
+        replay = _replay(last, timeline)
+        if replay.last_commit_at > target:
+            raise
+        return replay
 
 
-def _last_commit_at() -> float:
-    return float(query("select extract(epoch from pg_last_xact_replay_timestamp())") or 0)
+def _missing_databases(replay: _Replay, target: float) -> Iterator[str]:
+    """Yield a warning for each. Raises DatabaseToolError if the apps could not connect."""
+    when = f"at {timestamp(target)}. To get its data, restore an earlier moment"
+    for name in replay.half_dropped:
+        why = f"database {name} was being dropped {when}"
+        if name == DATABASE:
+            raise DatabaseToolError(why)
+        yield why
+    if DATABASE not in replay.databases:
+        yield f"database {DATABASE} is empty, because it did not exist {when}"
 
 
 def _not_restorable(contents: ArchiveContents, target: float) -> str:
@@ -130,17 +173,17 @@ def _trial() -> None:
     backup = None
     try:
         pgbackrest.configure(directory)
-        contents = pgbackrest.read_backups()
-        backup = _choose_backup(contents, directory, math.inf)
+        contents = retried(pgbackrest.read_backups)
+        backup = retried(_choose_backup, contents, directory, math.inf)
         damaged &= {each.label for each in contents.backups}
-        restore_backup(directory, backup)
+        retried(restore_backup, directory, backup)
         last = contents.last_reachable(backup)
         with replayed(directory, last, fsync="off", **_timeline(backup, last)):
-            system.run(*_CHECK, timeout_s=None)
+            restore_checks.check_tables()
         damaged.discard(backup.full_label)
     except (DatabaseToolError, OSError) as error:
         failure = pgbackrest.error_summary(str(error))
-        if backup and not isinstance(error, DiskSpaceError | OSError):
+        if backup and not isinstance(error, DiskSpaceError | TransferError | OSError):
             with suppress(DatabaseToolError):  # an unreachable repository is not damaged
                 pgbackrest.read_backups()
                 damaged.add(backup.full_label)

@@ -1,6 +1,7 @@
 """Inspects and damages the archive of a database."""
 
 import json
+from contextlib import contextmanager
 
 from diegod.database_tools import pgbackrest
 from diegod.database_tools.layout import REPORT_NAME
@@ -8,6 +9,7 @@ from diegod.specs.databases.definitions import tool_command
 from tests.cluster.waiting import until
 from tests.push.database_packages import BASE_IMAGE, RELEASE
 from tests.push.packages import PACKAGES
+from tests.small_disk import tmpfs
 
 LOCAL_WAL = "/data/repository/archive/db/17-1/0*/*.zst"
 PGBACKREST = " ".join(pgbackrest.COMMAND)
@@ -83,3 +85,14 @@ def await_report(db, name, is_expected):
     finally:
         print(report)
     return report
+
+
+@contextmanager
+def offsite_backups(cluster, directory):
+    """Set up the cluster's backups on another file system, which counts as off-site."""
+    with tmpfs(directory / "offsite", "size=4g") as repository:
+        cluster.run("backup", "setup", str(repository), f"--recovery-file={directory}/recovery")
+        try:
+            yield
+        finally:
+            cluster.run("backup", "off")

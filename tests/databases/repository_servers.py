@@ -2,6 +2,7 @@
 
 import shutil
 from contextlib import contextmanager
+from pathlib import Path
 from uuid import uuid4
 
 from tests.images.packing import run
@@ -14,10 +15,13 @@ S3_SECRET = "s3cr3t/of+the=bucket"
 #: Real servers allow 1,024.
 SFTP_OPEN_FILES = 48
 _PREFIX = PACKAGES / "repository-servers"
+_PROXY = Path(__file__).with_name("faulty_proxy.py")
 _MINIO = f"""
-mkdir -p /store/bucket /certs; cp /keys/* /certs
+mkdir -p /store/bucket /certs /faults; cp /keys/* /certs
 export MINIO_ROOT_USER=tester MINIO_ROOT_PASSWORD={S3_SECRET} MINIO_UPDATE=off MINIO_BROWSER=off
-exec {_PREFIX}/bin/minio server --quiet --address :9000 --certs-dir /certs /store
+minio="{_PREFIX}/bin/minio server --quiet /store"
+test -e /keys/{_PROXY.name} || exec $minio --address :9000 --certs-dir /certs
+$minio --address :9001 & exec python /keys/{_PROXY.name}
 """
 _SSHD = f"""
 echo 'sshd:*:900:900::/:/bin/false\ntester:*:901:901::/store:/bin/sh' >>/etc/passwd
@@ -34,15 +38,19 @@ def _install(*packages):
 
 
 @contextmanager
-def repository_server(cluster, kind, directory):
+def repository_server(cluster, kind, directory, *, with_faults=False):
     """Run a repository server. Yield its flags, and wrong flags with their expected errors."""
     run_once(_install, "minio-server", "openssh")
     script, files, flags, wrong = (_s3 if kind == "s3" else _sftp)(directory)
+    image = BASE_IMAGE
+    if with_faults:
+        shutil.copy(_PROXY, directory)
+        image, files = "python:3.13", (*files, _PROXY.name)
     volume = f"store-{uuid4().hex}"
     cluster.run("volume", "create", volume, "--cell", "cell-1")
     try:
         cluster.run(
-            *("lrp", "run", "store", "--image", BASE_IMAGE, "-m", "512", "--port", "9000"),
+            *("lrp", "run", "store", "--image", image, "-m", "512", "--port", "9000"),
             *("--check", "tcp:9000", "--min-healthy-ms", "200", "-v", f"{volume}:/store"),
             *(f"--file={directory / name}:/keys/{name}" for name in files),
             *("-v", f"{PACKAGES}:{PACKAGES}:ro", "--", "sh", "-ec", script),

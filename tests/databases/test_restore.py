@@ -2,6 +2,7 @@
 
 import asyncio
 import signal
+import subprocess
 from datetime import UTC, datetime
 
 import pytest
@@ -44,6 +45,66 @@ def test_restore_returns_exactly_the_requested_moment(db):
     for moment, why in (("2999-01-01", "future"), (soon, "future"), ("1 day ago", "can restore")):
         assert why in rejection(db, "restore", "shop", "--to", moment, "--as", "copy")
     assert sorted(db.run("ls", "-o", "name").out.split()) == ["old", "shop"]
+
+
+@pytest.mark.parametrize("since_backup", ["no commit", "commits", "a long transaction"])
+def test_a_restore_to_just_before_drop_database_has_that_database(db, since_backup):
+    db.run("create", "shop", "-m", "128")
+    in_server(
+        db, "shop", "psql -c 'alter system set autovacuum = off' -c 'select pg_reload_conf()'"
+    )
+    db.sql("shop", "create database closed allow_connections false")
+    insert(db, "shop", 1)
+    insert(db, "shop", 2)
+    if since_backup == "no commit":
+        in_server(db, "shop", f"{PGBACKREST} backup --type=diff; sleep 1")
+    moment = db.sql("shop", "select now()")
+    with db.cluster.dev.terminal.start("db", "shell", "shop", stdin=subprocess.PIPE) as shell:
+        if since_backup == "a long transaction":  # it fills four segments, and stays open
+            shell.stdin.write(b"\\connect postgres\nbegin;\n")
+            messages = "pg_logical_emit_message(true, '', repeat('x', 70000))"
+            shell.stdin.write(f"select count({messages}) from generate_series(1, 999);\n".encode())
+            shell.stdin.flush()
+            assert any(b"999" in line for line in shell.stdout)
+        db.sql("shop", "\\connect postgres\ndrop database app")
+        shell.communicate()
+
+    assert restored_rows(db, "shop", "--to", moment) == [1, 2]
+    assert "app is empty" in db.run("restore", "shop", "--as", "later").err
+
+
+def test_a_restore_reports_each_database_that_it_cannot_open(db):
+    def interrupt_drop(name):
+        mark = f"update pg_database set datconnlimit = -2 where datname = '{name}'"
+        db.cluster.run("exec", "shop", "--", "psql", "-c", mark)
+
+    db.run("create", "shop", "-m", "128")
+    db.sql("shop", "create database shadow; create database slow")
+    db.sql("shop", "alter database slow set statement_timeout = 1")
+    interrupt_drop("shadow")
+    insert(db, "shop", 1)
+    assert "shadow was being dropped" in db.run("restore", "shop", "--as", "old").err
+    assert rows(db, "old") == [1]
+
+    slow = db.sql("shop", "select oid from pg_database where datname = 'slow'")
+    interrupt_drop("app")
+    assert "app was being dropped" in rejection(db, "restore", "shop", "--as", "copy")
+    damage = f"rm /data/postgres/base/{slow}/PG_VERSION; {PGBACKREST} backup --type=full; sleep 1"
+    in_server(db, "shop", damage)
+    assert "open the restored database slow" in rejection(db, "restore", "shop", "--as", "copy")
+    assert sorted(db.run("ls", "-o", "name").out.split()) == ["old", "shop"]
+
+
+def test_clients_of_both_releases_restore_each_others_databases(db, earlier_db):
+    earlier_db.run("create", "shop", "-m", "128")
+    first = insert(db, "shop", 1)
+    assert restored_rows(db, "shop") == [1]
+    assert "db update installs version" in db.run("show", "shop").out
+    db.run("update", "shop", "--size", "2g")
+    assert db.run("show", "shop", "-o", "json").record["tools_version"] > 1
+    insert(db, "shop", 2)
+    assert restored_rows(earlier_db, "shop") == [1, 2]
+    assert restored_rows(db, "shop", "--to", first) == [1]
 
 
 def test_restore_works_after_a_stop_an_interruption_and_a_removal(db):

@@ -27,6 +27,7 @@ from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models.errors import DomainError, Reason
+from diegod.models.hints.printable import one_line
 from diegod.models.replication.directories import is_replicated
 from diegod.specs.databases.definitions import tool_command
 from diegod.specs.databases.engines import POSTGRES
@@ -221,18 +222,22 @@ async def _archive_until(
 
 async def _await_restore(caller: Caller, client: "Client", task: Task, name: str) -> datetime:
     try:
-        return _moment((await await_task(caller, client, task, "the restore")).result)
+        result = (await await_task(caller, client, task, "the restore")).result
     except DeployError as error:
         found = await or_none(find_database(client, name))
         if found and restore_guid(_volume(found)) == task.task_guid:
             await remove_database(caller, client, found, delete_data=True)
         why = f"{name} was not created: {error.message}"
         raise DeployError(error.reason, why, error.details) from None
+    for line in result.splitlines()[1:]:
+        caller.warn(f"warning: {one_line(line)}")
+    return _moment(result)
 
 
 def _volume(database: StoredDatabase) -> Volume:
     return database.volume.volume if database.volume else Volume()
 
 
-def _moment(seconds: str) -> datetime:
-    return datetime.fromtimestamp(float(seconds), UTC)
+def _moment(output: str) -> datetime:
+    """Parse the first line of a tool's output or result, which has seconds since 1970."""
+    return datetime.fromtimestamp(float(output.partition("\n")[0]), UTC)

@@ -1,0 +1,45 @@
+"""Checks the databases of a server that has replayed a backup."""
+
+import json
+
+from diegod.database_tools import system
+from diegod.database_tools.sql import query
+
+#: These override the settings that the owner has stored for its databases.
+_PSQL_OPTIONS = (
+    "PGOPTIONS=-crole=none -csearch_path=pg_catalog -cdefault_transaction_read_only=off "
+    "-cstatement_timeout=0 -ctransaction_timeout=0 -clock_timeout=0 -cidle_session_timeout=0 "
+    "-clocal_preload_libraries="
+)
+#: DROP DATABASE writes this mark, and deletes the files, before it commits.
+_IS_INVALID = "datconnlimit = -2"
+
+
+class UnusableDatabaseError(system.DatabaseToolError):
+    pass
+
+
+def database_names(condition: str = "true") -> list[str]:
+    names = query(f"select json_agg(datname order by datname) from pg_database where {condition}")
+    return [*json.loads(names or "[]")]
+
+
+def half_dropped_databases() -> list[str]:
+    return database_names(_IS_INVALID)
+
+
+def open_databases() -> None:
+    """Connect to each database that allows connections. Raises UnusableDatabaseError."""
+    read = ("psql", "-XUpostgres", "-c", "select count(*) from pg_class")
+    for name in database_names(f"datallowconn and not {_IS_INVALID}"):
+        try:
+            system.run("env", _PSQL_OPTIONS, f"PGDATABASE={name}", *read)
+        except system.DatabaseToolError as error:
+            why = f"cannot open the restored database {name}: {error}"
+            raise UnusableDatabaseError(why) from None
+
+
+def check_tables() -> None:
+    """Read all tables and indexes. Raises DatabaseToolError."""
+    check = ("pg_amcheck", "-Upostgres", "--all", "--install-missing")
+    system.run("env", _PSQL_OPTIONS, *check, timeout_s=None)
