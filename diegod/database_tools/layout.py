@@ -27,6 +27,7 @@ OWNER_ROLE = "owner"
 #: The database in the PostgreSQL server. The name is fixed, so a restore renames nothing.
 DATABASE = "app"
 PGDATA = f"{VOLUME}/postgres"
+VALKEY_DIRECTORY = f"{VOLUME}/valkey"
 #: In the volume. An off-site backup can omit it, and the server then restores it before it starts.
 TABLE_DIRECTORY = "postgres/base"
 #: Has the WAL of such a backup during that restore.

@@ -7,24 +7,25 @@ from pathlib import Path
 from typing import Any
 
 from diegod.database_tools import system
-from diegod.database_tools.layout import CONSOLE_ROLE, RUNTIME, VOLUME, max_memory_mb
+from diegod.database_tools.layout import CONSOLE_ROLE, RUNTIME, VALKEY_DIRECTORY, max_memory_mb
 from diegod.database_tools.roles import stored_passwords
 
 STOP_SIGNAL = signal.SIGTERM
-DIRECTORY = f"{VOLUME}/valkey"
 #: Queue libraries list their workers, and check the eviction policy.
 _APP_COMMANDS = "+@all -@admin +client|list +client|unblock +config|get"
 
 
 def prepare() -> list[str]:
-    Path(DIRECTORY).mkdir(exist_ok=True)
+    Path(VALKEY_DIRECTORY).mkdir(exist_ok=True)
     lines = (
-        f"dir {DIRECTORY}",
+        f"dir {VALKEY_DIRECTORY}",
         "appendonly yes",
+        "appendfsync always",  # with everysec, a reply can precede the write to the file
         'save ""',
         f"maxmemory {max_memory_mb(system.memory_limit_mb())}mb",
         "maxmemory-policy noeviction",  # a queue must not lose jobs
-        "user default off",
+        # Valkey replays transactions and scripts as this user, who cannot log in.
+        "user default reset off ~* &* +@all",
         *(f"user {_rule(*each)}" for each in stored_passwords().items()),
     )
     system.write_file(f"{RUNTIME}/valkey.conf", "\n".join(lines))
@@ -48,7 +49,15 @@ def accepts_writes() -> bool:
 
 
 def set_up(passwords: Mapping[str, str]) -> None:
-    """Do nothing: the configuration already has the roles."""
+    """Continue in a new append-only file. The configuration already has the roles.
+
+    After a power cut, Valkey 8.1 can leave an unfinished transaction at the end of the old file.
+    The next start would discard all later writes as a part of it.
+    """
+    try:
+        _call("BGREWRITEAOF")
+    except system.DatabaseToolError as error:  # the report has it, and reads must still work
+        system.log(f"cannot rewrite the append-only file: {error}")
 
 
 def add_role(role: str, password: str) -> None:

@@ -6,6 +6,7 @@ import shutil
 import signal
 import subprocess
 from collections import Counter
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -15,8 +16,17 @@ from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from tests.cluster import steady_client
 from tests.cluster.waiting import until
 from tests.packages.machines.installed import layers_with
+from tests.packages.members import wait_for_output
 from tests.packages.pages import follow
-from tests.packages.releases import FORMAT_3_COMMIT, PREVIOUS_RELEASE, package_of, with_version
+from tests.packages.releases import (
+    FORMAT_3_COMMIT,
+    FORMAT_6_COMMIT,
+    PREVIOUS_RELEASE,
+    package_of,
+    with_version,
+)
+from tests.packages.services import app_sources
+from tests.push.database_packages import BASE_IMAGE
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
@@ -99,6 +109,36 @@ def test_an_upgrade_from_the_previous_release_loses_no_request(site, package, tm
     m1.run("diegod config set cell.router true")
     printed = upgrade_under_load(site, "## Upgrade all machines", m2, package)
     assert printed[-1].endswith(f"upgraded to {__version__}: m2, m3, m1\n")
+
+
+def test_an_upgrade_names_a_valkey_server_of_0_5_until_it_is_repaired(site, package, tmp_path):
+    def enqueue(job):
+        m1.run("diegod db shell jobs", input=f"multi\nrpush queue {job}\nexec\n")
+
+    (source := tmp_path / "source").mkdir()
+    site.layers = layers_with(package_of(FORMAT_6_COMMIT, source), tmp_path)
+    m1, repair = site.boot("m1", 1), "diegod db update jobs -d default"
+    site.allow_ssh(m1, m1)
+    shutil.copy(package, m1.path("/root"))
+    with ExitStack() as stack:
+        settings = app_sources.start_registry(stack, site, tmp_path, [BASE_IMAGE])
+        app_sources.add_settings(m1, settings)
+        m1.run(f"diegod init prod --host {m1.address}")
+        app_sources.start_debian_mirror(site, m1)
+        m1.run("diegod db create jobs --engine valkey", timeout_s=600)
+        enqueue("first")
+        wait_for_health(m1)
+
+        assert repair in m1.run(f"{RUN} --stable-for 5s", timeout_s=600).stderr
+        assert repair in m1.run("diegod status --check").stdout
+        enqueue("second")
+        m1.run(repair, timeout_s=600)
+
+    assert repair not in m1.run("diegod status --check").stdout
+    enqueue("third")
+    m1.cut_power()
+    m1 = site.boot("m1", 1)
+    wait_for_output(m1, "diegod db shell jobs -- lrange queue 0 -1", "first\nsecond\nthird")
 
 
 def test_an_upgrade_from_format_3_under_load_loses_no_request(site, old_layers, package):

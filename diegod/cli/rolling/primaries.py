@@ -14,6 +14,7 @@ from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.session import Session
 from diegod.deploy.checks.unsaved_data import find_unsaved_data
 from diegod.deploy.lookup.replica_cells import cells_for_copies
+from diegod.models.cluster.alarms import alarm_text
 from diegod.models.definitions.image_volumes import UNSAVED_DATA
 from diegod.models.definitions.volume_locations import VolumeNeed, directory_of, volume_needs
 from diegod.models.errors import DomainError
@@ -43,7 +44,7 @@ async def unsaved_data_obstacles(
     guids = sorted({guid for each in volumes for guid in each.lrps})
     lrps = [(await client.lrps.get(guid)).desired_lrp for guid in guids]
     found = await find_unsaved_data(client, lrps)
-    return [UpgradeObstacle(UNSAVED_DATA, one_line(each.what)) for each in found]
+    return [UpgradeObstacle(UNSAVED_DATA, one_line(alarm_text(each))) for each in found]
 
 
 @dataclass(frozen=True)

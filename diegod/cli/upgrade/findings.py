@@ -136,7 +136,8 @@ def of_unsaved_data(alarms: Iterable[Alarm]) -> Iterator[UpgradeFinding]:
     """Report unsaved data, except for the cells' own alarms, which `of_cluster` lists."""
     for each in alarms:
         if not each.node_id:
-            yield UpgradeFinding(f"lrp {each.process_guid}", NOTE, each.what, each.fix)
+            fix = ": ".join(filter(None, (each.fix, each.command)))
+            yield UpgradeFinding(f"lrp {each.process_guid}", NOTE, each.what, fix)
 
 
 def order(

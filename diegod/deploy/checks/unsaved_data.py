@@ -1,6 +1,7 @@
-"""Finds data that running instances have in a temporary directory below a persistent mount.
+"""Finds data that a restart would lose, although its LRP has a persistent mount.
 
-A current cell reports it as an alarm. On an earlier cell, it follows from the image.
+The data can be in a temporary directory below that mount. A current cell reports this as an alarm,
+and on an earlier cell it follows from the image. A Valkey server of release 0.5 loses data too.
 """
 
 from collections.abc import Collection
@@ -18,6 +19,7 @@ from diegod.models.definitions.image_volumes import (
 )
 from diegod.models.errors import DomainError
 from diegod.models.hints.printable import one_line
+from diegod.specs.databases.valkey_fault import transaction_alarms
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 
@@ -46,6 +48,7 @@ async def find_unsaved_data(client: "Client", lrps: Collection[DesiredLrp]) -> l
         return []
     reported = (await client.status()).bbs.known_alarms
     found = [e for e in reported if e.kind == UNSAVED_DATA and e.process_guid in candidates]
+    found += transaction_alarms(lrps)
     if cells := await earlier_cells(client):
         for lrp in candidates.values():
             found += await _on_earlier_cells(client, lrp, cells)

@@ -7,6 +7,7 @@ from diegod.deploy.databases.app_roles import remove_credentials
 from diegod.deploy.databases.bound_apps import bound_apps
 from diegod.deploy.databases.records import MEMORY_KEY, StoredDatabase
 from diegod.deploy.databases.trials import remove_restores
+from diegod.deploy.databases.valkey_repair import save_transactions
 from diegod.deploy.documents.volumes import remove_volumes
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none
@@ -41,6 +42,7 @@ async def remove_database(
     await remove_restores(client, database)
     if database.lrp:
         if not delete_data:
+            await save_transactions(caller, client, database)
             await _retain_memory(client, database, database.lrp.needs.resources.memory_mb)
         await client.lrps.remove(database.lrp.process_guid, _CAUSE)
     found = await or_none(client.lrps.get(database.name, in_domain=database.domain))

@@ -14,6 +14,7 @@ from diegod.deploy.checks.capacity import (
 from diegod.deploy.databases.images import EngineImage
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.databases.trials import schedule_trial
+from diegod.deploy.databases.valkey_repair import save_transactions
 from diegod.deploy.documents.lrps import store
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain
@@ -85,6 +86,7 @@ async def start_server(
             definition.instances = members
         if is_preview:
             definition.metric_tags[PREVIEW_TAG] = "true"
+        await save_transactions(caller, client, database)
         lrp = await store(caller, client, definition, at=None, cause="diegod db")
     if PREVIEW_TAG not in definition.metric_tags:
         await schedule_trial(client, database, definition)
