@@ -12,7 +12,10 @@ from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import DomainOption, WorkDomainOption, command_group, verb
+from diegod.database_tools.layout import REPOSITORY_KEY
+from diegod.models.errors import DomainError, Reason
 from diegod.models.limits import SECRET_BYTES_MAX
+from diegod.specs.databases.names import PREFIX
 from diegod.specs.json_form import json_form
 from diegod.v1.secret_pb2 import Secret, SetSecretReply
 from diegod.views.records import since
@@ -178,8 +181,10 @@ async def rm(
 ) -> int:
     """Delete a secret and all its versions.
 
-    A secret that is still in use cannot be deleted.
+    A secret that is still in use cannot be deleted. Use `db rm` for the secret of a database.
     """
+    if name.startswith(PREFIX):
+        await _reject_database(session, name, session.domain(domain))
     if not is_agreed(f"Permanently delete secret {name} and all its versions?", yes=yes):
         session.say("nothing was removed")
         return FAILED
@@ -187,6 +192,19 @@ async def rm(
         await client.secrets.remove(name, domain=session.domain(domain), cause="diegod secret rm")
     session.say(f"secret {name} removed")
     return 0
+
+
+async def _reject_database(session: Session, name: str, domain: str) -> None:
+    """Protect the key of an archive. The BBS does that only while the database has its volume."""
+    from diegod.deploy.databases.records import databases_of
+
+    async with session.client() as client:
+        versions = await client.secrets.versions(name, domain=domain)
+    for database in databases_of(versions[:1], (), ()):
+        if REPOSITORY_KEY in database.secret.keys:
+            why = f"secret {name} has the encryption key of the archive of database {database.name}"
+            fix = database.command("db rm", "--delete-data")
+            raise DomainError(Reason.RESOURCE_CONFLICT, f"{why}. To delete both: {fix}")
 
 
 def _values(name: str, given: Sequence[str]) -> dict[str, bytes]:

@@ -1,4 +1,4 @@
-"""Decides whether the BBS would keep its majority without the machine of a cell."""
+"""Decides whether the BBS would keep its majority, or its data, without the machine of a cell."""
 
 from collections.abc import Iterable, Sequence
 
@@ -18,6 +18,16 @@ def cells_needed_for_quorum(members: Sequence[BbsMember], cells: Iterable[Cell])
         if (lost := sum(_is_same_machine(each, cell) for each in running))
         and len(running) - lost <= len(voters) // 2
     }
+
+
+def cells_with_store_elsewhere(members: Sequence[BbsMember], cells: Iterable[Cell]) -> set[str]:
+    """Return the cells for which another machine has a current copy of the BBS's store."""
+    copies = [
+        each
+        for each in members
+        if each.connected and not each.learner and not each.address.startswith(_LOOPBACK)
+    ]
+    return {cell.cell_id for cell in cells if not all(_is_same_machine(x, cell) for x in copies)}
 
 
 def _is_same_machine(member: BbsMember, cell: Cell) -> bool:

@@ -666,8 +666,11 @@ class VolumeStatus(_message.Message):
     REPLICATION_FIELD_NUMBER: _builtins.int
     DATABASE_FIELD_NUMBER: _builtins.int
     BACKED_UP_INDEXES_FIELD_NUMBER: _builtins.int
+    HAS_KEY_BACKUP_FIELD_NUMBER: _builtins.int
     has_offsite_repository: _builtins.bool
     """Off-site backups are set up, and they include volumes of its driver"""
+    has_key_backup: _builtins.bool
+    """Only if `with_databases` was set: a usable off-site backup of the store has the secret of its database, with the key of the archive"""
     @_builtins.property
     def volume(self) -> _record_pb2.Volume: ...
     @_builtins.property
@@ -730,10 +733,11 @@ class VolumeStatus(_message.Message):
         replication: _abc.Iterable[Global___ReplicationStatus] | None = ...,
         database: Global___DatabaseStatus | None = ...,
         backed_up_indexes: _abc.Iterable[_builtins.int] | None = ...,
+        has_key_backup: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["database", b"database", "volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent_cells", b"absent_cells", "backed_up_indexes", b"backed_up_indexes", "cell_addresses", b"cell_addresses", "database", b"database", "due_indexes", b"due_indexes", "has_offsite_repository", b"has_offsite_repository", "lrps", b"lrps", "missing_cells", b"missing_cells", "moves", b"moves", "refill_tasks", b"refill_tasks", "replication", b"replication", "tasks", b"tasks", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent_cells", b"absent_cells", "backed_up_indexes", b"backed_up_indexes", "cell_addresses", b"cell_addresses", "database", b"database", "due_indexes", b"due_indexes", "has_key_backup", b"has_key_backup", "has_offsite_repository", b"has_offsite_repository", "lrps", b"lrps", "missing_cells", b"missing_cells", "moves", b"moves", "refill_tasks", b"refill_tasks", "replication", b"replication", "tasks", b"tasks", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

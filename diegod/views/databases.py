@@ -8,6 +8,7 @@ from diegod.models.cluster.alarms import fix_text
 from diegod.models.quantities import age, amount, amount_mb
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs.databases.engines import ENGINES, POSTGRES
+from diegod.specs.databases.tool_bundle import TOOLS_VERSION
 from diegod.views.tables import Column, RecordView
 
 _TITLES = {each.name: each.title for each in ENGINES}
@@ -59,6 +60,7 @@ def database_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
     yield "apps", ", ".join(row.apps) or "none"
     yield from member_fields(row) if row.members else [("cell", row.cell_id)]
     yield "volume", row.volume
+    yield "tools", _tools_text(row)
     yield from server_fields(row)
     yield from recovery_fields(row, now)
 
@@ -130,6 +132,13 @@ def engine_text(row: DatabaseSummary) -> str:
     return f"{_TITLES[row.engine]} {row.version}"
 
 
+def _tools_text(row: DatabaseSummary) -> str:
+    if row.tools_version is None:
+        return ""
+    update = f"; diegod db update installs version {TOOLS_VERSION}"
+    return f"version {row.tools_version}{update if row.tools_version < TOOLS_VERSION else ''}"
+
+
 def _state_text(row: DatabaseSummary) -> str:
     if row.state is DatabaseState.REMOVED:
         return "removed, data retained"
@@ -173,6 +182,10 @@ def _trial_text(row: DatabaseSummary, now: float) -> str:
 def _surviving_copies(row: DatabaseSummary, now: float) -> Iterator[str]:
     if row.replica_cell_ids:
         yield f"its volume has a replica on {', '.join(row.replica_cell_ids)}"
+    if row.key_survives is False:  # a volume backup without tables needs the repository too
+        why = "its repository cannot be read, because its encryption key is not backed up off-site"
+        yield f"{why}. Run {_backup_command(row)}"
+        return
     if row.repository and row.restorable:
         yield f"its own repository has the writes until {_ago(row.restorable[-1].end, now)}"
     if row.volume_backup_at:
@@ -182,12 +195,18 @@ def _surviving_copies(row: DatabaseSummary, now: float) -> Iterator[str]:
 def _without_copy(row: DatabaseSummary) -> str:
     if row.members:
         return "unknown: no backup in its repository has been checked"
-    fix = "diegod backup setup REPOSITORY"
-    if row.has_offsite_repository:
-        fix = "diegod backup now, then diegod backup status"
+    fix = _backup_command(row)
     if row.engine == POSTGRES.name and row.repository != "" and row.restorable is None:
         return f"unknown: no repository was checked, and it has no off-site backup. Run {fix}"
     return f"nothing survives: it has no off-site backup. Run {fix}"
+
+
+def _backup_command(row: DatabaseSummary) -> str:
+    if row.has_offsite_repository:
+        return "diegod backup now, then diegod backup status"
+    if row.members:  # its volume has no backups, even if the cluster has
+        return "diegod backup now, or first diegod backup setup REPOSITORY"
+    return "diegod backup setup REPOSITORY"
 
 
 def _memory_text(row: DatabaseSummary) -> str:

@@ -1,5 +1,6 @@
 """Databases with their own S3 or SFTP repository."""
 
+import json
 from datetime import datetime
 
 import pytest
@@ -7,11 +8,13 @@ import pytest
 from diegod.database_tools.layout import TABLE_DIRECTORY
 from tests.cluster.waiting import until
 from tests.databases.recovery import (
+    PGBACKREST,
     archive_now,
     await_report,
     in_server,
     in_volume,
     insert,
+    offsite_backups,
     rejection,
     restored_rows,
     rows,
@@ -193,4 +196,67 @@ def test_a_lost_machine_loses_no_archived_write(db, tmp_path):
             assert restored_rows(db, "shop") == [1, 2, 3]
         finally:
             run("dev", "start", "cell-2")
+        db.remove_all()
+
+
+def test_a_failed_download_is_retried_and_only_damage_marks_a_backup(db, tmp_path):
+    def fail(path, fault, times=1):
+        in_server(
+            db, "store", f"for n in $(seq {times}); do echo {path} >/faults/{fault}$n{path}; done"
+        )
+
+    def damaged():
+        return json.loads(in_server(db, "shop", "cat /data/trial.json"))["damaged"]
+
+    with repository_server(db.cluster, "s3", tmp_path, with_faults=True) as (flags, _):
+        db.run("create", "shop", "-m", "128", *flags)
+        insert(db, "shop", 1)
+        archive_now(db, "shop")
+        fail(".zst", "429")
+        fail(".zst", "cut")
+        fail("bundle", "429", times=3)  # pgBackRest itself tries three times
+        fail("marks.json", "429")
+        run_trial(db, "shop").succeeded()
+        assert in_server(db, "store", "ls /faults") == ""
+
+        fail(".zst", "429", times=100)
+        assert "429" in run_trial(db, "shop").err
+        assert damaged() == []
+        in_server(db, "store", "rm /faults/*")
+        fail(".zst", "429")
+        assert restored_rows(db, "shop") == [1]
+
+        last = f"$({PGBACKREST} repo-ls --recurse --filter='^archive/.*zst$' | tail -n 1)"
+        in_server(db, "shop", f"echo garbage | {PGBACKREST} repo-put --raw {last}")
+        assert run_trial(db, "shop").status
+        assert len(damaged()) == 1
+        db.remove_all()
+
+
+def test_an_archive_survives_only_with_its_key(db, tmp_path):
+    run = db.cluster.run
+
+    def survives():
+        shown = db.run("show", "shop").out
+        is_claimed = "its own repository has the writes" in shown
+        assert is_claimed != ("key is not backed up" in shown), shown
+        return is_claimed
+
+    with repository_server(db.cluster, "sftp", tmp_path) as (flags, _):
+        db.run("create", "shop", "-m", "128")
+        with offsite_backups(db.cluster, tmp_path):
+            run("backup", "now")
+            db.run("update", "shop", *flags)
+            await_report(db, "shop", lambda x: x.get("windows"))
+            assert not survives()
+            run("backup", "now")
+            run("secret", "set", "db_shop", "role.later=-", given=b"password")
+            assert survives()
+
+        insert(db, "shop", 1)
+        db.run("rm", "shop")
+        run("volume", "rm", volume_of(db, "shop"), "-y")
+        for command in ("rm db_shop -y", "set db_shop repository.cipher=-"):
+            assert db.cluster.dev.run("secret", *command.split(), given=b"other").status == 4
+        assert restored_rows(db, "shop") == [1]
         db.remove_all()

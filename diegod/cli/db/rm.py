@@ -9,6 +9,7 @@ from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.database_tools.layout import REPOSITORY_KEY
 
 
 @verb(app, "rm", finds_names=True)
@@ -17,7 +18,10 @@ async def rm(
     name: NameArgument,
     delete_data: Annotated[
         bool,
-        typer.Option("--delete-data", help="Also delete its data, local backups and passwords."),
+        typer.Option(
+            "--delete-data",
+            help="Also delete its data, local backups, passwords and its repository's key.",
+        ),
     ] = False,
     yes: YesOption = False,
 ) -> int:
@@ -33,6 +37,8 @@ async def rm(
         database = await find_database(client, name)
         await check_unbound(client, database)
         question = f"Permanently delete the data of {name} in domain {database.domain}?"
+        if REPOSITORY_KEY in database.secret.keys:
+            question = f"This also deletes the encryption key of its repository. {question}"
         if delete_data and not is_agreed(question, yes=yes):
             session.say("nothing was removed")
             return FAILED

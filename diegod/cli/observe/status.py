@@ -15,10 +15,14 @@ from diegod.cli.terminal.errors import FAILED, NO_ANSWER, CliError
 from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
-from diegod.deploy.databases.records import list_databases
+from diegod.deploy.databases.inspection import with_definition
+from diegod.deploy.databases.records import StoredDatabase, list_databases
 from diegod.deploy.databases.summary import DatabaseSummary, summary_of
+from diegod.models.cluster.alarms import alarm_text
 from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.errors import DomainError
+from diegod.specs.databases.engines import VALKEY
+from diegod.specs.databases.valkey_fault import transaction_alarms
 from diegod.specs.json_form import json_form
 from diegod.status.peer_findings import NetworkFinding
 from diegod.status.replicas import highest_lag_ms
@@ -110,7 +114,11 @@ async def status(
         missing = [cell for cell in health.cells if cell.state == Cell.MISSING]
         crowded = await _crowded(client) if is_read and reply.brain_id else []
         volumes = await _replicated_volumes(client, health.cells)
-        databases = await _databases(client) if reply.bbs.cluster_format >= _DATABASE_FORMAT else []
+        stored = await _databases(client) if reply.bbs.cluster_format >= _DATABASE_FORMAT else []
+    databases = None if stored is None else [*map(summary_of, stored)]
+    for alarm in transaction_alarms(each.lrp for each in stored or () if each.lrp):
+        reply.bbs.known_alarms.append(alarm)
+        reply.bbs.alarms.append(alarm_text(alarm))
     if not is_read:
         of_network = {**json_form(health.network), "findings": [_form(each) for each in findings]}
         view: RecordView[GetStatusReply] = RecordView(
@@ -209,13 +217,16 @@ async def _replicated_volumes(client: "Client", cells: Sequence[Cell]) -> list[V
     return [each for each in statuses if each.volume.replicas > 1 and not each.volume.removing]
 
 
-async def _databases(client: "Client") -> list[DatabaseSummary] | None:
-    """Read the databases.
+async def _databases(client: "Client") -> list[StoredDatabase] | None:
+    """Read the databases, with the definitions of the Valkey servers.
 
     Their alarms are in the status, so the verdict does not depend on these calls.
     """
     try:
-        return [*map(summary_of, await list_databases(client, with_reports=True))]
+        return [
+            await with_definition(client, each) if each.engine.name == VALKEY.name else each
+            for each in await list_databases(client, with_reports=True)
+        ]
     except DomainError:
         return None
 

@@ -13,8 +13,8 @@ from diegod.models.hints.did_you_mean import closest
 from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
-from diegod.specs.databases.engines import ENGINES, DatabaseEngine
-from diegod.specs.databases.names import PREFIX, is_valid_name, volume_name
+from diegod.specs.databases.engines import DatabaseEngine, engine_of_secret
+from diegod.specs.databases.names import PREFIX, volume_name
 from diegod.v1.record_pb2 import DesiredLrp
 from diegod.v1.secret_pb2 import Secret
 from diegod.v1.volume_pb2 import VolumeStatus
@@ -92,9 +92,8 @@ def databases_of(
         if not each.removing
     }
     for secret in secrets:
-        name = secret.name.removeprefix(PREFIX)
-        engine = next((each for each in ENGINES if each.data_format in secret.keys), None)
-        if engine and name != secret.name and is_valid_name(name):
+        if engine := engine_of_secret(secret):
+            name = secret.name.removeprefix(PREFIX)
             volume = volume_name(secret.domain, name)
             lrp = servers.get((name, volume, secret.domain))
             yield StoredDatabase(name, engine, secret, stored.get((secret.domain, volume)), lrp)

@@ -8,10 +8,12 @@ from typing import Any
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
-from diegod.database_tools.layout import MEMBERS, RESTORING_KEY
+from diegod.database_tools.layout import MEMBERS, REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.models.replication.directories import is_replicated
 from diegod.specs.databases.definitions import VERSION_TAG
+from diegod.specs.databases.tool_bundle import tools_version
+from diegod.specs.databases.valkey_fault import transaction_alarms
 from diegod.status.replicas import IsPresent
 from diegod.status.volume_alarms import ready_replicas
 from diegod.v1.database_pb2 import DatabaseReport, ReplicationReport
@@ -100,6 +102,8 @@ class DatabaseSummary:
     can_fail_over: bool = False  # writes would continue after the loss of any member's machine
     failover_obstacle: str = ""  # why its members cannot
     bbs_needs_cell_ids: tuple[str, ...] = ()  # the members' cells that the BBS cannot lose
+    tools_version: int | None = None  # of diegod's programs in its container
+    key_survives: bool | None = None  # its own repository's key has a copy outside its machines
 
     def form(self) -> dict[str, Any]:
         """Return the output of `db show -o json`: every field, with times in RFC 3339."""
@@ -119,14 +123,17 @@ def summary_of(
     apps: Iterable[str] = (),
     is_present: IsPresent = lambda _: False,
     bbs_needs: Collection[str] = (),
+    store_elsewhere: Collection[str] = (),
 ) -> DatabaseSummary:
     """Summarize a database that was read `with_reports`.
 
-    Only replicas on present cells are listed.
+    Only replicas on present cells are listed. `store_elsewhere` has the cells whose loss the BBS's
+    data survives.
     """
     status, lrp = database.volume or VolumeStatus(), database.lrp or DesiredLrp()
     directory = next(iter(status.volume.folders), VolumeFolder())
-    alarms = status.database.alarms if database.lrp and not lrp.stopped else ()
+    alarms = [*transaction_alarms([lrp])]
+    alarms += status.database.alarms if database.lrp and not lrp.stopped else ()
     summary = DatabaseSummary(
         name=database.name,
         domain=database.domain,
@@ -143,7 +150,11 @@ def summary_of(
         volume_backup_at=_time(directory.backup.taken_at) if status.backed_up_indexes else None,
         has_offsite_repository=status.has_offsite_repository,
         replica_cell_ids=tuple(ready_replicas(directory, is_present)),
+        tools_version=tools_version(lrp.definition) or None,
     )
+    if REPOSITORY_KEY in database.secret.keys:
+        is_in_store = database.cell_id in store_elsewhere and not database.has_members
+        summary = replace(summary, key_survives=status.has_key_backup or is_in_store)
     if database.has_members:
         summary = _with_members(summary, database, status, bbs_needs)
         if not summary.primary_cell_id:

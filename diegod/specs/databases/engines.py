@@ -3,6 +3,8 @@
 from dataclasses import dataclass, replace
 
 from diegod.database_tools.layout import CONSOLE_ROLE, DATABASE
+from diegod.specs.databases.names import PREFIX, is_valid_name
+from diegod.v1.secret_pb2 import Secret
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -75,3 +77,10 @@ _OTHER_NAMES = {"postgresql": "postgres", "pg": "postgres", "redis": "valkey"}
 def engine_named(text: str) -> DatabaseEngine | None:
     name = _OTHER_NAMES.get(text.lower(), text.lower())
     return next((each for each in ENGINES if each.name == name), None)
+
+
+def engine_of_secret(secret: Secret) -> DatabaseEngine | None:
+    """Return None unless this is the secret of a database."""
+    if not (secret.name.startswith(PREFIX) and is_valid_name(secret.name.removeprefix(PREFIX))):
+        return None
+    return next((each for each in ENGINES if each.data_format in secret.keys), None)

@@ -6,13 +6,15 @@ from dataclasses import replace
 
 import pytest
 
-from diegod.database_tools.layout import RESTORING_KEY
+from diegod.database_tools.layout import REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.summary import summary_of
 from diegod.specs.databases.engines import POSTGRES
 from diegod.status.database_alarms import DatabaseServer, database_status, has_complete_archive
+from diegod.status.quorum import cells_with_store_elsewhere
+from diegod.v1.cluster_pb2 import BbsMember
 from diegod.v1.database_pb2 import DatabaseReport
-from diegod.v1.record_pb2 import DesiredLrp
+from diegod.v1.record_pb2 import Cell, DesiredLrp
 from diegod.v1.secret_pb2 import Secret
 from diegod.v1.volume_pb2 import VolumeStatus
 from diegod.views.databases import database_fields, status_fields
@@ -126,7 +128,7 @@ def test_the_json_form_is_stable():
         "volume_backup_at has_offsite_repository replica_cell_ids checked_at data_bytes "
         "disk_free_bytes disk_total_bytes repository restorable archived_until base_backup_at "
         "trial_at trial_error restore_obstacle members primary_cell_id can_fail_over "
-        "failover_obstacle bbs_needs_cell_ids"
+        "failover_obstacle bbs_needs_cell_ids tools_version key_survives"
     )
     assert form["restorable"] == [{"start": "2027-01-14T08:00:00Z", "end": "2027-01-15T07:59:40Z"}]
     assert list(form["alarms"][0]) == ["kind", "what", "fix", "command"]
@@ -183,3 +185,28 @@ def test_a_planned_restart_of_a_member_raises_no_alarm(degraded_s, kinds):
     report = status_of(replication={"failover_obstacle": "member 1 is unreachable"}).report
     alarms = database_status(SERVER, report, 600, NOW, degraded_s).alarms
     assert [each.kind for each in alarms if not each.is_warning] == kinds
+
+
+@pytest.mark.parametrize(
+    ("bbs_hosts", "has_backup", "has_members", "survives"),
+    [
+        (["10.0.0.1"], False, False, False),
+        (["127.0.0.1"] * 3, False, False, False),
+        (["10.0.0.1"], True, False, True),
+        (["10.0.0.1", "10.0.0.2", "10.0.0.3"], False, False, True),
+        (["10.0.0.1", "10.0.0.2", "10.0.0.3"], False, True, False),
+        (["10.0.0.1", "10.0.0.2", "10.0.0.3"], True, True, True),
+    ],
+)
+def test_a_repository_survives_only_with_its_key(bbs_hosts, has_backup, has_members, survives):
+    recovery = {"repository": "s3:x"}
+    database = (
+        replicated(recovery=recovery) if has_members else stored(status_of(recovery=recovery))
+    )
+    database.secret.keys.append(REPOSITORY_KEY)
+    database.volume.has_key_backup = has_backup
+    members = [BbsMember(address=f"{each}:8889", connected=True) for each in bbs_hosts]
+    elsewhere = cells_with_store_elsewhere(members, [Cell(cell_id="c1", address="10.0.0.1:1801")])
+    text = str([*database_fields(summary_of(database, store_elsewhere=elsewhere), NOW)])
+    assert ("its own repository has the writes" in text) is survives
+    assert ("key is not backed up" in text) is not survives

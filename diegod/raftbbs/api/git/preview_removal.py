@@ -38,7 +38,8 @@ async def remove_owned(
     They raise DomainError while a volume or a secret is in use.
     """
     domain = branch.domain
-    for record in sorted(branch.owned):  # the app and the LRPs come first
+    # The app and the LRPs come first, and a database's volume precedes its secret.
+    for record in sorted(branch.owned, key=lambda each: (each.startswith("secret/"), each)):
         kind, _, name = record.partition("/")
         with handle.state() as state:
             found = owned_record(state, domain, record)

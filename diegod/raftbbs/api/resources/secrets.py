@@ -16,6 +16,7 @@ from diegod.models.validation import secret_rules as rules
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.field_rules import domain as domain_rule
 from diegod.raftbbs.api.member_handle import ADDITIONAL_WRITE, MemberHandle, invalid, unhurried
+from diegod.raftbbs.api.resources.database_secrets import check_secret_change, check_secret_removal
 from diegod.raftbbs.api.resources.route_users import auth_secrets
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
@@ -50,6 +51,8 @@ class SecretService:
         if problems := list(_problems(request)):
             raise invalid(problems)
         domain = request.domain or DEFAULT_DOMAIN
+        with self._handle.state() as state:
+            check_secret_change(state, domain, request)
         await self._check_route_users(domain, request)
         save = c.SaveSecret(
             domain=domain,
@@ -167,9 +170,10 @@ class SecretService:
     async def remove(
         self, request: api.RemoveSecretRequest, caller: Principal
     ) -> api.RemoveSecretReply:
-        """Remove a secret, unless a workload needs it for its next start."""
+        """Remove a secret, unless a database or the next start of a workload needs it."""
         domain = request.domain or DEFAULT_DOMAIN
         async with self._handle.snapshot() as state:
+            check_secret_removal(state, domain, request.name)
             users = [user async for user in unhurried(_users(state, domain, request.name)) if user]
         if users:
             more = len(users) - _USERS_NAMED

@@ -13,6 +13,7 @@ from diegod.models.validation import field_rules as rules
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.volume_options import option_problems
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
+from diegod.raftbbs.api.resources.database_secrets import add_key_backups
 from diegod.raftbbs.api.resources.replica_admission import (
     admit_creation,
     admit_growth,
@@ -98,6 +99,8 @@ class VolumeService:
         async with self._handle.snapshot() as state:
             found = (await volume_statuses(state, with_users=caller.role is not Role.CELL)).values()
             add_backup_plan(state, found, self._wall())
+            if request.with_databases:
+                add_key_backups(state, found)
             if caller.role is Role.CELL:
                 _add_cell_addresses(state, found)
                 add_refill_tasks(state, found, caller.id)
