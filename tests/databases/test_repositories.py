@@ -201,9 +201,8 @@ def test_a_lost_machine_loses_no_archived_write(db, tmp_path):
 
 def test_a_failed_download_is_retried_and_only_damage_marks_a_backup(db, tmp_path):
     def fail(path, fault, times=1):
-        in_server(
-            db, "store", f"for n in $(seq {times}); do echo {path} >/faults/{fault}$n{path}; done"
-        )
+        add = f"echo {path} >/faults/{fault}-{path}-$n"
+        in_server(db, "store", f"for n in $(seq {times}); do {add}; done")
 
     def damaged():
         return json.loads(in_server(db, "shop", "cat /data/trial.json"))["damaged"]
@@ -212,6 +211,8 @@ def test_a_failed_download_is_retried_and_only_damage_marks_a_backup(db, tmp_pat
         db.run("create", "shop", "-m", "128", *flags)
         insert(db, "shop", 1)
         archive_now(db, "shop")
+        listing = f"sleep 2; {PGBACKREST} repo-ls"
+        until("the marks are stored", lambda: "marks.json" in in_server(db, "shop", listing), 120)
         fail(".zst", "429")
         fail(".zst", "cut")
         fail("bundle", "429", times=3)  # pgBackRest itself tries three times

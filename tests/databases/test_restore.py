@@ -105,6 +105,8 @@ def test_clients_of_both_releases_restore_each_others_databases(db, earlier_db):
     insert(db, "shop", 2)
     assert restored_rows(earlier_db, "shop") == [1, 2]
     assert restored_rows(db, "shop", "--to", first) == [1]
+    earlier_db.run("rm", "shop", "--delete-data")
+    assert "db_shop" not in db.cluster.run("secret", "ls", "-o", "name").out.split()
 
 
 def test_restore_works_after_a_stop_an_interruption_and_a_removal(db):

@@ -117,7 +117,7 @@ def test_an_upgrade_names_a_valkey_server_of_0_5_until_it_is_repaired(site, pack
 
     (source := tmp_path / "source").mkdir()
     site.layers = layers_with(package_of(FORMAT_6_COMMIT, source), tmp_path)
-    m1, repair = site.boot("m1", 1), "diegod db update jobs -d default"
+    m1, repair = site.boot("m1", 1, data_mb=4000), "diegod db update jobs -d default"
     site.allow_ssh(m1, m1)
     shutil.copy(package, m1.path("/root"))
     with ExitStack() as stack:
