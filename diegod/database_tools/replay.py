@@ -67,15 +67,21 @@ def last_checkpoint(directory: str) -> Checkpoint:
 
 
 def restore_backup(directory: str, backup: BaseBackup) -> None:
-    """Restore a base backup. Existing files that match it are not downloaded.
-
-    pgBackRest 2.55 does not close the files that it reads over SFTP, and a server allows about
-    1,000 for each connection. So a failed restore continues for as long as it makes progress.
-    """
+    """Restore a base backup. Existing files that match it are not downloaded."""
     Path(directory).mkdir(exist_ok=True)
     Path(directory, "postmaster.pid").unlink(missing_ok=True)
-    options = (f"--set={backup.label}", "--delta", "--target-timeline=current")
-    started_at, restored = system.now(), set[tuple[Path, float]]()
+    pgbackrest.retried(_restore_files, directory, backup.label, system.now(), set())
+
+
+def _restore_files(
+    directory: str, label: str, started_at: float, restored: set[tuple[Path, float]]
+) -> None:
+    """Run pgBackRest again for as long as it adds files to `restored`.
+
+    pgBackRest 2.55 does not close the files that it reads over SFTP, and a server allows about
+    1,000 for each connection.
+    """
+    options = (f"--set={label}", "--delta", "--target-timeline=current")
     while True:
         try:
             return run_guarded(directory, *pgbackrest.COMMAND, "restore", *options)

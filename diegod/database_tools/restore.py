@@ -59,7 +59,7 @@ def _restore_new(target: float) -> None:
     if takeover.was_detected(SOURCE_VOLUME):
         contents.backups = [x for x in contents.backups if x.first_segment <= source.segment]
     backup = retried(_choose_backup, contents, _PARTIAL, target)
-    retried(restore_backup, _PARTIAL, backup)
+    restore_backup(_PARTIAL, backup)
     last = contents.last_reachable(backup)
     # A shutdown archives everything before its checkpoint.
     is_complete = source.is_shutdown and source.segment == last + 1
@@ -73,7 +73,7 @@ def _restore_new(target: float) -> None:
     if replay.half_dropped:
         # A replay stops only at the next commit, and DROP DATABASE takes effect before its own.
         stop = last_commit_target(contents, backup, replay.position, VOLUME)
-        retried(restore_backup, _PARTIAL, backup)
+        restore_backup(_PARTIAL, backup)
         replay = _replay(0, timeline | stop)
     lines = [f"{target:.6f}", *_missing_databases(replay, target)]
     system.rename(_PARTIAL, PGDATA)
@@ -176,7 +176,7 @@ def _trial() -> None:
         contents = retried(pgbackrest.read_backups)
         backup = retried(_choose_backup, contents, directory, math.inf)
         damaged &= {each.label for each in contents.backups}
-        retried(restore_backup, directory, backup)
+        restore_backup(directory, backup)
         last = contents.last_reachable(backup)
         with replayed(directory, last, fsync="off", **_timeline(backup, last)):
             restore_checks.check_tables()
