@@ -11,6 +11,7 @@ from pathlib import Path
 
 class Proxy(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True  # a restore sends a request for each of 1,000 files
 
     def take_fault(self):
         for file in sorted(Path("/faults").iterdir()) if self.command == "GET" else ():

@@ -159,7 +159,7 @@ def _mounts_source(source: StoredDatabase, cell_id: str) -> bool:
     volume = _volume(source)
     if source.has_members:
         return False
-    if not volume.folders or volume.removing:
+    if not source.volume or not volume.folders or volume.removing:
         obstacle = "has no data"
     elif is_replicated(volume):
         fix = source.command("db update", "--repository", "ADDRESS")
