@@ -204,33 +204,34 @@ def test_a_failed_download_is_retried_and_only_damage_marks_a_backup(db, tmp_pat
         add = f"echo {path} >/faults/{fault}-{path}-$n"
         in_server(db, "store", f"for n in $(seq {times}); do {add}; done")
 
-    def damaged():
-        return json.loads(in_server(db, "shop", "cat /data/trial.json"))["damaged"]
+    def failed_trial():
+        assert run_trial(db, "shop").status
+        return json.loads(in_server(db, "shop", "cat /data/trial.json"))
 
+    wal = "17-1"  # the directory of the segments
     with repository_server(db.cluster, "s3", tmp_path, with_faults=True) as (flags, _):
         db.run("create", "shop", "-m", "128", *flags)
         insert(db, "shop", 1)
         archive_now(db, "shop")
         listing = f"sleep 2; {PGBACKREST} repo-ls"
         until("the marks are stored", lambda: "marks.json" in in_server(db, "shop", listing), 120)
-        fail(".zst", "429")
-        fail(".zst", "cut")
+        fail(wal, "429")
+        fail(wal, "cut")
         fail("bundle", "429", times=3)  # pgBackRest itself tries three times
         fail("marks.json", "429")
         run_trial(db, "shop").succeeded()
         assert in_server(db, "store", "ls /faults") == ""
 
-        fail(".zst", "429", times=100)
-        assert "429" in run_trial(db, "shop").err
-        assert damaged() == []
+        fail(wal, "429", times=100)
+        result = failed_trial()
+        assert ("429" in result["trial_error"], result["damaged"]) == (True, []), result
         in_server(db, "store", "rm /faults/*")
-        fail(".zst", "429")
+        fail(wal, "429")
         assert restored_rows(db, "shop") == [1]
 
         last = f"$({PGBACKREST} repo-ls --recurse --filter='^archive/.*zst$' | tail -n 1)"
         in_server(db, "shop", f"echo garbage | {PGBACKREST} repo-put --raw {last}")
-        assert run_trial(db, "shop").status
-        assert len(damaged()) == 1
+        assert len(failed_trial()["damaged"]) == 1
         db.remove_all()
 
 
