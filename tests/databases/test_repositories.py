@@ -229,7 +229,7 @@ def test_a_failed_download_is_retried_and_only_damage_marks_a_backup(db, tmp_pat
         fail(wal, "429")
         assert restored_rows(db, "shop") == [1]
 
-        last = f"$({PGBACKREST} repo-ls --recurse --filter='^archive/.*zst$' | tail -n 1)"
+        last = f"$({PGBACKREST} repo-ls --recurse | grep '^archive/.*zst$' | tail -n 1)"
         in_server(db, "shop", f"echo garbage | {PGBACKREST} repo-put --raw {last}")
         assert len(failed_trial()["damaged"]) == 1
         db.remove_all()
