@@ -61,7 +61,7 @@ _Result = TypeVar("_Result")
 _Arguments = TypeVarTuple("_Arguments")
 
 
-class TransferError(DatabaseToolError):
+class RemoteReadError(DatabaseToolError):
     """A request to an S3 or SFTP repository has failed, and nothing shows that it is damaged."""
 
 
@@ -116,15 +116,15 @@ def failure_of(output: str) -> DatabaseToolError:
     """Return the error for the output of pgBackRest, or of a server that has run it."""
     codes = re.findall(r"ERROR: \[(\d+)\]", output) + re.findall(r"\[(\w+Error)\]", output)
     is_transfer = codes and _DAMAGE.isdisjoint(codes) and own_address()
-    return (TransferError if is_transfer else DatabaseToolError)(error_summary(output))
+    return (RemoteReadError if is_transfer else DatabaseToolError)(error_summary(output))
 
 
 def retried(read: Callable[[*_Arguments], _Result], *arguments: *_Arguments) -> _Result:
-    """Repeat a read of the repository after a TransferError."""
+    """Repeat a read of the repository after a RemoteReadError."""
     for delay_s in RETRY_DELAYS_S:
         try:
             return read(*arguments)
-        except TransferError as error:
+        except RemoteReadError as error:
             system.log(f"retrying in {delay_s} s: {error}")
             system.sleep(delay_s)
     return read(*arguments)

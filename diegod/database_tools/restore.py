@@ -27,7 +27,7 @@ from diegod.database_tools.layout import (
     TRIAL_DIRECTORY,
     VOLUME,
 )
-from diegod.database_tools.pgbackrest import TransferError, retried
+from diegod.database_tools.pgbackrest import RemoteReadError, retried
 from diegod.database_tools.replay import last_checkpoint, replayed, restore_backup
 from diegod.database_tools.sql import query
 from diegod.database_tools.system import DatabaseToolError, timestamp
@@ -134,7 +134,7 @@ def _replay_until(
     timeline = _timeline(backup, last)
     try:
         return _replay(0, timeline | {"recovery_target_time": moment})
-    except (DiskSpaceError, TransferError, restore_checks.UnusableDatabaseError):
+    except (DiskSpaceError, RemoteReadError, restore_checks.UnusableDatabaseError):
         raise
     except DatabaseToolError as error:
         if target > archived_until:
@@ -183,7 +183,7 @@ def _trial() -> None:
         damaged.discard(backup.full_label)
     except (DatabaseToolError, OSError) as error:
         failure = pgbackrest.error_summary(str(error))
-        if backup and not isinstance(error, DiskSpaceError | TransferError | OSError):
+        if backup and not isinstance(error, DiskSpaceError | RemoteReadError | OSError):
             with suppress(DatabaseToolError):  # an unreachable repository is not damaged
                 pgbackrest.read_backups()
                 damaged.add(backup.full_label)

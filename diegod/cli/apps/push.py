@@ -129,7 +129,8 @@ async def push(
         for target in targets:
             with cancelled_by_sigterm():
                 result = await push_app(session, client, target, options)
-            for warning in await asyncio.to_thread(url_warnings, result.urls, result.http_status):
+            check = partial(url_warnings, result.urls, result.http_status, session.clock)
+            for warning in await asyncio.to_thread(check):
                 session.warn(warning)
             print_result(session, result)
 

@@ -2,7 +2,6 @@
 
 import socket
 import ssl
-import time
 from collections.abc import Iterable, Sequence
 from http import HTTPStatus
 from http.client import HTTPResponse
@@ -11,6 +10,7 @@ from urllib.parse import urljoin
 
 from diegod.http import blocking_client as http
 from diegod.http.url import BadUrlError, HttpUrl
+from diegod.world import Clock
 
 _TIMEOUT_S = 3.0
 _HEADERS = {"User-Agent": "diegod-health-check"}
@@ -24,14 +24,14 @@ _LOOP = (
 _HOSTNAME_MISMATCH = 62
 
 
-def url_warnings(urls: Sequence[str], app_status: int | None) -> list[str]:
+def url_warnings(urls: Sequence[str], app_status: int | None, clock: Clock) -> list[str]:
     """Block for at most 3 s. `app_status`: the response of the start page inside the cluster."""
-    deadline = time.monotonic() + _TIMEOUT_S
+    deadline = clock.monotonic() + _TIMEOUT_S
     visits = [_Visit(url, app_status) for url in urls if "://*." not in url]
     for visit in visits:
         visit.start()
     for visit in visits:
-        visit.join(deadline - time.monotonic())
+        visit.join(deadline - clock.monotonic())
     return [f"warning: {x.url} fails from this machine: {why}" for x in visits if (why := x.cause)]
 
 

@@ -20,4 +20,4 @@ WAL = "ERROR: [042]: unable to get 000000010000000000000003:\n repo1: 17-1/00000
 )
 def test_an_error_is_classified_by_its_code(monkeypatch, address, output, is_transfer):
     monkeypatch.setattr(pgbackrest, "own_address", lambda: address)
-    assert isinstance(pgbackrest.failure_of(output), pgbackrest.TransferError) is is_transfer
+    assert isinstance(pgbackrest.failure_of(output), pgbackrest.RemoteReadError) is is_transfer

@@ -15,19 +15,22 @@ from diegod.deploy.apps import url_check
 from diegod.deploy.apps.url_check import url_warnings
 from diegod.http import blocking_client
 from diegod.process.ports import free_ports
+from diegod.world import SystemClock
 from diegod.world.client_tls import verifying_context
 from tests.unit.router.echo_site import EchoRouter, echo_service
 from tests.unit.router.real_proxy import needs_haproxy
 from tests.unit.router.self_signed import self_signed
 
 HOST = "shop.example.localhost"
+DEEP_HOST = f"a.{HOST}"
 HANGING_RESOLVER = """
 import socket, time
 from diegod.deploy.apps import url_check
+from diegod.world import SystemClock
 
 socket.getaddrinfo = lambda *_, **__: time.sleep(600)
 url_check._TIMEOUT_S = 0.3
-print(url_check.url_warnings([f"http://{n}.invalid" for n in range(200)], 200)[0])
+print(url_check.url_warnings([f"http://{n}.invalid" for n in range(200)], 200, SystemClock())[0])
 """
 
 
@@ -41,7 +44,7 @@ def _no_dns(monkeypatch):
 
 
 def warning(url, app_status=200):
-    return "".join(url_warnings([url], app_status))
+    return "".join(url_warnings([url], app_status, SystemClock()))
 
 
 @contextmanager
@@ -64,8 +67,8 @@ def responding(status, headers, tls=None):
 
 
 def test_a_missing_record_is_named_except_for_a_wildcard():
-    assert "Add a DNS record" in warning("https://shop.invalid")
-    assert not warning("https://*.shop.invalid")
+    assert "Add a DNS record" in warning("https://shop.example")
+    assert not warning("https://*.shop.example")
 
 
 def test_hanging_lookups_share_one_timeout_and_do_not_delay_the_exit():
@@ -86,7 +89,7 @@ def test_a_closed_or_silent_port_is_named(monkeypatch):
     [
         (301, {"Location": "/", "Set-Cookie": "a=b"}, 200, "Full (strict)"),
         (302, {"Location": "/", "Set-Cookie": "a=b"}, 200, ""),
-        (302, {"Location": "https://sign-in.invalid/"}, 200, ""),
+        (302, {"Location": "https://sign-in.example/"}, 200, ""),
         (302, {"Location": "http://["}, 200, ""),
         (401, {}, 200, ""),
         (521, {}, None, "Cloudflare cannot"),
@@ -102,7 +105,7 @@ def test_a_response_is_reported_if_the_app_is_not_its_cause(status, headers, app
 
 def test_a_proxy_without_a_certificate_for_a_deep_name_is_named():
     with responding(200, {}, ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)) as port:
-        assert "Cloudflare's free certificate" in warning(f"https://a.{HOST}:{port}")
+        assert "Cloudflare's free certificate" in warning(f"https://{DEEP_HOST}:{port}")
 
 
 @needs_haproxy
@@ -114,4 +117,4 @@ async def test_the_redirect_is_followed_and_the_certificate_is_verified(folder, 
         assert "does not trust" in warning(f"http://{HOST}:{router.http_port}")
         monkeypatch.setattr(blocking_client, "host_trust", lambda: verifying_context(pem))
         assert not warning(f"http://{HOST}:{router.http_port}")
-        assert "has no certificate" in warning(f"https://a.{HOST}:{router.https_port}")
+        assert "has no certificate" in warning(f"https://{DEEP_HOST}:{router.https_port}")
