@@ -10,31 +10,24 @@ from tests.repo import tree
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.timeout(400)]
 
-#: The image lacks the official entry point, so the command creates the database.
 COMPOSE = """\
 name: shop
 services:
   db:
     image: postgres:15
-    user: postgres
-    command:
-      - sh
-      - -ec
-      - >-
-        [ -e $$PGDATA/PG_VERSION ] ||
-        {{ initdb --no-sync; echo host all all all trust >>$$PGDATA/pg_hba.conf; }};
-        exec postgres -c cluster_name={version}
+    command: [-c, cluster_name={version}]
+    environment: {{POSTGRES_USER: shop, POSTGRES_PASSWORD: example}}
     volumes: ["data:/var/lib/postgresql/data"]
     healthcheck: {{test: pg_isready -h 127.0.0.1, interval: 1s, retries: 60}}
   migrate:
     image: postgres:15
-    command: [psql, -h, db, -U, postgres, -c, "{migration}"]
+    command: [psql, "postgres://shop:example@db/shop", -c, "{migration}"]
     depends_on: {{db: {{condition: service_healthy}}}}
   app:
     image: postgres:15
     command: [sleep, "1000"]
     init: true
-    environment: {{PGHOST: db, PGUSER: postgres, VERSION: {version}}}
+    environment: {{PGHOST: db, PGUSER: shop, PGPASSWORD: example, VERSION: {version}}}
     depends_on: {{migrate: {{condition: service_completed_successfully}}}}
 volumes: {{data: }}
 """

@@ -9,10 +9,10 @@ import pytest
 
 from diegod.deploy.git.runner_source import requirements
 from tests.databases.recovery import in_server, rejection
-from tests.images.packing import run
+from tests.images.packing import run, write_file
 from tests.push.base_images import image_source
 from tests.push.database_packages import BASE_IMAGE, debian_13
-from tests.push.image_parts import INDEX_URL, write_file
+from tests.push.image_parts import INDEX_URL
 from tests.push.packages import PACKAGES, add_pypi, write_apt_index
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]

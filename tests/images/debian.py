@@ -13,10 +13,9 @@ _IGNORE_INSTALLED = ("-o", "Dir::State::status=/dev/null")
 _PASSWD = (
     "root:x:0:0:root:/root:/bin/sh\n"
     "www-data:x:33:33:www-data:/var/www:/bin/false\n"
-    "redis:x:101:101::/data:/bin/false\n"
     "nobody:x:65534:65534:nobody:/:/bin/false\n"
 )
-_GROUP = "root:x:0:\ntty:x:5:\nwww-data:x:33:\nredis:x:101:\nnogroup:x:65534:\n"
+_GROUP = "root:x:0:\ntty:x:5:\nwww-data:x:33:\nnogroup:x:65534:\n"
 
 
 def lacking(cache: Path) -> str:
@@ -57,6 +56,13 @@ def unpack(packages: tuple[str, ...], cache: Path, root: Path) -> None:
     (root / "etc/passwd").write_text(_PASSWD)
     (root / "etc/group").write_text(_GROUP)
     subprocess.run(["chroot", str(root), "/bin/busybox", "--install", "-s", "/bin"], check=True)
+
+
+def add_user(root: Path, name: str, uid: int, home: str) -> None:
+    """Add a user with a group of its own."""
+    with (root / "etc/passwd").open("a") as users, (root / "etc/group").open("a") as groups:
+        users.write(f"{name}:x:{uid}:{uid}::{home}:/bin/sh\n")
+        groups.write(f"{name}:x:{uid}:\n")
 
 
 def _download(names: list[str], cache: Path) -> None:

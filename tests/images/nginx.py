@@ -8,7 +8,8 @@ import os
 from pathlib import Path
 
 from tests.images.debian import unpack
-from tests.images.packing import flags, pack
+from tests.images.official import official
+from tests.images.packing import pack
 
 PACKAGES = (
     "nginx", "nginx-common", "libcrypt1", "libpcre2-8-0", "libssl3", "zlib1g",
@@ -16,28 +17,15 @@ PACKAGES = (
 _SITE = "server {{ listen 80; root /var/www/html; location / {{ return 200 '{page}\\n'; }} }}\n"
 #: The command that a container of this image runs.
 COMMAND = ("/docker-entrypoint.sh", "nginx", "-g", "daemon off;")
-_ENTRY = '#!/bin/sh\nset -e\necho "entry point: $*"\nexec "$@"\n'
 
 
 def make(layout: Path, tag: str, cache: Path, scratch: Path, page: str = "nginx") -> None:
     root = scratch / f"nginx-{tag}"
     unpack(PACKAGES, cache, root)
-    entry = root / "docker-entrypoint.sh"
-    entry.write_text(_ENTRY)
-    entry.chmod(0o755)
     for folder in ("var/log/nginx", "var/lib/nginx", "var/www/html", "etc/nginx/sites-enabled"):
         (root / folder).mkdir(parents=True, exist_ok=True)
     for name, stream in (("access.log", "stdout"), ("error.log", "stderr")):
         os.symlink(f"/dev/{stream}", root / "var/log/nginx" / name)
     (root / "etc/nginx/sites-enabled/default").unlink(missing_ok=True)
     (root / "etc/nginx/sites-enabled/default").write_text(_SITE.format(page=page))
-    pack(
-        layout,
-        tag,
-        root,
-        "--config.entrypoint=/docker-entrypoint.sh",
-        *flags("cmd", ["nginx", "-g", "daemon off;"]),
-        *flags("env", ["NGINX_VERSION=1.22.1"]),
-        "--config.exposedports=80/tcp",
-        "--config.stopsignal=SIGQUIT",
-    )
+    pack(layout, tag, root, *official("nginx").apply(root, tag))

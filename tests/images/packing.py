@@ -29,3 +29,11 @@ def run(*argv: str) -> str:
 
 def flags(name: str, values: Sequence[str]) -> list[str]:
     return [f"--config.{name}={value}" for value in values]
+
+
+def write_file(root: Path, path: str, text: str) -> None:
+    """Write a file of an image. A script becomes executable."""
+    file = root / path.lstrip("/")
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(text)
+    file.chmod(0o755 if text.startswith("#!") else 0o644)

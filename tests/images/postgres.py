@@ -1,13 +1,15 @@
-"""A PostgreSQL image with the paths, user, variables and stop signal of the official one.
+"""A PostgreSQL image that behaves like the official one.
 
-It lacks the official entry point, which creates a database: a container must run `initdb` itself.
+Its entry point creates the database from the `POSTGRES_` variables, but runs no initial scripts.
 """
 
 import os
+import shutil
 from pathlib import Path
 
-from tests.images.debian import unpack
-from tests.images.packing import flags, pack
+from tests.images.debian import add_user, unpack
+from tests.images.official import official
+from tests.images.packing import pack
 
 _UID = 999
 _PACKAGES = (
@@ -17,17 +19,18 @@ _PACKAGES = (
     "libkeyutils1", "libkrb5-3", "libkrb5support0", "libldap-2.5-0", "liblz4-1", "liblzma5",
     "libnettle8", "libp11-kit0", "libpam0g", "libpq5", "libreadline8", "libsasl2-2", "libssl3",
     "libstdc++6", "libsystemd0", "libtasn1-6", "libtinfo6", "libunistring2", "libxml2", "libzstd1",
-    "tzdata", "zlib1g",
+    "libc-bin", "tzdata", "zlib1g",
 )  # fmt: skip
 _DATA = "/var/lib/postgresql/data"
-_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/usr/lib/postgresql/15/bin"
+#: Directories of /usr with most of the packages' files.
+_UNUSED = ("share/doc", "share/locale", "share/postgresql/15/man", "lib/postgresql/15/lib/bitcode")
 
 
 def create_root(root: Path, cache: Path, more_packages: tuple[str, ...] = ()) -> None:
     unpack((*_PACKAGES, *more_packages), cache, root)
-    with (root / "etc/passwd").open("a") as users, (root / "etc/group").open("a") as groups:
-        users.write(f"postgres:x:{_UID}:{_UID}::/var/lib/postgresql:/bin/sh\n")
-        groups.write(f"postgres:x:{_UID}:\n")
+    for directory in _UNUSED:
+        shutil.rmtree(root / "usr" / directory)
+    add_user(root, "postgres", _UID, "/var/lib/postgresql")
     (root / "var/run").symlink_to("/run")
     for directory in ("var/lib/postgresql", _DATA[1:], "run/postgresql"):
         (root / directory).mkdir(parents=True)
@@ -39,13 +42,4 @@ def create_root(root: Path, cache: Path, more_packages: tuple[str, ...] = ()) ->
 def make(layout: Path, tag: str, cache: Path, scratch: Path) -> None:
     root = scratch / f"postgres-{tag}"
     create_root(root, cache)
-    pack(
-        layout,
-        tag,
-        root,
-        *flags("cmd", ["postgres"]),
-        *flags("env", [f"PATH={_PATH}", f"PGDATA={_DATA}"]),
-        "--config.exposedports=5432/tcp",
-        f"--config.volume={_DATA}",
-        "--config.stopsignal=SIGINT",
-    )
+    pack(layout, tag, root, *official("postgres").apply(root, "15"))

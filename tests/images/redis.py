@@ -7,10 +7,11 @@ dash as server options. Its data is in a declared volume.
 import os
 from pathlib import Path
 
-from tests.images.debian import unpack
+from tests.images.debian import add_user, unpack
+from tests.images.official import official
 from tests.images.packing import flags, pack
 
-UID = 101  # the user redis, in the passwd file that `unpack` writes
+UID = 999
 #: The compiled-in default of the official image: remote clients need no password.
 OPEN_TO_OTHERS = ("--protected-mode", "no")
 
@@ -19,37 +20,12 @@ PACKAGES = (
     "libgpg-error0", "libjemalloc2", "liblz4-1", "liblzf1", "liblzma5", "libssl3", "libstdc++6",
     "libsystemd0", "libzstd1",
 )  # fmt: skip
-_ENTRY = """\
-#!/bin/sh
-set -e
-if [ "${1#-}" != "$1" ]; then
-    set -- redis-server "$@"
-fi
-if [ "$1" = redis-server ] && [ "$(id -u)" = 0 ]; then
-    find . \\! -user redis -exec chown redis '{}' +
-    exec gosu redis "$0" "$@"
-fi
-echo "entry point: $(id -un): $*"
-exec "$@"
-"""
 
 
 def make(layout: Path, tag: str, cache: Path, scratch: Path) -> None:
     root = scratch / f"redis-{tag}"
     unpack(PACKAGES, cache, root)
-    entry = root / "usr/local/bin/docker-entrypoint.sh"
-    entry.parent.mkdir(parents=True, exist_ok=True)
-    entry.write_text(_ENTRY)
-    entry.chmod(0o755)
-    (root / "data").mkdir()
+    add_user(root, "redis", UID, "/home/redis")
+    config = official("redis").apply(root, "7")
     os.chown(root / "data", UID, UID)
-    pack(
-        layout,
-        tag,
-        root,
-        "--config.entrypoint=docker-entrypoint.sh",
-        *flags("cmd", ["redis-server", *OPEN_TO_OTHERS]),
-        "--config.exposedports=6379/tcp",
-        "--config.volume=/data",
-        "--config.workingdir=/data",
-    )
+    pack(layout, tag, root, *config, *flags("cmd", OPEN_TO_OTHERS))

@@ -5,7 +5,6 @@ here, because `initdb` takes minutes in an emulated machine.
 """
 
 import os
-import shutil
 import stat
 from pathlib import Path
 
@@ -31,13 +30,10 @@ nc -ll -p {POSTGRES_PORT} -e {_BIN}/psql -U postgres -qAt -v ON_ERROR_STOP=1 &
 exec nc -ll -p {SQLITE_PORT} -e sqlite3 -bail -cmd '.timeout 60000' \\
     -cmd 'pragma synchronous = full' /data/sqlite
 """
-_UNUSED = ("share/doc", "share/locale", "share/postgresql/15/man", "lib/postgresql/15/lib/bitcode")
 
 
 def create_root(root: Path, cache: Path) -> None:
     postgres.create_root(root, cache, ("sqlite3", "libsqlite3-0"))
-    for directory in _UNUSED:
-        shutil.rmtree(root / "usr" / directory)
     null = root / "dev/null"
     os.mknod(null, stat.S_IFCHR, os.makedev(1, 3))
     null.chmod(0o666)

@@ -8,7 +8,6 @@ from tests.push.cache import CACHE, run_once
 
 INDEX_URL = "http://index.packages.internal:8080"
 LAYOUT = CACHE / "images"
-PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 #: Its packages decide the versions of Ruby, Rails, PHP and Laravel in the tests.
 _RELEASE = "bookworm"
 _UNUSED = ("share/doc", "share/man", "share/locale", "share/info")
@@ -35,19 +34,6 @@ def install_from_conda_forge(prefix: Path, *arguments: str) -> None:
     )
     for directory in (*_UNUSED, "conda-meta", "include", "share/terminfo"):
         shutil.rmtree(prefix / directory, ignore_errors=True)
-
-
-def write_file(root: Path, path: str, text: str) -> None:
-    """Write a file of an image. A script becomes executable."""
-    file = root / path.lstrip("/")
-    file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(text)
-    file.chmod(0o755 if text.startswith("#!") else 0o644)
-
-
-def add_entrypoint(root: Path, path: str) -> str:
-    write_file(root, path, '#!/bin/sh\nexec "$@"\n')
-    return f"--config.entrypoint={path}"
 
 
 def _create_prefix(name: str, *packages: str) -> None:

@@ -1,15 +1,15 @@
-"""Images with the paths and variables of the official images of Go, Java, Ruby, PHP and Rust.
+"""Images with the paths of the official images of Go, Java, Ruby, PHP and Rust.
 
-Each function fills `root` with the files to add, and returns the Debian system to add them to,
-and the variables. The package managers are configured for the local index.
+Each function fills `root` with the files to add. It returns the Debian system to add them to, and
+the variables that the official image lacks. The package managers use the local index.
 """
 
 import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.images.packing import run
-from tests.push.image_parts import INDEX_URL, PATH, conda_prefix, debian_root, write_file
+from tests.images.packing import run, write_file
+from tests.push.image_parts import INDEX_URL, conda_prefix, debian_root
 
 Image = tuple[Path, list[str]]
 
@@ -29,6 +29,7 @@ for name; do
     echo "extension=$name" >"$PHP_INI_DIR/conf.d/docker-php-ext-$name.ini"
 done
 """
+_START_APACHE = '#!/bin/sh -e\n. "$APACHE_ENVVARS"\nexec apache2 -DFOREGROUND "$@"\n'
 
 
 def go_directory() -> Path:
@@ -67,8 +68,7 @@ def _golang(root: Path) -> Image:
         root, "/etc/ssl/certs/ca-certificates.crt", "# the certificates of the build image\n"
     )
     return debian_root("debian"), [
-        f"PATH=/go/bin:/usr/local/go/bin:{PATH}",
-        *("GOPATH=/go", "GOTOOLCHAIN=local", f"GOPROXY={INDEX_URL}/go", "GOSUMDB=off"),
+        *(f"GOPROXY={INDEX_URL}/go", "GOSUMDB=off"),
         "CGO_ENABLED=0",  # conda-forge's Go expects its own C compiler
     ]
 
@@ -80,14 +80,13 @@ def _rust(root: Path) -> Image:
     system = debian_root(
         "compiler", "gcc", "libc6-dev", "zlib1g-dev", "libyaml-dev", "ca-certificates"
     )
-    return system, [f"PATH=/usr/local/cargo/bin:{PATH}", "CARGO_HOME=/usr/local/cargo"]
+    return system, []
 
 
 def _java(root: Path, modules: str = "ALL-MODULE-PATH") -> Image:
     jlink = (str(java_home() / "bin/jlink"), "--module-path", str(java_home() / "jmods"))
     run(*jlink, "--add-modules", modules, "--output", str(root / "opt/java/openjdk"))
-    variables = [f"PATH=/opt/java/openjdk/bin:{PATH}", "JAVA_HOME=/opt/java/openjdk"]
-    return debian_root("debian"), variables
+    return debian_root("debian"), []
 
 
 def _java_runtime(root: Path) -> Image:
@@ -96,20 +95,17 @@ def _java_runtime(root: Path) -> Image:
 
 
 def _maven(root: Path) -> Image:
-    system, variables = _java(root)
+    system, _ = _java(root)
     shutil.copytree(maven_home(), root / "usr/share/maven")
     (root / "usr/bin").mkdir()
     (root / "usr/bin/mvn").symlink_to("/usr/share/maven/bin/mvn")
     write_file(root, "/root/.m2/settings.xml", _MAVEN_SETTINGS)
-    return system, [*variables, "MAVEN_CONFIG=/root/.m2", f"MVNW_REPOURL={INDEX_URL}/maven"]
+    return system, [f"MVNW_REPOURL={INDEX_URL}/maven"]
 
 
 def _ruby(root: Path) -> Image:
     (root / "usr/local/bundle").mkdir(parents=True)
-    return debian_root("ruby", "ruby", "bundler", "libpq5", "libxml2", "libxslt1.1"), [
-        *(f"PATH=/usr/local/bundle/bin:{PATH}", "LANG=C.UTF-8", "GEM_HOME=/usr/local/bundle"),
-        *("BUNDLE_APP_CONFIG=/usr/local/bundle",),
-    ]
+    return debian_root("ruby", "ruby", "bundler", "libpq5", "libxml2", "libxslt1.1"), []
 
 
 def _php(root: Path) -> Image:
@@ -126,7 +122,8 @@ def _php(root: Path) -> Image:
     shutil.copy(extensions / "mysqlnd.so", root / extensions.relative_to(debian_libraries()))
     write_file(root, "/usr/local/etc/php/conf.d/10-mysqlnd.ini", "extension=mysqlnd\n")
     write_file(root, "/usr/local/bin/docker-php-ext-install", _INSTALL_EXTENSIONS)
-    return system, ["PHP_INI_DIR=/usr/local/etc/php", "PHP_INI_SCAN_DIR=/usr/local/etc/php/conf.d"]
+    write_file(root, "/usr/local/bin/apache2-foreground", _START_APACHE)
+    return system, ["PHP_INI_SCAN_DIR=/usr/local/etc/php/conf.d"]
 
 
 def _composer(root: Path) -> Image:

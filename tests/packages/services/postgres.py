@@ -10,9 +10,6 @@ from tests.packages.machines.host import SystemdHost
 from tests.packages.machines.site import SystemdSite
 from tests.repo import tree
 
-#: Like the official image, it creates a new database in an empty volume.
-_START = '[ -e "$PGDATA/PG_VERSION" ] || initdb --no-sync --data-checksums; exec postgres'
-
 
 def import_image(site: SystemdSite, host: SystemdHost) -> None:
     """Import the image `postgres` into the cluster, which then has the only copy."""
@@ -30,7 +27,8 @@ def start(host: SystemdHost, *, cell: str = "", flags: str = "") -> None:
     host.run(f"diegod volume create data --size-mb 1024 {f'--cell {cell}' if cell else ''}")
     host.run(
         "diegod lrp run db --image postgres --user postgres --memory-mb 512 --port 5432 "
-        f"-v data:/var/lib/postgresql/data {flags} -- sh -ec {shlex.quote(_START)}"
+        "-e POSTGRES_PASSWORD=example -e 'POSTGRES_INITDB_ARGS=--no-sync --data-checksums' "
+        f"-v data:/var/lib/postgresql/data {flags}"
     )
     wait(host)
 
