@@ -20,6 +20,7 @@ from tests.unit.router.self_signed import self_signed
 
 IS_INSTALLED = all(map(find_program, ("lego", "pebble", "pebble-challtestsrv", "haproxy")))
 
+_PREDICTABLE = {"PEBBLE_VA_NOSLEEP": "1", "PEBBLE_WFE_NONCEREJECT": "0", "PEBBLE_AUTHZREUSE": "0"}
 #: For lego's provider `exec`. It records its environment, and sets the record in the DNS server.
 _DNS_HOOK = """
 import json, os, sys, urllib.request
@@ -90,12 +91,18 @@ class Pebble:
 
 @contextmanager
 def pebble(
-    directory: Path, http_port: int, lifetime_s: int = 90 * 86_400, listen: str = "127.0.0.1"
+    directory: Path,
+    http_port: int,
+    lifetime_s: int = 90 * 86_400,
+    listen: str = "127.0.0.1",
+    *,
+    misbehaves: bool = False,
 ) -> Iterator[Pebble]:
     """Run pebble, which validates HTTP-01 challenges at 127.0.0.1:`http_port`.
 
     Each start creates a new root certificate. Machines that reach pebble at `listen` must use the
-    name `acme.test`.
+    name `acme.test`. With `misbehaves`, pebble keeps its defaults: at random, it delays a
+    validation, rejects a valid nonce and reuses an authorization.
     """
     port, management, dns, dns_api = free_ports(4)
     directory.mkdir(exist_ok=True)
@@ -116,8 +123,7 @@ def pebble(
     names += ["-dns01", dns_server, "-management", f"127.0.0.1:{dns_api}"]
     names += ["-http01", "", "-https01", "", "-tlsalpn01", ""]
     authority = ["pebble", "-config", str(directory / "pebble.json"), "-dnsserver", dns_server]
-    environment = {"PEBBLE_VA_NOSLEEP": "1", "PEBBLE_WFE_NONCEREJECT": "0"}
-    environment |= {"PEBBLE_AUTHZREUSE": "0", "PATH": os.environ["PATH"]}
+    environment = {"PATH": os.environ["PATH"], **({} if misbehaves else _PREDICTABLE)}
     with ExitStack() as stack:
         log = stack.enter_context((directory / "pebble.log").open("wb"))
         for words in (names, authority):

@@ -5,6 +5,7 @@ import socket
 import ssl
 import time
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -65,20 +66,31 @@ def test_no_request_is_lost_through_a_route(dev: Dev, tmp_path: Path) -> None:
 
 @pytest.mark.skipif(not (find_program("lego") and find_program("pebble")), reason="needs pebble")
 @pytest.mark.parametrize("dev", [BEST_BACKEND], indirect=True)
-def test_a_route_gets_its_certificate_automatically(dev: Dev, tmp_path: Path) -> None:
+@pytest.mark.timeout(900)
+def test_routes_get_their_certificates_from_a_ca_that_misbehaves(dev: Dev, tmp_path: Path) -> None:
+    """Eight orders make a rejected nonce likely. A second order can reuse an authorization."""
     http, https = free_ports(2)
+    hosts = [f"shop-{number}.example.com" for number in range(4)]
+
     with (
-        pebble(tmp_path, http) as ca,
+        pebble(tmp_path, http, lifetime_s=90, misbehaves=True) as ca,
         router(dev, tmp_path, http, f"https_port = {https}", *ca.settings()),
     ):
-        serve(dev, 1, "--route", "shop.example.com", guid="shop")
+        serve(dev, 1, *(f"--route={host}" for host in hosts), guid="shop")
         try:
-            subject = until("HTTPS", lambda: names_at(https, "shop.example.com"), 60.0)
-            assert subject == ["shop.example.com"]
+            for host in hosts:
+                assert until(host, partial(names_at, https, host), 300.0) == [host]
             kept = dev.run("secret", "ls", "-d", "router.certificates", "-o", "json").records
-            assert {each["name"] for each in kept} == {"account", "shop.example.com"}
+            assert {each["name"] for each in kept} == {"account", *hosts}
+            for host, first in [(host, served_certificate(https, host)) for host in hosts]:
+                until("a renewal", partial(is_renewed, https, host, first), 300.0)
         finally:
             dev.run("lrp", "rm", "-y", "shop").succeeded()
+
+
+def is_renewed(port: int, hostname: str, first: object) -> bool:
+    now = served_certificate(port, hostname)
+    return now is not None and now != first and now.hostnames == (hostname,)
 
 
 @pytest.mark.ci
