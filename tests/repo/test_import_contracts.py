@@ -1,4 +1,4 @@
-"""The code satisfies the contracts in .importlinter, and each contract detects a violation."""
+"""Each contract in .importlinter detects a violation. `make lint` checks the code itself."""
 
 import os
 import re
@@ -89,11 +89,7 @@ def copy(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_the_code_satisfies_every_import_contract() -> None:
-    broken = [name for name, verdict in verdicts(tree.ROOT).items() if verdict != "KEPT"]
-    assert broken == [], "make lint shows where"
-
-
+@pytest.mark.long
 def test_every_import_contract_detects_a_violation(copy: Path) -> None:
     for file, statement, _ in VIOLATIONS:
         with (copy / file).open("a", encoding="utf-8") as module:

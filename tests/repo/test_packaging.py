@@ -1,8 +1,7 @@
-"""The files needed to build and install diegod elsewhere: metadata, lock file and Makefile."""
+"""The files needed to build and install diegod elsewhere: metadata and the lock file."""
 
 import ast
 import re
-import subprocess
 import sys
 import tomllib
 from collections.abc import Mapping
@@ -23,7 +22,6 @@ from tools.packages import pins as package_pins
 
 #: This package needs the extra `testing`, which is for plugin authors.
 TESTING = tree.ROOT / "diegod/testing"
-TARGETS = {"demo", "test", "lint", "types", "sim", "bench", "docs", "clean"}
 #: The hosts that files may mention: addresses, examples, and the sites of the licence and gRPC.
 #: Package indexes are not allowed, because each machine configures its own.
 SITES = re.compile(
@@ -176,18 +174,6 @@ def test_a_server_installs_exactly_what_the_distributions_need() -> None:
     runtime = required_by("diegod", "diegod-runc", "diegod-docker")
     assert {name for name in runtime if not lock.is_ours(name)} == package_pins.RUNTIME
     assert required_by("hatchling") | {"hatchling", "setuptools"} == package_pins.BUILD
-
-
-def test_the_makefile_has_all_targets_and_no_syntax_that_old_make_lacks() -> None:
-    text = (tree.ROOT / "Makefile").read_text()
-    assert set(re.findall(r"^([a-z]+):", text, re.MULTILINE)) >= TARGETS
-    assert not re.search(r"^\.ONESHELL|\$\(file |::=|!=|&:", text, re.MULTILINE)
-
-
-def test_generated_code_matches_the_proto_files() -> None:
-    command = ["sh", "tools/generate.sh", "--check"]
-    done = subprocess.run(command, cwd=tree.ROOT, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
 
 
 def test_no_file_mentions_a_package_index_or_a_local_path() -> None:

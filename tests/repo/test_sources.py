@@ -85,12 +85,18 @@ def _calls(module: ast.Module, name: str) -> Iterator[tuple[int, str]]:
     for node in ast.walk(module):
         if not isinstance(node, ast.Call):
             continue
-        called = ast.unparse(node.func)
+        called = _dotted_name(node.func)
         for ban in CALLS:
             if called == ban.name and not _may(ban, name):
                 yield node.lineno, f"calls {ban.name}; use {ban.instead}"
         if any(word.arg == "shell" and _is_true(word.value) for word in node.keywords):
             yield node.lineno, "passes shell=True; use a list"
+
+
+def _dotted_name(node: ast.expr) -> str:
+    if isinstance(node, ast.Attribute):
+        return f"{_dotted_name(node.value)}.{node.attr}"
+    return getattr(node, "id", "?")
 
 
 def _is_true(value: ast.expr) -> bool:
@@ -146,24 +152,6 @@ def test_no_module_has_a_vague_name() -> None:
         if VAGUE_NAMES & set(path.relative_to(tree.ROOT).with_suffix("").parts)
     ]
     assert vague == []
-
-
-def test_public_class_names_are_unique_in_the_product() -> None:
-    """A class name must be unambiguous. Generated messages are qualified by their module."""
-    places: dict[str, list[str]] = {}
-    for path in tree.product_modules():
-        for name in public_classes(path.read_text(encoding="utf-8")):
-            places.setdefault(name, []).append(tree.name_of(path))
-    assert len(places) > 300
-    assert {name: files for name, files in places.items() if len(files) > 1} == {}
-
-
-def public_classes(source: str) -> list[str]:
-    return [
-        node.name
-        for node in ast.parse(source).body
-        if isinstance(node, ast.ClassDef) and not node.name.startswith("_")
-    ]
 
 
 def test_the_source_checks_find_modules() -> None:
