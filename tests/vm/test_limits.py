@@ -1,11 +1,9 @@
 """Container limits and service restarts on a host with systemd and cgroup v2."""
 
-import json
-
 import pytest
 
+from tests import limit_checks
 from tests.cluster.ledger import Database, Writer
-from tests.cluster.terminal import Done
 from tests.vm.site import CELL_MEMORY_MB, PATIENCE_S, Site
 
 #: The control group of each container of an LRP.
@@ -23,59 +21,26 @@ def runtime(vm: Site, request: pytest.FixtureRequest) -> str:
 
 @pytest.mark.usefixtures("runtime")
 def test_a_process_over_its_memory_limit_is_killed_and_reported(vm: Site) -> None:
-    greedy = "head -c 64m /dev/zero | tail"  # tail buffers all of an unterminated line
-    done = vm.run("task", "run", "-m", "16", "--", "sh", "-c", greedy)
-    assert done.status != 0
-    assert "out of memory" in done.err, done.shown
+    limit_checks.check_memory_limit(vm.run)
 
 
 def test_a_container_cannot_exceed_its_process_limit(vm: Site, runtime: str) -> None:
-    many = "for i in 1 2 3 4 5 6 7 8; do sleep 60 & done; echo all"
-    task = {
-        "kind": "task",
-        "task_guid": runtime,
-        "rootfs": "preloaded:busybox",
-        "action": {"run": {"path": "sh", "args": ["-c", many]}},
-        "max_pids": 4,
-    }
-    vm.run("task", "submit", "-", given=json.dumps(task).encode()).succeeded()
-    assert vm.run("task", "wait", runtime).status == 1
-    assert "can't fork" in vm.run("task", "logs", runtime).err
+    limit_checks.check_process_limit(vm.run, runtime)
 
 
 def test_a_container_without_a_memory_limit_is_killed_at_the_limit_of_the_cell(
     vm: Site, database: Database
 ) -> None:
     """The database and the agent keep their processes."""
-
-    def allocate(megabytes: int) -> Done:
-        program = ("dd", "if=/dev/zero", "of=/dev/null", f"bs={megabytes}M", "count=1")
-        return vm.run("task", "run", "-m", "16", "--memory-limit", "0", "--", *program)
-
     others = f"{_PIDS}; systemctl show --value -p MainPID diegod-cell diegod-control"
     before = vm.machine.run(others).out
-    allocate(CELL_MEMORY_MB // 2).succeeded()
-    killed = allocate(CELL_MEMORY_MB * 2)
-    assert killed.status != 0
-    assert "out of memory" in killed.err, killed.shown
+    limit_checks.check_cell_limit(vm.run, CELL_MEMORY_MB)
     assert vm.machine.run(others).out == before
 
 
 @pytest.mark.usefixtures("runtime")
 def test_a_granted_device_allows_only_its_permissions(vm: Site) -> None:
-    """On cgroup v2, a BPF program enforces the device permissions."""
-    grants = ("--domain", "devices", "--cell", "one", "device=/dev/kmsg", "privileged")
-    vm.run("config", "set", "grants", *grants).succeeded()
-
-    def opens(*flags: str) -> list[str]:
-        script = "true </dev/kmsg && echo read; true >/dev/kmsg && echo write; true"
-        done = vm.run("task", "run", "-d", "devices", *flags, "--", "sh", "-c", script)
-        return done.succeeded().out.split()
-
-    reader = ("--cap-add", "SYSLOG")  # the kernel requires it to read this device
-    assert opens(*reader, "--device", "/dev/kmsg:/dev/kmsg:r") == ["read"]
-    assert opens(*reader, "--device", "/dev/kmsg:/dev/kmsg:w") == ["write"]
-    assert opens("--privileged") == ["read", "write"]
+    limit_checks.check_device_permissions(vm.run, "one")
 
 
 def test_containers_survive_restarts_of_host_services(vm: Site, database: Database) -> None:
