@@ -24,8 +24,9 @@ STOP_S = 45.0
 _READY = "Ctrl-C stops"
 
 #: For `parametrize` and fixtures. A backend that cannot run here is skipped with a reason.
+#: CI runs the `exec` variant only of its scenarios: tests/conformance covers that backend.
 BACKENDS = [
-    pytest.param("exec", id="exec"),
+    pytest.param("exec", id="exec", marks=pytest.mark.long),
     pytest.param("runc", id="runc", marks=pytest.mark.root),
 ]
 

@@ -9,17 +9,19 @@ from typing import TypeVar
 T = TypeVar("T")
 
 _LOOK_EVERY_S = 0.05
+_PAUSE_MAX_S = 3.0
 
 
 def until(what: str, look: Callable[[], T], within_s: float = 15.0) -> T:
     """Poll `look`, and return its first truthy result. A timeout error mentions `what`."""
-    began = time.monotonic()
+    first = began = time.monotonic()
     give_up = began + within_s
     while not (seen := look()):
         now = time.monotonic()
         assert now < give_up, f"not within {within_s:g} s: {what} (seen: {seen!r})"
-        # A poll can be as expensive as the awaited operation.
-        time.sleep(max(_LOOK_EVERY_S, now - began))
+        # A poll can be as expensive as the awaited operation, so a long wait polls less often.
+        cost = now - began
+        time.sleep(max(_LOOK_EVERY_S, cost, min(4 * cost, (now - first) / 4, _PAUSE_MAX_S)))
         began = time.monotonic()
     return seen
 

@@ -1,4 +1,4 @@
-"""One cluster for all tests of this directory, so that each engine's image is built once."""
+"""Fixtures on the cluster of tests/push/fixtures.py."""
 
 from dataclasses import replace
 
@@ -6,13 +6,14 @@ import pytest
 
 from tests.databases.databases import Databases
 from tests.packages.releases import FORMAT_6_COMMIT, unpack_source
-from tests.push.cluster import push_cluster
+from tests.push import fixtures
+
+shared_cluster, usual_sources = fixtures.shared_cluster, fixtures.usual_sources
 
 
-@pytest.fixture(scope="package")
-def cluster(tmp_path_factory):
-    with push_cluster(tmp_path_factory.mktemp("databases")) as running:
-        yield running
+@pytest.fixture(scope="module")
+def cluster(shared_cluster):
+    return shared_cluster
 
 
 @pytest.fixture
@@ -23,7 +24,7 @@ def db(cluster):
     databases.remove_all()
 
 
-@pytest.fixture(scope="package")
+@pytest.fixture(scope="module")
 def earlier_db(cluster, tmp_path_factory):
     """The commands of a client of release 0.5, which installs that release's tools."""
     source = tmp_path_factory.mktemp("release")

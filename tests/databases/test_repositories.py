@@ -144,6 +144,7 @@ def test_the_copy_from_a_restore_drill_never_replaces_the_original(db, tmp_path)
         db.remove_all()
 
 
+@pytest.mark.ci
 def test_missing_storage_or_damaged_wal_never_starts_a_server_with_old_data(db, tmp_path):
     run = db.cluster.run
 

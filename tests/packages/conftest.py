@@ -7,7 +7,9 @@ machines run the work tree's code and units instead of that package's.
 import fcntl
 import shutil
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from tempfile import mkdtemp
 
 import pytest
 
@@ -16,20 +18,36 @@ from tests.packages.machines.site import SystemdSite, new_site
 
 
 @pytest.fixture(scope="session")
-def package(tmp_path_factory, worker_id) -> Path:
-    """The Debian package. The first worker builds it for all workers."""
+def shared_directory(tmp_path_factory, worker_id) -> Path:
     own = tmp_path_factory.getbasetemp()
-    shared = own if worker_id == "master" else own.parent
-    with (shared / "package.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not any(shared.glob("*.deb")):
-            shutil.copy(package_under_test(), shared)
-    return next(shared.glob("*.deb"))
+    return own if worker_id == "master" else own.parent
 
 
 @pytest.fixture(scope="session")
-def layers(package, tmp_path_factory) -> list[Path]:
-    return layers_under_test(package, tmp_path_factory.mktemp("installed"))
+def package(shared_directory) -> Path:
+    """The Debian package. The first worker builds it for all workers."""
+    with _locked(shared_directory / "package.lock"):
+        if not any(shared_directory.glob("*.deb")):
+            shutil.copy(package_under_test(), shared_directory)
+    return next(shared_directory.glob("*.deb"))
+
+
+@pytest.fixture(scope="session")
+def layers(package, shared_directory) -> list[Path]:
+    """The installed package. The first worker installs it for all workers."""
+    record = shared_directory / "layers"
+    with _locked(shared_directory / "layers.lock"):
+        if not record.exists():
+            installed = layers_under_test(package, Path(mkdtemp(dir=shared_directory)))
+            record.write_text("\n".join(map(str, installed)))
+    return [Path(line) for line in record.read_text().splitlines()]
+
+
+@contextmanager
+def _locked(file: Path) -> Iterator[None]:
+    with file.open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
 
 
 @pytest.fixture

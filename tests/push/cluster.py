@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from http.client import HTTPConnection
 from pathlib import Path
 
@@ -14,10 +14,13 @@ from tests.cluster.waiting import until
 from tests.images import registry
 from tests.ingress.site import Response
 from tests.push import base_images
-from tests.push.packages import PACKAGES, fill_index
+from tests.push.database_packages import BASE_IMAGE
+from tests.push.packages import PACKAGES, add_debs, fill_index
 
 #: The password of the package index's /private path.
 INDEX_TOKEN = "s3cr3t+t0ken-of-the-index"
+#: For the package index, and for databases.
+MINIMAL_IMAGES = ("python:3.13", BASE_IMAGE)
 _COMMAND_S = 600.0
 #: The cells have unpacked the images of all tests.
 _REMOVAL_S = 1500.0
@@ -29,14 +32,21 @@ class PushCluster:
     mirror: registry.Registry
     http_port: int
     sources: Path  # has a directory for each app
+    _images: set[str] = field(default_factory=set)
 
     def run(self, *arguments: str, given: bytes = b"") -> Done:
         """Run a diegod command that must succeed."""
         return self.dev.run(*arguments, given=given, timeout_s=_COMMAND_S).succeeded()
 
     def add_images(self, *names: str) -> None:
-        for name in names:
+        for name in sorted({*names} - self._images):
             self.mirror.push(base_images.image_source(name), f"library/{name}")
+            self._images.add(name)
+
+    def add_usual_sources(self) -> None:
+        """Add the images and packages that many tests use. A new machine needs minutes for them."""
+        fill_index()
+        self.add_images("python:3.12", "node:24", "node:22", "nginx:stable")
 
     def write(self, app: str, files: Mapping[str, str]) -> Path:
         """Write files into an app's source directory, and return that directory."""
@@ -85,15 +95,22 @@ class PushCluster:
 
 @contextmanager
 def push_cluster(directory: Path, cells: int = 2, **environ: str) -> Iterator[PushCluster]:
-    fill_index()
+    with minimal_push_cluster(directory, cells, **environ) as cluster:
+        cluster.add_usual_sources()
+        yield cluster
+
+
+@contextmanager
+def minimal_push_cluster(directory: Path, cells: int = 2, **environ: str) -> Iterator[PushCluster]:
+    """The mirror has only `MINIMAL_IMAGES`, and the index only what databases need."""
+    add_debs()
     with registry.running(directory / "mirror") as mirror:
-        for name in base_images.NAMES:
-            mirror.push(base_images.image_source(name), f"library/{name}")
         settings = cluster_settings(directory, mirror)
         terminal = new_terminal(directory / "home").with_environ(**settings, **environ)
         with dev_cluster(terminal, "runc", "--cells", str(cells)) as dev:
             port = int(re.findall(r"NAME\.localhost:(\d+)", dev.output)[0])
             cluster = PushCluster(dev, mirror, port, directory / "sources")
+            cluster.add_images(*MINIMAL_IMAGES)
             start_index(cluster)
             try:
                 yield cluster

@@ -1,21 +1,19 @@
-"""One cluster with a package index for all tests of this directory."""
+"""Fixtures on the cluster of tests/push/fixtures.py."""
 
 import shutil
 from collections.abc import Iterator
+from contextlib import nullcontext
 
 import pytest
 
 from tests.databases.databases import Databases
-from tests.push.cluster import PushCluster, push_cluster
+from tests.push import fixtures
+from tests.push.cluster import PushCluster
 from tests.push.database import running_database
 from tests.push.forge import dev_forge
 from tests.push.git_app import GitApp
 
-
-@pytest.fixture(scope="package")
-def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[PushCluster]:
-    with push_cluster(tmp_path_factory.mktemp("push")) as cluster:
-        yield cluster
+shared_cluster, usual_sources = fixtures.shared_cluster, fixtures.usual_sources
 
 
 @pytest.fixture
@@ -34,9 +32,9 @@ def database(cluster: PushCluster) -> Iterator[Databases]:
         yield databases
 
 
-@pytest.fixture(scope="package")
-def forge(shared_cluster):
-    return dev_forge(shared_cluster)
+@pytest.fixture(scope="module")
+def forge(shared_cluster, push_clusters):
+    return push_clusters.get("forge", lambda: nullcontext(dev_forge(shared_cluster)))
 
 
 @pytest.fixture

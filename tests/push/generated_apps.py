@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.push.cluster import PushCluster
-from tests.push.packages import add_npm, add_npm_project
+from tests.push.packages import add_django, add_npm, add_npm_project
 
 _DJANGO_SETTINGS = """
 import dj_database_url
@@ -45,6 +45,7 @@ def append_text(file: Path, text: str) -> None:
 
 def generate_django(cluster: PushCluster) -> GeneratedApp:
     """Generate a Django app. As is usual, the virtual environment stays in its directory."""
+    add_django()
     directory = cluster.develop(
         "django",
         "python:3.13",
@@ -67,6 +68,7 @@ def add_django_field(cluster: PushCluster, name: str) -> None:
 
 
 def generate_express(cluster: PushCluster) -> GeneratedApp:
+    add_npm("express-generator@4")
     directory = _generate_with_npx(cluster, "express", "express-generator@4 --view=ejs --git")
     replace_text(directory / "routes/index.js", "'Express'", "'version-1'")
     return GeneratedApp("express", directory / "routes/index.js")
@@ -87,5 +89,6 @@ def generate_next(cluster: PushCluster) -> None:
 
 
 def _generate_with_npx(cluster: PushCluster, app: str, generator: str) -> Path:
+    cluster.add_images("node:24")
     add_npm_project(cluster.develop(app, "node:24", f"npx --yes {generator}"))
     return cluster.develop(app, "node:24", "npm install --no-audit")

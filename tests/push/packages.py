@@ -15,15 +15,19 @@ from tests.push.cache import CACHE, run_once
 PACKAGES = CACHE / "index"
 
 
-def fill_index() -> None:
+def add_django() -> None:
     add_pypi("django==5.2.*", "psycopg[binary]", "dj-database-url", "whitenoise", "gunicorn")
+
+
+def fill_index() -> None:
+    """Add the frameworks and package managers that many tests use."""
+    add_django()
     add_pypi("flask", "fastapi", "uvicorn", "six", "iniconfig", "hatchling", "editables")
     add_pypi("uv<1", "uv-build<1", "poetry<3", "setuptools")
     add_pypi("flask", "gunicorn", python="3.12")
     add_npm("express@5", "ms@2", "typescript@5", "express-generator@4", "create-vite@8")
     add_npm("pnpm@10", "yarn@1")
     add_npm("@yarnpkg/cli-dist@4")
-    add_debs()
 
 
 def add_debs() -> None:

@@ -42,6 +42,7 @@ def shell_example(page: str, heading: str) -> str:
 )
 def test_the_manuals_first_push_example_works(cluster, page, tmp_path, request):
     request.addfinalizer(lambda: cluster.dev.run("app", "rm", "hello"))
+    cluster.add_images("nginx:stable")
     for block in blocks((ROOT / page).read_text()):
         for command, expected in block.commands() if "test_manual.py" in block.order else ():
             done = cluster.dev.terminal.shell(f"cd {tmp_path}; exec 2>&1; {command}", 300)

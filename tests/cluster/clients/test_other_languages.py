@@ -40,6 +40,7 @@ def run_example(dev, directory, language, file):
     assert done.stdout.endswith("hello\nexit status 0 result 42\n")
 
 
+@pytest.mark.ci
 @pytest.mark.skipif(not shutil.which("npm"), reason="needs npm")
 def test_the_node_example_runs(dev, tmp_path):
     run_example(dev, tmp_path, "js", "main.js")

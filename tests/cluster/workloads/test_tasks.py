@@ -357,6 +357,7 @@ async def test_waiting_for_a_cancelled_array_returns_final_counts(dev: Dev) -> N
         await client.tasks.delete("unplaced")
 
 
+@pytest.mark.ci
 def test_a_memory_limit_that_the_backend_ignores_is_reported(dev):
     ran = dev.run("task", "run", "--memory-mb", "48", "--", "true").succeeded()
     assert (b"(48 MB) is not enforced" in ran.stderr) == (dev.backend == "exec")

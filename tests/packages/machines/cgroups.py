@@ -25,7 +25,8 @@ def create_cgroups(name: str) -> list[Path]:
 def limit(cgroups: list[Path], memory_mb: int, cpus: int) -> None:
     """Set the limits, where 0 means unlimited.
 
-    The CPUs are chosen at random, so that concurrent machines do not all share one.
+    The CPUs are chosen at random, so that concurrent machines do not all share one. The machine has
+    priority on them, or the other tests would leave it only a fraction of the CPUs that it claims.
     """
     values = {}
     if memory_mb:
@@ -34,6 +35,7 @@ def limit(cgroups: list[Path], memory_mb: int, cpus: int) -> None:
     if cpus:
         chosen = random.sample(sorted(os.sched_getaffinity(0)), cpus)
         values["cpuset.cpus"] = ",".join(map(str, chosen))
+        values |= {"cpu.shares": 10 * 1024, "cpu.weight": 10 * 100}
     files = [each / name for name in values for each in cgroups if (each / name).exists()]
     missing = {name.split(".")[0] for name in values} - {each.name.split(".")[0] for each in files}
     assert not missing, f"this host lacks the cgroup controllers {missing}"

@@ -30,8 +30,9 @@ _SIZES_MB = {"postgres": 400, "sqlite": 100}
 
 class DatabaseCluster:
     def __init__(self, site: SystemdSite, databases=DATABASES, disk_mb: int = 5000) -> None:
+        """Create the cluster, unless the site has one."""
         self.site = site
-        first, *_ = site.cluster(len(MACHINES), data_mb=disk_mb)
+        first = site.hosts.get("m1") or site.cluster(len(MACHINES), data_mb=disk_mb)[0]
         self.operator = site.boot("operator", 9)
         shutil.copytree(first.path("/root"), self.operator.path("/root"), dirs_exist_ok=True)
         self.images = DatabaseImages(site.shared)
