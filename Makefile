@@ -26,7 +26,7 @@ Get started
   make demo         run real containers, kill parts of the cluster, and watch it recover
 
 Daily work
-  make test         run the quick tests, or others: SUITE=compose, ARGS='tests/unit/models -k lease'
+  make test         run the unit tests and one cluster, or others: SUITE=compose, ARGS='tests/unit/models -k lease'
   make lint         run ruff, shellcheck, the import contracts and the generated code check
   make types        run mypy in strict mode
   make reference    regenerate the tables in docs/ from the code
@@ -72,10 +72,10 @@ demo: environment
 	@$(GUARD) sh tools/binaries.sh demo
 	@$(RUN) demo $(ARGS)
 
-test: machine
+test: environment
 	@$(TEST) $(SUITE:%=--suite=%) $(WORKERS:%=--workers=%) $(ARGS)
 
-test-all: machine
+test-all: environment
 	@$(TEST).all $(SUITE) $(ARGS)
 
 lint: environment

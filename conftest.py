@@ -7,4 +7,9 @@ _IS_CONFORMANCE_RUN = any(argument.startswith("--diegod-") for argument in sys.a
 
 # On Windows, only the tests of the Windows backend run.
 if sys.platform != "win32" and not _IS_CONFORMANCE_RUN:
-    pytest_plugins = ["tests.run_plugin", "tests.suite_plugin"]
+    pytest_plugins = [
+        "tests.run_plugin",
+        "tests.suite_plugin",
+        "tests.timing_plugin",
+        "tests.sharing",
+    ]

@@ -8,7 +8,10 @@
 """
 
 import gc
+import itertools
 import os
+import re
+import shutil
 import signal
 from collections import Counter
 from collections.abc import Generator, Iterator
@@ -29,6 +32,8 @@ settings.register_profile(
 )
 settings.load_profile("suite")
 
+_NUMBERS = itertools.count()
+_HAS_ALONE = pytest.StashKey[bool]()
 _BEFORE = pytest.StashKey[frozenset[str]]()
 _OTHERS = pytest.StashKey[list[str]]()
 _COMPLAINTS = pytest.StashKey[list[str]]()
@@ -56,13 +61,28 @@ def _close_command_server() -> Iterator[None]:
     ready_program.close()
 
 
+@pytest.fixture
+def tmp_path(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Path]:
+    """Replaces pytest's fixture, which lists all earlier directories to choose a number."""
+    name = re.sub(r"\W", "_", request.node.name)[:26]
+    path = tmp_path_factory.getbasetemp() / f"{name}-{next(_NUMBERS)}"
+    path.mkdir(0o700)
+    yield path
+    if request.node.get_closest_marker("quick") and not request.node.get_closest_marker("root"):
+        shutil.rmtree(path, ignore_errors=True)  # it has no mounts, and is not on the disk yet
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(
     config: pytest.Config, items: list[pytest.Item]
 ) -> Iterator[None]:
     yield  # pytest selects by marks, and groups the tests that share a fixture
     if _is_worker(config):
-        items.sort(key=lambda item: place_in_line(item.nodeid))
+        sharing = {item.path for item in items if "dev_clusters" in item.fixturenames}
+        items.sort(key=lambda item: (place_in_line(item.nodeid), item.path not in sharing))
+        config.stash[_HAS_ALONE] = any(item.nodeid in ALONE for item in items)
     for item in items:
         is_root = item.get_closest_marker("root") is not None
         if is_root and (reason := needs.lacking()):
@@ -71,7 +91,7 @@ def pytest_collection_modifyitems(
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)  # the wait does not count against the timeout
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
-    if not _is_worker(item.config):
+    if not item.config.stash.get(_HAS_ALONE, False):
         return (yield)
     shared = Path(item.config.option.basetemp).parent  # xdist gives each worker a subdirectory
     with worker_lock.locked(shared, exclusive=item.nodeid in ALONE):

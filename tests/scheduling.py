@@ -14,10 +14,15 @@ import re
 
 from xdist.scheduler import LoadScopeScheduling
 
+from tools.testing.suites import CI
+
 #: Path prefixes, slowest first, so that the run does not end with one worker on a slow file.
 LONG = (
-    "tests/push/",
     "tests/packages/test_host_faults.py",
+    "tests/packages/test_rebuild.py",
+    "tests/push/",
+    "tests/databases/",
+    "tests/packages/test_rented_server.py",
     "tests/packages/",
     "tests/windows/",
     "tests/compose/cases/",
@@ -55,10 +60,10 @@ ALONE = (
 )
 #: The paths in each group share a worker.
 TOGETHER = (
-    # Each of these directories has one cluster, or one Wine.
+    # Each of these groups has one cluster, or one Wine.
     ("tests/compose/cases/",),
     ("tests/ingress/",),
-    ("tests/push/",),
+    ("tests/push/", "tests/databases/"),
     ("tests/windows/",),
     # These tests remove the leftovers of an earlier run.
     (
@@ -66,6 +71,13 @@ TOGETHER = (
         "tests/stress/chaos/test_run.py",
         "tests/stress/storm/test_run.py",
     ),
+)
+#: In CI, these share a worker. An idle BBS member with a cell uses a tenth of a core, so concurrent
+#: sites delay each other by more than they save.
+LARGE_SITES = (
+    "tests/packages/test_rebuild.py",
+    "tests/packages/test_three_machines.py",
+    "tests/packages/test_upgrade.py",
 )
 #: One worker runs these files' tests on the runc cluster, and another runs their other tests.
 ON_SHARED_CLUSTERS = (
@@ -111,4 +123,13 @@ class SuiteScheduling(LoadScopeScheduling):  # type: ignore[misc]  # xdist has n
     """Schedules the scopes in the order in which their tests were collected."""
 
     def _split_scope(self, nodeid: str) -> str:
+        if nodeid.startswith(LARGE_SITES) and self.config.option.markexpr == CI.expression:
+            return LARGE_SITES[0]
         return scope(nodeid)
+
+    def mark_test_complete(self, node: object, item_index: int, duration: float = 0) -> None:
+        """Also forget a finished scope. After each test, xdist counts the tests of all others."""
+        super().mark_test_complete(node, item_index, duration)
+        name = self._split_scope(self.registered_collections[node][item_index])
+        if all(self.assigned_work[node][name].values()):
+            del self.assigned_work[node][name]

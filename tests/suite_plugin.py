@@ -10,9 +10,22 @@ from pathlib import Path
 
 import pytest
 
-from tools.testing.suites import PARTITION, QUICK, SUITES, USING_PROGRAMS, Suite
+from tools.testing.suites import (
+    CGROUP_2,
+    INTEGRATION,
+    ON_CGROUP_2,
+    PARTITION,
+    QUICK,
+    SUITES,
+    UNIT_TESTS,
+    USING_PROGRAMS,
+    Suite,
+)
 
 _LEFT_OUT = pytest.StashKey[dict[str, int]]()
+_PATHS = pytest.StashKey[list[Path]]()
+#: A unit test with one of these markers needs root, or a program that `make test` does not install.
+_NOT_QUICK = {"root", "cluster", "skipif"}
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -22,6 +35,17 @@ def pytest_configure(config: pytest.Config) -> None:
     named = {(config.invocation_params.dir / Path(each)).resolve() for each in config.args}
     if not config.option.markexpr and named <= everything:
         config.option.markexpr = QUICK.name
+    if named <= everything and (suite := SUITES.get(config.option.markexpr)) and suite.paths:
+        config.stash[_PATHS] = [config.rootpath / each for each in suite.paths]
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Omit the files that have no test of the suite. Each worker would import all of them."""
+    if paths := config.stash.get(_PATHS, None):
+        own = f"{collection_path}/"
+        if not any(own.startswith(f"{each}/") or f"{each}/".startswith(own) for each in paths):
+            return True
+    return None
 
 
 @pytest.hookimpl(wrapper=True)
@@ -35,6 +59,8 @@ def pytest_collection_modifyitems(
             item.add_marker(pytest.mark.timeout(suite.timeout_s))
         if item.nodeid.startswith(USING_PROGRAMS) and suite.name != "crun":
             item.add_marker("programs")
+        if item.nodeid.startswith(ON_CGROUP_2) and suite.name != "crun":
+            item.add_marker(CGROUP_2.name)
     yield  # pytest applies -m and -k
     counts = Counter(suites[item].name for item in suites.keys() - set(items))
     config.stash[_LEFT_OUT] = getattr(config, "workeroutput", {})["left_out"] = dict(counts)
@@ -50,7 +76,9 @@ def pytest_testnodedown(node) -> None:
 def pytest_terminal_summary(
     terminalreporter: pytest.TerminalReporter, config: pytest.Config
 ) -> None:
-    if counts := config.stash.get(_LEFT_OUT, {}):
+    if _PATHS in config.stash:
+        terminalreporter.write_line("Other suites did not run. To list them: make test SUITE=help")
+    elif counts := config.stash.get(_LEFT_OUT, {}):
         listed = ", ".join(f"{counts[name]} of {name}" for name in SUITES if name in counts)
         terminalreporter.write_line(f"Tests left out: {listed}. To run them: make test SUITE=NAME")
 
@@ -60,4 +88,5 @@ def _suite_of(item: pytest.Item) -> Suite:
     for suite in PARTITION:
         if suite.name in markers or (suite.directory and item.nodeid.startswith(suite.directory)):
             return suite
-    return QUICK
+    is_quick = item.nodeid.startswith(UNIT_TESTS) and not markers & _NOT_QUICK
+    return QUICK if is_quick else INTEGRATION

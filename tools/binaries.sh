@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs the missing external programs of one group. Each group includes the ones before it.
 #
-#     tools/binaries.sh demo    the programs that `make demo` runs
+#     tools/binaries.sh demo    the programs that `make demo` and `make test` run
 #     tools/binaries.sh cell    all programs that diegod runs
 #     tools/binaries.sh tests   also the servers and tools that only tests run
 #

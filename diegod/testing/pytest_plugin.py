@@ -156,15 +156,13 @@ def _suite_name(report: Any) -> str:
     return str(dict(report.user_properties).get("diegod-suite", "others"))
 
 
-@pytest.fixture(autouse=True)
-def _diegod_suite(request: pytest.FixtureRequest) -> None:
+def pytest_runtest_setup(item: pytest.Item) -> None:
     """Record the suite that defines the test: `LifecycleSuite` is recorded as "lifecycle"."""
-    if chosen(request.config) is None or request.cls is None:
+    if not isinstance(item, pytest.Function) or item.cls is None or chosen(item.config) is None:
         return
-    name = request.node.originalname
-    for parent in request.cls.__mro__:
-        if name in vars(parent):
+    for parent in item.cls.__mro__:
+        if item.originalname in vars(parent):
             text = parent.__name__.removesuffix("Suite")
             words = "".join(f" {c.lower()}" if c.isupper() else c for c in text).strip()
-            request.node.user_properties.append(("diegod-suite", words))
+            item.user_properties.append(("diegod-suite", words))
             return

@@ -12,8 +12,17 @@ import pytest
 
 from tests import worker_lock
 from tests.repo import tree
-from tests.scheduling import ALONE, APART, LONG, ON_SHARED_CLUSTERS, TOGETHER, place_in_line, scope
-from tools.testing.suites import USING_PROGRAMS
+from tests.scheduling import (
+    ALONE,
+    APART,
+    LARGE_SITES,
+    LONG,
+    ON_SHARED_CLUSTERS,
+    TOGETHER,
+    place_in_line,
+    scope,
+)
+from tools.testing.suites import ON_CGROUP_2, UNIT_TESTS, USING_PROGRAMS
 
 
 def test_all_tests_of_a_file_run_in_one_worker() -> None:
@@ -41,8 +50,15 @@ def test_all_tests_of_a_file_run_in_one_worker() -> None:
 
 def test_every_path_in_the_scheduling_rules_exists() -> None:
     files = [tree.name_of(path) for path in tree.all_files()]
-    for path in (*LONG, *USING_PROGRAMS, *APART, *ON_SHARED_CLUSTERS, *chain(*TOGETHER)):
+    rules = (LONG, USING_PROGRAMS, APART, ON_SHARED_CLUSTERS, LARGE_SITES, UNIT_TESTS, *TOGETHER)
+    for path in chain(*rules):
         assert any(file.startswith(path) for file in files), path
+
+
+@pytest.mark.parametrize("prefix", ON_CGROUP_2)
+def test_each_test_that_is_repeated_on_cgroup_v2_exists(prefix: str) -> None:
+    file, _, name = prefix.partition("::")
+    assert name.partition("[")[0] in (tree.ROOT / file).read_text()
 
 
 def test_node_ids_determine_the_scope_and_order_of_tests() -> None:

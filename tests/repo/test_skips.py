@@ -1,4 +1,4 @@
-"""The summary line about skipped tests, and how CI treats skips."""
+"""The summary of a run: skipped tests, leftovers and the slowest parts."""
 
 import os
 import subprocess
@@ -33,6 +33,8 @@ def run_a_test(folder: Path, source: str, **environment: str) -> subprocess.Comp
         "-p",
         "tests.run_plugin",
         "-p",
+        "tests.timing_plugin",
+        "-p",
         "no:cacheprovider",
         ".",
     ]
@@ -44,6 +46,7 @@ def run_a_test(folder: Path, source: str, **environment: str) -> subprocess.Comp
 
 
 SKIPPED = "import pytest\ndef test_a(): pytest.skip('needs dockerd')\ndef test_b(): pass\n"
+SLOW = "import pytest, time\n@pytest.fixture\ndef server(): time.sleep(1)\ndef test_a(server): pass"
 LEAKING = "import subprocess\ndef test_a(): subprocess.Popen(['sleep', '60'])\n"
 
 
@@ -67,6 +70,14 @@ def test_a_run_that_leaves_a_process_fails_and_names_it(tmp_path: Path) -> None:
     assert done.returncode == 1
     assert "sleep 60" in line
     assert "test_one.py::test_a" in line
+
+
+def test_a_run_prints_its_slowest_fixtures_and_files(tmp_path: Path) -> None:
+    lines = run_a_test(tmp_path, SLOW).stdout.partition("slowest fixtures")[2].splitlines()
+    assert [line.split(" s  ")[1] for line in lines if " s  " in line] == [
+        "server (test_one)",
+        "test_one.py",
+    ]
 
 
 def test_root_tests_are_skipped_only_for_a_missing_prerequisite() -> None:

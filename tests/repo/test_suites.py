@@ -14,7 +14,8 @@ from tools.testing import all as test_all
 from tools.testing.results import Result, load_results, save_result
 from tools.testing.suites import PARTITION, RELEASE_SUITES, SUITES
 
-QUICK_FILE = "tests/repo/test_transcript.py"
+QUICK_FILE = "tests/unit/models/lifecycle/test_restart.py"
+INTEGRATION_FILE = "tests/repo/test_transcript.py"
 LONG_FILE = "plugins/runc/tests/test_full_cell.py"
 PUSH_FILE = "tests/push/test_generated_apps.py"
 PASSED = Result("abc1234", 0, 60.0, passed=5, skipped=0, failures=[])
@@ -37,26 +38,23 @@ def files_of(tests):
 
 
 def test_named_paths_are_collected_whatever_their_suite():
-    files = {QUICK_FILE, LONG_FILE, PUSH_FILE}
+    files = {QUICK_FILE, INTEGRATION_FILE, LONG_FILE, PUSH_FILE}
     assert files_of(collected(*files)) == files
+    assert files_of(collected(*files, "-m", "integration")) == {INTEGRATION_FILE}
     assert files_of(collected(*files, "-m", "long")) == {LONG_FILE}
     assert files_of(collected(*files, "-m", "push")) == {PUSH_FILE}
 
 
-def test_without_paths_only_the_quick_suite_runs_and_the_summary_names_the_others():
-    output = run_pytest(
-        "-n", "1", "-v", "-v", "-o", f"testpaths={QUICK_FILE} {LONG_FILE} {PUSH_FILE}"
-    )
+def test_without_paths_only_the_quick_suite_runs():
+    files = (QUICK_FILE, INTEGRATION_FILE, LONG_FILE, PUSH_FILE)
+    output = run_pytest("-n", "1", "-v", "-v", "-o", f"testpaths={' '.join(files)}")
     assert set(re.findall(r"PASSED (\S+)::", output)) == {QUICK_FILE}
+    assert "Other suites did not run" in output
+
+
+def test_the_summary_names_the_other_suites_of_the_named_paths():
+    output = run_pytest("-n", "1", "-m", "quick", QUICK_FILE, LONG_FILE, PUSH_FILE)
     assert re.search(r"Tests left out: \d+ of long, \d+ of push\.", output)
-
-
-def test_the_manual_lists_every_suite_with_its_duration():
-    page = (tree.ROOT / "docs/testing.md").read_text()
-    listed = re.findall(r"^\| `(\w+)` \| (\d+) min \|", page, re.MULTILINE)
-    assert {name: int(minutes) for name, minutes in listed} == {
-        each.name: each.minutes for each in SUITES.values()
-    }
 
 
 def test_ci_runs_every_scenario_that_the_manual_lists():

@@ -18,12 +18,23 @@ class Suite:
     needs_browser: bool = False
 
     @property
+    def paths(self) -> tuple[str, ...]:
+        """The paths that contain all its tests, if that saves collecting the others."""
+        if self.name == "cgroup2":
+            return (self.directory, *(each.partition("::")[0] for each in ON_CGROUP_2))
+        return (*UNIT_TESTS, SMOKE_TEST) if self.name == "quick" else ()
+
+    @property
     def expression(self) -> str:
         """The argument of `pytest -m`."""
-        return "quick or ci" if self.name == "ci" else self.name
+        integration = "integration and not long"  # a test can have both markers
+        special = {"ci": f"quick or ({integration}) or ci", "integration": integration}
+        return special.get(self.name, self.name)
 
 
-QUICK = Suite("quick", 8, "all tests that are in no other suite", workers=4)
+QUICK = Suite("quick", 3, "the unit tests, and one short run of a real cluster")
+INTEGRATION = Suite("integration", 9, "all tests that are in no other suite")
+CGROUP_2 = Suite("cgroup2", 35, "containers with only cgroup v2", 0, "tests/cgroup2/", 900)
 VM = Suite("vm", 60, "reboots and power cuts in an emulated Debian", 0, "tests/vm/", 0)
 
 #: Every test belongs to exactly one of these: the first that matches.
@@ -43,21 +54,46 @@ PARTITION = (
     ),
     Suite("windows", 8, "a Windows cell and client under Wine", 0, "tests/windows/", 600),
     VM,
+    CGROUP_2,
     Suite("docker", 8, "the docker backend with a private Docker Engine"),
     Suite("crun", 3, "the runc backend with crun as its runtime"),
     Suite(
         "long", 30, "clusters under faults, simulations, the manual's examples", needs_browser=True
     ),
+    INTEGRATION,
     QUICK,
 )
 
-CI = Suite("ci", 48, "quick, and a scenario for each claim of the README", needs_browser=True)
+CI = Suite("ci", 30, "quick, integration, and a scenario for each claim", needs_browser=True)
 PROGRAMS = Suite("programs", 20, "tests that run external programs, with their newest versions")
 
 SUITES = {suite.name: suite for suite in (*reversed(PARTITION), CI, PROGRAMS)}
 #: The suites that `make test-all` runs. `ci` is omitted, because they include all its tests.
 RELEASE_SUITES = tuple(suite for suite in SUITES.values() if suite not in (VM, CI))
 
+#: The directories of the unit tests. The suite `quick` collects only these and `SMOKE_TEST`.
+UNIT_TESTS = (
+    "plugins/docker/tests/",
+    "plugins/runc/tests/",
+    "plugins/windows_hcs/tests/",
+    "tests/unit/",
+)
+SMOKE_TEST = "tests/cluster/test_smoke.py"
+#: The prefixes of the tests of other suites that the suite `cgroup2` repeats.
+ON_CGROUP_2 = (
+    "plugins/runc/tests/test_conformance.py",
+    "plugins/runc/tests/test_usage.py",
+    "tests/backups/test_capture.py",
+    "tests/cluster/clients/test_sdk.py::test_a_background_server_",
+    "tests/cluster/clients/test_sdk.py::test_a_command_that_times_out_",
+    "tests/cluster/clients/test_sdk.py::test_a_started_command_",
+    "tests/cluster/clients/test_sdk.py::test_exceeding_the_memory_limit_",
+    "tests/cluster/nodes/test_demo.py::test_the_demo_passes_",
+    SMOKE_TEST,
+    "tests/databases/test_servers.py::test_only_the_databases_domain_",
+    "tests/push/test_manual.py::test_the_manuals_first_push_example_works[README.md]",
+    "tests/push/test_staging.py::test_a_build_that_exceeds_its_memory_",
+)
 #: The path prefixes of the tests that also have the marker `programs`.
 USING_PROGRAMS = (
     "plugins/docker/tests/",

@@ -4,7 +4,11 @@ import asyncio
 import signal
 import subprocess
 
+import pytest
+
 from diegod_runc.access.execution import kill_exec
+
+pytestmark = pytest.mark.integration
 
 
 async def test_a_cancelled_caller_kills_a_runtime_that_outlives_its_command():

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import pytest
 from diegod.contracts.backend import Owner
 from hypothesis import given
 from hypothesis import strategies as st
@@ -12,6 +13,7 @@ RUN = Path("/run/diegod")
 OWNERS = st.builds(Owner, st.text(max_size=20), st.text(max_size=20))
 
 
+@pytest.mark.integration
 @given(OWNERS, st.integers(0, 0xFFFF))
 def test_interface_names_fit_in_15_characters(owner: Owner, slot: int) -> None:
     names = Names.of(owner, Path("/run/diegod"))

@@ -174,6 +174,7 @@ def test_queued_commands_are_sent_in_one_call() -> None:
     play(scenario)
 
 
+@pytest.mark.integration
 def test_a_disconnected_cell_keeps_its_containers_and_registers_again() -> None:
     async def scenario(world: CellWorld) -> None:
         guid = await running_web(world)

@@ -5,6 +5,8 @@ Whatever was in progress, no container starts twice, each one finishes, and noth
 
 import asyncio
 
+import pytest
+
 from diegod.testing.fake_backend import Script
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 from diegod.v1.record_pb2 import ActualLrp, Task
@@ -41,6 +43,7 @@ def points_of_a_task() -> int:
     return counted[0]
 
 
+@pytest.mark.integration
 def test_a_task_survives_the_loss_of_its_agent_at_every_await() -> None:
     outcomes: dict[str, int] = {}
     points = points_of_a_task()
@@ -67,6 +70,7 @@ def test_a_task_survives_the_loss_of_its_agent_at_every_await() -> None:
     assert outcomes["known"] > outcomes.get("unknown", 0)
 
 
+@pytest.mark.integration
 def test_a_task_survives_the_loss_of_two_agents() -> None:
     """The second agent dies while it recovers the state of the first."""
     points = points_of_a_task()
@@ -89,6 +93,7 @@ def test_a_task_survives_the_loss_of_two_agents() -> None:
             play(scenario, JOB_SCRIPT)
 
 
+@pytest.mark.integration
 def test_an_instance_survives_the_loss_of_its_agent_at_every_await() -> None:
     """A RUNNING instance keeps its process. An instance in another state may be recreated."""
     for die_at in range(1, 60):

@@ -22,6 +22,7 @@ def examples(kind: Kind) -> list[History]:
     return list(broken.examples(kind, EXAMPLES))
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.name)
 def test_each_kind_of_broken_history_is_detected_by_the_expected_checkers(kind: Kind) -> None:
     for history in examples(kind):
@@ -30,6 +31,7 @@ def test_each_kind_of_broken_history_is_detected_by_the_expected_checkers(kind: 
         assert overall(judge(history)) is expected
 
 
+@pytest.mark.integration
 def test_there_are_many_kinds_and_over_200_distinct_broken_histories() -> None:
     texts = {tuple(lines.written(history)) for kind in KINDS for history in examples(kind)}
     assert len({kind.name for kind in KINDS}) == len(KINDS) >= 20
@@ -44,6 +46,7 @@ def test_broken_histories_are_deterministic() -> None:
     assert list(broken.examples(KINDS[0], 3)) == list(broken.examples(KINDS[0], 3))
 
 
+@pytest.mark.integration
 def test_a_kind_that_yields_no_histories_raises_an_error() -> None:
     def never(draft: Draft) -> History:
         return draft.pick(list[History]())
@@ -73,6 +76,7 @@ def _disturbed_operation(operation: Operation, chance: random.Random) -> Operati
     return replace(operation, outcome=Done(row, outcome.read_revision))
 
 
+@pytest.mark.integration
 def test_the_search_accepts_every_history_that_the_replay_accepts() -> None:
     """The replay finds a total order, so each key has an order that the search must find."""
     accepted = rejected = 0

@@ -29,6 +29,7 @@ def judgement(whole: History, limits: Limits = DEFAULT_LIMITS) -> Judgement:
     return only
 
 
+@pytest.mark.integration
 @settings(max_examples=100, deadline=None, derandomize=True)
 @given(
     seed=st.integers(0, 1_000_000),
@@ -90,6 +91,7 @@ def _can_be_tried_out(whole: History) -> bool:
     return sum(isinstance(each.outcome, Unknown) for each in whole.operations) <= 2
 
 
+@pytest.mark.integration
 def test_the_search_agrees_with_brute_force() -> None:
     found: Counter[Verdict] = Counter()
     for whole in filter(_can_be_tried_out, map(_tiny, range(400))):

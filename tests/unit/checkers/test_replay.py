@@ -21,6 +21,7 @@ def faults(whole: History) -> list[Fault]:
     return [violation.fault for violation in violations(whole)]
 
 
+@pytest.mark.integration
 @settings(max_examples=100, deadline=None, derandomize=True)
 @given(
     seed=st.integers(0, 1_000_000),
@@ -35,6 +36,7 @@ def test_correct_histories_are_accepted(
     assert violations(simulated.history(plan)) == []
 
 
+@pytest.mark.integration
 def test_a_long_history_is_accepted() -> None:
     plan = simulated.Plan(7, operations=20_000, clients=10, keys=12)
     assert violations(simulated.history(plan)) == []

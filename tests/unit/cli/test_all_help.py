@@ -118,6 +118,7 @@ def test_the_reference_and_the_man_page_show_examples_as_code() -> None:
     assert f"Examples:\n.RS\n.nf\n{comment}\n{line}\n.fi\n.RE\n" in manual.page()
 
 
+@pytest.mark.integration
 def test_the_reference_names_an_alias_instead_of_repeating_its_commands() -> None:
     assert "Alias: `diegod service`." in reference.commands()
     assert "### diegod service" not in reference.commands()

@@ -170,6 +170,7 @@ def test_a_near_miss_gets_a_hint(words: list[str], hint: str, run: Run) -> None:
     assert hint in result.err
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize(
     ("line", "completions"),
     [

@@ -5,6 +5,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 #: Modules that only other commands need: YAML, schedules, settings, the store, roles and archives.
 _OF_OTHERS = {
     "ruamel", "cronsim", "zoneinfo", "tzdata", "tarfile", "importlib.metadata",
@@ -37,6 +39,7 @@ def test_version_imports_no_heavy_modules(tmp_path: Path) -> None:
     assert not imported & (_OF_OTHERS | _OF_TYPER | _TO_CONNECT)
 
 
+@pytest.mark.integration
 def test_task_ls_imports_only_the_modules_needed_to_connect(tmp_path: Path) -> None:
     imported = _imported(tmp_path, f"{_RUN}; import diegod.client.connect", "task", "ls")
     assert imported >= _TO_CONNECT

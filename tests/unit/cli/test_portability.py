@@ -3,6 +3,10 @@
 import subprocess
 import sys
 
+import pytest
+
+pytestmark = pytest.mark.integration
+
 SCRIPT = """
 import asyncio, importlib, os, pkgutil, select, signal, socket, sys
 

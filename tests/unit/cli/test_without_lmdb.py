@@ -28,6 +28,7 @@ def test_linux_and_pythons_with_a_wheel_still_get_lmdb(system, python):
     assert is_installed == (system == "linux" or python != "3.15")
 
 
+@pytest.mark.integration
 def test_a_command_that_needs_lmdb_names_the_fix(tmp_path):
     command = [sys.executable, "-c", _WITHOUT_LMDB, "dev", "--data", tmp_path / "dev"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=100)

@@ -150,6 +150,7 @@ async def test_a_denied_watch_fails_immediately() -> None:
             pass
 
 
+@pytest.mark.integration
 async def test_stopping_the_follower_early_logs_no_traceback(caplog):
     """This happens when the dashboard's port is already in use."""
     cluster = a_cluster()

@@ -3,9 +3,13 @@
 import asyncio
 import urllib.request
 
+import pytest
+
 from diegod.node.supervisor.run import health_endpoint
 from diegod.process.ports import free_ports
 from diegod.telemetry.health import Health
+
+pytestmark = pytest.mark.integration
 
 
 def fetched(port: int) -> str:

@@ -3,6 +3,10 @@
 import subprocess
 import sys
 
+import pytest
+
+pytestmark = pytest.mark.integration
+
 #: Modules that Python lacks on Windows.
 _LACKING = ("fcntl", "grp", "pty", "pwd", "resource", "termios", "tty")
 _LOADING = f"""

@@ -49,6 +49,7 @@ async def test_a_failed_member_restarts_after_a_delay(tmp_path: Path) -> None:
     assert (await _live(tmp_path, 0.4, 2, FATAL)).lives == 1
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("before", [(), (REPLACED,)])
 async def test_a_member_does_not_restart_after_a_permanent_failure(
     tmp_path: Path, before: tuple[int, ...]

@@ -114,6 +114,7 @@ async def test_a_task_is_acknowledged_during_its_rows_flush_but_a_read_waits(
         assert run.member.counters().revision == (await write)[0].revision == 2
 
 
+@pytest.mark.integration
 async def test_shutdown_waits_for_the_tick_in_progress(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -144,6 +145,7 @@ async def test_shutdown_waits_for_the_tick_in_progress(
         assert run.failures == []
 
 
+@pytest.mark.integration
 async def test_a_slow_flush_is_reported_and_the_next_tick_gets_the_waiting_frames(
     tmp_path, monkeypatch
 ):

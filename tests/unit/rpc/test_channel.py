@@ -143,6 +143,7 @@ async def far_away(port: int) -> AsyncIterator[int]:
         server.close()
 
 
+@pytest.mark.integration
 async def test_a_member_behind_a_slow_network_is_reached(place: Place) -> None:
     async with serving(place) as port, far_away(port) as distant:
         dialer = place.dialer()

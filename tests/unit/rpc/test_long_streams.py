@@ -138,6 +138,7 @@ def test_each_stream_without_a_deadline_is_a_transfer_or_is_resumed() -> None:
     assert {name for name, row in METHODS.items() if row.is_transfer} == TRANSFERS
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("short_age")
 async def test_transfers_and_relays_outlive_the_maximum_connection_age(place: Place) -> None:
     async def transfer(name: str) -> int:
@@ -254,6 +255,7 @@ async def test_a_stream_to_a_frozen_peer_breaks_after_the_ping_timeout(place: Pl
             await counted(stream)
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("short_pings")
 async def test_a_transfer_survives_pings_that_queue_behind_its_data(place: Place) -> None:
     source = Source(4, 0, bytes(1 << 20))
@@ -261,6 +263,7 @@ async def test_a_transfer_survives_pings_that_queue_behind_its_data(place: Place
         assert await counted(replies(dialer, line.port, FETCH)) == 4
 
 
+@pytest.mark.integration
 async def test_logs_and_lists_survive_a_slow_network(
     place: Place, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -2,6 +2,8 @@
 
 from collections.abc import Callable, Sequence
 
+import pytest
+
 from diegod.models.errors import DomainError, Reason
 from diegod.scheduler.alert_watch import BATCH_INTERVAL_S, AlertWatch
 from diegod.scheduler.core.alerts.alerting import MISSING_AFTER_S, RESOLVED_AFTER_S, MemberReport
@@ -50,6 +52,7 @@ class Mailbox:
         return lambda: len(self.sent) == count
 
 
+@pytest.mark.integration
 def test_alert_is_sent_once_when_firing_and_once_when_resolved() -> None:
     box = Mailbox()
 
@@ -76,6 +79,7 @@ def test_alert_is_sent_once_when_firing_and_once_when_resolved() -> None:
     play(scenario, cell_poll_s=CHECK_S)
 
 
+@pytest.mark.integration
 def test_certificate_expiry_alert_resolves_only_after_a_complete_router_report() -> None:
     box = Mailbox()
     certificate = IngressCertificate(
@@ -112,6 +116,7 @@ def test_a_pending_reboot_sends_no_alert() -> None:
     play(scenario, cell_poll_s=CHECK_S)
 
 
+@pytest.mark.integration
 def test_new_brain_does_not_repeat_notifications() -> None:
     box = Mailbox()
 
@@ -149,6 +154,7 @@ def test_burst_of_alerts_is_batched_into_few_messages() -> None:
     play(scenario, cell_poll_s=CHECK_S)
 
 
+@pytest.mark.integration
 def test_only_the_unreachable_address_is_retried() -> None:
     box = Mailbox("ann", "bob")
 

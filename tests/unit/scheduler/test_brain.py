@@ -278,6 +278,7 @@ class TestWorkloads:
 
         play(scenario)
 
+    @pytest.mark.integration
     def test_commands_are_sent_in_batches_of_at_most_200(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.actors.cell("cell-1", memory_mb=10**6)
@@ -453,6 +454,7 @@ class TestTime:
 
         play(scenario)
 
+    @pytest.mark.integration
     def test_new_brain_on_an_idle_cluster_handles_overdue_deadlines(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.actors.cell("cell-1")
@@ -518,6 +520,7 @@ class TestLostCells:
 
         play(scenario)
 
+    @pytest.mark.integration
     def test_instances_lost_in_a_mass_loss_are_replaced_after_the_hold_period(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             for number in (1, 2, 3):
@@ -556,6 +559,7 @@ class TestLostCells:
 
         play(scenario)
 
+    @pytest.mark.integration
     def test_replacement_is_not_placed_during_a_mass_loss(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.actors.cell("cell-1")
@@ -816,6 +820,7 @@ class TestBbsFailures:
 
         play(scenario)
 
+    @pytest.mark.integration
     def test_remaining_batches_wait_after_a_failed_batch(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             bbs = self.started(cluster)

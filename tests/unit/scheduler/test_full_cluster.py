@@ -15,6 +15,8 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.v1.record_pb2 import ActualLrp, Task
 from tests.unit.scheduler.test_brain import Cluster, play
 
+pytestmark = pytest.mark.integration
+
 
 class BusyCell:
     """A cell with a container limit. Each container takes time to start, run and be removed."""

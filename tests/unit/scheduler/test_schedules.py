@@ -5,6 +5,8 @@ Replicated time starts at 1970-01-12T13:46:40Z, so the first whole minute is 20 
 
 import asyncio
 
+import pytest
+
 from diegod.models.errors import Reason
 from diegod.v1.record_pb2 import Task, TaskSchedule
 from diegod.v1.task_pb2 import ControlScheduleRequest
@@ -58,6 +60,7 @@ def test_each_slot_creates_its_task_on_time() -> None:
     assert row(cluster).last_task_guid == "report-19700112T135000Z"
 
 
+@pytest.mark.integration
 def test_failover_at_the_slot_time_fires_the_slot_once() -> None:
     """The brain is killed just before, at or just after the slot, with or without a response."""
     for early_s in (0.05, 0.012, 0.005, -0.005, -0.015, -0.05):
@@ -124,6 +127,7 @@ def test_slots_without_an_active_brain_are_recorded_as_missed() -> None:
     assert cluster.bbs["brain-1"].actions()[:2] == ["skip_slots", "fire_schedule"]
 
 
+@pytest.mark.integration
 def test_unfinished_task_causes_later_slots_to_be_skipped() -> None:
     async def scenario(cluster: Cluster) -> None:
         cluster.actors.cell("cell-1")
@@ -141,6 +145,7 @@ def test_unfinished_task_causes_later_slots_to_be_skipped() -> None:
     )
 
 
+@pytest.mark.integration
 def test_slots_during_a_pause_are_neither_fired_nor_missed() -> None:
     async def scenario(cluster: Cluster) -> None:
         works = a_cell_that_works(cluster)

@@ -6,6 +6,7 @@ brain's convergence, and is read from the history of all changes.
 
 from collections.abc import Sequence
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -15,6 +16,8 @@ from diegod.specs.plan import InstanceStep, Plan, PlanStep, plan
 from diegod.v1.definition_pb2 import Action, LrpDefinition, RunAction, UpdatePolicy
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp
 from tests.unit.scheduler.core.worlds import BrainWorld
+
+pytestmark = pytest.mark.integration
 
 POLICIES = (
     UpdatePolicy(max_in_flight=1),

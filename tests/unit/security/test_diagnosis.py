@@ -261,6 +261,7 @@ async def test_each_failure_has_the_expected_kind_and_message(case: Case, scene:
     assert diagnosis.line.isprintable()
 
 
+@pytest.mark.integration
 async def test_every_kind_is_covered_and_has_a_distinct_message(scene: Scene) -> None:
     lines: dict[str, Kind] = {}
     for case in CASES:

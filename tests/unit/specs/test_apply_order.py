@@ -61,6 +61,7 @@ def test_a_long_dependency_chain_does_not_overflow_the_stack() -> None:
     assert names(in_apply_order(chain)) == [str(n) for n in reversed(range(5000))]
 
 
+@pytest.mark.integration
 @given(st.lists(st.tuples(st.integers(0, 6), st.integers(0, 6)), max_size=12))
 def test_every_graph_gives_an_order_or_a_cycle(edges: list[tuple[int, int]]) -> None:
     documents = [

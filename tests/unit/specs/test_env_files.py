@@ -91,6 +91,7 @@ def test_variable_expansion_is_limited() -> None:
 ALPHABET = st.sampled_from([*"AB=:#$'\"\\{}-?+ \t\n", "export ", "${A", "é", "\u0085"])
 
 
+@pytest.mark.integration
 @settings(max_examples=200, derandomize=True)
 @given(st.lists(ALPHABET, max_size=40).map("".join))
 def test_any_text_is_parsed_or_rejected_with_a_line_number(text: str) -> None:

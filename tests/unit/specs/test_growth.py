@@ -11,6 +11,8 @@ from diegod.specs.env_files import read_environment
 from diegod.specs.files import parse_spec
 from tests.unit.specs.compose.projects import definitions, load_project, written
 
+pytestmark = pytest.mark.integration
+
 YAML = "---\nkind: task\ntask_guid: t{}\nrootfs: preloaded:x\naction: {{run: {{path: echo}}}}\n"
 JSON = (
     '{{"kind": "task", "task_guid": "t{}", "rootfs": "preloaded:x", "action":\n'

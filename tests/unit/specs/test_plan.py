@@ -70,6 +70,7 @@ def paths(made: Plan) -> list[str]:
     return [change.path for change in made.changes]
 
 
+@pytest.mark.integration
 @given(lrps())
 def test_planning_the_output_of_lrp_show_gives_no_change(definition: LrpDefinition) -> None:
     assert problems(definition) == []
@@ -82,11 +83,13 @@ def test_planning_the_output_of_lrp_show_gives_no_change(definition: LrpDefiniti
     assert (made.action, made.changes, made.steps) == (Action.NONE, (), ())
 
 
+@pytest.mark.integration
 @given(lrps())
 def test_planning_an_already_applied_file_gives_no_change(definition: LrpDefinition) -> None:
     assert plan(stored(definition), (), filled(definition)).action is Action.NONE
 
 
+@pytest.mark.integration
 @given(tasks())
 def test_planning_the_output_of_task_show_gives_no_change(definition: TaskDefinition) -> None:
     assert problems(definition) == []
@@ -101,6 +104,7 @@ def test_planning_the_output_of_task_show_gives_no_change(definition: TaskDefini
     assert (made.action, made.changes, made.refusal) == (Action.NONE, (), "")
 
 
+@pytest.mark.integration
 @given(lrps(), lrps())
 def test_a_plan_has_changes_exactly_when_the_definitions_differ(
     old: LrpDefinition, new: LrpDefinition

@@ -104,6 +104,7 @@ def as_plain(node: object) -> object:
     return node.value
 
 
+@pytest.mark.integration
 @given(VALUES)
 def test_dumped_values_round_trip(value: object) -> None:
     (node,) = documents(dump({"value": value}))

@@ -62,6 +62,7 @@ async def test_metrics_are_served_in_the_prometheus_format(asker: Asker) -> None
     assert "process_resident_memory_bytes" in text
 
 
+@pytest.mark.integration
 async def test_a_blocked_event_loop_fails_the_liveness_check(
     asker: Asker, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -68,6 +68,7 @@ def test_logs_are_sent_to_journald(tmp_path: Path) -> None:
     assert (fields["PRIORITY"], fields["SYSLOG_IDENTIFIER"]) == ("4", "diegod-bbs")
 
 
+@pytest.mark.integration
 def test_lines_are_resent_to_loki_after_a_failure() -> None:
     taken: list[tuple[str, dict[str, str], list[list[str]]]] = []
     refusals = [503]

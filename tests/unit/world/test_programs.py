@@ -10,6 +10,8 @@ import pytest
 from diegod.world.async_programs import run_program_async, running_program
 from diegod.world.programs import ProgramTimeoutError, Silence, output_of, run_program
 
+pytestmark = pytest.mark.integration
+
 #: Transfers data for 1.5 s, and prints nothing.
 BUSY = "for i in range(30): open('/dev/zero', 'rb').read(1 << 20); __import__('time').sleep(0.05)"
 #: Sends keepalives forever.

@@ -13,6 +13,8 @@ from diegod.cellruntime.actions.downloads import DownloadCache, DownloadError
 from diegod.v1.definition_pb2 import DownloadAction
 from diegod.world import SystemClock
 
+pytestmark = pytest.mark.integration
+
 LOOPBACK = [ip_network("127.0.0.0/8")]
 
 

@@ -21,6 +21,8 @@ from diegod.contracts.backend import DEFAULT_PATH, Capabilities, ContainerSpec, 
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.world import SystemClock
 
+pytestmark = pytest.mark.integration
+
 SHOW = {"path": str(shutil.which("cat")), "args": ["/proc/self/environ"]}
 ODD_NAMES = ["discovery.type", "my-var", "-ab", "1st", "größe", "BASH_FUNC_wait%%", "_"]
 

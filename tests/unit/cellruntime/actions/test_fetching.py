@@ -23,6 +23,8 @@ from diegod.models.definitions.host_access import HostAccess
 from diegod.v1.definition_pb2 import Action, DownloadAction, EgressRule, TaskDefinition
 from diegod.world import SystemClock
 
+pytestmark = pytest.mark.integration
+
 T = TypeVar("T")
 #: More than the size of the agent's shared thread pool on any host.
 MANY = 40

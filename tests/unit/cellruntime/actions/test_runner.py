@@ -21,6 +21,8 @@ from diegod.cellruntime.core.image_config import ImageConfig
 from diegod.cellruntime.process_backend.processes import members, process_table
 from diegod.v1.definition_pb2 import Action
 
+pytestmark = pytest.mark.integration
+
 BUSYBOX = shutil.which("busybox")
 BASH = str(shutil.which("bash"))
 

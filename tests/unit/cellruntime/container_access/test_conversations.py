@@ -30,6 +30,7 @@ async def test_exec_returns_stdout_stderr_and_the_exit_status(cell: Cell) -> Non
     assert (program.end.exit_status, program.end.failure) == (3, "")
 
 
+@pytest.mark.integration
 async def test_no_data_is_lost_or_duplicated_when_connections_drop(cell: Cell) -> None:
     cell.breaks = [2, 1, 3, 1, 2]
     async with cell.program("cat") as program:
@@ -48,6 +49,7 @@ async def test_no_data_is_lost_or_duplicated_when_connections_drop(cell: Cell) -
     assert len(cell.backend.begun) == 1
 
 
+@pytest.mark.integration
 async def test_a_process_writes_no_faster_than_the_client_reads(cell: Cell) -> None:
     async with cell.program("sh", "-c", "yes | tee /dev/null; echo never") as program:
         replies = aiter(program)

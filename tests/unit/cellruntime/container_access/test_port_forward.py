@@ -90,6 +90,7 @@ async def exchange(connection: ForwardedConnection, data: bytes) -> bytes:
     return received
 
 
+@pytest.mark.integration
 async def test_data_survives_half_closes_and_broken_streams(cell: ServerCell) -> None:
     data = [os.urandom(1_500_000) for _ in range(3)]
     cell.breaks = [2, 5, 9, 3, 4]

@@ -77,6 +77,7 @@ def allows(rule, protocol, address, port):
     )
 
 
+@pytest.mark.integration
 @settings(max_examples=150)
 @given(
     st.lists(rules, min_size=1, max_size=4),

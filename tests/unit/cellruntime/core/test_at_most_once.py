@@ -13,6 +13,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 import hypothesis.strategies as st
+import pytest
 from hypothesis import given, settings
 
 from diegod.cellruntime.core import CellMachine
@@ -285,6 +286,7 @@ def act(world: World, action: str, choice: int) -> None:
             world.list_rows()
 
 
+@pytest.mark.integration
 @settings(max_examples=150, deadline=None)
 @given(st.lists(ACTIONS, min_size=10, max_size=120))
 def test_no_container_starts_twice_and_all_eventually_finish(

@@ -3,6 +3,7 @@
 from typing import Any
 
 import hypothesis.strategies as st
+import pytest
 from hypothesis import given, settings
 
 from diegod.cellruntime.core import events as e
@@ -181,6 +182,7 @@ EVENTS = st.one_of(
 )
 
 
+@pytest.mark.integration
 @settings(max_examples=300, deadline=None)
 @given(st.lists(st.one_of(EVENTS, st.integers(0, 20)), max_size=60))
 def test_no_order_of_events_breaks_an_invariant(story: list[e.Event | int]) -> None:

@@ -82,6 +82,7 @@ class Follower:
 STEPS = st.lists(st.sampled_from(["write", "write", "rotate", "read", "cut"]), max_size=40)
 
 
+@pytest.mark.integration
 @settings(derandomize=True, max_examples=200, deadline=None)
 @given(STEPS)
 def test_a_follower_sees_each_line_once(steps: list[str]) -> None:

@@ -249,6 +249,7 @@ def meaning(plan, view):
     return found
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("seed", range(10))
 def test_a_plan_that_follows_changes_equals_a_new_one(seed):
     view, written = ClusterView(), set()

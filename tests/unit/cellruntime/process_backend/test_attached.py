@@ -6,6 +6,7 @@ import signal
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+import pytest
 import pytest_asyncio
 
 from diegod.cellruntime.process_backend.attached import AttachedInput
@@ -16,6 +17,8 @@ from diegod.cellruntime.process_backend.stdin_fifo import InputState
 from diegod.contracts.backend import ContainerOptions, ContainerSpec, ContainerState, Exit
 from diegod.contracts.exec import StandardStreams
 from diegod.testing.backend_bench import Bench
+
+pytestmark = pytest.mark.integration
 
 #: Creates the file `whole` at EOF, which is visible even if no supervisor reads the output.
 SCRIPT = "cat >taken; touch whole"

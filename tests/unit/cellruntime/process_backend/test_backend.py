@@ -13,6 +13,8 @@ from diegod.cellruntime.process_backend.rendezvous import make_private, socket_p
 from diegod.contracts.backend import BackendError, ContainerSpec, Exit, Owner, RootfsNotFound
 from diegod.testing.backend_bench import Bench, output
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture
 def rootfs(tmp_path: Path) -> Path:

@@ -67,6 +67,7 @@ def test_split_and_batched_requests_are_parsed(echo: Echo) -> None:
     assert answers == [{"id": 1, "said": "a"}, {"id": 2, "said": "b"}]
 
 
+@pytest.mark.integration
 def test_client_that_does_not_read_does_not_block_others(echo: Echo) -> None:
     with echo.dial() as lazy, echo.dial() as quick:
         lazy.sendall(b'{"id": 1, "say": "x", "times": 3000000}\n')

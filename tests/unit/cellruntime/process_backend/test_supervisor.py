@@ -25,6 +25,8 @@ from diegod.cellruntime.process_backend.rendezvous import (
 from diegod.contracts.backend import ContainerSpec, ContainerState, Exit
 from diegod.testing.backend_bench import OWNER, WITNESS, Bench, output
 
+pytestmark = pytest.mark.integration
+
 #: Packages that the supervisor must not import: each costs startup time and memory in every cell.
 HEAVY = ("asyncio", "google", "grpc", "numpy", "pluggy", "structlog", "cryptography", "lmdb")
 

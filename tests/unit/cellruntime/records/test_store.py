@@ -118,6 +118,7 @@ async def test_a_torn_write_preserves_the_old_record_and_allows_the_next_write(t
     assert list(tmp_path.iterdir()) == [log]
 
 
+@pytest.mark.integration
 async def test_no_damaged_byte_lets_a_task_start_again(tmp_path):
     await opened(tmp_path, job(7, Phase.GRANTED), job(7, Phase.STARTING))
     log = tmp_path / "records.log"

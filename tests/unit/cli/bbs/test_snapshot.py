@@ -122,6 +122,7 @@ def test_automatic_backups_are_listed(
     assert [line.split()[-1] for line in lines[1:]] == ["yes", "no"]
 
 
+@pytest.mark.integration
 def test_a_node_is_restored_from_a_backup(run: Run, home: Path, config: str, backup: str) -> None:
     done = run("bbs", "snapshot", "restore", backup, "--config", config, "-o", "json")
     assert done.status == 0, done.err

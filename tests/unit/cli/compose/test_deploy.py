@@ -285,6 +285,7 @@ def test_a_missing_compose_file_is_reported(shop: FakeCluster, run: Run) -> None
     assert "not found in this directory or its parents" in result.err
 
 
+@pytest.mark.integration
 def test_the_override_file_is_merged_into_the_main_file(shop: FakeCluster, run: Run) -> None:
     Path("compose.override.yaml").write_text("services: {db: {image: valkey/valkey}}")
     assert run("deploy", "--detach").status == 0

@@ -17,6 +17,7 @@ def alice(run: Run, home: Path) -> Path:
     return home / "alice"
 
 
+@pytest.mark.integration
 def test_a_context_can_be_added_used_and_removed(run: Run, alice: Path, home: Path) -> None:
     added = run(
         "context",

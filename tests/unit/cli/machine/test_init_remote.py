@@ -22,6 +22,7 @@ def test_bad_arguments_are_reported(run, arguments, named):
     assert named in result.err
 
 
+@pytest.mark.integration
 def test_the_source_has_the_backends_and_the_lock_but_no_tests(tmp_path):
     pack_source(tmp_path / "source.tar.gz")
     with tarfile.open(tmp_path / "source.tar.gz") as archive:

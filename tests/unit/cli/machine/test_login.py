@@ -39,6 +39,7 @@ def test_the_first_login_needs_an_address(run):
     assert (result.status, "diegod login dashboard.example.com" in result.err) == (USAGE, True)
 
 
+@pytest.mark.integration
 def test_a_context_with_a_certificate_is_not_replaced(run, home):
     run("ca", "init", "--cluster", "prod", "--dir", str(home / "ca"))
     run("ca", "issue", "user", "ann", "--dir", str(home / "ca"), "--out", str(home / "ann"))

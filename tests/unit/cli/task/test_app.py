@@ -98,6 +98,7 @@ def test_submit_continues_after_a_rejection_and_exits_with_4(
     assert result.err.endswith("diegod: 1 of 3 tasks were rejected\n")
 
 
+@pytest.mark.integration
 def test_submit_sends_many_tasks_in_one_stream_and_reports_them_in_order(
     storing: FakeCluster, bulk: Bulk, run: Run
 ) -> None:

@@ -103,6 +103,7 @@ WORDS = [
 ]
 
 
+@pytest.mark.integration
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=60)
 @given(
     st.sampled_from(["lrp update", "wait", "exec"]), st.lists(st.sampled_from(WORDS), max_size=4)

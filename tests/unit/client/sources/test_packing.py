@@ -57,6 +57,7 @@ def test_an_inserted_line_changes_little(app, name):
     assert sum(map(len, changed)) < 256 << 10
 
 
+@pytest.mark.integration
 def test_blobs_depend_on_the_domain_but_not_on_times_or_the_umask(app):
     before = blobs_of(app)
     os.utime(app / "lock", (1, 1))

@@ -1,5 +1,6 @@
 """Cluster outages extend deadlines."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -23,6 +24,7 @@ def test_infinite_deadline_stays_infinite() -> None:
     assert deadline(1000.0, float("inf"), [Standstill(1010.0, 1020.0)]) == float("inf")
 
 
+@pytest.mark.integration
 @given(
     st.lists(st.integers(0, 50), min_size=2, max_size=12),
     st.integers(0, 300),

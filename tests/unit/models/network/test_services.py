@@ -2,6 +2,8 @@
 
 from ipaddress import IPv4Address
 
+import pytest
+
 from diegod.models.network.services import (
     BLOCKS,
     INSTANCE_INDEX_MAX,
@@ -12,6 +14,7 @@ from diegod.models.network.services import (
 )
 
 
+@pytest.mark.integration
 def test_block_addresses_yields_every_block_once() -> None:
     blocks = list(block_addresses("web"))
     assert len(set(blocks)) == BLOCKS

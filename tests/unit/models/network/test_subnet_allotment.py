@@ -137,6 +137,7 @@ def _join(nodes: dict[str, NetworkNode], joining: NetworkNode) -> list[str]:
     return [each.subnet for each in allotments]
 
 
+@pytest.mark.integration
 @given(st.lists(NODES, max_size=12))
 def test_allotments_never_overlap_and_are_stable_on_rejoin(
     joins: list[NetworkNode],

@@ -75,6 +75,7 @@ def servers() -> Iterator[Servers]:
         mail.shutdown()
 
 
+@pytest.mark.integration
 async def test_an_alert_is_sent_by_mail(servers: Servers) -> None:
     address = f"mailto://127.0.0.1:{servers.mail_port}?from=d@example.com&to=ops@example.com"
     assert (
@@ -90,6 +91,7 @@ async def test_an_alert_is_sent_by_mail(servers: Servers) -> None:
     assert "To: ops@example.com" in mail
 
 
+@pytest.mark.integration
 async def test_an_alert_is_posted_to_a_web_server(servers: Servers) -> None:
     address = f"http://127.0.0.1:{servers.web_port}/hook?team=a"
     assert await tell(address, "a <b>title</b>", "first\n\nsecond") == ""
@@ -98,6 +100,7 @@ async def test_an_alert_is_posted_to_a_web_server(servers: Servers) -> None:
     assert (post["title"], post["message"]) == ("a <b>title</b>", "first\n\nsecond")
 
 
+@pytest.mark.integration
 async def test_a_failure_reports_its_cause_without_the_password(servers: Servers) -> None:
     mail = f"mailto://bob:{PASSWORD}@127.0.0.1:{servers.mail_port}?from=d@e.org&to=o@e.org"
     web = f"http://127.0.0.1:{servers.web_port}/broken/{PASSWORD}"
@@ -158,6 +161,7 @@ async def test_a_notifier_that_cannot_start_returns_an_error_without_raising(
     )
 
 
+@pytest.mark.integration
 def test_apprise_supports_every_scheme_in_the_guide() -> None:
     listed = set(re.findall(r"`(\w+)://", (ROOT / "docs/howto/alerts.md").read_text()))
     schemes = {urlsplit(native(f"{each}://example.com")).scheme for each in listed}

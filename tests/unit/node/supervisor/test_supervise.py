@@ -116,6 +116,7 @@ async def test_waiting_for_readiness_returns_if_a_child_fails_permanently(tmp_pa
         assert supervisor.permanently_exited() == [final]
 
 
+@pytest.mark.integration
 async def test_a_child_that_cannot_start_does_not_block_the_others(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -179,6 +180,7 @@ async def test_a_paused_child_is_stopped_too(tmp_path: Path) -> None:
     assert child.last_exit == 0, "it was let go on, and ended as it was asked to"
 
 
+@pytest.mark.integration
 async def test_a_child_that_ignores_sigterm_is_killed(tmp_path: Path) -> None:
     child = script(tmp_path, "deaf", "trap '' TERM; echo >> $STARTS; while :; do sleep 0.01; done")
     supervisor = Supervisor([child])

@@ -66,6 +66,7 @@ async def test_a_search_that_finds_nothing_does_not_stop_the_heartbeats(tmp_path
             assert turns.count >= 5
 
 
+@pytest.mark.integration
 async def test_stalled_clients_leave_an_lmdb_reader_slot_for_the_tick(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -62,6 +62,7 @@ def _damaged(backup: Path, folder: Path, at: int) -> Path:
     return path
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("part", ["header", "data"])
 def test_any_changed_byte_is_detected(backup: Path, tmp_path: Path, part: str) -> None:
     """The test changes every header byte and many data bytes, including the first and last."""

@@ -161,6 +161,7 @@ def _commands(draw: st.DrawFn) -> c.Command:
     return command
 
 
+@pytest.mark.integration
 @settings(max_examples=60, deadline=None)
 @given(st.lists(_commands(), max_size=30))
 def test_two_members_reach_the_same_state(

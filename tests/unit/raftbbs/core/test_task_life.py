@@ -140,6 +140,7 @@ def _said(what: str, cell_id: str, believed: Task) -> tuple[str, str, dict[str, 
     return says[what]
 
 
+@pytest.mark.integration
 @settings(max_examples=40, deadline=None)
 @given(st.randoms(use_true_random=False))
 def test_delayed_duplicated_and_reordered_commands_preserve_the_invariants(
@@ -148,6 +149,7 @@ def test_delayed_duplicated_and_reordered_commands_preserve_the_invariants(
     live_once(tmp_path_factory.mktemp("board"), chance)
 
 
+@pytest.mark.integration
 def test_the_random_lifecycles_cover_all_commands_except_those_of_schedules(tmp_path: Path) -> None:
     """Otherwise the property test above would prove little."""
     happened: set[str] = set()

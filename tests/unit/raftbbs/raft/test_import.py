@@ -4,6 +4,8 @@ import socket
 import subprocess
 import sys
 
+import pytest
+
 _SHOW = "import socket; print(socket.inet_ntop(socket.AF_INET, bytes((10, 0, 0, 1))))"
 
 
@@ -17,6 +19,7 @@ def test_importing_unpatched_pysyncobj_breaks_inet_ntop() -> None:
     assert "TypeError" in _python(f"import pysyncobj; {_SHOW}").stderr
 
 
+@pytest.mark.integration
 def test_importing_the_engine_restores_inet_ntop() -> None:
     for first in ("", "import pysyncobj; "):
         shown = _python(f"{first}import diegod.raftbbs.raft.engine; {_SHOW}")

@@ -36,6 +36,7 @@ def write(cluster, leader, among, count, prefix):
     cluster.settle(among)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("seed", range(24))
 def test_member_stops_and_retains_committed_entries_that_the_majority_lost(seed):
     """The random lengths decide whether A gets new entries, compacted ones, or a snapshot."""

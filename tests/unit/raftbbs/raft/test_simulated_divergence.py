@@ -21,6 +21,8 @@ from tests.sim.raft.faults import Faults
 from tests.sim.raft.member import Member, disks
 from tests.sim.raft.world import World
 
+pytestmark = pytest.mark.integration
+
 SECONDS = 15.0
 EVERY = 20
 _LAST = b"last"

@@ -308,11 +308,13 @@ def planted_store(directory: Path, keyring: Keyring) -> tuple[set[str], set[str]
     return found_in(directory / "store" / DATA_FILE), found_in(directory / "copy" / DATA_FILE)
 
 
+@pytest.mark.integration
 def test_all_field_values_are_readable_in_an_unencrypted_store_file(tmp_path: Path) -> None:
     everything = {planted.canary for planted in PLANTED}
     assert planted_store(tmp_path, NO_KEYS) == (everything, everything)
 
 
+@pytest.mark.integration
 def test_with_encryption_only_fields_used_as_table_keys_are_readable_in_the_file(
     tmp_path: Path,
 ) -> None:

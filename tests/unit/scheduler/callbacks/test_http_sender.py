@@ -173,6 +173,7 @@ class TestOneRequest:
             writer.close()
         assert answer == CallbackResponse(error="no response within 0.2 s")
 
+    @pytest.mark.integration
     async def test_endless_response_body_does_not_block_the_sender(self, site: Site) -> None:
         """Once the status has arrived, the body is read for at most a second."""
         site.answers = [b"HTTP/1.1 200 OK\r\n\r\n"]

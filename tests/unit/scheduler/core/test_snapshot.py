@@ -1,5 +1,6 @@
 """The incrementally updated snapshot, compared with one that is built from scratch."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -95,6 +96,7 @@ def test_suspect_instance_keeps_its_capacity_on_the_missing_cell() -> None:
 STEPS = st.lists(st.tuples(st.sampled_from("tlcrxsowduamg"), st.integers(0, 2)), max_size=25)
 
 
+@pytest.mark.integration
 @settings(max_examples=100, deadline=None)
 @given(STEPS)
 def test_incremental_snapshot_equals_a_freshly_loaded_one(

@@ -125,6 +125,7 @@ class RandomRows:
                 yield RowVersion(name, row.instance_guid, row.provenance.revision)
 
 
+@pytest.mark.integration
 @given(st.integers(0, 10**6))
 @settings(max_examples=60, deadline=None)
 def test_convergence_pass_interrupted_at_every_yield_gives_the_same_result(seed: int) -> None:
@@ -144,6 +145,7 @@ def test_convergence_pass_interrupted_at_every_yield_gives_the_same_result(seed:
     assert results == [undivided, undivided]
 
 
+@pytest.mark.integration
 @given(st.integers(0, 10**6))
 @settings(max_examples=60, deadline=None)
 def test_count_of_unavailable_indexes_stays_correct_as_instances_stop(seed: int) -> None:
@@ -267,6 +269,7 @@ class TestAuction:
         assert [work_item.row_guid for work_item in held] == ["o"]
         assert [work_item.row_guid for work_item in pending_work(snapshot, NOW)] == ["r", "o"]
 
+    @pytest.mark.integration
     def test_auction_interrupted_at_every_yield_gives_the_same_plan(self) -> None:
         snapshot = self.snapshot()
         pending = pending_work(snapshot, NOW)
@@ -278,6 +281,7 @@ class TestAuction:
         assert undivided.placements
         assert undivided.rejections
 
+    @pytest.mark.integration
     def test_in_flight_placements_reserve_capacity(self) -> None:
         snapshot, in_flight = self.snapshot(), InFlight()
         plan = run_auction(pending_work(snapshot, NOW), CellTable.of(snapshot), RULES)

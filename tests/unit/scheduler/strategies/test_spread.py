@@ -81,6 +81,7 @@ def test_empty_cell_table_gives_no_scores() -> None:
 numbers = st.integers(0, 1_000_000)
 
 
+@pytest.mark.integration
 @given(st.lists(st.tuples(*[numbers] * 11), min_size=1, max_size=8), st.booleans())
 def test_score_is_finite_for_any_input(rows: list[tuple[int, ...]], is_task: bool) -> None:
     cells = columns(**{name: [row[n] for row in rows] for n, name in enumerate(COLUMNS)})

@@ -36,6 +36,7 @@ def result_of(argv):
     return done.returncode, done.stdout
 
 
+@pytest.mark.integration
 @given(
     st.lists(st.tuples(st.sampled_from(COMMANDS), st.sampled_from(SEPARATORS)), max_size=3),
     st.sampled_from(COMMANDS),

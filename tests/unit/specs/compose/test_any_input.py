@@ -4,6 +4,7 @@ import json
 import tempfile
 from pathlib import Path
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -53,6 +54,7 @@ SECTIONS = st.dictionaries(
 )
 
 
+@pytest.mark.integration
 @settings(max_examples=120, deadline=None, derandomize=True)
 @given(services=SERVICES, sections=SECTIONS)
 def test_each_field_appears_in_the_conversion_log(
@@ -70,6 +72,7 @@ def test_each_field_appears_in_the_conversion_log(
             assert is_read or found.log.told_of(f"{service.path}.{key}"), key
 
 
+@pytest.mark.integration
 @settings(max_examples=150, deadline=None, derandomize=True)
 @given(key=st.sampled_from(KEYS), value=VALUES)
 def test_one_arbitrary_field_causes_no_exception(key: str, value: object) -> None:
@@ -89,6 +92,7 @@ def test_arbitrary_bytes_cause_no_exception(content: bytes) -> None:
         project(Path(folder), content)
 
 
+@pytest.mark.integration
 @settings(max_examples=100, deadline=None, derandomize=True)
 @given(key=st.sampled_from(KEYS), first=VALUES, second=VALUES)
 def test_arbitrary_values_can_be_merged_and_printed(

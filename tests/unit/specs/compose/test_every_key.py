@@ -118,6 +118,7 @@ def outcome(directory: Path, given: dict[str, Any]) -> tuple[set[str], str]:
     return reported, converted
 
 
+@pytest.mark.integration
 def test_each_key_has_an_effect_or_is_reported(tmp_path: Path) -> None:
     written(tmp_path, {"file": "a", "other": "B=1", "empty": "", "Dockerfile": ""})
     silent = set()

@@ -56,6 +56,7 @@ def test_an_update_retains_later_tools():
     assert updated_server(later, IMAGE, 512) == later
 
 
+@pytest.mark.integration
 def test_python_runs_the_programs_from_the_bundle_alone(tmp_path):
     def python(*arguments):
         command, variables = [sys.executable, *arguments], {"PYTHONPATH": f"{tmp_path}{TOOLS}"}

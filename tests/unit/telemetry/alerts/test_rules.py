@@ -12,6 +12,8 @@ import pytest
 from diegod.telemetry import alerts
 from tools.reference.metrics import metrics
 
+pytestmark = pytest.mark.integration
+
 DAY_MIN, HOUR_MIN = 1440, 60
 Series = dict[str, str]
 

@@ -173,6 +173,7 @@ def test_a_wrong_clock_deletes_nothing_and_counts_nothing_twice(new_store):
     assert column(read(0, 20, routers=[store]), "requests") == [7, 3]
 
 
+@pytest.mark.integration
 def test_a_full_file_loses_its_oldest_short_intervals_and_reports_the_gap(new_store):
     store, others = new_store(bytes_max=MB // 4), [SeriesKey("other", str(n)) for n in range(30)]
     for at in range(START, START + 2000, 10):

@@ -367,6 +367,7 @@ async def _change_policy(cluster: Cluster, chance: random.Random) -> None:
     await cluster.access(domain, isolation=isolation, add_rules=rules, replace_rules=True)
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("seed", range(8))
 async def test_a_directory_has_exactly_what_its_cell_may_reach(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int

@@ -3,6 +3,8 @@
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from diegod.internal.v1.command_pb2 import (
     AcquireLock,
     ClaimInstance,
@@ -149,6 +151,7 @@ async def test_a_removed_lrp_leaves_its_instances_to_convergence(tmp_path: Path)
         assert len(listed.actual_lrps) == 1
 
 
+@pytest.mark.integration
 async def test_creating_the_largest_lrp_does_not_stall_the_member(tmp_path: Path) -> None:
     """Creating an instance checks only for other instances with the same index."""
     async with running(tmp_path / "m1") as bbs:

@@ -221,6 +221,7 @@ async def test_a_member_behind_the_token_waits_and_repeats_nothing(tmp_path: Pat
         assert [change.revision for change in await watch.until(7)] == [6, 7]
 
 
+@pytest.mark.integration
 async def test_writes_during_the_initial_rows_are_sent_afterwards(tmp_path: Path) -> None:
     async with running(tmp_path / "m1") as bbs:
         tasks = [

@@ -29,6 +29,7 @@ def test_one_clock_suffices_for_one_voter_but_not_for_three() -> None:
     assert agreement([100], 1) == AgreedTime(100, 100)
 
 
+@pytest.mark.integration
 @given(
     st.integers(1, 7).flatmap(
         lambda voters: st.tuples(

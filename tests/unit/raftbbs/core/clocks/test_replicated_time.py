@@ -1,5 +1,6 @@
 """Replicated time follows a majority of clocks. It can jump forward, but never decreases."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -51,6 +52,7 @@ def test_time_advances_normally_within_the_agreed_range() -> None:
     assert began().next_stamp(7.5, 1, agreed) == ns(BEGIN + 7.5)
 
 
+@pytest.mark.integration
 @given(st.lists(st.tuples(st.floats(0, 100), st.floats(0, 1e9)), max_size=50))
 @settings(derandomize=True, deadline=None)
 def test_timestamps_never_decrease(steps: list[tuple[float, float]]) -> None:

@@ -88,6 +88,7 @@ def arrays(tmp_path: Path) -> Iterator[Arrays]:
     board.environment.close()
 
 
+@pytest.mark.integration
 def test_large_arrays_have_one_definition_and_short_entries(arrays):
     for guid in "abc":
         arrays.desire("1-100000", guid)

@@ -296,6 +296,7 @@ def make(cluster: list[dict[str, object]]) -> list[Cell]:
     return [a_cell(f"cell-{number}", **fields) for number, fields in enumerate(cluster)]
 
 
+@pytest.mark.integration
 @settings(max_examples=200, deadline=None)
 @given(clusters, batches)
 def test_auction_matches_a_naive_search(

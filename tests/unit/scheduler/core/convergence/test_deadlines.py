@@ -37,6 +37,7 @@ def test_nothing_is_due_before_its_time() -> None:
     assert agenda.take_due(9.99) == []
 
 
+@pytest.mark.integration
 @given(
     st.lists(
         st.tuples(

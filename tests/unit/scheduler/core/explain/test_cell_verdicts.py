@@ -144,6 +144,7 @@ def check_against_plain_count(view: PlacementView, case: Case) -> None:
         assert len(view.nearest_miss.reasons) == min(map(len, missed))
 
 
+@pytest.mark.integration
 def test_explained_cell_choice_and_error_match_the_real_auction() -> None:
     chosen, refused = 0, 0
     for seed in range(200):

@@ -1,5 +1,6 @@
 """GLOBAL LRPs: one instance on each cell that may run it."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -178,6 +179,7 @@ EVENTS = [
 STEPS = st.tuples(st.sampled_from(EVENTS), st.integers(0, CELLS - 1), st.booleans())
 
 
+@pytest.mark.integration
 @settings(max_examples=60, deadline=None)
 @given(st.lists(STEPS, min_size=1, max_size=20))
 def test_random_events_converge_to_one_instance_per_cell(

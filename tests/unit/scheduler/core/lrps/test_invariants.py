@@ -18,6 +18,8 @@ from diegod.v1.definition_pb2 import CrashPolicy, UpdatePolicy
 from diegod.v1.record_pb2 import ActualLrp, Cell, DesiredLrp, Rollout
 from tests.unit.scheduler.core.worlds import BrainWorld
 
+pytestmark = pytest.mark.integration
+
 CELLS, INSTANCES_MAX = 5, 4
 EVENTS = [
     *["crash", "lose", "lose", "return", "return", "remove-cell", "accept-loss"],
