@@ -70,6 +70,7 @@ def tmp_path(
     path = tmp_path_factory.getbasetemp() / f"{name}-{next(_NUMBERS)}"
     path.mkdir(0o700)
     yield path
+    os.chdir(request.config.invocation_params.dir)  # a test may have entered the directory
     if request.node.get_closest_marker("quick") and not request.node.get_closest_marker("root"):
         shutil.rmtree(path, ignore_errors=True)  # it has no mounts, and is not on the disk yet
 
