@@ -1,6 +1,5 @@
 """Reading Compose projects in different encodings, and split over several files."""
 
-import os
 from pathlib import Path
 
 import pytest
@@ -101,7 +100,7 @@ def test_env_files_are_merged_in_order_and_environment_overrides_them(tmp_path: 
     assert found.environment_variables == {"A": "own", "B": "2", "C": "1", "D": "1", "PASSED": "on"}
 
 
-def test_a_second_file_overrides_the_first(tmp_path: Path) -> None:
+def test_a_second_file_overrides_the_first(tmp_path: Path, monkeypatch) -> None:
     first = (
         "services: {web: {image: a, ports: ['1:1'], environment: [A=1, B=1], command: x y,"
         " volumes: ['./a:/a', './b:/b']}}"
@@ -112,7 +111,7 @@ def test_a_second_file_overrides_the_first(tmp_path: Path) -> None:
     )
     written = project(tmp_path, first, {"sub/more.yaml": second})
     assert lrp(written).rootfs == "docker://a"
-    os.chdir(tmp_path)
+    monkeypatch.chdir(tmp_path)
     found = load_project(["compose.yaml", "sub/more.yaml"], {}, name="shop")
     made = lrp(found)
     assert made.rootfs == "docker://b"
