@@ -101,6 +101,7 @@ def laptop(site, m1):
     return host
 
 
+@pytest.mark.ci
 def test_a_new_backend_runs_a_container(site, laptop, m1):
     laptop.run("diegod lrp run boxed -m 16 -- sleep 8888")
     assert m1.run("ps -o comm= $(ps -o ppid= $(pgrep -xf 'sleep 8888'))").stdout == "bwrap\n"

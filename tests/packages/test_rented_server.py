@@ -46,15 +46,6 @@ DATABASE = """\
 services:
   db: {image: box, command: [/bin/httpd, -f, -p, "6379", -h, /www], expose: ["6379"]}
 """
-#: Without the plugin, this task would wait.
-PLACED_TASK = """\
-kind: task
-task_guid: placed
-rootfs: preloaded:busybox
-memory_mb: 16
-placement: {strategy: roomy}
-action: {run: {path: /bin/true}}
-"""
 
 
 @pytest.fixture
@@ -129,7 +120,6 @@ def test_the_readme_deploys_an_app_with_a_database_on_debian_13(site, stack, tmp
     laptop.run("diegod status --check")
     assert "diegod" not in server.run("ls /var/cache").stdout
     check_dashboard(site, laptop, server)
-    check_plugin(laptop)
 
 
 def check_update(laptop, request):
@@ -152,14 +142,6 @@ def check_dashboard(site, laptop, server):
     laptop.run(f"{trusting} diegod login $(diegod user link ann -q)")
     assert "visits" in laptop.run("diegod app ls").stdout
     assert open_ports(site, PUBLIC) == USUAL_PORTS | {443}
-
-
-def check_plugin(laptop):
-    """The server builds a third party's placement strategy, and its brain uses it."""
-    laptop.run("diegod plugin new strategy roomy")
-    laptop.run("diegod plugin install ./diegod-roomy --stable-for 1s", timeout_s=600)
-    laptop.run("diegod task submit -; diegod task wait placed", input=PLACED_TASK)
-    assert "diegod-roomy" in laptop.run("diegod plugin status").stdout
 
 
 def test_an_interrupted_setup_continues_on_debian_12_and_debian_13_joins(
