@@ -34,12 +34,17 @@ class WindowsCell:
     def until_present(self) -> None:
         def is_present() -> bool:
             assert self.program.runs, self.program.said
+            if "cell.started" not in self.program.said:
+                return False  # each query would take CPU time from the starting agent
             cells = self.dev.run("cell", "ls", "-o", "json").succeeded().records
             wanted = (WINDOWS, "PRESENT", "windows_hcs")
             fields = ("cell_id", "state", "backend")
             return any(tuple(each["cell"][name] for name in fields) == wanted for each in cells)
 
-        until("the Windows cell is present", is_present, _START_S)
+        try:
+            until("the Windows cell is present", is_present, _START_S)
+        finally:
+            print(self.program.said)
 
 
 def _cell(config: Path) -> WindowsProgram:

@@ -51,6 +51,8 @@ class WindowsProgram:
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
+            # Linux divides the CPUs among sessions, and all workers of pytest are in one.
+            start_new_session=True,
         )
         self._said = bytearray()
         self._reader = Thread(target=self._read, daemon=True)
