@@ -40,6 +40,7 @@ class Network:
 
     def __init__(self, names: Names, settings: RuncSettings, state_dir: Path) -> None:
         self._names = names
+        self.table = names.table
         self._settings = settings
         self._leases = Leases(state_dir / "leases")
         self._subnet_file = state_dir / "subnet.json"

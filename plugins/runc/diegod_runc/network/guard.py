@@ -8,7 +8,7 @@ else is polled.
 import asyncio
 import socket
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from diegod.contracts.backend import BackendError
 
@@ -22,11 +22,11 @@ _SETTLE_S = 0.5
 Restore = Callable[[], Awaitable[str]]
 
 
-async def guard(restores: Sequence[Restore], report: Callable[[str], None]) -> None:
-    """Run all repairs after each firewall change, and periodically."""
+async def guard(table: str, restores: Sequence[Restore], report: Callable[[str], None]) -> None:
+    """Run all repairs after each change of this nftables table, and periodically."""
     with _filter_events() as events:
         while True:
-            await _next_change(events)
+            await _next_change(events, table)
             for restore in restores:
                 try:
                     found = await restore()
@@ -36,30 +36,37 @@ async def guard(restores: Sequence[Restore], report: Callable[[str], None]) -> N
                     report(found)
 
 
-async def _next_change(events: socket.socket | None) -> None:
+async def _next_change(events: socket.socket | None, table: str) -> None:
+    """Wait until the table changes, or the next poll is due.
+
+    Other tables change with each container and service, and a check runs nft twice.
+    """
     if events is None:
         await asyncio.sleep(_POLL_INTERVAL_S)
         return
-    loop = asyncio.get_running_loop()
-    try:
+    name = table.encode() + b"\0"  # each event has its table's name as an attribute
+    has_changed = False
+    with suppress(TimeoutError):
         async with asyncio.timeout(_POLL_INTERVAL_S):
-            await loop.sock_recv(events, 65536)
-    except TimeoutError:
-        return
-    except OSError:  # ENOBUFS: the events overflowed the socket's buffer
-        pass
-    await asyncio.sleep(_SETTLE_S)
-    _drain(events)
+            while not has_changed:
+                try:
+                    has_changed = name in await asyncio.get_running_loop().sock_recv(events, 65536)
+                except OSError:  # ENOBUFS: the events overflowed the socket's buffer
+                    has_changed = True
+                await asyncio.sleep(_SETTLE_S)
+                has_changed |= _drain(events, name)
 
 
-def _drain(events: socket.socket) -> None:
+def _drain(events: socket.socket, name: bytes) -> bool:
+    """Read all waiting events. Return whether one has this name, or some were lost."""
+    is_named = False
     while True:
         try:
-            events.recv(65536)
+            is_named |= name in events.recv(65536)
         except BlockingIOError:
-            return
+            return is_named
         except OSError:
-            continue
+            is_named = True
 
 
 @contextmanager

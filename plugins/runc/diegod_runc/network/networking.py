@@ -54,7 +54,7 @@ class RuncNetworking(RuncState):
         network = self._network
         restores = [network.restore_bridge, network.restore_forwarding, network.restore_ports]
         updates = [network.follow_uplinks, network.follow_mtu, self._renew_name_servers]
-        await guard([*restores, network.restore_ipv6, *updates], report)
+        await guard(network.table, [*restores, network.restore_ipv6, *updates], report)
 
     def _update_resolver(self) -> None:
         self._opened = replace(self._ready, resolv_conf=self._resolver())
