@@ -375,6 +375,7 @@ limited() { # ENDS SECONDS FUNCTION: 124 where it takes longer, as `timeout` has
 }
 
 nap() {
+    local grace=0 # sleep ignores some stop signals, and misses any while it starts
     program nap_on
 }
 

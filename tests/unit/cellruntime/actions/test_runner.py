@@ -134,6 +134,12 @@ def test_a_timeout_does_not_affect_an_action_that_finishes_in_time(stage: Stage)
     assert stage.run({"timeout": {"timeout_ms": 9000, "action": sh("exit 4")}}) == (4, [])
 
 
+def test_the_timer_of_a_finished_action_gets_no_grace_period(stage: Stage) -> None:
+    """Apache's image has this stop signal, which `sleep` ignores."""
+    action = {"timeout": {"timeout_ms": 600_000, "action": sh("sleep 0.2; exit 4")}}
+    assert stage.run(action, stop_signal="WINCH", stop_timeout_s=600.0) == (4, [])
+
+
 def test_progress_messages_are_printed(stage: Stage) -> None:
     told = {"start_message": "begin", "success_message": "done", "failure_message_prefix": "bad"}
     good = {"emit_progress": {**told, "action": sh("echo x")}}
