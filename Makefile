@@ -18,7 +18,7 @@ unexport PYTHONDONTWRITEBYTECODE
 export PYTHON
 export PATH := $(ENGINE:%=%:)$(CURDIR)/.cache/bin:$(PATH):/usr/local/sbin:/usr/sbin:/sbin
 
-.PHONY: help environment setup machine demo test test-all lint types reference docs sim stress bench packages clean
+.PHONY: help environment libraries setup machine demo test test-all lint types reference docs sim stress bench packages clean
 
 define HELP
 Get started
@@ -62,17 +62,20 @@ help:
 environment:
 	@exec sh tools/setup.sh
 
+libraries:
+	@exec sh tools/setup.sh --no-tools
+
 setup: environment
 	@$(GUARD) sh tools/binaries.sh cell
 
 machine: environment
 	@$(GUARD) sh tools/binaries.sh tests
 
-demo: environment
+demo: libraries
 	@$(GUARD) sh tools/binaries.sh demo
 	@$(RUN) demo $(ARGS)
 
-test: environment
+test: $(if $(SUITE)$(ARGS),environment,libraries)
 	@$(TEST) $(SUITE:%=--suite=%) $(WORKERS:%=--workers=%) $(ARGS)
 
 test-all: environment

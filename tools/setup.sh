@@ -2,13 +2,16 @@
 # Creates the virtual environment .venv, with the pinned packages and this checkout's own packages.
 #
 # Every Makefile target calls it. It records its inputs in .venv, and does nothing while they are
-# unchanged, so later runs need no network.
+# unchanged, so later runs need no network. With --no-tools, it omits the packages in TOOLS.
 set -eu
 cd "$(dirname "$0")/.."
 
 PYTHON=${PYTHON:-python3}
 LIBRARIES=${LIBRARIES:-locked}
 VENV=.venv
+# For lint, types, the manual and profiles. The demo and the suite quick do not use them.
+TOOLS="ast-serialize|grimp|grpcio-tools|import-linter|librt|mypy.*|py-spy|ruff|types-.*"
+TOOLS="$TOOLS|build|pyproject-hooks|jinja2|markupsafe|pymdown-extensions|zensical.*"
 
 fail() {
     echo "set-up: $*" >&2
@@ -56,19 +59,21 @@ pip_install() {
     "$VENV/bin/python" -m pip install --quiet --disable-pip-version-check "$@"
 }
 
-# Prints the lock file's lines for one package: its name and version, then the hashes.
-pins_of() {
-    awk -v start="$1==" '/^[a-z]/ { keep = index($0, start) == 1 } keep' requirements.lock
+# Prints the lock file's lines for some packages: each name and version, then the hashes.
+pins() { # of|except PATTERN
+    awk -v mode="$1" -v names="^($2)==" \
+        '/^[a-z]/ { keep = ($1 ~ names) == (mode == "of") } keep' requirements.lock
 }
 
 # Builds never fetch unpinned packages. So setuptools is installed first, for the one package
 # that has no wheel (pysyncobj), then the lock, which also holds our own build backend, and then our
 # own distributions: those are directories, for which pip accepts no hash.
 install_packages() {
-    echo "set-up: $(grep -c '^[a-z].*==' requirements.lock) pinned packages from requirements.lock"
-    pins_of setuptools >"$VENV/setuptools.lock"
+    pins except "$TOOLS" >"$VENV/libraries.lock"
+    echo "set-up: $(grep -c '^[a-z].*==' "$VENV/libraries.lock") pinned packages from requirements.lock"
+    pins of setuptools >"$VENV/setuptools.lock"
     pip_install --require-hashes --requirement "$VENV/setuptools.lock"
-    pip_install --require-hashes --requirement requirements.lock --use-pep517 --no-build-isolation
+    pip_install --require-hashes --requirement "$VENV/libraries.lock" --use-pep517 --no-build-isolation
     set -- --editable .
     for project in plugins/*/pyproject.toml; do
         set -- "$@" --editable "${project%/pyproject.toml}"
@@ -87,13 +92,25 @@ install_packages() {
     contents >"$VENV/made-from-contents"
 }
 
+install_tools() {
+    echo "set-up: the development tools from requirements.lock"
+    pins of "$TOOLS" >"$VENV/tools.lock"
+    pip_install --require-hashes --no-deps --requirement "$VENV/tools.lock"
+    contents >"$VENV/made-from-tools"
+}
+
+has_tools() { # the script's arguments
+    case " $* " in *" --no-tools "*) ;; *) is_recorded tools "$(contents)" ;; esac
+}
+
 case "$LIBRARIES" in
 locked | newest | lowest) ;;
 *) fail "LIBRARIES is \"$LIBRARIES\"; use locked, newest or lowest" ;;
 esac
 check_python
 PYTHON=$(outer_python)
-if is_recorded place "$(place)" && is_recorded contents "$(contents)"; then exit 0; fi
-[ "${1:-}" = --guarded ] || exec "$PYTHON" -m tools.guard sh tools/setup.sh --guarded
+if is_recorded place "$(place)" && is_recorded contents "$(contents)" && has_tools "$@"; then exit 0; fi
+[ "${1:-}" = --guarded ] || exec "$PYTHON" -m tools.guard sh tools/setup.sh --guarded "$@"
 is_recorded place "$(place)" || make_environment
 is_recorded contents "$(contents)" || install_packages
+has_tools "$@" || install_tools
