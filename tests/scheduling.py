@@ -11,6 +11,7 @@ read.)
 """
 
 import re
+from itertools import chain
 
 from xdist.scheduler import LoadScopeScheduling
 
@@ -24,9 +25,11 @@ LONG = (
     "tests/databases/",
     "tests/packages/test_rented_server.py",
     "tests/packages/",
-    "tests/windows/",
-    "tests/compose/cases/",
     "tests/ingress/",
+    "tests/compose/cases/",
+    "tests/compose/",
+    "tests/windows/",
+    "plugins/docker/tests/test_dev.py",
     "tests/cluster/workloads/test_callbacks.py",
     "tests/stress/chaos/",
     "tests/stress/storm/",
@@ -39,6 +42,8 @@ LONG = (
     "tests/sim/",
     "tests/backups/",
     "tests/conformance/",
+    "tests/fuzz/",
+    "tests/repo/",
     "tests/unit/raftbbs/",
 )
 #: The tests in these paths are assigned to workers individually.
@@ -72,8 +77,10 @@ TOGETHER = (
         "tests/stress/storm/test_run.py",
     ),
 )
-#: In CI, these share a worker. An idle BBS member with a cell uses a tenth of a core, so concurrent
-#: sites delay each other by more than they save.
+#: Three workers with these tests keep two cores busy, so CI's other workers wait meanwhile.
+HEAVY = ("tests/packages/", "tests/push/")
+_FIRST_WORKERS = 3
+#: In CI, these share a worker, so that only one cluster of three machines runs at a time.
 LARGE_SITES = (
     "tests/packages/test_rebuild.py",
     "tests/packages/test_three_machines.py",
@@ -122,8 +129,20 @@ def scope(nodeid: str) -> str:
 class SuiteScheduling(LoadScopeScheduling):  # type: ignore[misc]  # xdist has no types
     """Schedules the scopes in the order in which their tests were collected."""
 
+    @property
+    def _is_ci(self) -> bool:
+        return self.config.option.markexpr == CI.expression
+
+    def _assign_work_unit(self, node: object) -> None:
+        if not (self._is_ci and node in self.nodes[_FIRST_WORKERS:] and self._is_saturated()):
+            super()._assign_work_unit(node)
+
+    def _is_saturated(self) -> bool:
+        scopes = chain(self.workqueue, *self.assigned_work.values())
+        return sum(name.startswith(HEAVY) for name in scopes) >= _FIRST_WORKERS
+
     def _split_scope(self, nodeid: str) -> str:
-        if nodeid.startswith(LARGE_SITES) and self.config.option.markexpr == CI.expression:
+        if nodeid.startswith(LARGE_SITES) and self._is_ci:
             return LARGE_SITES[0]
         return scope(nodeid)
 
@@ -133,3 +152,6 @@ class SuiteScheduling(LoadScopeScheduling):  # type: ignore[misc]  # xdist has n
         name = self._split_scope(self.registered_collections[node][item_index])
         if all(self.assigned_work[node][name].values()):
             del self.assigned_work[node][name]
+            for waiting in self.nodes[_FIRST_WORKERS:]:
+                self._reschedule(waiting)
+                self._reschedule(waiting)  # a worker starts a test only when it knows the next one

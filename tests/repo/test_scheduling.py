@@ -15,6 +15,7 @@ from tests.repo import tree
 from tests.scheduling import (
     ALONE,
     APART,
+    HEAVY,
     LARGE_SITES,
     LONG,
     ON_SHARED_CLUSTERS,
@@ -22,7 +23,7 @@ from tests.scheduling import (
     place_in_line,
     scope,
 )
-from tools.testing.suites import ON_CGROUP_2, UNIT_TESTS, USING_PROGRAMS
+from tools.testing.suites import CI, ON_CGROUP_2, UNIT_TESTS, USING_PROGRAMS
 
 
 def test_all_tests_of_a_file_run_in_one_worker() -> None:
@@ -48,10 +49,29 @@ def test_all_tests_of_a_file_run_in_one_worker() -> None:
     assert len(set.union(*by_file.values())) == 2, "and both have something to do"
 
 
+def test_the_fourth_worker_of_ci_starts_when_a_heavy_file_has_finished(tmp_path: Path) -> None:
+    (tmp_path / HEAVY[0]).mkdir(parents=True)
+    for name in (*(f"{HEAVY[0]}test_{n}" for n in "abc"), *(f"test_{n}" for n in range(20))):
+        (tmp_path / f"{name}.py").write_text(
+            "import pytest, time\n@pytest.mark.ci\n"
+            f"def test_x(): time.sleep({0.5 * name.startswith(HEAVY)})"
+        )
+    env = {name: value for name, value in os.environ.items() if "PYTEST" not in name}
+    output = subprocess.check_output(
+        [sys.executable, "-m", "pytest", "-ptests.run_plugin", "-n4", "-v", "-m", CI.expression],
+        cwd=tmp_path,
+        env=env | {"PYTHONPATH": str(tree.ROOT)},
+        text=True,
+    )
+    workers, files = zip(*re.findall(r"\[(gw\d)\].* PASSED (\S+?)::", output), strict=True)
+    assert files[0].startswith(HEAVY)
+    assert (len(set(workers)), len(files)) == (4, 23)
+
+
 def test_every_path_in_the_scheduling_rules_exists() -> None:
     files = [tree.name_of(path) for path in tree.all_files()]
     rules = (LONG, USING_PROGRAMS, APART, ON_SHARED_CLUSTERS, LARGE_SITES, UNIT_TESTS, *TOGETHER)
-    for path in chain(*rules):
+    for path in chain(HEAVY, *rules):
         assert any(file.startswith(path) for file in files), path
 
 

@@ -64,7 +64,7 @@ PARTITION = (
     QUICK,
 )
 
-CI = Suite("ci", 48, "quick, integration, and a scenario for each claim", needs_browser=True)
+CI = Suite("ci", 48, "quick, integration, and a scenario for each claim", 4, needs_browser=True)
 PROGRAMS = Suite("programs", 20, "tests that run external programs, with their newest versions")
 
 SUITES = {suite.name: suite for suite in (*reversed(PARTITION), CI, PROGRAMS)}
