@@ -49,6 +49,9 @@ def _build(root: Path) -> None:
     unpack(with_dependencies(_DEBIAN), _CACHE, root)
     for directory in _UNUSED:
         shutil.rmtree(root / directory, ignore_errors=True)
+    for translation in list(root.glob("usr/lib/python3/dist-packages/django/**/locale/*/")):
+        if translation.name != "en":  # the others are a third of the files that each cell unpacks
+            shutil.rmtree(translation)
     if not NODE_MODULES.exists():
         run("npm", "install", "--prefix", str(_CACHE), "--ignore-scripts", "--no-audit", *_NPM)
     shutil.copytree(APPS, root / "app")

@@ -61,7 +61,7 @@ def _debian(root: Path) -> Image:
 
 
 def _golang(root: Path) -> Image:
-    unused = shutil.ignore_patterns("*_test.go", "testdata", "test", "api")
+    unused = shutil.ignore_patterns("*_test.go", "testdata", "test", "api", "cmd")
     shutil.copytree(go_directory(), root / "usr/local/go", ignore=unused)
     shutil.copytree(go_directory().parent / "bin", root / "usr/local/go/bin", dirs_exist_ok=True)
     write_file(

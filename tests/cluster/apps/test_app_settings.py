@@ -45,7 +45,9 @@ def test_an_apps_worker_and_schedule_share_its_volume_across_releases(app):
     def last_tick():
         return app.run("app", "run", "site", "--rm", "--", "sleep 1; cat /data/tick").out.strip()
 
-    until("the schedule runs the new release", lambda: last_tick() == "two?", WAIT_S)
+    tick = ("exec", "site", "--", "cat", "/data/tick")
+    until("the schedule runs the new release", lambda: app.run(*tick).out == "two?\n", WAIT_S)
+    assert last_tick() == "two?"
     app.run("app", "rollback", "site").succeeded()
     app.run("task", "dispatch", "site-tick", "--wait").succeeded()
     assert last_tick() == "one!"
