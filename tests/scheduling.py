@@ -78,7 +78,7 @@ TOGETHER = (
     ),
 )
 #: Three workers with these tests keep two cores busy, so CI's other workers wait meanwhile.
-HEAVY = ("tests/packages/", "tests/push/")
+HEAVY = ("tests/packages/", "tests/push/", "tests/ingress/")
 _FIRST_WORKERS = 3
 #: In CI, these share a worker, so that only one cluster of three machines runs at a time.
 LARGE_SITES = (
