@@ -10,7 +10,7 @@ PYTHON=${PYTHON:-python3}
 LIBRARIES=${LIBRARIES:-locked}
 VENV=.venv
 # For lint, types, the manual and profiles. The demo and the suite quick do not use them.
-TOOLS="ast-serialize|grimp|grpcio-tools|import-linter|librt|mypy.*|py-spy|ruff|types-.*"
+TOOLS="ast-serialize|grimp|import-linter|librt|mypy.*|py-spy|ruff|types-.*"
 TOOLS="$TOOLS|build|pyproject-hooks|jinja2|markupsafe|pymdown-extensions|zensical.*"
 
 fail() {
