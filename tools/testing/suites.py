@@ -32,8 +32,8 @@ class Suite:
         return special.get(self.name, self.name)
 
 
-QUICK = Suite("quick", 3, "the unit tests, and one short run of a real cluster")
-INTEGRATION = Suite("integration", 9, "all tests that are in no other suite")
+QUICK = Suite("quick", 2, "the unit tests, and one short run of a real cluster")
+INTEGRATION = Suite("integration", 5, "all tests that are in no other suite")
 CGROUP_2 = Suite("cgroup2", 35, "containers with only cgroup v2", 0, "tests/cgroup2/", 900)
 VM = Suite("vm", 60, "reboots and power cuts in an emulated Debian", 0, "tests/vm/", 0)
 
@@ -64,7 +64,7 @@ PARTITION = (
     QUICK,
 )
 
-CI = Suite("ci", 48, "quick, integration, and a scenario for each claim", 4, needs_browser=True)
+CI = Suite("ci", 20, "quick, integration, and a scenario for each claim", 4, needs_browser=True)
 PROGRAMS = Suite("programs", 20, "tests that run external programs, with their newest versions")
 
 SUITES = {suite.name: suite for suite in (*reversed(PARTITION), CI, PROGRAMS)}
