@@ -59,6 +59,7 @@ def test_index_page_and_secret_files_become_mounts(root: Path) -> None:
     assert "of nobody" not in str(engine_spec)
 
 
+@pytest.mark.integration
 def test_secret_variables_are_not_passed_to_docker(root: Path) -> None:
     env = {"OPEN": "yes", "PW": "it's"}
     engine_spec = _set_up(root, "sh", "-c", "x", env=env, secret_variables=frozenset({"PW"}))
@@ -70,6 +71,7 @@ def test_secret_variables_are_not_passed_to_docker(root: Path) -> None:
         secret_environment.script({"a b": ""})
 
 
+@pytest.mark.integration
 def test_shell_that_exports_secrets_passes_on_variables_of_any_name(root: Path) -> None:
     names = ["discovery.type", "-ab", "found", "IFS", "PWD", "RANDOM", "db.password", "PW"]
     env = {"PATH": os.environ["PATH"], **{name: f"{name}'s" for name in names}}

@@ -143,13 +143,14 @@ def test_sudo_uses_the_context_file_of_the_invoking_user(
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     monkeypatch.setattr(pwd, "getpwuid", lambda uid: user if uid == 1234 else None)
     monkeypatch.setattr(os, "chown", lambda path, uid, gid: owned.append((str(path), uid, gid)))
+    monkeypatch.setattr(os, "fchown", lambda _, uid, gid: owned.append(("the file", uid, gid)))
     environ = {"HOME": "/root", "SUDO_UID": "1234"}
     write_contexts(Contexts("a"), environ)
     path = tmp_path / "alice" / ".config" / "diegod" / "config.toml"
     assert contexts_file(environ) == path
     assert path.exists()
     assert {(uid, gid) for _, uid, gid in owned} == {(1234, 567)}
-    assert str(path.parent) in [name for name, _, _ in owned]
+    assert {str(path.parent), "the file"} <= {name for name, _, _ in owned}
 
 
 def test_a_path_with_a_nul_character_is_rejected(tmp_path: Path) -> None:

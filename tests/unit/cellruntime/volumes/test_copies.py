@@ -2,6 +2,7 @@
 
 import asyncio
 import io
+import os
 import tarfile
 from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing
@@ -203,7 +204,9 @@ async def test_an_extraction_that_fails_for_every_file_does_not_hang(tmp_path: P
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w") as tar:
         for name in ("file", *(f"file/{number:080}" for number in range(3000))):
-            tar.addfile(tarfile.TarInfo(name))
+            member = tarfile.TarInfo(name)
+            member.uid, member.gid = os.getuid(), os.getgid()
+            tar.addfile(member)
     extraction = await Extraction.start(tmp_path)
     async with asyncio.timeout(20):
         await extraction.add(archive.getvalue())

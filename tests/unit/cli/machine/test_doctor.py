@@ -66,6 +66,7 @@ def test_doctor_reports_a_missing_prerequisite_and_its_fix(
         ),
         ("routes", "note", "apt-get install haproxy"),
         ("automatic HTTPS", "note", "apt-get install lego"),
+        *([("firewall", "unknown", "run diegod doctor as root")] if os.geteuid() else []),
         ("program dnsmasq", "unknown", ""),
     ]
 
