@@ -51,6 +51,8 @@ class Guard:
     def __exit__(self, *_: object) -> None:
         signal.alarm(0)
         remaining = self._sweep.run()
+        if os.geteuid() != 0:  # some tests create directories that only root could empty
+            subprocess.run(["chmod", "-Rf", "u+rwX", self.directory], check=False)
         shutil.rmtree(self.directory, ignore_errors=True)
         for number, handler in self._handlers.items():
             signal.signal(number, handler)
