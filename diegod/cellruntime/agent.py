@@ -37,6 +37,7 @@ from diegod.cellruntime.core.lifecycle import BUSY, LEAVING, MAY_RUN, NOT_STARTE
 from diegod.cellruntime.core.machine import CellMachine
 from diegod.cellruntime.core.states import CellFacts
 from diegod.cellruntime.counters import ContainerCounters
+from diegod.cellruntime.disk.build_watch import BuildWatch
 from diegod.cellruntime.disk.disk_watch import DiskWatch
 from diegod.cellruntime.executor import AgentLink, Executor
 from diegod.cellruntime.interfaces import (
@@ -397,10 +398,10 @@ class Agent:
         yield "secrets", self._secret_renewal.keep_renewing()
         yield "stop", self._until_stopped()
         yield "inputs", StdinTimeout(machine, backend_of, self._clock).keep_watching()
-        yield (
-            "disks",
-            DiskWatch(machine, backend_of, self._emit, self._parts.builds).keep_watching(),
-        )
+        builds = self._parts.builds
+        yield "disks", DiskWatch(machine, backend_of, self._emit, builds).keep_watching()
+        if builds is not None:
+            yield "builds", BuildWatch(machine, backend_of, self._emit, builds).keep_watching()
         fetchers = [
             each for each in (self._parts.images, self._parts.actions, self._executor) if each
         ]

@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapp
 from pathlib import Path
 from typing import Protocol, TypeVar
 
+from diegod.cellruntime.builds.reserve import BuildReserve
 from diegod.cellruntime.core.container_record import ContainerRecord, StoredOutputImage
 from diegod.cellruntime.core.sockets import SocketTable
 from diegod.cellruntime.core.work import ContainerWork
@@ -128,6 +129,8 @@ class Images(ListsPulls, Protocol):
 class Builds(Protocol):
     """The output images and the `cache` mounts of tasks. Methods raise BackendError or OSError."""
 
+    reserve: BuildReserve
+
     def open(self, handles: Collection[str]) -> None:
         """Release the directories of all containers except these."""
 
@@ -142,6 +145,12 @@ class Builds(Protocol):
 
     async def written_mb(self, handle: str) -> int:
         """Return how much of the container's directories counts against its disk limit."""
+
+    def start_cleanup(self) -> None:
+        """Delete unused images and caches in the background, up to `reserve.cleanup_bytes`."""
+
+    def discard_caches(self, handle: str) -> None:
+        """Delete the caches of a container that was killed."""
 
     def release_caches(self, handle: str) -> None:
         """Retain the caches of a container that has exited, for the next task."""

@@ -397,7 +397,7 @@ class CellSettings:
         512,
         rules.whole_number(0, 1_000_000_000),
         "when free disk space is below this, in MB, the cell removes unused images, downloads "
-        "and old logs, and then stops accepting workloads",
+        "and old logs, and then stops accepting workloads; builds stop up to 512 MB earlier",
     )
     max_containers: int = setting(
         250, rules.whole_number(1, 65_536), "the maximum number of containers on this cell"

@@ -229,6 +229,8 @@ class ContainerOptions:
     network_owner: str = ""
     #: If `egress` is set: the only IPv6 destinations, for a backend whose containers have IPv6.
     egress_ipv6: Sequence[Destination] = ()
+    #: Fail fallocate(2) with EOPNOTSUPP, because it can fill a disk faster than the cell can react.
+    deny_preallocation: bool = field(default=False, kw_only=True)
 
 
 @dataclass(frozen=True)

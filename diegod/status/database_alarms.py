@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 
+from diegod.models.cluster.disk_reserves import warning_bytes
 from diegod.models.quantities import age, amount
 from diegod.models.timestamps import seconds
 from diegod.v1.cluster_pb2 import Alarm
@@ -24,7 +25,6 @@ _MEMBER_STALE_AFTER_S = 20.0
 #: The trial restore runs weekly.
 TRIAL_OVERDUE_S = 9 * 86_400.0
 _MEMORY_PERCENT_MAX = 80
-_GB = 1 << 30
 
 
 class DatabaseAlarmKind(StrEnum):
@@ -114,7 +114,7 @@ def _is_fresh(report: DatabaseReport, now: float) -> bool:
 
 def _of_disk(server: DatabaseServer, report: DatabaseReport) -> Iterator[Alarm]:
     free, total = report.disk_free_bytes, report.disk_total_bytes
-    if free < min(max(total // 10, 2 * _GB), total // 3, 20 * _GB):
+    if free < warning_bytes(total):
         index = f" --index {server.member}" if server.member else ""
         yield Alarm(
             kind=DatabaseAlarmKind.DISK,

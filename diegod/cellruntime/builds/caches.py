@@ -99,6 +99,9 @@ class TaskCaches:
         self._released.set()
         self._released.clear()
 
+    def discard(self, handle: str) -> None:
+        self._trash.add(self._in_use / handle)
+
     async def excess_mb(self, handle: str) -> int:
         """Return by how much the container's caches together exceed the size of one cache."""
         own = self._in_use / handle

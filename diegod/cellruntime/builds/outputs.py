@@ -22,6 +22,7 @@ import structlog
 
 from diegod.cellruntime.builds import oci_layouts
 from diegod.cellruntime.builds.assembly import AssembledImage, ImageAssembly
+from diegod.cellruntime.builds.reserve import BuildReserve
 from diegod.cellruntime.builds.trash import Trash
 from diegod.cellruntime.builds.untrusted_files import WriteBudget
 from diegod.cellruntime.core.container_record import StoredOutputImage
@@ -37,6 +38,7 @@ from diegod.cellruntime.images.refusals import ImageAttemptError
 from diegod.cellruntime.images.store import ImageStore
 from diegod.cellruntime.interfaces import RunBlocking
 from diegod.contracts.backend import BackendError
+from diegod.contracts.volume import VolumeError
 from diegod.models.definitions.built_images import built_rootfs
 from diegod.models.definitions.image_reference import with_digest
 from diegod.models.limits import IMPORTED_IMAGE_GIB_MAX
@@ -59,7 +61,9 @@ class TaskOutputs:
         images: ImageStore,
         imported: ImportedImageStore,
         run_blocking: RunBlocking,
+        reserve: BuildReserve,
     ) -> None:
+        self._reserve = reserve
         self._directory = directory
         self._trash = trash
         self._images = images
@@ -133,7 +137,11 @@ class TaskOutputs:
     async def _assemble(self, handle: str, task: TaskDefinition) -> AssembledImage:
         output, scratch = self.output_directory(handle), self._new_directory(handle, "scratch")
         cancelled = threading.Event()
-        budget = WriteBudget(scratch, task.disk_mb or IMPORTED_IMAGE_GIB_MAX << 10, cancelled)
+        budget = WriteBudget(self._reserve, task.disk_mb or IMPORTED_IMAGE_GIB_MAX << 10, cancelled)
+        if self._reserve.spare_bytes() < budget.size_mb_max << 20:
+            with suppress(VolumeError):  # the budget still protects the reserve
+                size = await used_mb(output) << 20
+                await self._images.free_space(self._reserve.cleanup_bytes + size)
         assembly = ImageAssembly(output, scratch, task.domain, budget, self._imported)
         if task.output_image.oci_layout:
             found, config = await self._run_blocking(lambda: oci_layouts.read_image(output))

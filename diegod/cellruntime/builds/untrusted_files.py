@@ -6,36 +6,35 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 
-from diegod.cellruntime.images.image_copies import require_disk_space
+from diegod.cellruntime.builds.reserve import BuildReserve
+from diegod.cellruntime.images.image import ImageFault
 from diegod.cellruntime.images.kept_images import PIECE_BYTES
 from diegod.cellruntime.images.manifest import InvalidImageError
-
-_CHECK_DISK_EVERY_BYTES = 32 << 20
+from diegod.cellruntime.images.refusals import ImageAttemptError
 
 
 @dataclass
 class WriteBudget:
     """Limits the bytes that are stored for one image, and stops a thread that is cancelled."""
 
-    directory: Path
+    reserve: BuildReserve
     size_mb_max: int
     cancelled: threading.Event
     _spent: int = 0
-    _checked: int = 0
 
     def spend(self, size: int) -> None:
-        """Call this before writing. Raises InvalidImageError or ImageAttemptError."""
+        """Call this before writing. Raises InvalidImageError."""
         self._spent += size
         if self._spent > self.size_mb_max << 20:
             raise InvalidImageError(
                 f"the output is larger than {self.size_mb_max} MB: remove files, or raise disk_mb"
             )
-        if self._spent > self._checked:
-            require_disk_space(self.directory, size)
-            self._checked = self._spent + _CHECK_DISK_EVERY_BYTES
         self.check_cancelled()
+
+    def check_disk(self, size: int) -> None:
+        if self.reserve.spare_bytes() < size:
+            raise ImageAttemptError(ImageFault.NO_ROOM, self.reserve.reason)
 
     def check_cancelled(self) -> None:
         if self.cancelled.is_set():
@@ -59,6 +58,7 @@ def read_exactly(descriptor: int, size: int, budget: WriteBudget) -> Iterator[by
     budget.spend(size)
     while size:
         budget.check_cancelled()
+        budget.check_disk(size)  # each time, because others write to the disk too
         piece = os.read(descriptor, min(size, PIECE_BYTES))
         if not piece:
             raise InvalidImageError("a file was truncated while it was read")

@@ -213,6 +213,14 @@ class DiskOverrun:
 
 
 @value
+class DiskReserveReached:
+    """The container is a build, and is being killed because the disk is almost full."""
+
+    handle: str
+    reason: str
+
+
+@value
 class CutOff:
     """The cell cannot reach the cluster, so another container may be using this one's data."""
 
@@ -280,6 +288,7 @@ Event = (
     | Probed
     | SocketsRead
     | DiskOverrun
+    | DiskReserveReached
     | CutOff
     | StepFailed
 )

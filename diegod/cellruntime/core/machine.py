@@ -197,6 +197,12 @@ def _on_disk_overrun(s: CellState, event: e.DiskOverrun, now: float) -> None:
     ending.close(s, container, verdict, reason, stop_first=True)
 
 
+def _on_disk_reserve_reached(s: CellState, event: e.DiskReserveReached, now: float) -> None:
+    if container := s.in_state(event.handle, State.RUNNING):
+        verdict = tasks.failed_outcome(event.reason, Task.OUT_OF_DISK)
+        ending.close(s, container, verdict, event.reason)
+
+
 def _on_cut_off(s: CellState, event: e.CutOff, now: float) -> None:
     container = s.in_state(event.handle, State.RUNNING)
     if container is None or container.is_away or container.is_stopping or container.is_task:
@@ -308,6 +314,7 @@ _HANDLERS: dict[type[Any], _Handler] = {
     e.Probed: _on_probed,
     e.SocketsRead: _on_sockets_read,
     e.DiskOverrun: _on_disk_overrun,
+    e.DiskReserveReached: _on_disk_reserve_reached,
     e.CutOff: _on_cut_off,
     e.StepFailed: _on_step_failed,
 }

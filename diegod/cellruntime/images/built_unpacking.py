@@ -7,13 +7,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from diegod.cellruntime.images import base_sharing, image_config, tools, umoci
-from diegod.cellruntime.images.cache import ImageCache, ImageRecord, built_record
+from diegod.cellruntime.images.cache import BASE_NAME, ImageCache, ImageRecord, built_record
 from diegod.cellruntime.images.image import Image
 from diegod.cellruntime.images.kept_images import is_corrupt
 from diegod.cellruntime.images.layer_merging import move_into
 from diegod.cellruntime.images.manifest import ImageManifest
 from diegod.cellruntime.interfaces import RunBlocking
-from diegod.models.definitions import built_images
 
 
 @dataclass(frozen=True)
@@ -26,6 +25,8 @@ class BuiltImageUnpacking:
     run_blocking: RunBlocking
     #: Unpacks a layout into a rootfs, which may be a clone of a base. Returns the added bytes.
     extract: Callable[[Path, Path, Path | None], Awaitable[int]]
+    #: Frees disk space for unpacking layers of this size. Raises ImageAttemptError.
+    free_space: Callable[[int], Awaitable[None]]
 
     async def run(self, name: str) -> Image:
         """Raises ImageAttemptError or InvalidImageError. Awaits nothing once the image is added."""
@@ -35,9 +36,12 @@ class BuiltImageUnpacking:
             if self.manifest.base_layers:
                 base = await self._base()
                 self.cache.hold(holder, base)
+                top = self.manifest.layers[self.manifest.base_layers :]
+                await self.free_space(sum(layer.size for layer in top))
                 size = await self._over_clone(base, rootfs)
             if size is None:
                 await self.run_blocking(lambda: shutil.rmtree(rootfs, ignore_errors=True))
+                await self.free_space(self.manifest.size)
                 base, size = None, await self._with_umoci(0, rootfs, None)
             record = built_record(self.manifest, name, size, base)
             return self.cache.add(rootfs.parent, self.manifest.digest, record)
@@ -51,11 +55,12 @@ class BuiltImageUnpacking:
         names = frozenset(layer.digest.removeprefix("sha256:") for layer in layers)
         if base := self.cache.find_base(names, diff_ids):
             return base
+        await self.free_space(sum(layer.size for layer in layers))
         layout = self.bounds.folder / "base-layout"
         digest, config = base_sharing.write_partial_layout(layout, self.blobs, layers, diff_ids)
         rootfs = self._entry("base", config)
         size = await self.extract(layout, rootfs, None)
-        record = ImageRecord(size, names, f"{built_images.PREFIX}base", is_imported=True)
+        record = ImageRecord(size, names, BASE_NAME, is_imported=True)
         return self.cache.add(rootfs.parent, digest, record)
 
     async def _over_clone(self, base: Image, rootfs: Path) -> int | None:

@@ -32,11 +32,16 @@ from diegod.cellruntime.images.image import CachedImage, Image
 from diegod.cellruntime.images.manifest import DOCUMENT_BYTES_MAX, ImageManifest
 from diegod.cellruntime.images.tools import free_bytes, sync
 from diegod.cellruntime.interfaces import RunBlocking
+from diegod.models.cluster.disk_reserves import eviction_bytes
+from diegod.models.definitions import built_images
+from diegod.models.definitions.image_reference import without_digest
 from diegod.world import Clock
 from diegod.world.atomic_files import write_atomically
 
 _log = structlog.get_logger("images")
 
+#: The name of a base that was unpacked from the layers of a built image.
+BASE_NAME = f"{built_images.PREFIX}base"
 _SYNCED = "synced"
 _NAMES = "names"
 _NAMES_MAX = 100  # a user may give each identical build a new tag
@@ -78,6 +83,7 @@ def built_record(found: ImageManifest, name: str, size: int, base: Image | None)
 class _CacheEntry:
     image: Image
     record: ImageRecord
+    added_at: float
     used_at: float
     is_synced: bool
     names: list[str]  # the references that requested the image, oldest first
@@ -239,7 +245,7 @@ class ImageCache:
         `wanted` has the same meaning as in `trim`.
         """
         async with self._trimming:
-            blobs = await self._run_blocking(self._blob_sizes)
+            blobs = await self._run_blocking(self._blob_files)
             unheld = set(map(_hex, digests)).intersection(self._kept) - set(
                 self._holders_by_image()
             )
@@ -255,8 +261,9 @@ class ImageCache:
 
     async def disk_bytes(self) -> int:
         """Return the disk usage of the images and their blobs."""
-        blobs = await self._run_blocking(self._blob_sizes)
-        return sum(blobs.values()) + sum(kept.record.size for kept in self._kept.values())
+        blobs = await self._run_blocking(self._blob_files)
+        unpacked = sum(kept.record.size for kept in self._kept.values())
+        return unpacked + sum(file.st_size for file in blobs.values())
 
     async def settle(self) -> None:
         """Sync new images to disk, so that they survive a host crash."""
@@ -279,8 +286,29 @@ class ImageCache:
         async with self._trimming:
             await self._trim(needed_bytes, wanted)
 
-    async def _trim(self, needed_bytes: int, wanted: Collection[str]) -> None:
-        blobs = await self._run_blocking(self._blob_sizes)
+    async def evict_superseded(self, wanted: Collection[str]) -> None:
+        """Evict images whose names have newer images, long before the disk is full.
+
+        Otherwise, old base images would use the space that a database needs for its backups.
+        """
+        async with self._trimming:
+            needed_bytes = eviction_bytes(shutil.disk_usage(self._folder).total)
+            if free_bytes(self._folder) < needed_bytes:
+                await self._trim(needed_bytes, wanted, spares_newest=True)
+
+    def _newest(self) -> set[str]:
+        """Return the image that was added last for each name, and the bases of those."""
+        oldest_first = sorted(self._kept.items(), key=lambda item: item[1].added_at)
+        by_name = {without_digest(name): each for each, kept in oldest_first for name in kept.names}
+        newest = {each for name, each in by_name.items() if name != BASE_NAME}
+        return newest | {self._kept[each].record.base for each in newest}
+
+    async def _trim(
+        self, needed_bytes: int, wanted: Collection[str], *, spares_newest: bool = False
+    ) -> None:
+        files = await self._run_blocking(self._blob_files)
+        # Removing a blob frees nothing if a stored image has a hard link to it.
+        blobs = {each: file.st_size if file.st_nlink == 1 else 0 for each, file in files.items()}
         size = sum(blobs.values()) + sum(kept.record.size for kept in self._kept.values())
         excess = max(size - self._size_max, needed_bytes - free_bytes(self._folder))
         if excess > 0:
@@ -288,14 +316,17 @@ class ImageCache:
             removable = {
                 each: size
                 for each, size in blobs.items()
-                if each not in wanted and (not wanted or size > DOCUMENT_BYTES_MAX)
+                if each not in wanted and (not wanted or files[each].st_size > DOCUMENT_BYTES_MAX)
             }
-            doomed = [*self._evict(removable, excess)]
+            doomed = [*self._evict(removable, excess, self._newest() if spares_newest else ())]
             await self._run_blocking(lambda: _remove(doomed))
 
-    def _evict(self, blobs: Mapping[str, int], excess: int) -> Iterator[Path]:
+    def _evict(
+        self, blobs: Mapping[str, int], excess: int, spared: Collection[str]
+    ) -> Iterator[Path]:
         """Yields paths to delete, each already moved away so that no container can get it."""
-        unheld = sorted(set(self._kept) - set(self._holders_by_image()), key=self._eviction_order)
+        protected = {*self._holders_by_image(), *spared}
+        unheld = sorted(self._kept.keys() - protected, key=self._eviction_order)
         unwanted: set[str] = set()
         while True:
             for each in self._unreferenced(blobs) - unwanted:
@@ -326,9 +357,9 @@ class ImageCache:
             os.utime(self._folder / "ready" / hex_digest, (kept.used_at, kept.used_at))
             self._use(kept.record.base)
 
-    def _blob_sizes(self) -> dict[str, int]:
+    def _blob_files(self) -> dict[str, os.stat_result]:
         with suppress(FileNotFoundError), os.scandir(self.blobs / "sha256") as entries:
-            return {entry.name: entry.stat().st_size for entry in entries}
+            return {entry.name: entry.stat() for entry in entries}
         return {}
 
     def _remove_corrupt(self, blobs: Iterable[str]) -> bool:
@@ -386,6 +417,7 @@ class ImageCache:
                 fields.get("domain", ""),
                 fields.get("base", ""),
             ),
+            (folder / "record.json").stat().st_mtime,
             folder.stat().st_mtime,
             is_synced,
             _names(folder / _NAMES) or [name][: bool(name)],

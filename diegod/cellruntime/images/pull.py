@@ -49,7 +49,7 @@ class PullLimits:
     unpacked_bytes_max: int = 64 * _GIB
     unpacked_bytes_base: int = 4 * _GIB  # allowed for any download size
     unpacked_ratio_max: int = 100  # this multiple of the download size is allowed in addition
-    free_bytes_min: int = _GIB // 4  # reserved for the cell's own records
+    free_bytes_min: int = _GIB // 4  # reserved for volumes and the cell's own records
 
     def unpacked(self, fetched_bytes: int) -> int:
         by_ratio = self.unpacked_bytes_base + fetched_bytes * self.unpacked_ratio_max
@@ -197,7 +197,7 @@ class ActivePull:
     async def _fetch(self, source: ImageSource, found: ImageManifest, config: bytes) -> Image:
         cache, self._manifest = self._context.cache, found
         async with self._context.turns:
-            await self._free_space(found)
+            await self._free_space(found.size, found.size - self.bytes_done)
             sharing = await source.fetch(found, self._layout, cache.blobs)
             try:
                 return await self._unpack(found.digest, cache.blobs, config, sharing)
@@ -213,7 +213,9 @@ class ActivePull:
             raise refusals.damaged("it is a file layer, not an image")
         cache, self._manifest = self._context.cache, found.manifest
         async with self._context.turns:
-            await self._free_space(found.manifest)
+            missing = self.bytes_total - self.bytes_done if found.holders else 0
+            # A built image may need little space, because it shares the files of its base.
+            await self._free_space(missing if found.manifest.domain else self.bytes_total, missing)
             blobs = await copies.bring(found, cache.blobs, self._folder)
             config = _document(self._blob(found.manifest.config.digest, blobs))
             self._check_platform(config)
@@ -232,7 +234,14 @@ class ActivePull:
         context, limits = self._context, self._context.limits
         bounds = tools.Bounds(self._folder, limits.unpacked(found.size), limits.free_bytes_min)
         unpacking = BuiltImageUnpacking(
-            found, config, blobs, context.cache, bounds, context.run_blocking, self._extract
+            found,
+            config,
+            blobs,
+            context.cache,
+            bounds,
+            context.run_blocking,
+            self._extract,
+            self._free_space,
         )
         return await unpacking.run(self._rootfs)
 
@@ -280,13 +289,15 @@ class ActivePull:
         found = manifest.read(await self._context.skopeo.file_manifest(self._rootfs))
         return found if isinstance(found, ImageIndex) else None
 
-    async def _free_space(self, found: ImageManifest) -> None:
-        """Frees space for three times the download's size, and requires at least its size."""
-        missing = found.size - self.bytes_done
+    async def _free_space(self, packed: int, missing: int = 0) -> None:
+        """Frees space to download `missing` bytes, and to unpack layers of `packed` bytes.
+
+        It tries to free three times the size of the layers, and requires at least their size.
+        """
         spare = self._context.limits.free_bytes_min
-        await self._context.free_space(missing + 3 * found.size + spare)
-        if (free := tools.free_bytes(self._folder)) < missing + found.size + spare:
-            raise refusals.no_disk_space(missing + found.size + spare, free)
+        await self._context.free_space(missing + 3 * packed + spare)
+        if (free := tools.free_bytes(self._folder)) < missing + packed + spare:
+            raise refusals.no_disk_space(missing + packed + spare, free)
 
     async def _unpack(
         self,

@@ -74,7 +74,7 @@ _PATTERNS = (
     _pattern(
         r"no space left on device|disk quota exceeded",
         ImageFault.NO_ROOM,
-        "the cell's disk is full: free up disk space on the cell (see diegod df)",
+        "the cell's disk is full: free up disk space on the cell (see diegod df), or enlarge it",
     ),
     _pattern(
         r"no image found in (manifest list|image index) for",
@@ -218,7 +218,8 @@ def wrong_platform(here: Platform, offered: Iterable[Platform]) -> ImageAttemptE
 def no_disk_space(needed_bytes: int, free_bytes: int) -> ImageAttemptError:
     why = (
         f"the image needs {_format_size(needed_bytes)} of disk space, but only"
-        f" {_format_size(free_bytes)} is free: free up disk space on the cell (see diegod df)"
+        f" {_format_size(free_bytes)} is free: free up disk space on the cell (see diegod df), or"
+        " enlarge its disk"
     )
     return ImageAttemptError(ImageFault.NO_ROOM, why)
 

@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 import structlog
 
 from diegod.cellruntime.concurrency.blocking_calls import BlockingCalls
+from diegod.cellruntime.disk.disk_gc import FreesSpace
 from diegod.cellruntime.images import platform, refusals, tools
 from diegod.cellruntime.images.backoff import Backoff
 from diegod.cellruntime.images.cache import ImageCache, ImageRecord
@@ -50,6 +51,7 @@ _RESOLVE_S_MAX = 12.0  # a user is waiting for this request from the BBS
 _ANSWER_S_MAX = 5.0  # the timeout for a registry that sends no data
 _PAUSES_S = (1.0, 5.0, 15.0)  # delays between attempts
 _AT_ONCE = 4
+_TRIM_EVERY_S = 60.0  # volumes grow without a change to the images
 
 
 @dataclass
@@ -110,6 +112,7 @@ class ImageStore:
         self._files: dict[str, tuple[object, str]] = {}  # rootfs -> (file identity, digest)
         self._tasks: set[asyncio.Task[Any]] = set()
         self._has_changed = asyncio.Event()
+        self._cleaners: list[FreesSpace] = []
 
     @property
     def blobs(self) -> Path:
@@ -209,8 +212,10 @@ class ImageStore:
 
     async def remove(self, digests: Collection[str]) -> None:
         """Remove the given images, except those that a container uses."""
-        wanted = [digest for each in self._pulls.values() for digest in each.pull.wanted()]
-        await self._cache.remove(digests, wanted)
+        await self._cache.remove(digests, self._wanted_blobs())
+
+    def _wanted_blobs(self) -> list[str]:
+        return [digest for each in self._pulls.values() for digest in each.pull.wanted()]
 
     async def _digest(self, rootfs: str, named: RegistryImage) -> str:
         """Look up the image's digest. Retry only once, because a user is waiting."""
@@ -297,15 +302,24 @@ class ImageStore:
                 await asyncio.sleep(pause_s)
         raise AssertionError("the last try has no pause")
 
+    def add_cleaner(self, cleaner: FreesSpace) -> None:
+        """Add a cache that `free_space` also deletes from, if evicting images is not enough."""
+        self._cleaners.append(cleaner)
+
     async def free_space(self, needed_bytes: int) -> None:
-        wanted = [digest for each in self._pulls.values() for digest in each.pull.wanted()]
-        await self._cache.trim(needed_bytes, wanted)
+        await self._cache.trim(needed_bytes, self._wanted_blobs())
+        for cleaner in self._cleaners:
+            if tools.free_bytes(self._cache.work) < needed_bytes:
+                await cleaner(needed_bytes)
 
     async def _keep_trimming(self) -> None:
         while True:
-            await self._has_changed.wait()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_TRIM_EVERY_S):
+                    await self._has_changed.wait()
             self._has_changed.clear()
             try:
+                await self._cache.evict_superseded(self._wanted_blobs())
                 await self.free_space(0)
                 await self._cache.settle()
             except OSError as error:

@@ -42,6 +42,7 @@ from diegod.cellruntime.volumes.replication.service import VolumeReplicaService
 from diegod.cellruntime.volumes.unsaved_data import UnsavedData
 from diegod.config.schema import Settings
 from diegod.contracts.backend import BackendError, ContainerBackend
+from diegod.models.cluster.disk_reserves import build_reserve_bytes
 from diegod.node.cell_parts.actions import make_actions, make_uploads
 from diegod.node.cell_parts.description import (
     cell_data_directory,
@@ -124,7 +125,10 @@ class AssembledCell:
             self.settings, data, clock, _in_thread, logins_of(self.bbs), copies, peers, live
         )
         self._layers = LayerStore(data / "layers", copies, clock, _in_thread, boot_id())
-        self._builds = CellBuilds(data / "builds", self._images, self._imported, clock, _in_thread)
+        reserve_bytes = build_reserve_bytes(self.settings.cell.min_free_disk_mb)
+        self._builds = CellBuilds(
+            data / "builds", self._images, self._imported, clock, _in_thread, reserve_bytes
+        )
 
     def _add_volumes(self) -> None:
         self._volume_records = records = VolumesOfBbs(self.client, self.bbs, self._incarnation)

@@ -6,11 +6,13 @@ from diegod.cellruntime.images.image import ImageFault
 from diegod.cellruntime.images.image_copies import ImageCopies
 from diegod.cellruntime.images.logins import Login, Logins, no_logins
 from diegod.cellruntime.images.peers import PeerCells
+from diegod.cellruntime.images.pull import PullLimits
 from diegod.cellruntime.images.refusals import ImageAttemptError
 from diegod.cellruntime.images.settings import ImageSettings
 from diegod.cellruntime.images.store import ImageStore
 from diegod.cellruntime.interfaces import RunBlocking
 from diegod.config.schema import Settings
+from diegod.models.cluster.disk_reserves import pull_reserve_bytes
 from diegod.models.errors import DomainError, Reason
 from diegod.process.live_value import LiveValue
 from diegod.rpc.ring import RingClient
@@ -43,8 +45,16 @@ def make_images(
 
     if live is not None:
         live.on_change(update_registries)
+    limits = PullLimits(free_bytes_min=pull_reserve_bytes(settings.cell.min_free_disk_mb))
     return ImageStore(
-        data / "images", given, clock, run_blocking, logins, copies=copies, peers=peers
+        data / "images",
+        given,
+        clock,
+        run_blocking,
+        logins,
+        limits=limits,
+        copies=copies,
+        peers=peers,
     )
 
 

@@ -78,7 +78,7 @@ CAPABILITIES = Capabilities(
     rootfs=True,
     limits=True,
     options=frozenset(each.name for each in fields(ContainerOptions))
-    - {"user_namespace", "egress"},
+    - {"user_namespace", "egress", "deny_preallocation"},
     secrets=frozenset({"secret_variables", "secret_files"}),
     mounts=frozenset(
         {"subpath", "no_copy", "tmpfs_access", "descriptor", "chown_if_empty", "image_volumes"}

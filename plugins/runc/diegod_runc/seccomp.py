@@ -5,6 +5,7 @@ runc needs only the applicable rules. A profile that is already in runc's format
 This module does no I/O.
 """
 
+import errno
 import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
@@ -45,6 +46,16 @@ def resolve(
         _rule(rule) for rule in profile.get("syscalls") or () if _applies(rule, held, arch, version)
     ]
     return resolved
+
+
+def without_call(resolved: Mapping[str, Any], name: str) -> dict[str, Any]:
+    """Return a filter in which the system call fails as unsupported, so that programs fall back."""
+    rules = (
+        {**rule, "names": [each for each in rule["names"] if each != name]}
+        for rule in resolved["syscalls"]
+    )
+    denial = {"names": [name], "action": "SCMP_ACT_ERRNO", "errnoRet": errno.EOPNOTSUPP}
+    return {**resolved, "syscalls": [*(rule for rule in rules if rule["names"]), denial]}
 
 
 def _architectures(profile: Mapping[str, Any], native: str) -> list[str]:

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from diegod.contracts.backend import DEFAULT_CAPABILITIES, BackendError
 
-from diegod_runc.seccomp import Kernel, resolve
+from diegod_runc.seccomp import Kernel, resolve, without_call
 from diegod_runc.seccomp_profile import profile
 
 PC = Kernel("x86_64", "6.1.0-18-amd64")
@@ -99,3 +99,9 @@ def test_seccomp_setting_loads_a_profile_file_or_no_profile_if_unconfined(tmp_pa
     (tmp_path / "mine.json").write_text(json.dumps(mine))
     assert profile(str(tmp_path / "mine.json")) == mine
     assert profile("unconfined") is None
+
+
+def test_a_removed_call_fails_as_unsupported() -> None:
+    given = {"syscalls": [rule("fallocate"), {**rule("read"), "names": ["fallocate", "read"]}]}
+    denial = {"names": ["fallocate"], "action": "SCMP_ACT_ERRNO", "errnoRet": 95}
+    assert without_call(given, "fallocate") == {"syscalls": [rule("read"), denial]}

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from diegod.cellruntime.builds.outputs import TaskOutputs
+from diegod.cellruntime.builds.reserve import BuildReserve
 from diegod.cellruntime.builds.trash import Trash
 from diegod.cellruntime.images import base_sharing, umoci
 from diegod.cellruntime.images.image import ImageError
@@ -41,7 +42,12 @@ class Cells:
     def restart(self):
         self.trash = Trash(self.directory / "trash")
         self.outputs = TaskOutputs(
-            self.directory / "outputs", self.trash, self.images, self.imported, asyncio.to_thread
+            self.directory / "outputs",
+            self.trash,
+            self.images,
+            self.imported,
+            asyncio.to_thread,
+            BuildReserve(self.directory, 0),
         )
         self.outputs.open(["task"])
 

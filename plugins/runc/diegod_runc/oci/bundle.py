@@ -108,6 +108,8 @@ def config(spec: ContainerSpec, identity: ProcessUser, place: Place, host: Host)
     if host.seccomp is not None and not privileged:
         bounds = program["capabilities"]["bounding"]
         linux["seccomp"] = host.filter_for(frozenset(bounds))
+        if spec.options.deny_preallocation:
+            linux["seccomp"] = seccomp.without_call(linux["seccomp"], "fallocate")
     if place.userns is not None:
         linux |= {"uidMappings": [place.ids], "gidMappings": [place.ids]}
     return {

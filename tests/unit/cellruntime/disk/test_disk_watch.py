@@ -47,3 +47,13 @@ def test_a_task_over_its_disk_limit_is_stopped_and_fails() -> None:
     play.feed(e.Recorded(T, record.phase))
     assert play.state(T) == State.STOPPING
     assert not play.instructions(e.DiskOverrun(T, 140)), "once is enough"
+
+
+def test_a_build_that_is_killed_at_the_disk_reserve_fails_with_that_reason() -> None:
+    play = Play()
+    play.task_running()
+    out = play.instructions(e.DiskReserveReached(T, "why"))
+    [record] = [step.record for step in out if isinstance(step, i.WriteRecord)]
+    assert record.verdict is not None
+    assert (record.verdict.failure, record.verdict.reason) == (Task.OUT_OF_DISK, "why")
+    assert not play.instructions(e.DiskReserveReached(T, "why")), "once is enough"

@@ -2,11 +2,13 @@
 
 import asyncio
 import json
+import os
 from pathlib import Path
 
 import pytest
 
-from diegod.cellruntime.images.cache import ImageCache, ImageRecord
+from diegod.cellruntime.images import cache as cache_module
+from diegod.cellruntime.images.cache import BASE_NAME, ImageCache, ImageRecord
 from diegod.cellruntime.images.image import Image
 
 MIB = 1 << 20
@@ -181,3 +183,33 @@ async def test_an_image_retains_the_names_by_which_it_was_requested(tmp_path: Pa
     }
     names = {each.digest[7]: each.names for each in again.images()}
     assert names == {"a": (), "b": ("docker://app:1", "docker://app:2")}
+
+
+async def test_a_blob_that_a_stored_image_links_to_frees_no_space(
+    shelf: Shelf, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cache = await shelf.opened()
+    for letter in "abc":
+        await shelf.add(letter, 1, name := shelf.blob(letter, 1))
+        os.link(cache.blobs / "sha256" / name, tmp_path / name)
+    monkeypatch.setattr(cache_module, "free_bytes", lambda _: 0)
+    await cache.trim(2 * MIB)
+    assert [each.digest for each in cache.images()] == [digest("c")]
+
+
+@pytest.mark.parametrize(("free_bytes", "left"), [(0, "bdef"), (1 << 50, "abcdefg")])
+async def test_superseded_images_are_evicted_before_the_disk_is_full(
+    shelf: Shelf, monkeypatch: pytest.MonkeyPatch, free_bytes: int, left: str
+) -> None:
+    cache, names = await shelf.opened(), ["python"] * 4 + ["app", "nginx", BASE_NAME]
+    for number, (letter, name) in enumerate(zip("abcdefg", names, strict=True)):
+        (made := cache.work / letter).mkdir()
+        (made / "config.json").write_text("{}")
+        rootfs = name if name == BASE_NAME else f"docker://{name}@{digest(letter)}"
+        record = ImageRecord(MIB, (), rootfs, base="b" * 64 if name == "app" else "")
+        image = cache.add(made, digest(letter), record)
+        os.utime(image.root.with_name("record.json"), (number, number))
+    cache = await shelf.opened()
+    monkeypatch.setattr(cache_module, "free_bytes", lambda _: free_bytes)
+    await cache.evict_superseded(())
+    assert sorted(each.digest for each in cache.images()) == [*map(digest, left)]
