@@ -26,7 +26,7 @@ _FUNCTIONS = {
     "many_services_full": "many_services.run_full_size",
 }
 #: These sections have their own arguments, so they run alone.
-_PROGRAMS = ("compare", "bbs")
+_PROGRAMS = ("compare", "bbs", "disk_year")
 #: Rough durations on two cores. Other sections take at most `_SHORT_MINUTES`.
 _MINUTES = {
     "scale": 5,
@@ -51,6 +51,7 @@ _MINUTES = {
     "slices": 5,
     "compare": 14,
     "bbs": 20,
+    "disk_year": 25,
 }
 _SHORT_MINUTES = 2
 

@@ -106,7 +106,7 @@ def minimal_push_cluster(directory: Path, cells: int = 2, **environ: str) -> Ite
     add_debs()
     with registry.running(directory / "mirror") as mirror:
         settings = cluster_settings(directory, mirror)
-        terminal = new_terminal(directory / "home").with_environ(**settings, **environ)
+        terminal = new_terminal(directory / "home").with_environ(**settings | environ)
         with dev_cluster(terminal, "runc", "--cells", str(cells)) as dev:
             port = int(re.findall(r"NAME\.localhost:(\d+)", dev.output)[0])
             cluster = PushCluster(dev, mirror, port, directory / "sources")
