@@ -292,9 +292,10 @@ def _report(error: Exception, invocation: Invocation) -> int:
     if isinstance(error, errors.EXPECTED):
         return _failed(as_cli_error(error), invocation)
     if isinstance(error, ModuleNotFoundError) and error.name == "lmdb":
-        fix = "Run it on a server, or install a C compiler and run: pipx inject diegod lmdb"
-        message = f"this command needs the Python package lmdb. {fix} (or: pip install lmdb)"
-        return _failed(CliError(message), invocation)
+        from diegod.plugins.installation import install_command
+
+        fix = f"Run it on a server, or install a C compiler and run: {install_command('lmdb')}"
+        return _failed(CliError(f"this command needs the Python package lmdb. {fix}"), invocation)
     # A bug: print one line, and how to get the details.
     cause = f"{type(error).__name__}: {error}"
     message = f"internal error ({cause}). Run the command again with --debug for a traceback"

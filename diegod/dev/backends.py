@@ -4,6 +4,7 @@ import sys
 from dataclasses import dataclass
 
 from diegod.node.plugins import load_all_plugins
+from diegod.plugins.installation import dev_cluster_fix
 from diegod.process.statuses import WRONG_USAGE, StartError
 
 
@@ -18,21 +19,19 @@ def choose(wanted: str) -> Choice:
     """Return the named backend, or this host's best one with the reason if it is not runc."""
     if wanted != "auto":
         return _named(wanted)
-    lacking = _runc_problem()
-    if not lacking:
+    if load_all_plugins().lacks_backend("runc"):
+        note = f"running without containers. {dev_cluster_fix()}"
+    elif lacking := _runc_problem():
+        note = f"running without containers: {lacking}. {dev_cluster_fix()}"
+    else:
         return _named("runc")
-    return Choice(
-        "exec",
-        "exec: plain processes, NO isolation",
-        note=f"running without containers: {lacking}. Check the host with diegod doctor, or run "
-        "as root: sudo diegod dev",
-    )
+    return Choice("exec", "exec: plain processes, NO isolation", note)
 
 
 def _named(name: str) -> Choice:
     plugins = load_all_plugins()
     if name not in plugins.backends:
-        raise StartError(f"{plugins.why_not('backend', name)}.", WRONG_USAGE)
+        raise StartError(plugins.why_not("backend", name), WRONG_USAGE)
     if name == "exec":
         return Choice(name, "exec: plain processes, NO isolation")
     return Choice(name, name)

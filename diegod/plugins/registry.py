@@ -1,6 +1,6 @@
 """The plugin registry: the state of each plugin, and the reason if it cannot be used.
 
-Pure: it validates records and imports no plugin code. Does not belong here: discovering plugins and
+It validates records and imports no plugin code. Does not belong here: discovering plugins and
 calling their hooks (`manager`).
 """
 
@@ -12,6 +12,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, TypeVar
 
 from diegod.contracts import INTERFACE_MINOR, INTERFACE_VERSION
+from diegod.plugins.installation import SEPARATE_BACKENDS, backend_fix
 from diegod.plugins.types import (
     BackendPlugin,
     BuilderPlugin,
@@ -44,8 +45,6 @@ KINDS: Mapping[type[PluginRecord], str] = MappingProxyType(
 
 _VERSION = re.compile(r"(\d{1,9})(?:\.(\d{1,9}))?")
 _NAME = re.compile(r"[a-z][a-z0-9_-]{0,63}")
-#: The package names of this project's backends that are installed separately.
-PACKAGES = {"runc": "diegod-runc", "docker": "diegod-docker", "windows_hcs": "diegod-windows-hcs"}
 #: Plugins could use these names before they were built in, so an installed one takes precedence.
 _REPLACEABLE = {("builder", name) for name in ("go", "java", "php", "ruby", "rust")}
 
@@ -108,18 +107,23 @@ class Plugins:
         ready = [each for each in self.entries if each.state is PluginState.READY]
         return any((each.kind, each.name) == (kind, name) for each in ready)
 
+    def lacks_backend(self, name: str) -> bool:
+        """Return whether this is one of the project's own backends, and it is not installed."""
+        broken = {e.name.removeprefix("diegod_") for e in self.entries if e.kind == "plugin"}
+        backends = {e.name for e in self.entries if e.kind == "backend"}
+        return name in SEPARATE_BACKENDS and name not in backends | broken
+
     def why_not(self, kind: str, name: str) -> str:
         """Return a one-line error message for a plugin that is missing or cannot be used."""
         for entry in self.entries:
-            if (entry.kind, entry.name) == (kind, name) and entry.reason:
+            if entry.kind in (kind, "plugin") and entry.name == name and entry.reason:
                 return (
                     f"{kind} {name} ({entry.source}) is"
                     f" {_STATE_WORDS.get(entry.state, entry.state)}: {entry.reason}"
                 )
         known = [e.name for e in self.entries if e.kind == kind and e.state is PluginState.READY]
-        package = PACKAGES.get(name, "") if kind == "backend" else ""
-        if package:
-            return f"{kind} {name} is not installed: install the package {package}"
+        if kind == "backend" and self.lacks_backend(name):
+            return f"{kind} {name} is not installed. {backend_fix(name)}"
         return f"{kind} {name} not found; available: {', '.join(known) or 'none'}"
 
     def health_check(self, check: "Check") -> "HealthCheck":

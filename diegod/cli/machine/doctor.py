@@ -149,16 +149,13 @@ def _units() -> Iterator[Row]:
 def _backends() -> Iterator[Row]:
     from diegod.node.plugins import load_all_plugins
     from diegod.plugins import PluginState
+    from diegod.plugins.installation import backend_fix
 
     plugins = load_all_plugins()
     is_isolating = any(name != "exec" for name in plugins.backends)
-    if sys.platform == "linux" and not is_isolating:
+    if sys.platform == "linux" and not is_isolating and plugins.lacks_backend("runc"):
         why = "without it, workloads run as plain processes with no isolation"
-        cure = (
-            "install the package diegod-runc in the same environment as diegod (see Install in "
-            "README.md)"
-        )
-        yield Row("backend runc", "LACKING", plugins.why_not("backend", "runc"), why, cure)
+        yield Row("backend runc", "LACKING", "it is not installed", why, backend_fix("runc"))
     asked = {
         entry.name: [*_asked(f"{entry.kind} {entry.name}", entry.name)]
         for entry in plugins.entries

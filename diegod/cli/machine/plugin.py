@@ -198,6 +198,8 @@ def _one(plugins: "Plugins", name: str, kind: str) -> PluginEntry:
         raise CliError(
             f"several plugins have this name. Specify --kind {' or --kind '.join(kinds)}", USAGE
         )
+    if not found and plugins.lacks_backend(name):
+        raise CliError(plugins.why_not("backend", name), NOT_FOUND)
     if not found:
         near = closest(name, [each.name for each in plugins.entries])
         hint = f"; did you mean {near}?" if near else ". List the plugins with: diegod plugin ls"

@@ -9,6 +9,7 @@ from diegod.models.errors import Reason
 from diegod.models.network.routes import claims
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation import admission
+from diegod.plugins.installation import dev_cluster_fix
 from diegod.v1.definition_pb2 import LrpDefinition, SecretReference
 from diegod.v1.record_pb2 import DesiredLrp
 
@@ -27,7 +28,7 @@ async def check_cells_run_images(client: "Client") -> None:
         raise DeployError(
             Reason.IMAGE_NOT_AVAILABLE,
             f"a pushed app is an image, but the backend of the cells ({backends}) runs no images. "
-            "Use the runc backend, which needs root, or docker. For a dev cluster: sudo diegod dev",
+            f"Use the backend runc or docker. {dev_cluster_fix()}",
         )
 
 

@@ -66,7 +66,7 @@ def _make_backend(name: str, settings: Settings, owner: Owner) -> ContainerBacke
     plugins = load_all_plugins()
     record = plugins.backends.get(name)
     if record is None:
-        raise StartError(plugins.why_not("backend", name) + ".", PERMANENT_FAILURE)
+        raise StartError(plugins.why_not("backend", name), PERMANENT_FAILURE)
     return record.factory(
         owner, cell_data_directory(settings) / name, backend_settings(name, settings)
     )

@@ -33,5 +33,5 @@ def test_a_command_that_needs_lmdb_names_the_fix(tmp_path):
     command = [sys.executable, "-c", _WITHOUT_LMDB, "dev", "--data", tmp_path / "dev"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=100)
     assert done.returncode == 1
-    assert "pipx inject diegod lmdb" in done.stderr
+    assert f"run: {sys.executable} -m pip install lmdb\n" in done.stderr
     assert not (tmp_path / "dev").exists()

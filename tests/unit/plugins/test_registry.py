@@ -4,7 +4,14 @@ import pytest
 
 from diegod.cellruntime.checks.tcp import make_tcp_check
 from diegod.contracts.check import HealthCheck
-from diegod.plugins.registry import Plugins, PluginSource, PluginState, judged, registry
+from diegod.plugins.registry import (
+    PluginEntry,
+    Plugins,
+    PluginSource,
+    PluginState,
+    judged,
+    registry,
+)
 from diegod.plugins.types import BackendPlugin, CheckPlugin
 from diegod.v1.definition_pb2 import Check, CommandCheck, PluginCheck, TcpCheck
 
@@ -48,10 +55,15 @@ def test_a_backend_that_is_not_in_this_release_is_unavailable() -> None:
 def test_the_error_for_an_unknown_plugin_lists_the_available_ones() -> None:
     plugins = only(backend())
     assert plugins.why_not("backend", "rnuc") == "backend rnuc not found; available: acme"
-    assert plugins.why_not("backend", "runc") == (
-        "backend runc is not installed: install the package diegod-runc"
-    )
+    assert plugins.why_not("backend", "runc").startswith("backend runc is not installed. To add")
     assert plugins.why_not("check", "tcp") == "check tcp not found; available: none"
+
+
+def test_a_backend_that_fails_to_import_is_not_reported_as_missing() -> None:
+    source = PluginSource("diegod-runc", "1.0", "")
+    plugins = registry([PluginEntry("plugin", "runc", source, PluginState.BROKEN, "import failed")])
+    assert not plugins.lacks_backend("runc")
+    assert plugins.why_not("backend", "runc").endswith("(diegod-runc 1.0) is broken: import failed")
 
 
 def test_plugins_of_different_kinds_may_share_a_name() -> None:

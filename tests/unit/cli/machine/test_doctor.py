@@ -81,7 +81,7 @@ def test_doctor_fails_without_a_container_backend(
     assert result.status == 1
     row, *_ = [json.loads(line) for line in result.text.splitlines()][1:]
     assert (row["check"], row["state"]) == ("backend runc", "LACKING")
-    assert "diegod-runc" in row["cure"]
+    assert row["cure"].endswith("/plugins/runc")
 
 
 def doctor_with(
