@@ -48,7 +48,7 @@ make_python() {
 make_packages() {
     awk -v names="$(wanted)" '
         BEGIN { split(names, listed, " "); for (i in listed) is_wanted[listed[i]] = 1 }
-        /^[a-z]/ { split($1, pin, "=="); keep = pin[1] in is_wanted && !/python_full_version >=/; sub(/ ; .*\\$/, " \\") }
+        /^[a-z]/ { split($1, pin, "=="); keep = pin[1] in is_wanted && !/python_full_version >=|== .darwin./; sub(/ ; .*\\$/, " \\") }
         keep' requirements.lock >"$TARGET/packages.lock"
     .venv/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes \
         --platform win_amd64 --python-version 3.11 --only-binary=:all: \

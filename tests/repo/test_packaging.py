@@ -4,7 +4,7 @@ import ast
 import re
 import sys
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import cache
 from importlib.metadata import distribution, packages_distributions
 from pathlib import Path
@@ -43,22 +43,45 @@ def project(path: Path) -> dict[str, Any]:
 
 
 def pins() -> dict[str, list[Version]]:
-    """Return each package's locked versions. There are several if they depend on the Python."""
+    """Return each package's locked versions. There are several if they depend on the computer."""
     found: dict[str, list[Version]] = {}
     for name, version in re.findall(r"^([\w.-]+)==([^\s;]+)", lock.LOCK.read_text(), re.MULTILINE):
         found.setdefault(canonicalize_name(name), []).append(Version(version))
     return found
 
 
-def test_the_lock_file_has_every_requirement_of_the_projects() -> None:
-    pinned = pins()
+def applying(lines: Iterable[str], system: str, machine: str, python: str) -> list[Requirement]:
+    """Return the requirements whose markers select this computer."""
+    target = {"sys_platform": system, "platform_machine": machine}
+    target |= {"python_version": python, "python_full_version": f"{python}.0"}
+    return [x for x in map(Requirement, lines) if x.marker is None or x.marker.evaluate(target)]
+
+
+@pytest.mark.parametrize("python", ["3.11", "3.13"])
+@pytest.mark.parametrize(
+    ("system", "machine"), [("linux", "x86_64"), ("linux", "aarch64"), ("darwin", "x86_64")]
+)
+def test_the_lock_file_has_every_requirement_of_the_projects(
+    system: str, machine: str, python: str
+) -> None:
+    lines = re.findall(r"^([\w.-]+==.*) \\$", lock.LOCK.read_text(), re.MULTILINE)
+    locked = applying(lines, system, machine, python)
+    pinned = {each.name: str(each.specifier).removeprefix("==") for each in locked}
     missing = [
         asked
-        for asked in lock.direct_requirements(tree.ROOT)
-        if not pinned.get(canonicalize_name(Requirement(asked).name))
-        or not all(v in Requirement(asked).specifier for v in pinned[_name(asked)])
+        for asked in applying(lock.direct_requirements(tree.ROOT), system, machine, python)
+        if (name := canonicalize_name(asked.name)) not in pinned
+        or pinned[name] not in asked.specifier
     ]
     assert missing == [], "run tools/lock.py"
+
+
+@pytest.mark.parametrize("machine", ["x86_64", "arm64"])
+def test_only_intel_macs_stay_on_the_last_cryptography_with_a_wheel_for_them(machine: str) -> None:
+    """tests/cluster/clients/test_installers.py checks all wheels against the package index."""
+    needed = applying(lock.direct_requirements(tree.ROOT), "darwin", machine, "3.13")
+    allows_49 = all("49.0" in each.specifier for each in needed if each.name == "cryptography")
+    assert allows_49 == (machine == "arm64")
 
 
 def _name(requirement: str) -> str:
