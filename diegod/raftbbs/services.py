@@ -14,6 +14,7 @@ from diegod.raftbbs.api.auth.users import UserService
 from diegod.raftbbs.api.cluster.audit import AuditService
 from diegod.raftbbs.api.cluster.backup import BackupService
 from diegod.raftbbs.api.cluster.cells import CellService
+from diegod.raftbbs.api.cluster.certificate_retries import CertificateRetries
 from diegod.raftbbs.api.cluster.dashboard_settings import GetIngress
 from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.cluster.ingress import IngressService
@@ -162,6 +163,7 @@ class MemberServices:
             PROBE: probes.on_probe,
             **traffic.handlers(),
             **ingress.handlers(),
+            **CertificateRetries(MemberHandle(member), ingress.get, clock.wall).handlers(),
             **LoadService(MemberHandle(member), dialer, traffic, ingress).handlers(),
             **self._routers.handlers(),
             **AccessLogRelay(MemberHandle(member), self._routers).handlers(),

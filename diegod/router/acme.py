@@ -17,8 +17,10 @@ from diegod.internal.v1.ring_pb2 import SharedCertificate
 from diegod.models.errors import DomainError
 from diegod.router.https.needs import HostNames
 from diegod.router.https.plan import (
+    QUICK_FAILURES,
     AcmePolicy,
     PlannedOrder,
+    earliest_retry_s,
     plan_orders,
     renewal_time,
     retry_delay_s,
@@ -193,7 +195,7 @@ class AcmeCertificates:
     async def _claim(self, planned: PlannedOrder, now: float) -> bool:
         order = planned.stored
         until_s = now + self._authority.timeout_s(order.hostname) + _STORE_WITHIN_S
-        values = {**self._identity(order), "not_before": b"%d" % until_s}
+        values = {**self._identity(order), "not_before": b"%d" % until_s, "retry_from": b""}
         if planned.is_automatic and not order.version:
             values["automatic_since"] = b"%d" % now
         is_claimed = await self._update(order, values)
@@ -217,8 +219,11 @@ class AcmeCertificates:
             _log.warning(
                 "certificate.order_failed", hostname=order.hostname, why=str(error), again_s=delay_s
             )
+            failed_at_s = (*order.failed_at_s, int(self._clock.wall()))[-QUICK_FAILURES:]
             return {
                 "not_before": b"%d" % (self._clock.wall() + delay_s),
+                "failed_at": b" ".join(b"%d" % each for each in failed_at_s),
+                "retry_from": b"%d" % earliest_retry_s(failed_at_s),  # for RetryCertificates
                 "problem": str(error).encode(),
                 "failures": b"%d" % (order.failures + 1),
             }

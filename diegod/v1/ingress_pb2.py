@@ -26,7 +26,7 @@ from diegod.v1 import history_pb2 as diegod_dot_v1_dot_history__pb2
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17\x64iegod/v1/ingress.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/history.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x13\n\x11GetIngressRequest\"\x88\x02\n\x0fGetIngressReply\x12)\n\x07routers\x18\x01 \x03(\x0b\x32\x18.diegod.v1.IngressRouter\x12\x33\n\x0c\x63\x65rtificates\x18\x02 \x03(\x0b\x32\x1d.diegod.v1.IngressCertificate\x12\x12\n\nis_partial\x18\x03 \x01(\x08\x12\x1a\n\x12\x65\x61rlier_router_ids\x18\x04 \x03(\t\x12\x36\n\x12\x66loating_addresses\x18\n \x03(\x0b\x32\x1a.diegod.v1.FloatingAddress\x12-\n\rfailing_sites\x18\x0b \x03(\x0b\x32\x16.diegod.v1.FailingSite\"J\n\x0f\x46loatingAddress\x12\x0f\n\x07\x61\x64\x64ress\x18\x01 \x01(\t\x12\x12\n\nholder_ids\x18\x02 \x03(\t\x12\x12\n\nrouter_ids\x18\x03 \x03(\t\"\x87\x03\n\rIngressRouter\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x14\n\x0cis_reporting\x18\x02 \x01(\x08\x12/\n\x0breported_at\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0f\n\x07version\x18\x04 \x01(\t\x12\x10\n\x08\x66\x65\x61tures\x18\x05 \x03(\t\x12*\n\x08problems\x18\x06 \x03(\x0b\x32\x18.diegod.v1.RouterProblem\x12\x0e\n\x06\x64omain\x18\x07 \x01(\t\x12\x11\n\thttp_port\x18\x08 \x01(\r\x12\x12\n\nhttps_port\x18\t \x01(\r\x12\x13\n\x0b\x61\x63me_server\x18\n \x01(\t\x12\x1b\n\x13unsupported_options\x18\x0b \x03(\t\x12/\n\x06naming\x18\x0c \x01(\x0e\x32\x1f.diegod.v1.IngressRouter.Naming\"5\n\x06Naming\x12\x07\n\x03\x41LL\x10\x00\x12\x12\n\x0eUNLESS_PRIVATE\x10\x01\x12\x0e\n\nON_REQUEST\x10\x02\"@\n\rRouterProblem\x12\x0c\n\x04part\x18\x01 \x01(\t\x12\x0f\n\x07message\x18\x02 \x01(\t\x12\x10\n\x08hostname\x18\x03 \x01(\t\"\xbf\x04\n\x12IngressCertificate\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x34\n\x06source\x18\x02 \x01(\x0e\x32$.diegod.v1.IngressCertificate.Source\x12\x32\n\x05state\x18\x03 \x01(\x0e\x32#.diegod.v1.IngressCertificate.State\x12\x11\n\thostnames\x18\x04 \x03(\t\x12\x0e\n\x06issuer\x18\x05 \x01(\t\x12.\n\nnot_before\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12-\n\tnot_after\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x13\n\x0b\x66ingerprint\x18\x08 \x01(\t\x12\x10\n\x08key_type\x18\t \x01(\t\x12\x12\n\nlast_error\x18\n \x01(\t\x12\x30\n\x0cnext_attempt\x18\x0b \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x12\n\nrouter_ids\x18\x0c \x03(\t\x12\x0e\n\x06secret\x18\r \x01(\t\"0\n\x06Source\x12\x12\n\x0eSOURCE_UNKNOWN\x10\x00\x12\x08\n\x04\x46ILE\x10\x01\x12\x08\n\x04\x41\x43ME\x10\x02\"l\n\x05State\x12\x11\n\rSTATE_UNKNOWN\x10\x00\x12\x0b\n\x07PENDING\x10\x01\x12\n\n\x06\x46\x41ILED\x10\x02\x12\t\n\x05VALID\x10\x03\x12\x0c\n\x08\x45XPIRING\x10\x04\x12\x0b\n\x07\x45XPIRED\x10\x05\x12\x11\n\rNOT_YET_VALID\x10\x06\x32Q\n\x0eIngressService\x12?\n\x03Get\x12\x1c.diegod.v1.GetIngressRequest\x1a\x1a.diegod.v1.GetIngressReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17\x64iegod/v1/ingress.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/history.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x13\n\x11GetIngressRequest\"\x88\x02\n\x0fGetIngressReply\x12)\n\x07routers\x18\x01 \x03(\x0b\x32\x18.diegod.v1.IngressRouter\x12\x33\n\x0c\x63\x65rtificates\x18\x02 \x03(\x0b\x32\x1d.diegod.v1.IngressCertificate\x12\x12\n\nis_partial\x18\x03 \x01(\x08\x12\x1a\n\x12\x65\x61rlier_router_ids\x18\x04 \x03(\t\x12\x36\n\x12\x66loating_addresses\x18\n \x03(\x0b\x32\x1a.diegod.v1.FloatingAddress\x12-\n\rfailing_sites\x18\x0b \x03(\x0b\x32\x16.diegod.v1.FailingSite\"c\n\x18RetryCertificatesRequest\x12\x14\n\x0cprocess_guid\x18\x01 \x01(\t\x12\x31\n\rfailed_before\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"\x84\x01\n\x16RetryCertificatesReply\x12<\n\x06wait_s\x18\x01 \x03(\x0b\x32,.diegod.v1.RetryCertificatesReply.WaitSEntry\x1a,\n\nWaitSEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\r:\x02\x38\x01\"J\n\x0f\x46loatingAddress\x12\x0f\n\x07\x61\x64\x64ress\x18\x01 \x01(\t\x12\x12\n\nholder_ids\x18\x02 \x03(\t\x12\x12\n\nrouter_ids\x18\x03 \x03(\t\"\x87\x03\n\rIngressRouter\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x14\n\x0cis_reporting\x18\x02 \x01(\x08\x12/\n\x0breported_at\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0f\n\x07version\x18\x04 \x01(\t\x12\x10\n\x08\x66\x65\x61tures\x18\x05 \x03(\t\x12*\n\x08problems\x18\x06 \x03(\x0b\x32\x18.diegod.v1.RouterProblem\x12\x0e\n\x06\x64omain\x18\x07 \x01(\t\x12\x11\n\thttp_port\x18\x08 \x01(\r\x12\x12\n\nhttps_port\x18\t \x01(\r\x12\x13\n\x0b\x61\x63me_server\x18\n \x01(\t\x12\x1b\n\x13unsupported_options\x18\x0b \x03(\t\x12/\n\x06naming\x18\x0c \x01(\x0e\x32\x1f.diegod.v1.IngressRouter.Naming\"5\n\x06Naming\x12\x07\n\x03\x41LL\x10\x00\x12\x12\n\x0eUNLESS_PRIVATE\x10\x01\x12\x0e\n\nON_REQUEST\x10\x02\"@\n\rRouterProblem\x12\x0c\n\x04part\x18\x01 \x01(\t\x12\x0f\n\x07message\x18\x02 \x01(\t\x12\x10\n\x08hostname\x18\x03 \x01(\t\"\xbf\x04\n\x12IngressCertificate\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x34\n\x06source\x18\x02 \x01(\x0e\x32$.diegod.v1.IngressCertificate.Source\x12\x32\n\x05state\x18\x03 \x01(\x0e\x32#.diegod.v1.IngressCertificate.State\x12\x11\n\thostnames\x18\x04 \x03(\t\x12\x0e\n\x06issuer\x18\x05 \x01(\t\x12.\n\nnot_before\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12-\n\tnot_after\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x13\n\x0b\x66ingerprint\x18\x08 \x01(\t\x12\x10\n\x08key_type\x18\t \x01(\t\x12\x12\n\nlast_error\x18\n \x01(\t\x12\x30\n\x0cnext_attempt\x18\x0b \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x12\n\nrouter_ids\x18\x0c \x03(\t\x12\x0e\n\x06secret\x18\r \x01(\t\"0\n\x06Source\x12\x12\n\x0eSOURCE_UNKNOWN\x10\x00\x12\x08\n\x04\x46ILE\x10\x01\x12\x08\n\x04\x41\x43ME\x10\x02\"l\n\x05State\x12\x11\n\rSTATE_UNKNOWN\x10\x00\x12\x0b\n\x07PENDING\x10\x01\x12\n\n\x06\x46\x41ILED\x10\x02\x12\t\n\x05VALID\x10\x03\x12\x0c\n\x08\x45XPIRING\x10\x04\x12\x0b\n\x07\x45XPIRED\x10\x05\x12\x11\n\rNOT_YET_VALID\x10\x06\x32\xae\x01\n\x0eIngressService\x12?\n\x03Get\x12\x1c.diegod.v1.GetIngressRequest\x1a\x1a.diegod.v1.GetIngressReply\x12[\n\x11RetryCertificates\x12#.diegod.v1.RetryCertificatesRequest\x1a!.diegod.v1.RetryCertificatesReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,24 +34,32 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'diegod.v1.ingress_pb2', _gl
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\022diegod/v1;diegodv1'
+  _globals['_RETRYCERTIFICATESREPLY_WAITSENTRY']._loaded_options = None
+  _globals['_RETRYCERTIFICATESREPLY_WAITSENTRY']._serialized_options = b'8\001'
   _globals['_GETINGRESSREQUEST']._serialized_start=96
   _globals['_GETINGRESSREQUEST']._serialized_end=115
   _globals['_GETINGRESSREPLY']._serialized_start=118
   _globals['_GETINGRESSREPLY']._serialized_end=382
-  _globals['_FLOATINGADDRESS']._serialized_start=384
-  _globals['_FLOATINGADDRESS']._serialized_end=458
-  _globals['_INGRESSROUTER']._serialized_start=461
-  _globals['_INGRESSROUTER']._serialized_end=852
-  _globals['_INGRESSROUTER_NAMING']._serialized_start=799
-  _globals['_INGRESSROUTER_NAMING']._serialized_end=852
-  _globals['_ROUTERPROBLEM']._serialized_start=854
-  _globals['_ROUTERPROBLEM']._serialized_end=918
-  _globals['_INGRESSCERTIFICATE']._serialized_start=921
-  _globals['_INGRESSCERTIFICATE']._serialized_end=1496
-  _globals['_INGRESSCERTIFICATE_SOURCE']._serialized_start=1338
-  _globals['_INGRESSCERTIFICATE_SOURCE']._serialized_end=1386
-  _globals['_INGRESSCERTIFICATE_STATE']._serialized_start=1388
-  _globals['_INGRESSCERTIFICATE_STATE']._serialized_end=1496
-  _globals['_INGRESSSERVICE']._serialized_start=1498
-  _globals['_INGRESSSERVICE']._serialized_end=1579
+  _globals['_RETRYCERTIFICATESREQUEST']._serialized_start=384
+  _globals['_RETRYCERTIFICATESREQUEST']._serialized_end=483
+  _globals['_RETRYCERTIFICATESREPLY']._serialized_start=486
+  _globals['_RETRYCERTIFICATESREPLY']._serialized_end=618
+  _globals['_RETRYCERTIFICATESREPLY_WAITSENTRY']._serialized_start=574
+  _globals['_RETRYCERTIFICATESREPLY_WAITSENTRY']._serialized_end=618
+  _globals['_FLOATINGADDRESS']._serialized_start=620
+  _globals['_FLOATINGADDRESS']._serialized_end=694
+  _globals['_INGRESSROUTER']._serialized_start=697
+  _globals['_INGRESSROUTER']._serialized_end=1088
+  _globals['_INGRESSROUTER_NAMING']._serialized_start=1035
+  _globals['_INGRESSROUTER_NAMING']._serialized_end=1088
+  _globals['_ROUTERPROBLEM']._serialized_start=1090
+  _globals['_ROUTERPROBLEM']._serialized_end=1154
+  _globals['_INGRESSCERTIFICATE']._serialized_start=1157
+  _globals['_INGRESSCERTIFICATE']._serialized_end=1732
+  _globals['_INGRESSCERTIFICATE_SOURCE']._serialized_start=1574
+  _globals['_INGRESSCERTIFICATE_SOURCE']._serialized_end=1622
+  _globals['_INGRESSCERTIFICATE_STATE']._serialized_start=1624
+  _globals['_INGRESSCERTIFICATE_STATE']._serialized_end=1732
+  _globals['_INGRESSSERVICE']._serialized_start=1735
+  _globals['_INGRESSSERVICE']._serialized_end=1909
 # @@protoc_insertion_point(module_scope)

@@ -87,6 +87,73 @@ class GetIngressReply(_message.Message):
 Global___GetIngressReply: _TypeAlias = GetIngressReply  # noqa: Y015
 
 @_typing.final
+class RetryCertificatesRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PROCESS_GUID_FIELD_NUMBER: _builtins.int
+    FAILED_BEFORE_FIELD_NUMBER: _builtins.int
+    process_guid: _builtins.str
+    @_builtins.property
+    def failed_before(self) -> _timestamp_pb2.Timestamp:
+        """Orders that have failed later are not repeated. Unset: all are"""
+
+    def __init__(
+        self,
+        *,
+        process_guid: _builtins.str = ...,
+        failed_before: _timestamp_pb2.Timestamp | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["failed_before", b"failed_before"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["failed_before", b"failed_before", "process_guid", b"process_guid"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RetryCertificatesRequest: _TypeAlias = RetryCertificatesRequest  # noqa: Y015
+
+@_typing.final
+class RetryCertificatesReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class WaitSEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.int
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.int = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    WAIT_S_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def wait_s(self) -> _containers.ScalarMap[_builtins.str, _builtins.int]:
+        """The time until each repeated order is due, by host name"""
+
+    def __init__(
+        self,
+        *,
+        wait_s: _abc.Mapping[_builtins.str, _builtins.int] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["wait_s", b"wait_s"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RetryCertificatesReply: _TypeAlias = RetryCertificatesReply  # noqa: Y015
+
+@_typing.final
 class FloatingAddress(_message.Message):
     """An IP address that routers share through keepalived."""
 

@@ -1,18 +1,16 @@
-"""Ends a deployment: waits for new certificates, redirects to HTTPS, and finds the URLs."""
+"""Ends a deployment: checks its start page, redirects to HTTPS, and finds the URLs."""
 
-import asyncio
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
 
+from diegod.deploy.apps.certificates import after_certificate_orders
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.rollout import store_lrp
 from diegod.deploy.apps.sampling import sample_app
 from diegod.deploy.apps.urls import (
-    certificates_of,
-    expects_certificate,
     has_certificate,
     has_router,
     instance_urls,
@@ -25,11 +23,8 @@ from diegod.specs.apps.procfile import WEB
 from diegod.specs.apps.web_routes import AppIngress, redirect_to_https
 from diegod.specs.json_form import json_form
 from diegod.v1.definition_pb2 import HttpRoute
-from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
+from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import DesiredLrp
-
-_CERTIFICATE_TIMEOUT_S = 60.0
-_POLL_S = 0.5
 
 
 @dataclass(frozen=True)
@@ -79,7 +74,7 @@ async def report_start_page(app: LockedApp, lrp: DesiredLrp | None, url: str = "
 
 async def _urls(app: LockedApp, web: DesiredLrp) -> list[str]:
     hostnames = [each.hostname for each in web.routes.http if each.protocol != HttpRoute.TLS]
-    ingress = await _after_certificate_orders(app, hostnames)
+    ingress = await after_certificate_orders(app, web.process_guid, hostnames)
     if has_router(ingress) and (web.routes.http or web.routes.tcp):
         await _redirect(app, web.process_guid, ingress)
         for route in web.routes.tcp:
@@ -105,41 +100,6 @@ async def _urls(app: LockedApp, web: DesiredLrp) -> list[str]:
     for net in (each.net_info for each in instances):
         net.address = public.get(net.address, net.address)
     return list(instance_urls(instances))[:1]
-
-
-async def _after_certificate_orders(app: LockedApp, hostnames: list[str]) -> GetIngressReply:
-    """Return the state of the routers when no first certificate is being ordered."""
-    ingress = await app.client.ingress.get()
-    deadline = app.caller.clock.monotonic() + _CERTIFICATE_TIMEOUT_S
-    if _is_ordering(ingress, hostnames):
-        app.step("Waiting for the HTTPS certificate")
-    while _is_ordering(ingress, hostnames) and app.caller.clock.monotonic() < deadline:
-        await asyncio.sleep(_POLL_S)
-        ingress = await app.client.ingress.get()
-    for each in _unusable(ingress, hostnames):
-        why = f" ({each.last_error})" if each.last_error else ""
-        app.detail(f"warning: {each.name} has no valid certificate{why}. See diegod route ls")
-    return ingress
-
-
-def _unusable(ingress: GetIngressReply, hostnames: list[str]) -> list[IngressCertificate]:
-    lacking = (each for each in dict.fromkeys(hostnames) if not has_certificate(ingress, each))
-    return [each for hostname in lacking for each in certificates_of(ingress, hostname)]
-
-
-def _is_ordering(ingress: GetIngressReply, hostnames: list[str]) -> bool:
-    return any(
-        expects_certificate(ingress, each) or is_spreading(ingress, each) for each in hostnames
-    )
-
-
-def is_spreading(ingress: GetIngressReply, hostname: str) -> bool:
-    """Whether a running router has yet to load a certificate that another one has ordered."""
-    found = certificates_of(ingress, hostname)
-    serving = {name for each in found if each.fingerprint for name in each.router_ids}
-    waiting = {name for each in found if each.state == each.PENDING for name in each.router_ids}
-    reporting = {each.node_id for each in ingress.routers if each.is_reporting}
-    return bool(serving and reporting & waiting - serving)
 
 
 async def _redirect(app: LockedApp, guid: str, ingress: GetIngressReply) -> None:

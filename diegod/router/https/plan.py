@@ -4,7 +4,7 @@ A wildcard is ordered only if an admin has listed it. Otherwise, any user who ca
 get certificates in every zone that the DNS credentials control.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from math import inf
 
@@ -17,6 +17,9 @@ WEEK_S = 7 * 86_400.0
 _FIRST_RETRY_S = 900.0
 _RETRY_S_MAX = 86_400.0
 _RETRY_S_MIN = 10.0
+#: Let's Encrypt allows five failures an hour for a name: three at once, and two after a pause each.
+QUICK_FAILURES = 3
+_LIMIT_PERIOD_S, _PAUSE_S = 3600, 1200
 
 
 @dataclass(frozen=True)
@@ -82,6 +85,13 @@ def retry_delay_s(order: StoredOrder) -> float:
     if order.facts is not None:
         longest_s = min(longest_s, max(_RETRY_S_MIN, order.facts.lifetime_s / 24))
     return backoff_s(order.failures, _FIRST_RETRY_S, longest_s)
+
+
+def earliest_retry_s(failed_at_s: Sequence[int]) -> int:
+    """Return the time from which a user may request another attempt, after these failures."""
+    last_s = failed_at_s[-1]
+    recent = [each for each in failed_at_s if each > last_s - _LIMIT_PERIOD_S]
+    return last_s + (_PAUSE_S if len(recent) >= QUICK_FAILURES else 0)
 
 
 def _certificate_names(

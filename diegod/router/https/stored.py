@@ -31,6 +31,7 @@ class StoredOrder:
     ordered_by: str = ""  # the router that started the last order
     problem: str = ""
     failures: int = 0
+    failed_at_s: tuple[int, ...] = ()  # the times of the latest failures
     automatic_since_s: float = 0.0  # the first order, if it was for automatic host names
 
 
@@ -55,6 +56,7 @@ def stored_order(shared: SharedCertificate) -> StoredOrder:
         ordered_by=values.get("ordered_by", ""),
         problem=values.get("problem", ""),
         failures=stored_number(values.get("failures", "")),
+        failed_at_s=tuple(map(stored_number, values.get("failed_at", "").split())),
         automatic_since_s=stored_number(values.get("automatic_since", "")),
     )
 

@@ -257,3 +257,8 @@ class IngressApi:
         "diegod.v1.IngressService/Get", ingress_pb2.GetIngressRequest, ingress_pb2.GetIngressReply,
         READERS, 10.0, permission=UserAccess.ANY_USER, repeatable=True, leader_only=True,
     )  # fmt: skip
+    RETRY_CERTIFICATES = Method(
+        "diegod.v1.IngressService/RetryCertificates", ingress_pb2.RetryCertificatesRequest,
+        ingress_pb2.RetryCertificatesReply, CLIENTS, 10.0, permission=UserAccess.DOMAIN_OPERATOR,
+        repeatable=True, leader_only=True,
+    )  # fmt: skip

@@ -2,7 +2,7 @@
 
 import pytest
 
-from diegod.deploy.apps.result import is_spreading
+from diegod.deploy.apps.certificates import is_spreading
 from diegod.v1.ingress_pb2 import GetIngressReply
 
 

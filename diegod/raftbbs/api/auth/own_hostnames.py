@@ -21,7 +21,7 @@ def hide_ingress(reply: GetIngressReply, domains: Collection[str], state: StateV
         hostname
         for _, lrp in state.tables.desired_lrps.scan(state.transaction)
         if lrp.domain in domains
-        for hostname in _hostnames(lrp, suffixes)
+        for hostname in hostnames_of(lrp, suffixes)
     }
     covering = own | set(map(wildcard_for, own))
     visible = GetIngressReply(
@@ -38,7 +38,7 @@ def hide_ingress(reply: GetIngressReply, domains: Collection[str], state: StateV
     reply.CopyFrom(visible)
 
 
-def _hostnames(lrp: DesiredLrp, suffixes: Collection[str]) -> Iterator[str]:
+def hostnames_of(lrp: DesiredLrp, suffixes: Collection[str]) -> Iterator[str]:
     yield from (route.hostname for route in lrp.routes.http)
     for name in automatic_names(lrp.process_guid, lrp.name, lrp.domain) if lrp.ports else ():
         yield from (f"{name}.{suffix}" for suffix in suffixes)

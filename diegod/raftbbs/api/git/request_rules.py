@@ -13,6 +13,7 @@ from diegod.v1.container_pb2 import ExecRequest
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.image_pb2 import PullImageRequest
 from diegod.v1.imported_image_pb2 import KeepImageRequest
+from diegod.v1.ingress_pb2 import RetryCertificatesRequest
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Task
 from diegod.v1.secret_pb2 import RemoveSecretRequest, SetSecretRequest
 from diegod.v1.stream_pb2 import ReadLogsRequest
@@ -137,7 +138,7 @@ def _check_access(limits: AppLimits, method_name: str, request: Any) -> None:
         case tasks.GetTaskRequest() | tasks.CancelTaskRequest():
             guid = request.task_guid
             row = task_in(state, domain, guid) if domain else state.task(guid)
-        case lrps.GetLrpRequest() | lrps.LrpHistoryRequest():
+        case lrps.GetLrpRequest() | lrps.LrpHistoryRequest() | RetryCertificatesRequest():
             guid = request.process_guid
             row = lrp_in(state, domain, guid) if domain else state.desired_lrp(guid)
         case ExecRequest() if request.HasField("begin"):
