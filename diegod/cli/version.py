@@ -58,7 +58,10 @@ async def _server(session: Session) -> dict[str, Any] | None:
     except (ContextError, CliError):
         return None
     try:
-        async with asyncio.timeout(_SERVER_S), client:
-            return json_form(await client.version())
+        async with client:
+            if tunnel := client.connection.tunnel:
+                await tunnel.address()
+            async with asyncio.timeout(_SERVER_S):
+                return json_form(await client.version())
     except (*EXPECTED, TimeoutError):
         return None

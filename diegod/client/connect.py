@@ -6,13 +6,13 @@ Only this module, `discovery` and `member_paths` depend on gRPC and TLS.
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 from diegod.client.discovery import DiscoveringClient
 from diegod.client.interfaces import Cluster
-from diegod.client.member_paths import ChosenMemberDialer, MemberDialer, SocketDialer
+from diegod.client.member_paths import ChosenMemberDialer, MemberDialer, SocketDialer, TunnelDialer
 from diegod.config.contexts import ClusterTarget, TlsFiles
 from diegod.config.credentials_variable import InlineTls
 from diegod.models.errors import DomainError, Reason
@@ -30,11 +30,13 @@ from diegod.security.credentials import (
     channel_credentials,
     load_from,
 )
+from diegod.security.hosts import split_address
 from diegod.security.identity import Role
 from diegod.v1.machine_pb2 import ListEndpointsReply
 from diegod.world import Clock, RandomIds, SystemClock
 
 if TYPE_CHECKING:
+    from diegod.client.ssh.tunnel import SshTunnel
     from diegod.security.diagnosis import Diagnosis
 
 _RELAY_S = 4.0
@@ -70,6 +72,8 @@ class Connection:
     responding: Callable[[], str] = str
     #: Opens the separate connection for uploads and pulls in the background.
     prepare_transfer: Callable[[], Awaitable[None]] = _no_preparation
+    #: The tunnel that carries all calls, if the context connects through SSH.
+    tunnel: "SshTunnel | None" = None
 
     def member(self, address: str) -> Cluster:
         """Return a connection to the member at `address`, for requests about that member."""
@@ -94,11 +98,15 @@ def connect(target: ClusterTarget, *, socket: str = "") -> Connection:
     latest = _identity_source(target, clock)
     grpc = GrpcDialer(lambda: channel_credentials(latest()), latest)
     dialer = SocketDialer(grpc, socket) if socket else MemberDialer(grpc)
+    if tunnel := _tunnel_of(target):
+        dialer = TunnelDialer(grpc, tunnel)
     cluster = ClusterClient(dialer, target.addresses, clock, RandomIds())
-    if cache := target.member_cache:
+    if (cache := target.member_cache) and not tunnel:
         cluster = DiscoveringClient(dialer, target.addresses, clock, RandomIds(), cache)
 
-    chosen = ChosenMemberDialer(grpc, partial(_relay_to, cluster))
+    chosen: MemberDialer = ChosenMemberDialer(grpc, partial(_relay_to, cluster))
+    if tunnel:
+        chosen = TunnelDialer(grpc, tunnel, is_chosen=True)
 
     def at(address: str) -> Cluster:
         return ClusterClient(chosen, (address,), clock, RandomIds())
@@ -109,6 +117,8 @@ def connect(target: ClusterTarget, *, socket: str = "") -> Connection:
     async def probe(timeout_s: float) -> Sequence["Diagnosis"]:
         from diegod.security.diagnosis import diagnose  # only after a failure
 
+        if tunnel:
+            return [await _diagnose_tunnel(tunnel, latest(), timeout_s, target.context)]
         probes = (
             diagnose(address, latest(), timeout_s, context=target.context)
             for address in dict.fromkeys([*target.addresses, *cluster.addresses])
@@ -133,6 +143,34 @@ def connect(target: ClusterTarget, *, socket: str = "") -> Connection:
         first.ca_pem,
         lambda: cluster.reader_address,
         lambda: dialer.prepare_transfer(cluster.reader_address),
+        tunnel,
+    )
+
+
+def _tunnel_of(target: ClusterTarget) -> "SshTunnel | None":
+    if not target.ssh:
+        return None
+    from diegod.client.ssh.tunnel import SshTunnel  # other contexts do not need it
+
+    return SshTunnel(target.ssh, split_address(target.addresses[0])[1])
+
+
+async def _diagnose_tunnel(
+    tunnel: "SshTunnel", identity: Identity | MemoryIdentity, timeout_s: float, context: str
+) -> "Diagnosis":
+    from diegod.security.diagnosis import Diagnosis, Kind, diagnose
+
+    try:
+        local = await tunnel.address()
+    except DomainError as error:
+        return Diagnosis(Kind.UNREACHABLE, error.message)
+    found = await diagnose(local, identity, timeout_s, context=context)
+    if found.kind not in (Kind.NOT_TLS, Kind.TIMED_OUT):  # ssh closes what it cannot forward
+        return replace(found, line=f"through SSH to {tunnel.destination}: {found.line}")
+    return Diagnosis(
+        Kind.NOTHING_LISTENS,
+        f"no answer from port {tunnel.remote_port} of {tunnel.destination} (through SSH). Check "
+        "`systemctl status diegod-control` there, and that its sshd has AllowTcpForwarding yes",
     )
 
 
@@ -150,9 +188,12 @@ async def _relay_to(cluster: ClusterClient, address: str) -> str:
     return ""
 
 
-async def is_accepted(identity: Identity, address: str, timeout_s: float = 5.0) -> bool:
-    """Return whether the member at this address answers a call with this identity."""
-    dialer = MemberDialer(GrpcDialer(lambda: channel_credentials(identity)))
+async def is_accepted(
+    identity: Identity, address: str, timeout_s: float = 5.0, tunnel: "SshTunnel | None" = None
+) -> bool:
+    """Return whether a member answers a call with this identity: that of the tunnel, if any."""
+    grpc = GrpcDialer(lambda: channel_credentials(identity))
+    dialer = TunnelDialer(grpc, tunnel) if tunnel else MemberDialer(grpc)
     try:
         await dialer.call(
             address, MachineApi.LIST_ENDPOINTS, MachineApi.LIST_ENDPOINTS.request(), timeout_s

@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import aclosing, contextmanager, suppress
 from dataclasses import replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.channel import CallPath, GrpcDialer
@@ -19,6 +19,9 @@ from diegod.rpc.methods.declaration import AnyMethod
 from diegod.rpc.methods.resources import ImportedImageApi
 from diegod.security.hosts import MEMBER_NAME
 from diegod.v1.cluster_pb2 import GetVersionRequest
+
+if TYPE_CHECKING:
+    from diegod.client.ssh.tunnel import SshTunnel
 
 _PROBE = ClusterApi.GET_VERSION
 _TRANSFER = ImportedImageApi.SEND
@@ -178,3 +181,41 @@ class SocketDialer(MemberDialer):
 
     async def _switch_name(self, failed: CallPath, timeout_s: float) -> bool:
         return False
+
+
+class TunnelDialer(MemberDialer):
+    """A dialer that sends every call through an SSH tunnel, to a member that forwards it."""
+
+    def __init__(self, grpc: GrpcDialer, tunnel: "SshTunnel", *, is_chosen: bool = False) -> None:
+        """With `is_chosen`, only the member at a call's address may answer it."""
+        super().__init__(grpc)
+        self._tunnel = tunnel
+        self._is_chosen = is_chosen
+        self._local = ""
+
+    async def path_to(self, address: str, method: AnyMethod) -> CallPath:
+        earlier, self._local = self._local, await self._tunnel.address()
+        path = CallPath(self._local, MEMBER_NAME, ((MEMBER, address),) if self._is_chosen else ())
+        if earlier and earlier != path.address:
+            await self._grpc.disconnect(replace(path, address=earlier))
+        return path
+
+    async def close(self) -> None:
+        await self._tunnel.close()
+        await super().close()
+
+    def _named(self, path: CallPath) -> CallPath:
+        return replace(path, server_name=MEMBER_NAME)
+
+    async def _switch_name(self, failed: CallPath, timeout_s: float) -> bool:
+        return False
+
+    @contextmanager
+    def _observing(self, path: CallPath) -> Iterator[None]:
+        try:
+            with super()._observing(path):
+                yield
+        except DomainError:
+            if path.address not in self._responding:
+                self._tunnel.note_failure()
+            raise

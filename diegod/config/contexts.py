@@ -50,6 +50,8 @@ class ClusterContext:
     # The name that certificates must have; empty: the name in the client's certificate.
     cluster: str = ""
     domain: str = ""  # empty: all domains, and "default" for new workloads
+    #: An ssh command with a member's machine as its last word. Empty: connect directly.
+    ssh: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -91,6 +93,7 @@ class ClusterTarget:
     context: str  # the context's name; empty if only the environment specifies the cluster
     #: If set, the client also uses the other members, and remembers them there.
     member_cache: MemberCache | None = field(default=None, compare=False)
+    ssh: tuple[str, ...] = ()  # see ClusterContext
 
 
 def no_cluster(environ: Mapping[str, str]) -> ContextError:
@@ -113,13 +116,15 @@ def resolve(environ: Mapping[str, str], flag: str | None = None) -> ClusterTarge
     if not name and not addresses:
         raise no_cluster(environ)
     context = contexts.named(name) if name else None
+    located = context if flag or not addresses else None  # unless DIEGOD_ADDR overrides it
     return ClusterTarget(
         addresses=addresses if addresses and not flag else _addresses(context, name),
         tls=_tls(environ, context, flag is not None),
         cluster=context.cluster if context else "",
         domain=environ.get("DIEGOD_DOMAIN", "") or (context.domain if context else ""),
         context=name,
-        member_cache=_cache(context, environ) if context and (flag or not addresses) else None,
+        member_cache=_cache(located, environ) if located else None,
+        ssh=located.ssh if located else (),
     )
 
 
@@ -194,6 +199,13 @@ def _text(value: Any) -> str:
     return value
 
 
+def _ssh_command(value: Any) -> tuple[str, ...]:
+    if not isinstance(value, list) or len(value) < 2 or "\0" in "".join(map(_text, value)):
+        example = '["ssh", "admin@203.0.113.7"]'
+        raise ValueError(f"{rules.shown(value)} is not a command with a destination: {example}")
+    return tuple(value)
+
+
 #: Key -> its validation rule, and whether it is optional.
 _KEYS: Mapping[str, tuple[rules.Rule[Any], bool]] = {
     "addresses": (rules.list_of(rules.address), False),
@@ -202,6 +214,7 @@ _KEYS: Mapping[str, tuple[rules.Rule[Any], bool]] = {
     "client_key": (rules.text, False),
     "cluster": (_text, True),
     "domain": (_text, True),
+    "ssh": (_ssh_command, True),
 }
 
 
@@ -239,8 +252,8 @@ class _Reader:
         if len(self.problems) > before:
             return None
         files = (Path(values[key]) for key in ("ca_cert", "client_cert", "client_key"))
-        cluster, domain = values["cluster"] or "", values["domain"] or ""
-        return ClusterContext(values["addresses"], TlsFiles(*files), cluster, domain)
+        cluster, domain, ssh = values["cluster"] or "", values["domain"] or "", values["ssh"] or ()
+        return ClusterContext(values["addresses"], TlsFiles(*files), cluster, domain, ssh)
 
     def _value(self, path: KeyPath, entry: dict[str, Any]) -> Any:
         key = path[-1]
@@ -308,6 +321,8 @@ def _as_toml(contexts: Contexts) -> str:
             f"cluster = {_quoted(context.cluster)}",
             f"domain = {_quoted(context.domain)}",
         ]
+        if context.ssh:  # earlier releases reject the key
+            lines.append(f"ssh = [{', '.join(map(_quoted, context.ssh))}]")
     return "\n".join(lines) + "\n"
 
 

@@ -55,6 +55,7 @@ STARTS_PROCESSES = {
     "diegod/cellruntime/images/tools.py",
     "diegod/cellruntime/volumes/offsite/freezer.py",
     "diegod/cli/dev.py",
+    "diegod/client/ssh/tunnel.py",
     CONTAINER_SYSTEM,
     "diegod/cli/upgrade/packages.py",
     "diegod/node/member_parts/dashboard.py",

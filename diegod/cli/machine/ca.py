@@ -182,6 +182,8 @@ async def issue(
     if who is Role.USER and (config or not directory.exists()):
         cluster = await _issued_by_cluster(session, id_, target, config)
         certificate = target / "user.crt"
+        if not config:
+            session.note_direct_access(f"the user {id_}")
     else:
         authority = load_authority(directory)
         now, cluster = session.clock.wall(), authority.cluster

@@ -22,6 +22,7 @@ from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.client import Client
 from diegod.client.connect import identity_of, is_accepted
+from diegod.client.ssh.tunnel import SshTunnel
 from diegod.models.errors import DomainError, Reason
 from diegod.models.settings.table import SETTINGS_FORMAT
 from diegod.models.validation.secret_rules import MESH
@@ -130,7 +131,8 @@ async def rotate_now(session: Session, ssh: SshFlags, skipped: Sequence[str], *,
     authority = new_authority(admin.principal.cluster, session.clock.wall())
     try:
         await _replace_certificates(session, authority, admin, machines)
-        await _require_rejected(replace(admin, ca_pem=authority.certificate_pem), members)
+        old = replace(admin, ca_pem=authority.certificate_pem)
+        await _require_rejected(old, members, client.connection.tunnel)
         await _store(session, authority, {each.shell.node_id for each in machines})
     except BaseException:
         session.say("the rotation is incomplete, so the old CA may still work. Repeat the command")
@@ -200,14 +202,16 @@ async def _replace_certificates(
         session.say(progress)
 
 
-async def _require_rejected(old: Identity, members: Sequence[BbsMember]) -> None:
+async def _require_rejected(
+    old: Identity, members: Sequence[BbsMember], tunnel: SshTunnel | None
+) -> None:
     """Raise CliError if a member still accepts an old certificate.
 
     Such a member would exchange it for a new one.
     """
     await asyncio.sleep(_DISCONNECT_S)
     for member in members:
-        if await is_accepted(old, member.address):
+        if await is_accepted(old, member.address, tunnel=tunnel):
             raise CliError(
                 f"member {member.member_id} still accepts the old CA. Check its log for "
                 "certificate.rejected, and restart it"

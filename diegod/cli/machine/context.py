@@ -50,6 +50,7 @@ def _form(name: str, context: ClusterContext, current: bool) -> dict[str, object
         "ca_cert": str(context.tls.ca_cert),
         "client_cert": str(context.tls.client_cert),
         "client_key": str(context.tls.client_key),
+        **({"ssh": list(context.ssh)} if context.ssh else {}),
     }
 
 
@@ -58,7 +59,7 @@ _VIEW: RecordView[dict[str, object]] = RecordView(
         Column("CONTEXT", lambda row: str(row["name"])),
         Column("CURRENT", lambda row: "*" if row["current"] else ""),
         Column("CLUSTER", lambda row: str(row["cluster"])),
-        Column("ADDRESSES", lambda row: _joined(row["addresses"])),
+        Column("ADDRESSES", lambda row: _addresses(row)),
         Column("DOMAIN", lambda row: str(row["domain"]), wide=True),
         Column("CERTIFICATE", lambda row: str(row["client_cert"]), wide=True),
     ],
@@ -67,6 +68,10 @@ _VIEW: RecordView[dict[str, object]] = RecordView(
     nothing="no contexts. Start a local cluster with diegod dev, or add a context with diegod "
     "context add",
 )
+
+
+def _addresses(row: dict[str, object]) -> str:
+    return _joined(row["addresses"]) + (" (through SSH)" if "ssh" in row else "")
 
 
 def _joined(value: object) -> str:

@@ -172,6 +172,6 @@ async def _check_connection(session: Session) -> None:
             await client.machines.endpoints()
     except (CliError, DomainError) as error:
         session.say(
-            f"warning: {error.message}. If this machine reaches the members at another address, "
-            "such as an SSH tunnel, run diegod login --address HOST:PORT"
+            f"warning: {error.message.rstrip('.')}. Commands need TCP port 8889 of a member. For "
+            "another address, such as an SSH tunnel, run diegod login --address HOST:PORT"
         )

@@ -105,6 +105,14 @@ class Session(Caller):
             raise CliError(message, REFUSED)
         return tls
 
+    def note_direct_access(self, who: str) -> None:
+        """Warn that `who` needs the API's port, which this context avoids with an SSH tunnel."""
+        if self.target.ssh:
+            self.warn(
+                f"warning: your context connects through SSH, but {who} needs TCP access to "
+                f"{self.target.addresses[0]}. Allow that port in the firewalls"
+            )
+
     @property
     def colored(self) -> bool:
         """Whether stdout is a terminal on which colour is allowed."""
@@ -191,6 +199,8 @@ class Session(Caller):
             for line in client.connection.endings():
                 self.say(f"warning: {line}")
         try:
+            if tunnel := client.connection.tunnel:  # ssh may prompt, so no call's timeout applies
+                await tunnel.address()
             yield client
         except DomainError as error:
             if error.reason in (Reason.UNAVAILABLE, Reason.UNKNOWN_OUTCOME):

@@ -242,6 +242,7 @@ def _print_notes(session: Session, created: "NewCredential") -> None:
         session.say("warning: an admin has root access to every cell. Prefer an operator for CI")
     if user.domains and not created.domain:
         session.say("the value has no default domain, so the pipeline must use -d or DIEGOD_DOMAIN")
+    session.note_direct_access("the pipeline")
     if all(is_loopback(split_address(each)[0]) for each in created.addresses):
         session.say("the value has only loopback addresses, so it works only on this machine")
 

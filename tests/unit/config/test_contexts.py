@@ -3,6 +3,7 @@
 import os
 import pwd
 import stat
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -43,6 +44,24 @@ def test_unusual_context_names_round_trip(tmp_path: Path) -> None:
     environ = {"HOME": str(tmp_path)}
     write_contexts(Contexts().with_context('a "b".c', odd, current=True), environ)
     assert read_contexts(contexts_file(environ)).named('a "b".c') == odd
+
+
+def test_an_ssh_command_is_stored_only_if_set_and_an_address_overrides_it(environ) -> None:
+    assert "ssh" not in contexts_file(environ).read_text()  # release 0.5 rejects the key
+    ssh = ("ssh", "-i", "/my key", "admin@203.0.113.7")
+    write_contexts(Contexts().with_context("prod", replace(PROD, ssh=ssh), current=True), environ)
+    assert resolve(environ).ssh == ssh
+    environ |= {"DIEGOD_CONTEXT": "prod", "DIEGOD_ADDR": "x:1"}
+    assert (resolve(environ).ssh, resolve(environ, "prod").ssh) == ((), ssh)
+
+
+@pytest.mark.parametrize("value", ['"admin@host"', '["admin@host"]', '["ssh", 1]'])
+def test_an_invalid_ssh_command_is_reported_with_its_line(environ, value) -> None:
+    path = contexts_file(environ)
+    path.write_text(text := f"{path.read_text()}ssh = {value}\n")
+    with pytest.raises(ContextError) as caught:
+        resolve(environ)
+    assert f":{len(text.splitlines())} [contexts.prod] ssh: " in caught.value.problems[0]
 
 
 def test_the_context_file_is_private_and_no_temporary_file_remains(environ: dict[str, str]) -> None:
