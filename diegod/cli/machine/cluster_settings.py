@@ -10,6 +10,7 @@ import typer
 
 from diegod.cli.machine.settings_rollout import offer_mesh_first, wait_until_applied
 from diegod.cli.record.dashboard_address import dashboard_url
+from diegod.cli.remote.first_push import email_warnings
 from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.other_tools import equivalent, is_assignment
@@ -143,6 +144,9 @@ async def set_setting(
         raise CliError(f"config set changes cluster settings, not variables. Use {instead}", USAGE)
     values = _read_values() if values == ["-"] else values
     _require_valid(change_problems(key, domain, cells or (), values, is_set=True))
+    if key == "router.acme.email" and any(values):
+        for warning in email_warnings(values[0]):
+            session.say(f"warning: {warning}")
     async with session.client() as client:
         if key == MESH and (declared := cluster_key(key)):
             await offer_mesh_first(session, client, json.loads(declared.encode(values)), wait_s)

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.remote.installer import MachineInstaller
 from diegod.cli.remote.inventory import machines_of
-from diegod.cli.remote.shell import capture
 from diegod.cli.terminal.session import Session
 from diegod.models.errors import DomainError, Reason
 from diegod.models.settings.keys import PUBLIC_ADDRESS, SSH
@@ -29,11 +28,7 @@ async def dialled_address(machine: MachineInstaller) -> str:
 
     A name is resolved here, because the server's /etc/hosts may map it to a loopback address.
     """
-    *command, dashes, destination = machine.shell.ssh
-    options = map(
-        str.split, (await capture([*command, "-G", dashes, destination])).stdout.split("\n")
-    )
-    name = next((each[-1] for each in options if each[:1] == ["hostname"]), "")
+    name = (await machine.shell.connection()).hostname
     found: list[str] = []
     with suppress(OSError, UnicodeError):  # only a jump host may know the name
         entries = await asyncio.get_running_loop().getaddrinfo(name, None, type=socket.SOCK_STREAM)

@@ -54,6 +54,17 @@ class MachineInstaller:
         return "has_command" in self.facts and not self.version
 
     async def describe(self) -> None:
+        """Read the machine's facts, after cloud-init has enlarged its disk and configured apt."""
+        await self._read_facts()
+        if "is_initializing" in self.facts:
+            name = self.shell.node_id
+            self._say(f"{name}: waiting for cloud-init")
+            await self.shell.run(self._script, "wait_for_cloud_init", as_root=False)
+            await self._read_facts()
+            if "is_initializing" in self.facts:
+                self._say(f"warning: {name}: cloud-init still runs. See /var/log/cloud-init.log")
+
+    async def _read_facts(self) -> None:
         output = await self.shell.run(self._script, "describe", _debian_version(), as_root=False)
         if output.status:
             raise CliError(f"{self.shell.node_id}: cannot run sh", FAILED, output.last_lines)

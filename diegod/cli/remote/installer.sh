@@ -93,6 +93,11 @@ describe_package() { # CLIENT_VERSION
     ! dpkg --compare-versions "$version" gt "$1" || echo is_newer=1
 }
 
+# `cloud-init status --wait` never exits on an image whose units are disabled.
+is_initializing() {
+    systemctl list-jobs --no-legend cloud-final.service 2>/dev/null | grep -q cloud-final
+}
+
 # For requirements.py. The time is last, because the client compares it when the output ends.
 describe_host() {
     echo "cpu_flags=$(awk -F: '/^flags/ { print $2; exit }' /proc/cpuinfo)"
@@ -107,7 +112,7 @@ describe_host() {
     echo "time_s=$(date +%s)"
 }
 
-# --- The steps. Only `describe` runs without root.
+# --- The steps. Only the first two run without root.
 
 describe() { # CLIENT_VERSION
     echo
@@ -119,8 +124,17 @@ describe() { # CLIENT_VERSION
         echo is_configured=1
         [ -e "$unfinished" ] || echo has_joined=1
     fi
+    ! is_initializing || echo is_initializing=1
+    echo "addresses=$(hostname -I 2>/dev/null)"
     describe_package "$1"
     describe_host
+}
+
+wait_for_cloud_init() {
+    for _ in $(seq 600); do
+        is_initializing || break
+        sleep 1
+    done
 }
 
 show_settings() {
@@ -228,6 +242,13 @@ issue_certificate() { # USER
 show_ca() {
     echo
     echo "ca.crt=$(base64 -w 0 /etc/diegod/tls/ca.crt)"
+}
+
+# The router listens on port 443 only when it has a certificate. If it does, this has no effect.
+accept_one_https_connection() {
+    systemctl stop diegod-port-check 2>/dev/null || true
+    systemd-run --quiet --collect --unit diegod-port-check --property RuntimeMaxSec=15 \
+        systemd-socket-activate --listen 443 true
 }
 
 running_units() {

@@ -1,6 +1,7 @@
 """The options that specify how a command reaches the machines of a cluster."""
 
 import os
+import re
 import shlex
 import shutil
 import sys
@@ -17,8 +18,8 @@ from diegod.config.errors import ConfigError
 from diegod.config.load import load_settings
 from diegod.models.settings.keys import SSH, normal_destination
 
-#: ssh uses the first value of an option, so those in --ssh override these.
-_TIMEOUTS = ("-o", "ConnectTimeout=15", "-o", "ServerAliveInterval=15")
+#: An option of ssh that names a file, with its value.
+_FILE_OPTION = re.compile(r"(-[iF]|(?:-o)?(?i:\w+File)=)(.+)")
 
 
 @dataclass(frozen=True)
@@ -30,8 +31,7 @@ class SshFlags:
         typer.Option(
             "--user",
             metavar="NAME",
-            help="SSH user: root, or a user with passwordless sudo (default: the remembered one, "
-            "or root).",
+            help="SSH user: root, or a user with sudo (default: the remembered one, or root).",
         ),
     ] = ""
     host: Annotated[
@@ -103,7 +103,21 @@ def shell_of(destination: str, ssh: str, node_id: str = "") -> MachineShell:
         raise CliError("--ssh is empty, or has an unclosed quotation mark", USAGE) from None
     if shutil.which(program) is None:
         raise CliError(f"{program} was not found. Install the OpenSSH client", FAILED)
-    return MachineShell(node_id or destination, (program, *options, *_TIMEOUTS, "--", destination))
+    command = _with_absolute_paths(program, options)
+    return MachineShell(node_id or destination, (*command, destination))
+
+
+def _with_absolute_paths(program: str, options: list[str]) -> list[str]:
+    """Return an ssh command that works in any directory, as that of a context must."""
+
+    def absolute(previous: str, word: str) -> str:
+        found = _FILE_OPTION.fullmatch(previous + word if previous in ("-i", "-F") else word)
+        if found and os.path.isfile(found[2]):
+            return word.removesuffix(found[2]) + os.path.abspath(found[2])
+        return word
+
+    program = os.path.abspath(program) if os.path.dirname(program) else program
+    return [program, *map(absolute, [program, *options], options)]
 
 
 def local_node() -> tuple[str, str] | None:

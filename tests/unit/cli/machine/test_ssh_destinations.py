@@ -3,7 +3,7 @@
 import pytest
 
 from diegod.cli.remote.inventory import ClusterMachine
-from diegod.cli.remote.ssh_flags import SshFlags, split_command
+from diegod.cli.remote.ssh_flags import SshFlags, shell_of, split_command
 from diegod.cli.terminal.errors import CliError
 from diegod.config.cluster_changes import change_problems
 
@@ -51,3 +51,11 @@ def test_windows_paths_retain_their_backslashes(path):
 
 def test_a_backslash_escapes_a_space_elsewhere():
     assert split_command(r"ssh -i my\ key", is_windows=False) == ["ssh", "-i", "my key"]
+
+
+def test_a_saved_command_works_in_any_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "key").touch(0o700)
+    given = "./key -i key -Fkey -o IdentityFile=key -F none -l key"
+    saved = "D/key -i D/key -FD/key -o IdentityFile=D/key -F none -l key key"
+    assert " ".join(shell_of("key", given).ssh) == saved.replace("D", str(tmp_path))
