@@ -82,6 +82,11 @@ class Pebble:
         body = json.dumps({"host": hostname, "addresses": [address]}).encode()
         urllib.request.urlopen(f"{self.dns_api}/add-a", body, timeout=30).close()
 
+    def resolve_all(self, address: str) -> None:
+        """Set the address of all other names. With "", they have no record."""
+        body = json.dumps({"ip": address}).encode()
+        urllib.request.urlopen(f"{self.dns_api}/set-default-ipv4", body, timeout=30).close()
+
     def client_context(self) -> ssl.SSLContext:
         """Return a TLS context that verifies certificates as a browser does."""
         context = ssl.create_default_context(cafile=self.root_file)

@@ -33,6 +33,13 @@ from tests.packages.services.outsider import (
     import_busybox,
     open_ports,
 )
+from tests.packages.services.ssh_server import (
+    PASSWORD,
+    SUDO_PROMPT,
+    enable_ufw,
+    require_sudo_password,
+    ssh_logins,
+)
 from tests.push.base_images import image_source
 from tests.push.database_packages import BASE_IMAGE
 from tests.repo import tree
@@ -61,7 +68,10 @@ def laptop(site, stack):
 
 
 def replace_internet(stack, site, server, directory):
-    """Configure the server to use local replacements for Docker Hub and Let's Encrypt."""
+    """Configure the server to use local replacements for Docker Hub and Let's Encrypt.
+
+    Return the CA.
+    """
     images = {name: image_source(name) for name in ("python:3.13", BASE_IMAGE)}
     with server.network.entered():
         acme = stack.enter_context(pebble(site.shared / "pebble", 80))
@@ -73,6 +83,7 @@ def replace_internet(stack, site, server, directory):
         f'[router.acme]\nserver = "{acme.server}"\nca_file = "/mnt/shared/pebble/pebble.pem"\n'
     )
     server.run("mkdir -p /etc/diegod/conf.d; cat > /etc/diegod/conf.d/test.toml", input=settings)
+    return acme
 
 
 def install_client_with_pipx(laptop):
@@ -87,61 +98,94 @@ def install_client_with_pipx(laptop):
 
 @pytest.mark.parametrize("client", [pytest.param("package", marks=pytest.mark.ci), "pipx"])
 def test_the_readme_deploys_an_app_with_a_database_on_debian_13(site, stack, tmp_path, client):
-    """The server is the smallest one, is behind NAT, and has Ubuntu's sudo and coreutils."""
+    """The server is the smallest one, is behind NAT, and has Ubuntu's sudo and coreutils.
+
+    Only the ports 22, 80 and 443 are open, ufw limits SSH, sudo needs a password, and DNS is late.
+    """
     cloud = Cloud(site)
     laptop, server = cloud.laptop, boot_rented(site, "m1", 1, DEBIAN_13, **SMALLEST)
     cloud.publish(server, PUBLIC)
     if client == "pipx":
         install_client_with_pipx(laptop)
     use_rust_tools(server)
+    install_packages(server, DEBIAN_13, "ufw")
+    enable_ufw(server)
+    require_sudo_password(server)
+    cloud.admit_only(22, 80, 443)
     shutil.copytree(tree.ROOT / APP, laptop.path(f"/root/{APP}"))
-    replace_internet(stack, site, server, tmp_path)
-    init, *deployment = steps("README.md", "## Deploy an app with a database", on="laptop")
-    print(init.run(site))
+    acme = replace_internet(stack, site, server, tmp_path)
+    with server.network.entered():
+        acme.resolve_all("")
+    cloud.serve_dns("apps.example.com")
+    init, create, push = steps("README.md", "## Deploy an app with a database", on="laptop")
+    check_setup(laptop, init.command)
     start_package_index(site, laptop)
+    print(create.run(site))
     name = "visits.apps.example.com"
-    laptop.run(f"echo '{PUBLIC} {name}' >> /etc/hosts")
-    print(*(step.run(site) for step in deployment))
-    request = f"curl -sS --cacert /mnt/shared/pebble/root.pem --resolve {name}:443:{PUBLIC}"
-    page = laptop.run(f"{request} https://{name}").stdout
-    query = "select count(*) || ' visits' from visits"
-    assert page == laptop.run(f'diegod db shell visits-db -- -Atc "{query}"').stdout
+    assert f"{name} has no valid certificate" in laptop.run(push.command, timeout_s=1200).stderr
 
+    with server.network.entered():
+        acme.resolve_all("127.0.0.1")
+    cloud.serve_dns("apps.example.com", PUBLIC)
     import_busybox(laptop)
     laptop.run("mkdir shop; cd shop; cat > compose.yaml; diegod compose up -d", input=DATABASE)
-    check_update(laptop, f"{request} -f https://{name}")
+    request = "curl -sS --cacert /mnt/shared/pebble/root.pem"
+    check_update(site, laptop, push, f"{request} --fail --location http://{name}")
+    assert ssh_logins(server) == 1
+    page = laptop.run(f"{request} https://{name}").stdout
+    query = "select count(*) || ' calls' from visits"
+    assert page == laptop.run(f'diegod db shell visits-db -- -Atc "{query}"').stdout
+
     laptop.run("diegod lrp rm index -d packages")
+    laptop.run("diegod status --check")
+    check_dashboard(site, laptop, server)
+
+    # The switch is inside the provider's firewall, so it now reaches every port.
+    server.run("ufw disable")
     server.run(f"busybox wget -qO- http://{server.address}:{host_port(laptop, 'db', 'shop')}")
     for address in (PUBLIC, server.address6):
         assert open_ports(site, address) == USUAL_PORTS | {443}
     assert http_status(site, PUBLIC, "db.shop.apps.example.com") == 404
     assert http_status(site, PUBLIC, "db.apps.example.com") == 404
-    assert doctor_list(server) == (USUAL_PORTS | {443}, {name, "visits.default.apps.example.com"})
-    laptop.run("diegod status --check")
+    names = {f"{each}.apps.example.com" for each in ("visits", "visits.default", "dashboard")}
+    assert doctor_list(server) == (USUAL_PORTS | {443}, names)
     assert "diegod" not in server.run("ls /var/cache").stdout
-    check_dashboard(site, laptop, server)
 
 
-def check_update(laptop, request):
+def check_setup(laptop, command):
+    status, screen = laptop.run_in_terminal(command, SUDO_PROMPT, PASSWORD)
+    print(screen)
+    assert status == 0
+    email, dns = (line for line in screen.splitlines() if line.startswith("warning"))
+    assert screen.startswith(email)
+    assert "rejects addresses at example.com" in email
+    assert dns.endswith(f"*.apps.example.com has no DNS record. Add one that points at {PUBLIC}")
+    assert "connects through SSH" in screen
+
+
+def check_update(site, laptop, push, request):
     loop = f"until [ -e pushed ]; do {request}; sleep 0.2; done; {request}"
     visitor = laptop.start(loop, stdout=subprocess.PIPE)
     laptop.run(f"sed -i 's/}} visits/}} calls/' {APP}/app.py")
-    laptop.run(f"diegod push {APP}; touch pushed", timeout_s=600)
+    print(push.run(site))
+    laptop.run("touch pushed")
     pages = visitor.communicate(timeout=60)[0].split()
     assert (visitor.returncode, pages[1], pages[-1]) == (0, "visits", "calls")
 
 
 def check_dashboard(site, laptop, server):
-    laptop.run(f"echo '{PUBLIC} dashboard.apps.example.com' >> /etc/hosts")
     follow(site, "docs/howto/sign-in.md", "## Serve the dashboard", on="laptop")
     trusting = "SSL_CERT_FILE=/mnt/shared/pebble/root.pem"
     session = f"{trusting} curl -s https://dashboard.apps.example.com/session"
     until("it has a certificate", lambda: "error" in laptop.run(f"{session} || true").stdout, 90)
     commands = "find /proc -maxdepth 1 -user diegod -exec cat {}/cmdline ';' || true"
     assert "dashboard.hosted" in server.run(commands).stdout
-    laptop.run(f"{trusting} diegod login $(diegod user link ann -q)")
-    assert "visits" in laptop.run("diegod app ls").stdout
-    assert open_ports(site, PUBLIC) == USUAL_PORTS | {443}
+    login = laptop.run(f"{trusting} diegod login $(diegod user link ann -q)")
+    assert "Commands need TCP port 8889" in login.stderr
+    as_ann = "DIEGOD_CLIENT_CERT=$(echo $files.crt) DIEGOD_CLIENT_KEY=$(echo $files.key)"
+    laptop.run("diegod context use prod")
+    listed = laptop.run(f"files=.config/diegod/logins/*/user; {as_ann} diegod app ls")
+    assert "visits" in listed.stdout
 
 
 def test_an_interrupted_setup_continues_on_debian_12_and_debian_13_joins(

@@ -18,8 +18,10 @@ table ip cloud {
   chain inbound { type nat hook prerouting priority -100; dnat to ip daddr map @private; }
   chain own { type nat hook output priority -100; dnat to ip daddr map @private; }
   chain outbound { type nat hook postrouting priority 100; snat to ip saddr map @public; }
+  chain ports {}
   chain firewall {
     type filter hook forward priority 0; policy drop
+    jump ports
     ct state established,related accept
     ct status dnat iifname != switch accept
     ct status dnat ip saddr . ip daddr @allowed accept
@@ -54,6 +56,24 @@ class Cloud:
         self.laptop.run(f"sed -i 's/^{server.address},/{public},/' .ssh/known_hosts")
         server.run("useradd -m admin; mv .ssh ~admin; chown -R admin ~admin")
         server.run("echo 'admin ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/admin")
+
+    def admit_only(self, *ports: int) -> None:
+        """Make the provider's firewall drop the laptop's connections to other TCP ports."""
+        others = f"tcp dport != '{{ {', '.join(map(str, ports))} }}'"
+        self.site.switch.run(
+            "nft flush chain ip cloud ports;"
+            f"nft add rule ip cloud ports iifname != switch ct state new {others} drop"
+        )
+
+    def serve_dns(self, domain: str, *addresses: str) -> None:
+        """Give the laptop a resolver with these records for *.DOMAIN, or replace its records."""
+        records = " ".join(f"--address=/{domain}/{each}" for each in addresses)
+        self.laptop.run(
+            "[ ! -e /run/resolver.pid ] || { kill -KILL $(cat /run/resolver.pid); sleep 0.2; };"
+            "dnsmasq --pid-file=/run/resolver.pid --no-resolv --bind-interfaces "
+            f"--listen-address=127.0.0.53 --local=/{domain}/ {records};"
+            "echo nameserver 127.0.0.53 > /etc/resolv.conf"
+        )
 
     def allow(self, source: SystemdHost, target: SystemdHost) -> None:
         """Let one server connect to the public address of another."""

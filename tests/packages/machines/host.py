@@ -3,6 +3,7 @@
 import contextlib
 import os
 import re
+import shlex
 import signal
 import subprocess
 import uuid
@@ -105,6 +106,19 @@ class SystemdHost:
         streams.setdefault("stdin", subprocess.DEVNULL)
         self._started.append(subprocess.Popen(self._command(line), text=True, **streams))
         return self._started[-1]
+
+    def run_in_terminal(self, line: str, prompt: str, *answers: str) -> tuple[int, str]:
+        """Type each answer after `prompt` has appeared. Return the exit status and the screen."""
+        command = f"timeout 1200 script --quiet --return --command {shlex.quote(line)} /dev/null"
+        terminal = self.start(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        screen, remaining = "", [*answers]
+        while character := terminal.stdout.read(1):
+            screen += character
+            if screen.endswith(prompt):
+                assert remaining, f"it prompts too often:\n{screen}"
+                print(remaining.pop(0), file=terminal.stdin, flush=True)
+        assert not remaining, f"it prompts too rarely:\n{screen}"
+        return terminal.wait(), screen
 
     def _command(self, line: str) -> list[str]:
         assert self.is_on, f"{self.name} is off"

@@ -60,7 +60,8 @@ def install_packages(host: SystemdHost, release: str, *packages: str) -> None:
     """Install Debian packages that the mirror lacks. apt's lists and sources do not change."""
     directory = _repository_for(host, release, "install", *packages)
     shutil.copytree(directory, host.path("/var/tmp/added"))
-    host.run("DEBIAN_FRONTEND=noninteractive dpkg -i /var/tmp/added/*.deb; rm -r /var/tmp/added")
+    install = "DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends"
+    host.run(f"{install} /var/tmp/added/*.deb; rm -r /var/tmp/added")
 
 
 def use_rust_tools(host: SystemdHost) -> None:
