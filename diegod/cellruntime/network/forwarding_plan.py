@@ -369,6 +369,7 @@ class ForwardingPlan:
                     yield Element(ruleset.set_for(ruleset.INTERNAL, ip), ip)
             if resolver := self._resolvers[scope]:
                 yield Element(ruleset.RESOLVERS, address, resolver)
+                yield Element(ruleset.HAS_RESOLVER, address)
             yield from self._of_address(Callee(scope), address)
 
     def _of_task(self, task: TaskAddress) -> Iterator[Element]:

@@ -24,6 +24,7 @@ from diegod.wireguard.addresses import NETWORK as MESH_RANGE
 # The containers of this cell.
 SCOPES = "scopes"  # address -> the number of its scope
 RESOLVERS = "resolvers"  # address -> the address of its DNS server
+HAS_RESOLVER = "has_resolver"  # the keys of RESOLVERS: Linux 6.1 cannot use a map as a set
 HAIRPINS = "hairpins"  # address . the same address
 INTERNAL = "internal"  # the addresses of those that must not connect to the outside
 CONFINED = "confined"  # the addresses of those to which PUBLIC_PORTS does not apply
@@ -71,6 +72,7 @@ REFILL_PORT, REFILL_MARK = 9997, 0x0D1E0002
 _SETS = {
     SCOPES: "map type ipv4_addr : mark",
     RESOLVERS: "map type ipv4_addr : ipv4_addr",
+    HAS_RESOLVER: "set type ipv4_addr",
     HAIRPINS: "set type ipv4_addr . ipv4_addr",
     PROBES: "set type ipv4_addr",
     INTERNAL: "set type ipv4_addr",
@@ -387,7 +389,7 @@ def _refill_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
                 "type route hook output priority -300;",
                 f"{is_heartbeat} update @refilling {{ meta mark }}",
                 f"udp sport {frame.dns_port} {is_empty} meta mark != {REFILL_MARK} "
-                f"ip saddr 127.0.0.0/8 ip daddr @{RESOLVERS} meta mark @refilling notrack "
+                f"ip saddr 127.0.0.0/8 ip daddr @{HAS_RESOLVER} meta mark @refilling notrack "
                 f"ip saddr set ip daddr ip daddr set {frame.dns_address} "
                 f"udp sport set udp dport udp dport set {REFILL_PORT}",
             ],
