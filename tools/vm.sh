@@ -1,6 +1,9 @@
 #!/bin/sh
-# Builds the test VM in .cache/vm: the disk, kernel and initrd of a Debian with systemd and cgroup v2,
-# without diegod.
+# Builds a test VM in .cache/vm/ARCHITECTURE: the disk, kernel and initrd of a Debian with systemd
+# and cgroup v2, without diegod.
+#
+#     vm.sh amd64
+#     emulate.sh sh vm.sh arm64     also retains the root directory, to build the package in it
 #
 # The tests of the suite vm start copies of it in QEMU (tests/vm/machine.py). It is built
 # once, from this host's Debian release, because diegod's package is built for that release. For
@@ -8,11 +11,12 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-TARGET=.cache/vm
+ARCHITECTURE=$1
+TARGET=.cache/vm/$ARCHITECTURE
 
 # The kernel and init, then the dependencies of diegod's package, because the VM
 # reaches no mirror. The last package runs the tests' commands.
-PACKAGES=linux-image-cloud-amd64,initramfs-tools,systemd-sysv,udev,dbus,procps,ca-certificates
+PACKAGES=linux-image-cloud-$ARCHITECTURE,initramfs-tools,systemd-sysv,udev,dbus,procps,ca-certificates
 PACKAGES=$PACKAGES,python3,runc,conmon,tini,busybox-static,bash-static,nftables,iproute2
 PACKAGES=$PACKAGES,conntrack,skopeo,umoci,haproxy,dnsmasq-base,restic,btrfs-progs,lego
 PACKAGES=$PACKAGES,wireguard-tools,crun,apparmor,qemu-guest-agent
@@ -24,7 +28,11 @@ fail() {
 
 install_programs() {
     set --
-    command -v qemu-system-x86_64 >/dev/null 2>&1 || set -- "$@" qemu-system-x86
+    case $ARCHITECTURE in
+    amd64) command -v qemu-system-x86_64 >/dev/null 2>&1 || set -- qemu-system-x86 ;;
+    arm64) command -v qemu-system-aarch64 >/dev/null 2>&1 || set -- qemu-system-arm ;;
+    *) fail "the architecture is amd64 or arm64, not $ARCHITECTURE" ;;
+    esac
     command -v qemu-img >/dev/null 2>&1 || set -- "$@" qemu-utils
     command -v mmdebstrap >/dev/null 2>&1 || set -- "$@" mmdebstrap
     command -v mke2fs >/dev/null 2>&1 || set -- "$@" e2fsprogs
@@ -54,6 +62,7 @@ make_machine() {
     echo "set-up: a machine with Debian $SUITE in $TARGET (once, a few minutes)"
     root=$TARGET/root
     mmdebstrap --quiet --variant=apt --include="$PACKAGES" --aptopt='APT::Install-Recommends "false"' \
+        --architectures="$ARCHITECTURE" --skip=check/qemu \
         "$SUITE" "$root" "deb $(mirror) $SUITE main" || fail "mmdebstrap cannot build Debian $SUITE"
     echo vm >"$root/etc/hostname"
     echo 127.0.0.1 localhost vm >"$root/etc/hosts"
@@ -63,13 +72,13 @@ make_machine() {
     cp "$root"/boot/vmlinuz-* "$TARGET/kernel"
     cp "$root"/boot/initrd.img-* "$TARGET/initrd"
     mke2fs -q -t ext4 -d "$root" "$TARGET/disk" 6G >/dev/null
-    rm -rf "$root"
+    [ "$ARCHITECTURE" = arm64 ] || rm -rf "$root"
 }
 
 # shellcheck source=/dev/null
 SUITE=${DIEGOD_TEST_RELEASE:-$(. /etc/os-release && echo "${VERSION_CODENAME:-}")}
-[ "$(recipe)" != "$(cat "$TARGET/made-from" 2>/dev/null || true)" ] || exit 0
 install_programs
+[ "$(recipe)" != "$(cat "$TARGET/made-from" 2>/dev/null || true)" ] || exit 0
 rm -rf "$TARGET"
 mkdir -p "$TARGET"
 make_machine

@@ -12,7 +12,7 @@ from tests.vm.site import PATIENCE_S, Site, add_redis, site
 
 @pytest.fixture(scope="session")
 def vm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    run_tool("vm.sh")
+    run_tool("vm.sh", "amd64")
     with site(tmp_path_factory.mktemp("vm"), package_under_test()) as found:
         yield found
 

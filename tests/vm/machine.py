@@ -20,7 +20,7 @@ from typing import Any
 from tests.cluster.terminal import Done
 from tests.cluster.waiting import until
 
-IMAGE = Path(__file__).parents[2] / ".cache/vm"
+_IMAGES = Path(__file__).parents[2] / ".cache/vm"
 #: Under emulation, an operation that normally takes a second takes half a minute.
 BOOT_S = 600.0
 COMMAND_S = 600.0
@@ -28,9 +28,26 @@ _ANSWER_S = 60.0
 _LOOK_EVERY_S = 0.5
 _MEMORY_MB = 2048
 #: Use a fixed network interface name, and disable kernel features that only slow down emulation.
-_KERNEL = (
-    "root=/dev/vda rw console=ttyS0 panic=1 quiet net.ifnames=0 mitigations=off cryptomgr.notests"
-)
+_KERNEL = "root=/dev/vda rw panic=1 quiet net.ifnames=0 mitigations=off cryptomgr.notests"
+
+
+@dataclass(frozen=True)
+class Architecture:
+    name: str  # as in Debian
+    emulator: str
+    board: str
+    cpu: str
+    console: str
+
+    @property
+    def image(self) -> Path:
+        """The directory that `tools/vm.sh` fills."""
+        return _IMAGES / self.name
+
+
+AMD64 = Architecture("amd64", "qemu-system-x86_64", "pc", "Westmere", "ttyS0")
+#: The CPU is that of Ampere Altra and Graviton2 servers.
+ARM64 = Architecture("arm64", "qemu-system-aarch64", "virt", "neoverse-n1", "ttyAMA0")
 
 
 @dataclass(frozen=True)
@@ -46,15 +63,22 @@ class Forward:
 
 
 class Machine:
-    def __init__(self, folder: Path, forwards: Sequence[Forward], luggage: Path) -> None:
+    def __init__(
+        self,
+        folder: Path,
+        forwards: Sequence[Forward],
+        luggage: Path,
+        architecture: Architecture = AMD64,
+    ) -> None:
         """`luggage` is a file that the machine gets as its second disk."""
+        self._architecture = architecture
         self._folder = folder
         self._luggage = luggage
         self._forwards = forwards
         self._process: subprocess.Popen[bytes] | None = None
         self._sync = itertools.count(1)
         # Writes go to a separate file, whose index stays in QEMU's memory until a flush.
-        layer = ("create", "-q", "-f", "qcow2", "-F", "raw", "-b", str(IMAGE / "disk"))
+        layer = ("create", "-q", "-f", "qcow2", "-F", "raw", "-b", str(architecture.image / "disk"))
         subprocess.run(("qemu-img", *layer, str(folder / "disk")), check=True)
 
     @property
@@ -158,14 +182,16 @@ class Machine:
 
     def _command(self) -> list[str]:
         net = ",".join(["user,restrict=on", *(forward.option for forward in self._forwards)])
-        qemu = shutil.which("qemu-system-x86_64")
-        assert qemu is not None, "no qemu-system-x86_64: `make test SUITE=vm` installs it"
+        kind = self._architecture
+        qemu = shutil.which(kind.emulator)
+        assert qemu is not None, f"no {kind.emulator}: `make test SUITE=vm` installs it"
         # The guest's clock counts instructions, so slow emulation causes no timeouts in the guest.
         return [
-            *("nice", "-n", "19", qemu, "-accel", "tcg", "-icount", "shift=0", "-cpu", "Westmere"),
-            *("-m", str(_MEMORY_MB), "-display", "none", "-nic", f"{net},model=virtio"),
-            *("-kernel", str(IMAGE / "kernel"), "-initrd", str(IMAGE / "initrd")),
-            *("-append", _KERNEL),
+            *("nice", "-n", "19", qemu, "-accel", "tcg", "-icount", "shift=0"),
+            *("-machine", kind.board, "-cpu", kind.cpu, "-m", str(_MEMORY_MB), "-display", "none"),
+            *("-netdev", f"{net},id=net", "-device", "virtio-net-pci,netdev=net,romfile="),
+            *("-kernel", str(kind.image / "kernel"), "-initrd", str(kind.image / "initrd")),
+            *("-append", f"{_KERNEL} console={kind.console}"),
             *("-drive", f"file={self._folder}/disk,if=virtio,cache=writeback"),
             *("-drive", f"file={self._luggage},format=raw,if=virtio,readonly=on"),
             *("-chardev", f"file,id=console,path={self._folder}/console,append=on"),

@@ -16,7 +16,7 @@ from tests.vm.site import PATIENCE_S
 @pytest.fixture(scope="module")
 def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
     """A machine without a cluster. It mounts the package's files, because dpkg is slow there."""
-    run_tool("vm.sh")
+    run_tool("vm.sh", "amd64")
     directory = tmp_path_factory.mktemp("apparmor")
     files, disk = directory / "files", directory / "opt"
     subprocess.run(["dpkg-deb", "--extract", package_under_test(), files], check=True)
