@@ -35,8 +35,9 @@ def email_warnings(email: str) -> Iterator[str]:
 
 async def first_push_warnings(machine: MachineInstaller, host: str, domain: str) -> list[str]:
     """Test the router at `host` from this computer. `domain` may be empty."""
-    await machine.step("cannot test port 443", "accept_one_https_connection")
+    await machine.step("cannot test port 443", "start_port_check")
     is_open = await asyncio.gather(*(_accepts(host, port) for port in _PORTS))
+    await machine.step("cannot test port 443", "stop_port_check")
     warnings = [
         f"TCP port {port} of {host} is unreachable from this computer, and apps need it for {use}."
         f" Allow it in the provider's firewall, and in the server's: ufw allow {port}/tcp"

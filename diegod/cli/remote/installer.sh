@@ -245,10 +245,14 @@ show_ca() {
 }
 
 # The router listens on port 443 only when it has a certificate. If it does, this has no effect.
-accept_one_https_connection() {
+start_port_check() {
+    stop_port_check
+    systemd-run --quiet --collect --unit diegod-port-check --property RuntimeMaxSec=60 \
+        systemd-socket-activate --accept --listen 443 true
+}
+
+stop_port_check() {
     systemctl stop diegod-port-check 2>/dev/null || true
-    systemd-run --quiet --collect --unit diegod-port-check --property RuntimeMaxSec=15 \
-        systemd-socket-activate --listen 443 true
 }
 
 running_units() {

@@ -114,9 +114,8 @@ class MachineShell:
     async def _with_password(
         self, command: Sequence[str], stdin: Path | None, password: bytes
     ) -> ProcessOutput:
-        return await self._execute(
-            ["sh", "-c", _AS_ROOT_AUTHENTICATED, "sh", *command], stdin, password
-        )
+        command = ["sh", "-c", _AS_ROOT_AUTHENTICATED, "sh", *command]
+        return await self._execute(command, stdin, password)
 
     async def _execute(
         self, command: Sequence[str], stdin: Path | None, password: bytes = b""
