@@ -134,9 +134,9 @@ def test_a_server_works_after_its_public_address_changes(site, cloud):
     for rule in ("-m state --state ESTABLISHED", "-i lo", "-p tcp --dport 22"):
         site.hosts["m1"].run(f"iptables -A INPUT {rule} -j ACCEPT")
     site.hosts["m1"].run("iptables -A INPUT -j REJECT --reject-with icmp-host-prohibited")
-    assert "Allow TCP ports 8889, 80 and 443" in laptop.run(INIT, check=False).stderr
+    assert "TCP port 443 of 203.0.113.7 is unreachable" in laptop.run(INIT).stderr
     follow(site, "docs/howto/nat.md", "## Open the server's own firewall")
-    laptop.run(INIT)
+    assert "unreachable" not in laptop.run(INIT).stderr
     site.switch.run(
         "nft flush map ip cloud private;"
         "nft add element ip cloud private { 203.0.113.77 : 10.0.0.1 }"

@@ -1,6 +1,7 @@
 """A server that only SSH and HTTP reach: its set-up, and the tunnel through the following weeks."""
 
 import json
+import shutil
 import subprocess
 
 import pytest
@@ -8,7 +9,9 @@ import pytest
 from diegod.client.ssh.connection import IDLE_S
 from tests.cluster.waiting import until
 from tests.packages.machines.cloud import Cloud
+from tests.packages.machines.reboots import run_with_reboots
 from tests.packages.machines.rented_servers import DEBIAN_12, install_packages
+from tests.packages.releases import with_version
 from tests.packages.services.ssh_server import (
     PASSWORD,
     SUDO_PROMPT,
@@ -116,6 +119,20 @@ def test_the_tunnel_carries_all_commands_reconnects_and_closes(site, cloud):
     server.run("systemctl start diegod-control")
     until("the tunnel closes", lambda: not has_ssh_process(laptop), 2 * IDLE_S + 60)
     ask(program, "after an idle time")
+
+
+def test_the_server_is_rebooted_and_upgraded_through_the_tunnel(site, cloud, package, tmp_path):
+    laptop = cloud.laptop
+    laptop.run(f"{INIT}; {WEB}")
+    assert run_with_reboots(site, laptop, "diegod machine reboot m1 -y")[1] == ["m1"]
+    shutil.copy(with_version(package, "99.0.0", tmp_path), laptop.path("/root/next.deb"))
+    laptop.run("dpkg -i next.deb")
+    require_sudo_password(site.hosts["m1"])
+    upgrade = "diegod upgrade run next.deb -y --stable-s 5"
+    status, screen = laptop.run_in_terminal(upgrade, SUDO_PROMPT, PASSWORD)
+    assert status == 0, screen
+    assert "99.0.0" in site.hosts["m1"].run("diegod --version").stdout
+    assert laptop.run(f"curl -fsS -H 'Host: web.test' {PUBLIC}/x").stdout == "hi\n"
 
 
 def test_a_slow_upload_does_not_interrupt_other_calls(site, cloud):

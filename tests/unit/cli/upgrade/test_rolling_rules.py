@@ -98,9 +98,9 @@ def test_each_machine_gets_the_package_of_its_python():
     assert package_for("amd64", "3.12", packages) is None
 
 
-def test_an_address_from_the_cluster_is_never_an_option_of_ssh():
-    shell = SshFlags(ssh="sh").shell(ClusterMachine("c1", "-oProxyCommand=x@y"), "prod")
-    assert shell.ssh[-2:] == ("--", "-oProxyCommand=x@y")
+async def test_an_address_from_the_cluster_is_never_an_option_of_ssh():
+    shell = SshFlags(ssh="true").shell(ClusterMachine("c1", "-oProxyCommand=x@y"), "prod")
+    assert (await shell.connection()).command()[-2:] == ["--", "-oProxyCommand=x@y"]
 
 
 @pytest.mark.parametrize("arguments", ["missing.deb", "page.deb", ".", "real.deb --host m2"])

@@ -6,6 +6,7 @@ from diegod.config.credentials_variable import VARIABLE, decode_credentials
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.ring_pb2 import ReadSecretsRequest
 from diegod.models.git import branches
+from diegod.raftbbs.api.cluster.certificate_retries import CertificateRetries
 from diegod.raftbbs.api.git.alarms import git_alarms
 from diegod.raftbbs.api.git.connections import GitConnections
 from diegod.raftbbs.api.git.follower import GitFollower
@@ -19,6 +20,7 @@ from diegod.security.credential_identity import load_credential
 from diegod.security.request import private_pem
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.git_pb2 import GitConnection, GitPoll, GitRemote
+from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Resources
 from diegod.world import RandomIds, SystemClock
 from tests.unit.raftbbs.api.teams import ADMIN, Teams
@@ -44,6 +46,7 @@ class Connected(Teams):
             **handlers(bbs.member, None, lambda _: True, 10.0, self.clock.wall),
             **GitService(self.follower, self.clock, RandomIds()).handlers(),
             **GitTaskService(self.connections).handlers(),
+            **CertificateRetries(bbs.handle, _no_routers, self.clock.wall).handlers(),
         }
         self.handlers = self.permissions.guarded(
             DeploymentGuard(self.connections).guarded(self.api)
@@ -120,3 +123,7 @@ async def connected_shop(directory):
         await shop.call(ADMIN, "AppService/Unlock", **SHOP_APP, token=lock.token)
         await shop.connect()
         yield shop
+
+
+async def _no_routers(request, caller):
+    return GetIngressReply()

@@ -124,6 +124,7 @@ async def test_the_credential_cannot_call_other_methods_or_reach_other_workloads
                 request.begin.task_guid, request.begin.forward.port = others["task_guid"], 80
             answer = handler(stream_of([request]) if called.request_stream else request, task)
             assert await is_denied(collected(answer) if called.reply_stream else answer), name
+    await attached.call(task, "IngressService/RetryCertificates", process_guid="shop")
     listed = str(await attached.call(task, "LrpService/List"))
     assert "hidden" not in listed
     assert "10.0.0.0/8" in listed
