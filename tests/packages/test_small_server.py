@@ -1,4 +1,4 @@
-"""The cheapest server runs a site, an app and its database, with one core, 1 GB and a 10 GB disk.
+"""A small server runs a site, an app and its database, with one core, 1 GB and a 10 GB disk.
 
 The tests share the server, and run in order.
 """

@@ -1,4 +1,4 @@
-"""Checks what a first push needs outside the server: DNS, two open ports and an e-mail address."""
+"""Checks what pushed apps need: DNS, two open ports, an e-mail address and a large enough disk."""
 
 import asyncio
 import socket
@@ -13,6 +13,8 @@ from diegod.world import RandomIds
 
 _TIMEOUT_S, _RETRY_S = 5.0, 0.2
 _PORTS = {80: "certificates and HTTP", 443: "HTTPS"}
+#: A disk that is sold as 25 GB has a somewhat smaller file system.
+_DISK_GB_MIN = 20
 #: Let's Encrypt rejects an account at these domains, or at one without a public suffix.
 _EXAMPLE_DOMAINS = ("example.com", "example.net", "example.org")
 _RESERVED_SUFFIXES = (".example", ".invalid", ".test", ".lan", ".home", ".localdomain")
@@ -33,6 +35,15 @@ def email_warnings(email: str) -> Iterator[str]:
         )
 
 
+def disk_warnings(size_kb: str) -> Iterator[str]:
+    """`size_kb` is the size of the data directory's file system, or "" if it is unknown. Pure."""
+    if size_kb.isdecimal() and (size_gb := int(size_kb) >> 20) < _DISK_GB_MIN:
+        yield (
+            f"the disk of /var/lib/diegod has {size_gb} GB, and a year of an app's releases needs "
+            "25 GB. Enlarge it, or push with a slim --base-image"
+        )
+
+
 async def first_push_warnings(machine: MachineInstaller, host: str, domain: str) -> list[str]:
     """Test the router at `host` from this computer. `domain` may be empty."""
     await machine.step("cannot test port 443", "start_port_check")
@@ -49,7 +60,7 @@ async def first_push_warnings(machine: MachineInstaller, host: str, domain: str)
         found = await _resolve(f"check-{RandomIds().new_id()[:8]}.{domain}")
         own = {*await _resolve(host), *machine.facts.get("addresses", "").split()}
         warnings += dns_warnings(domain, host, found, own)
-    return warnings
+    return [*warnings, *disk_warnings(machine.facts.get("data_size_kb", ""))]
 
 
 def dns_warnings(

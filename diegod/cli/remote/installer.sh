@@ -79,9 +79,9 @@ move_unfinished_setup() { # CONTEXT
 }
 
 # The directory, or the parent in which it will be created.
-free_kb() { # DIRECTORY
-    [ -d "$1" ] || set -- "${1%/*}/"
-    df -Pk "$1" | awk 'NR == 2 { print $4 }'
+describe_disk() { # NAME DIRECTORY
+    [ -d "$2" ] || set -- "$1" "${2%/*}/"
+    df -Pk "$2" | awk -v name="$1" 'NR == 2 { print name "_size_kb=" $2 "\n" name "_free_kb=" $4 }'
 }
 
 describe_package() { # CLIENT_VERSION
@@ -106,8 +106,8 @@ describe_host() {
         [ ! -e $file ] || echo cmdline_file=$file
     done
     echo "memory_kb=$(awk '/^MemTotal/ { print $2 }' /proc/meminfo)"
-    echo "opt_free_kb=$(free_kb /opt)"
-    echo "data_free_kb=$(free_kb /var/lib/diegod)"
+    describe_disk opt /opt
+    describe_disk data /var/lib/diegod
     echo "listening_ports_hex=$(awk '$4 == "0A" { sub(/.*:/, "", $2); printf "%s ", $2 }' /proc/net/tcp*)"
     echo "time_s=$(date +%s)"
 }

@@ -3,8 +3,8 @@
 from tests.packages.machines.host import SystemdHost
 from tests.packages.machines.site import SystemdSite
 
-#: The cheapest server: 1 GB of memory minus the kernel's share, and a 10 GB disk minus the OS.
-SMALLEST = {"memory_mb": 960, "cpus": 1, "data_mb": 7500}
+#: The cheapest server: 1 GB of memory minus the kernel's share, and a 25 GB disk minus the OS.
+SMALLEST = {"memory_mb": 960, "cpus": 1, "data_mb": 22_500}
 
 _GATEWAY = """
 ip route add 203.0.113.0/24 dev switch

@@ -4,7 +4,7 @@ import tarfile
 
 import pytest
 
-from diegod.cli.remote.first_push import dns_warnings, email_warnings
+from diegod.cli.remote.first_push import disk_warnings, dns_warnings, email_warnings
 from diegod.cli.remote.source import pack_source
 
 
@@ -53,6 +53,11 @@ def test_each_dns_problem_has_its_fix(found, fix):
     own = ("203.0.113.7", "10.0.0.1", "2001:db8::7")
     warnings = dns_warnings("apps.example.com", own[0], found.split(), own)
     assert [fix in each for each in warnings] == ([True] if fix else [])
+
+
+def test_a_disk_below_the_minimum_gets_a_warning():
+    assert "has 9 GB" in next(disk_warnings("10089736"))
+    assert not [*disk_warnings("24283136"), *disk_warnings("")]
 
 
 @pytest.mark.integration

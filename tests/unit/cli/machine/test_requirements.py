@@ -78,6 +78,7 @@ def test_all_failures_are_reported_and_can_be_ignored():
         asyncio.run(machine.describe())
         assert f"{server.getsockname()[1]:04X}" in machine.facts["listening_ports_hex"].split()
     assert all(int(machine.facts[each]) for each in ("memory_kb", "opt_free_kb", "data_free_kb"))
+    assert int(machine.facts["data_size_kb"]) > int(machine.facts["data_free_kb"])
     faults = {"cpu_flags": KVM64, "memory_kb": "1"}
     machine.facts = SMALL_SERVER | faults | {"time_s": machine.facts["time_s"]}
     with pytest.raises(CliError, match=r"--ignore cpu --ignore memory$"):
