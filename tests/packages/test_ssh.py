@@ -123,7 +123,7 @@ def test_the_tunnel_carries_all_commands_reconnects_and_closes(site, cloud):
 
 def test_the_server_is_rebooted_and_upgraded_through_the_tunnel(site, cloud, package, tmp_path):
     laptop = cloud.laptop
-    laptop.run(f"{INIT}; {WEB}")
+    laptop.run(f"mv .ssh/id_ed25519 key.pem; {INIT} --ssh 'ssh -i key.pem'; {WEB}")
     assert run_with_reboots(site, laptop, "diegod machine reboot m1 -y")[1] == ["m1"]
     shutil.copy(with_version(package, "99.0.0", tmp_path), laptop.path("/root/next.deb"))
     laptop.run("dpkg -i next.deb")
@@ -157,6 +157,12 @@ def test_setup_works_if_ssh_cannot_share_its_connection(site, cloud):
     laptop.run("for n in $(seq 7); do diegod ps; done")
     assert ssh_logins(server) <= logins + 1
     until("the tunnel closes", lambda: not has_ssh_process(laptop), IDLE_S + 30)
+
+    # `timeout` interrupts the whole process group, as Ctrl-C does.
+    laptop.run("timeout --signal INT 10 diegod events --follow", check=False)
+    logins = ssh_logins(server)
+    laptop.run("diegod ps")
+    assert ssh_logins(server) == logins
 
 
 def test_setup_waits_for_cloud_init(site, cloud):

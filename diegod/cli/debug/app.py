@@ -66,7 +66,8 @@ async def bundle(
         await collect_version(contents, session)
         cluster, known = await _collect_cluster(contents, session)
         machines = (known if all_machines else {}) | named
-        shells = {each.node_id: ssh.shell(each, cluster) for each in machines.values()}
+        saved = session.target.ssh if known else ()
+        shells = {each.node_id: ssh.shell(each, cluster, saved) for each in machines.values()}
         for shell in (_local_shell() | shells).values():
             session.say(f"collecting from {shell.node_id}")
             with _recording_failure(contents, shell.node_id):

@@ -146,7 +146,8 @@ class JoinPaths:
             )
         ((name, command),) = commands.items()
         cluster = (await self.client.version()).cluster_name
-        first = MachineInstaller(self.ssh.shell(machines[name], cluster), self.session.say)
+        shell = self.ssh.shell(machines[name], cluster, self.session.target.ssh)
+        first = MachineInstaller(shell, self.session.say)
         self.session.say(f"{what}, so this runs on {name}: {' '.join(command)}")
         if await first.identity() != (name, cluster):
             message = f"{first.shell.destination} is not {name}. Run that command there yourself"

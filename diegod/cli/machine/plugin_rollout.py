@@ -55,7 +55,9 @@ class PluginMachineFlags:
             raise CliError("--skip omits every machine", USAGE)
         machines = []
         for each in in_order(chosen, health.status.bbs.leader_id):
-            machines.append(MachineInstaller(ssh.shell(each, cluster), session.say))
+            machines.append(
+                MachineInstaller(ssh.shell(each, cluster, session.target.ssh), session.say)
+            )
             await call_store(machines[-1].shell, "list")  # fails without a recent package
             await machines[-1].require_identity(cluster)
         return machines

@@ -120,7 +120,9 @@ async def _prepare(
                 REFUSED,
             )
         _check_cordon(session, snapshot, name)
-        machines.append(machine := MachineInstaller(ssh.shell(each, cluster), session.say))
+        machines.append(
+            machine := MachineInstaller(ssh.shell(each, cluster, session.target.ssh), session.say)
+        )
         await machine.prepare_reboot(cluster)
         unavailable = [*_unavailable(each, health, snapshot)]
         plan.append(PlannedReboot(name, each.roles, machine.shell.destination, unavailable))

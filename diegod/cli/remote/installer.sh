@@ -247,8 +247,8 @@ show_ca() {
 # The router listens on port 443 only when it has a certificate. If it does, this has no effect.
 start_port_check() {
     stop_port_check
-    systemd-run --quiet --collect --unit diegod-port-check --property RuntimeMaxSec=60 \
-        systemd-socket-activate --accept --listen 443 true
+    systemd-run --quiet --collect --unit diegod-port-check --property RuntimeMaxSec=30 \
+        systemd-socket-activate --accept --listen 443 true || true
 }
 
 stop_port_check() {

@@ -57,7 +57,10 @@ class SshFlags:
             machines[name] = ClusterMachine(name, host)
         return machines
 
-    def shell(self, machine: ClusterMachine, cluster: str) -> MachineShell:
+    def shell(
+        self, machine: ClusterMachine, cluster: str, saved: tuple[str, ...] = ()
+    ) -> MachineShell:
+        """`saved` is the context's ssh command, which is the default for its own destination."""
         named = self.named_machines().get(machine.node_id)
         if named is None and local_node() == (cluster, machine.node_id):
             return MachineShell(machine.node_id)
@@ -65,6 +68,8 @@ class SshFlags:
         destination = host if "@" in host else f"{self.user or 'root'}@{host}"
         if machine.ssh and named is None:
             destination = self._remembered(machine, host)
+        if saved[-1:] == (destination,) and self.ssh == SshFlags.ssh:
+            return MachineShell(machine.node_id, saved)
         return shell_of(destination, self.ssh, machine.node_id)
 
     def _remembered(self, machine: ClusterMachine, host: str) -> str:

@@ -36,7 +36,8 @@ class RollingUpgrade(RollingRestart):
         for machine in in_order(known.values(), leader):
             name = machine.node_id
             if name not in self.installers and name not in self.skipped:
-                installer = MachineInstaller(self.ssh.shell(machine, cluster), self.session.say)
+                shell = self.ssh.shell(machine, cluster, self.session.target.ssh)
+                installer = MachineInstaller(shell, self.session.say)
                 self.installers[name] = installer
                 self.session.say(f"{name}: checking")
                 await installer.prepare_upgrade(self.packages, cluster)

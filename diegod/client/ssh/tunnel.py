@@ -27,7 +27,8 @@ _START_S = 120.0
 _UNUSED_S, _RETEST_S = 30.0, 1.0
 #: Faster attempts would keep `ufw limit ssh` closed.
 _RECONNECT_S = 7.0
-#: Ctrl-C must not close the tunnel, which the command needs to clean up.
+#: Ctrl-C must not close the tunnel: the command needs it to clean up, and others may use it.
+_DETACHED = () if sys.platform == "win32" else ("sh", "-c", 'trap "" INT HUP; exec "$@"', "sh")
 _CREATION_FLAGS = getattr(subprocess, "CREATE_NEW_PROCESS_GROUP", 0)
 
 
@@ -109,11 +110,10 @@ class SshTunnel:
         command = connection.command("-L", f"{_HOST}:{port}:{_HOST}:{self.remote_port}")
         with log.open("wb") as output:
             process = subprocess.Popen(  # noqa: ASYNC220 - asyncio would kill it at the exit
-                [*command, f"echo {ready}; exec sleep {IDLE_S}"],
+                [*_DETACHED, *command, f"echo {ready}; exec sleep {IDLE_S}"],
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
-                cwd=log.parent,
                 creationflags=_CREATION_FLAGS,
             )
         Thread(target=process.wait, daemon=True).start()

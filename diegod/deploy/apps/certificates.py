@@ -31,7 +31,9 @@ async def after_certificate_orders(
     for each in _unusable(ingress, hostnames):
         why = f" ({each.last_error})" if each.last_error else ""
         fix = "Fix the cause, and push again" if each.last_error else "See diegod route ls"
-        if wait_s := waits_s.get(each.name):
+        if each.last_error and each.name.startswith("*."):
+            fix = "Fix the cause, and restart the routers"
+        elif wait_s := waits_s.get(each.name):
             fix = f"The CA limits failed orders, so the routers try again in {age(wait_s)}"
         app.detail(f"warning: {each.name} has no valid certificate{why}. {fix}")
     return ingress
