@@ -106,8 +106,10 @@ def site(folder: Path, package: Path) -> Iterator[Site]:
     found = Site(machine, user, forwards)
     try:
         machine.switch_on()
-        machine.run("tar --numeric-owner -xf /dev/vdb -C /").succeeded()
+        # The settings come second. If the package finds them, it starts the units without a store.
+        machine.run("tar -xf /dev/vdb -C / root/diegod.deb").succeeded()
         machine.run("apt-get install -qq -y /root/diegod.deb", timeout_s=PATIENCE_S).succeeded()
+        machine.run("tar --numeric-owner -xf /dev/vdb -C / --exclude root/diegod.deb").succeeded()
         machine.run("diegod bbs init").succeeded()
         machine.run("systemctl enable --now diegod-control diegod-cell").succeeded()
         address = ("--address", f"127.0.0.1:{found.port_here(_API_PORT)}", "--cert", "alice")
