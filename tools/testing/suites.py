@@ -35,7 +35,7 @@ class Suite:
 QUICK = Suite("quick", 2, "the unit tests, and one short run of a real cluster")
 INTEGRATION = Suite("integration", 5, "all tests that are in no other suite")
 CGROUP_2 = Suite("cgroup2", 35, "containers with only cgroup v2", 0, "tests/cgroup2/", 900)
-VM = Suite("vm", 60, "reboots and power cuts in an emulated Debian", 0, "tests/vm/", 0)
+VM = Suite("vm", 85, "reboots and power cuts in an emulated Debian", 0, "tests/vm/", 0)
 
 #: Every test belongs to exactly one of these: the first that matches.
 PARTITION = (

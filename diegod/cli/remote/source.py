@@ -1,11 +1,6 @@
-"""Packs this client's own source, from which a server builds the Debian package for its release.
-
-A wheel has the backends, the packaging files and the lock file as data, in `_INSTALLED`.
-"""
+"""Packs this client's own source, from which a server builds the Debian package for its release."""
 
 import io
-import site
-import sys
 import tarfile
 import tomllib
 from collections.abc import Iterator
@@ -13,8 +8,7 @@ from pathlib import Path
 
 import diegod
 from diegod.cli.terminal.errors import FAILED, CliError
-
-_INSTALLED = "share/diegod/source"
+from diegod.plugins.installation import INSTALLED_SOURCE, source_root
 
 
 def pack_source(archive: Path) -> None:
@@ -29,18 +23,16 @@ def pack_source(archive: Path) -> None:
 
 def source_files() -> Iterator[tuple[str, Path]]:
     """Yield each file with its path in a checkout. All of them are text."""
-    package = Path(diegod.__file__).parent
-    places = [package.parent, Path(sys.prefix, _INSTALLED), Path(site.getuserbase(), _INSTALLED)]
-    root = next((each for each in places if (each / "packaging/deb/control").is_file()), None)
+    package, root = Path(diegod.__file__).parent, source_root()
     if root is None:
         raise CliError(
-            f"this installation of diegod lacks {_INSTALLED}. Reinstall it with pip, pipx or uv, "
-            "or specify a Debian package",
+            f"this installation of diegod lacks {INSTALLED_SOURCE}. Reinstall it with pip, pipx or "
+            "uv, or specify a Debian package",
             FAILED,
         )
     project = tomllib.loads((root / "pyproject.toml").read_text("utf-8"))
     data = project["tool"]["hatch"]["build"]["targets"]["wheel"]["shared-data"]
-    tops = [(root, root / path) for path, target in data.items() if target.startswith(_INSTALLED)]
+    tops = [(root, root / path) for path, to in data.items() if to.startswith(INSTALLED_SOURCE)]
     for base, top in [(package.parent, package), *tops]:
         for file in sorted(top.rglob("*")) if top.is_dir() else [top]:
             if file.is_file() and "__pycache__" not in file.parts:
