@@ -11,4 +11,4 @@ pytestmark = pytest.mark.long
 def test_builds_survive_faults():
     report = simulate(1, tell=builds_survive_faults)
     assert report.violations == []
-    assert report.counts["builds"] == 7
+    assert report.counts["builds"] == 8

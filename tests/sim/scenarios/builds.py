@@ -28,22 +28,32 @@ if TYPE_CHECKING:
 
 _LIST = "diegod.v1.ImportedImageService/List"
 _STORE_S = 3.0
-#: Maps each fault during the storing of an image to the task failures that it may cause.
+#: Maps each fault during a build to the task failures that it may cause.
 _FAULTS = {
     "nothing": {Task.NONE},
     "agent-dies": {Task.NONE},
     "leader-dies": {Task.NONE},
     "invalid-output": {Task.IMAGE_NOT_STORED},
+    "disk-fills": {Task.OUT_OF_DISK},
     "early-cancel": {Task.CANCELLED},
     "late-cancel": {Task.CANCELLED, Task.NONE},
     "machine-dies": {Task.CELL_LOST, Task.AGENT_LOST_IT},
 }
 
 
+class SimReserve:
+    size_bytes, cleanup_bytes, reason = 1 << 30, 3 << 29, "out of disk"
+    is_reached = False
+
+    def spare_bytes(self) -> int:
+        return -1 if self.is_reached else 100 << 30
+
+
 class SimBuilds:
     """The output directories and the images on the disk of one machine."""
 
     def __init__(self) -> None:
+        self.reserve = SimReserve()
         self.outputs: set[str] = set()
         self.packing: set[str] = set()
         self.images: set[str] = set()
@@ -75,6 +85,12 @@ class SimBuilds:
     async def written_mb(self, handle: str) -> int:
         return 0
 
+    def start_cleanup(self) -> None:
+        """Do nothing, because a simulated disk has nothing to reclaim."""
+
+    def discard_caches(self, handle: str) -> None:
+        """Do nothing, because simulated tasks have no caches."""
+
     def release_caches(self, handle: str) -> None:
         """Do nothing, because simulated tasks have no caches."""
 
@@ -93,14 +109,20 @@ async def builds_survive_faults(ring: "Ring") -> float:
 
 
 async def _build(ring: "Ring", fault: str) -> None:
-    definition = task_definition(fault, "runs=0.5", "status=0")
+    is_running = fault == "disk-fills"  # the other faults occur after the build's process exits
+    definition = task_definition(fault, "runs=60" if is_running else "runs=0.5", "status=0")
     definition.output_image.directory, definition.output_image.oci_layout = "/out", True
     await ring.workload.call("Task", "Desire", DesireTaskRequest(definition=definition))
-    await ring.until(lambda: any(cell.builds.packing for cell in ring.cells), 60)
-    [cell] = [each for each in ring.cells if each.builds.packing]
+
+    def building() -> list["SimCell"]:
+        return [e for e in ring.cells if (e.builds.outputs if is_running else e.builds.packing)]
+
+    await ring.until(building, 60)
+    [cell] = building()
     await _inject(ring, cell, fault)
     if not await ring.until(lambda: fault in ring.history.ended and not cell.builds.outputs, 120):
         ring.complain(f"build {fault} has not finished, or its output remains")
+    cell.builds.reserve.is_reached = False
     reply, _ = await ring.workload.call("Task", "Get", GetTaskRequest(task_guid=fault))
     task, digest = reply.task, reply.task.built_image.partition("@")[2]
     if task.failure not in _FAULTS[fault] or task.failed == bool(digest):
@@ -118,6 +140,8 @@ async def _inject(ring: "Ring", cell: "SimCell", fault: str) -> None:
     await asyncio.sleep(ring.chance("builds").uniform(0, 1) + (0 if is_early else _STORE_S - 0.8))
     if fault.endswith("cancel"):
         await ring.workload.call("Task", "Cancel", CancelTaskRequest(task_guid=fault))
+    elif fault == "disk-fills":
+        cell.builds.reserve.is_reached = True
     elif fault == "machine-dies":
         cell.lose_machine()
         cell.start()
