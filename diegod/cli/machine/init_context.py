@@ -54,9 +54,9 @@ async def save_context(
     if known is None or not _is_usable(session, known.tls):
         context = replace(context, tls=await _issue(session, machine, ca, directory))
     context = replace(context, ssh=())
-    if (error := await _first_error(context)) and error.reason in _NO_RESPONSE:
+    if (error := await _connection_error(context)) and error.reason in _NO_RESPONSE:
         context = replace(context, ssh=machine.shell.ssh)
-        error = await _first_error(context)
+        error = await _connection_error(context)
     if error and error.reason is Reason.UNAUTHENTICATED:  # it was revoked
         context = replace(context, tls=await _issue(session, machine, ca, directory))
     elif error and error.reason in _NO_RESPONSE:
@@ -95,7 +95,7 @@ async def _issue(session: Session, machine: MachineInstaller, ca: str, directory
     return TlsFiles.of_user(directory)
 
 
-async def _first_error(context: ClusterContext) -> DomainError | None:
+async def _connection_error(context: ClusterContext) -> DomainError | None:
     """Call the cluster with a context, and return why that fails. Each address gets a timeout."""
     target = ClusterTarget(context.addresses, context.tls, context.cluster, "", "", ssh=context.ssh)
     async with open_client(target, TIMEOUT_S * len(context.addresses)) as client:

@@ -1,7 +1,6 @@
 """Checks what pushed apps need: DNS, two open ports, an e-mail address and a large enough disk."""
 
 import asyncio
-import socket
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from ipaddress import ip_address, ip_network
@@ -104,12 +103,13 @@ async def _accepts(host: str, port: int) -> bool:
 
 async def _resolve(name: str) -> list[str]:
     """A lookup cannot be cancelled, and only a daemon thread does not delay the exit."""
+    from diegod.http.blocking_client import resolve_host  # --help does not need TLS
+
     found: list[str] = []
 
     def look_up() -> None:
         with suppress(OSError, UnicodeError):
-            entries = socket.getaddrinfo(name, None, type=socket.SOCK_STREAM)
-            found.extend(sorted({str(each[4][0]) for each in entries}))
+            found.extend(resolve_host(name, 0))
 
     thread = Thread(target=look_up, daemon=True)
     thread.start()

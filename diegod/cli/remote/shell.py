@@ -123,7 +123,7 @@ class MachineShell:
         if not self.ssh:
             return await _run_script(command, stdin, password)
         connection = await self.connection()
-        output = await connection.use(
+        output = await connection.retrying(
             partial(_run_script, [*connection.command(), shlex.join(command)], stdin, password),
             lambda output: output.has_started or output.status != _SSH_FAILED,
         )

@@ -57,7 +57,7 @@ class SshConnection:
             options = (*options, *(word for each in sharing for word in ("-o", each)))
         return [*self.words[:-1], *_TIMEOUTS, *options, "--", self.words[-1]]
 
-    async def use(
+    async def retrying(
         self, attempt: Callable[[], Awaitable[Result]], has_connected: Callable[[Result], bool]
     ) -> Result:
         """Run `attempt`, which starts ssh. If a rate limit may have rejected it, wait and repeat.
@@ -74,7 +74,7 @@ class SshConnection:
         if not has_connected(result) and len(recent) >= _LIMIT_CONNECTIONS:
             record.unlink(missing_ok=True)
             await asyncio.sleep(_LIMIT_PERIOD_S)
-            return await self.use(attempt, has_connected)
+            return await self.retrying(attempt, has_connected)
         if is_new and has_connected(result):
             record.write_text(" ".join(map(str, [*recent, now])))
         return result

@@ -5,6 +5,7 @@ the server, and exits when that has finished and no connection uses the port.
 """
 
 import asyncio
+import os
 import socket
 import subprocess
 import sys
@@ -28,7 +29,7 @@ _UNUSED_S, _RETEST_S = 30.0, 1.0
 #: Faster attempts would keep `ufw limit ssh` closed.
 _RECONNECT_S = 7.0
 #: Ctrl-C must not close the tunnel: the command needs it to clean up, and others may use it.
-_DETACHED = () if sys.platform == "win32" else ("sh", "-c", 'trap "" INT HUP; exec "$@"', "sh")
+_IGNORING_SIGNALS = ("sh", "-c", 'trap "" INT HUP; exec "$@"', "sh") if os.name == "posix" else ()
 _CREATION_FLAGS = getattr(subprocess, "CREATE_NEW_PROCESS_GROUP", 0)
 
 
@@ -98,7 +99,7 @@ class SshTunnel:
             with socket.create_server((_HOST, 0)) as unused:
                 port = int(unused.getsockname()[1])
             start = partial(self._start, connection, port)
-            if problem := await connection.use(start, lambda problem: not problem):
+            if problem := await connection.retrying(start, lambda problem: not problem):
                 raise OSError(problem)
             record.write_text(str(port))
             self._own_port = port
@@ -110,7 +111,7 @@ class SshTunnel:
         command = connection.command("-L", f"{_HOST}:{port}:{_HOST}:{self.remote_port}")
         with log.open("wb") as output:
             process = subprocess.Popen(  # noqa: ASYNC220 - asyncio would kill it at the exit
-                [*_DETACHED, *command, f"echo {ready}; exec sleep {IDLE_S}"],
+                [*_IGNORING_SIGNALS, *command, f"echo {ready}; exec sleep {IDLE_S}"],
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
