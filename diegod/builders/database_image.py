@@ -7,7 +7,7 @@ from diegod.builders.shell_scripts import read_script, shell_assignments
 from diegod.builders.staging import build_task
 from diegod.contracts.builder import BaseImage
 from diegod.database_tools import layout
-from diegod.specs.databases.engines import DatabaseEngine
+from diegod.specs.databases.engine import DatabaseEngine
 from diegod.v1 import definition_pb2 as d
 from diegod.v1.app_pb2 import BuildConfig
 
@@ -43,14 +43,14 @@ def image_task(
         "result_file": task.result_file,
     }
     scripts = {x: read_script(f"scripts/{x}") for x in ("database.sh", "apt.sh", "common.sh")}
-    for name, text in {**scripts, "parameters.sh": shell_assignments(parameters)}.items():
-        task.volume_mounted_files.add(path=f"/diegod/scripts/{name}", content=text)
-    variables = {
-        "PATH": f"/usr/lib/postgresql/{engine.major}/bin:${{PATH}}",
-        "PGHOST": layout.RUNTIME,
-        "PYTHONPATH": layout.TOOLS,
-        "LANG": "C.UTF-8",
+    scripts |= {
+        "parameters.sh": shell_assignments(parameters),
+        "before_packages.sh": engine.script_before_packages,
+        "after_packages.sh": engine.script_after_packages,
     }
+    for name, text in scripts.items():
+        task.volume_mounted_files.add(path=f"/diegod/scripts/{name}", content=text)
+    variables = {**dict(engine.image_variables), "PYTHONPATH": layout.TOOLS, "LANG": "C.UTF-8"}
     task.output_image.CopyFrom(
         d.ImageOutput(
             directory="/diegod/image", environment_variables=variables, user=f"{_UID}:{_UID}"

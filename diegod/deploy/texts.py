@@ -1,8 +1,10 @@
 """Describes tasks and instances in a few words. Pure."""
 
 from diegod.models.arrays.outcomes import summary_text
+from diegod.models.hints.printable import one_line
 from diegod.models.lifecycle.instance_health import EXITED, health_label
 from diegod.models.network.published_ports import port_text
+from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import ActualLrp, PlacementObstacle, Task
 
 
@@ -72,3 +74,21 @@ def size_hint(row: ActualLrp | Task) -> str:
     if row.placement_obstacle != PlacementObstacle.NO_ROOM:
         return ""
     return f". It reserves {row.needs.resources.memory_mb} MB of memory (-m)"
+
+
+def failure_text(task: Task, definition: TaskDefinition) -> str:
+    """Describe a failed task. The caller supplies the subject, such as "the build"."""
+    match task.failure:
+        case Task.TIMED_OUT:
+            return f"timed out after {task.execution_timeout_ms / 1000:g} s"
+        case Task.OUT_OF_MEMORY if limit_mb := definition.container.memory_limit_mb:
+            return f"ran out of memory (limit {limit_mb} MB, or what cell {task.cell_id} had free)"
+        case Task.OUT_OF_MEMORY:
+            return f"ran out of memory (limit {task.needs.resources.memory_mb} MB)"
+        case Task.CANCELLED:
+            return "was cancelled"
+        case Task.CELL_LOST:
+            return f"was running on cell {task.cell_id}, which was lost"
+        case Task.PROGRAM if has_own_status(task) and task.exit_status:
+            return f"failed with exit status {task.exit_status}"
+    return f"failed: {one_line(task.failure_reason)}"

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import BinaryIO, TypedDict, Unpack
 
 from diegod.database_tools.layout import CONSOLE_USER
-from diegod.deploy.databases.binding import bind_database, unbind_database
+from diegod.deploy.apps.database_bindings import bind_database, unbind_database
 from diegod.deploy.databases.creation import DatabaseOptions, create_database
 from diegod.deploy.databases.exporting import export_dump
 from diegod.deploy.databases.importing import ImportResult, import_dump

@@ -7,11 +7,11 @@ from diegod.deploy.databases.summary import DatabaseState, DatabaseSummary
 from diegod.models.cluster.alarms import fix_text
 from diegod.models.quantities import age, amount, amount_mb
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
-from diegod.specs.databases.engines import ENGINES, POSTGRES
+from diegod.specs.databases.engines import ENGINES
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION
 from diegod.views.tables import Column, RecordView
 
-_TITLES = {each.name: each.title for each in ENGINES}
+_ENGINES = {each.name: each for each in ENGINES}
 _UNKNOWN = "unknown"
 _STATE_NOTES = {
     DatabaseState.UNKNOWN: "its cell is missing, runs an earlier release, or has no current report",
@@ -129,7 +129,7 @@ def _needs_attention(row: DatabaseSummary) -> bool:
 
 
 def engine_text(row: DatabaseSummary) -> str:
-    return f"{_TITLES[row.engine]} {row.version}"
+    return f"{_ENGINES[row.engine].title} {row.version}"
 
 
 def _tools_text(row: DatabaseSummary) -> str:
@@ -161,7 +161,7 @@ def _state_line(row: DatabaseSummary, now: float) -> str:
 
 
 def restorable_text(row: DatabaseSummary, now: float) -> str:
-    if row.engine != POSTGRES.name:
+    if not _ENGINES[row.engine].has_archive:
         at = row.volume_backup_at
         return f"volume backup of {_ago(at, now)}" if at else "no off-site backup"
     if row.restorable is None and row.archived_until:
@@ -196,7 +196,7 @@ def _without_copy(row: DatabaseSummary) -> str:
     if row.members:
         return "unknown: no backup in its repository has been checked"
     fix = _backup_command(row)
-    if row.engine == POSTGRES.name and row.repository != "" and row.restorable is None:
+    if _ENGINES[row.engine].has_archive and row.repository != "" and row.restorable is None:
         return f"unknown: no repository was checked, and it has no off-site backup. Run {fix}"
     return f"nothing survives: it has no off-site backup. Run {fix}"
 

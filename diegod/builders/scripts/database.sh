@@ -15,27 +15,17 @@ root=$DIEGOD_IMAGE_ROOT
 # The volume's files must have the same owner in every later image.
 echo "$engine:x:$uid:$uid::/var/lib/database:/bin/sh" >>/etc/passwd
 echo "$engine:x:$uid:" >>/etc/group
-mkdir -p /var/lib/database /etc/postgresql-common
-echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf
+mkdir -p /var/lib/database
 printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d
 chmod +x /usr/sbin/policy-rc.d
-# PostgreSQL's JIT compiler would double the layer's size.
-printf 'path-exclude=%s\n' '/usr/lib/*/libLLVM*' '/usr/lib/*/libz3*' '/usr/lib/postgresql/*/llvmjit*' \
-    '/usr/lib/postgresql/*/bitcode/*' >/etc/dpkg/dpkg.cfg.d/diegod
 echo force-unsafe-io >>/etc/dpkg/dpkg.cfg.d/diegod
+. /diegod/scripts/before_packages.sh
 sh /diegod/scripts/apt.sh
 
 version=$(dpkg-query --show --showformat '${source:Upstream-Version}' "${packages%% *}")
 [ "${version%%.*}" = "$major" ] ||
     fail 1 "the package mirror has $engine $version, but the database needs version $major"
-if [ "$engine" = postgres ]; then
-    mkdir -p "$root/usr/lib/locale"
-    localedef --no-archive -i en_US -f UTF-8 "$root/usr/lib/locale/en_US.utf8"
-    # Migrations create these extensions without a superuser, as on Heroku.
-    for extension in vector pg_stat_statements moddatetime bloom; do
-        echo 'trusted = true' >>"$root/usr/share/postgresql/$major/extension/$extension.control"
-    done
-fi
+. /diegod/scripts/after_packages.sh
 cp /etc/passwd /etc/group "$root/etc"
 echo "$data_format" >"$root$format_file"
 install -d -o "$uid" -g "$uid" -m 700 "$root$volume" "$root/var/lib/database"

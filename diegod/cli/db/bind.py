@@ -49,7 +49,7 @@ async def bind(
         # Add a second database
         diegod db bind reports shop --as REPORTS_URL
     """
-    from diegod.deploy.databases.binding import bind_database
+    from diegod.deploy.apps.database_bindings import bind_database
 
     async with session.client() as client:
         with cancelled_by_sigterm():
@@ -80,7 +80,7 @@ async def unbind(
     data remains. Also remove the database from `services` in manifest.yml, or the next push binds
     it again.
     """
-    from diegod.deploy.databases.binding import unbind_database
+    from diegod.deploy.apps.database_bindings import unbind_database
 
     async with session.client() as client:
         with cancelled_by_sigterm():

@@ -21,7 +21,7 @@ from diegod.deploy.databases.summary import DatabaseSummary, summary_of
 from diegod.models.cluster.alarms import alarm_text
 from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.errors import DomainError
-from diegod.specs.databases.engines import VALKEY
+from diegod.specs.databases.valkey import VALKEY
 from diegod.specs.databases.valkey_fault import transaction_alarms
 from diegod.specs.json_form import json_form
 from diegod.status.peer_findings import NetworkFinding

@@ -12,9 +12,10 @@ from diegod.contracts.builder import BuildError, BuildPlan
 from diegod.deploy.apps import dockerfile
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.sizing import build_with_limit
-from diegod.deploy.apps.tasks import failure_text, new_task_guid, run_task
+from diegod.deploy.apps.tasks import new_task_guid, run_task
 from diegod.deploy.checks.capacity import fit_task, image_cells
 from diegod.deploy.errors import DeployError
+from diegod.deploy.texts import failure_text
 from diegod.models.errors import DomainError, Reason
 from diegod.models.quantities import amount
 from diegod.v1.app_pb2 import AppConfig

@@ -4,6 +4,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import deepcopy
 from typing import TYPE_CHECKING
 
+from diegod.deploy.apps.database_roles import roles_for
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.apps.releasing import Deployment, copy_of
@@ -11,7 +12,6 @@ from diegod.deploy.apps.result import DeployedApp, finish_deployment
 from diegod.deploy.apps.rollout import store_lrp, wait_for_lrps
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.definitions import admitted
-from diegod.deploy.databases.app_roles import roles_for
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app, find_process, process_type
 from diegod.deploy.texts import instances_text

@@ -12,7 +12,7 @@ from diegod.models.errors import Reason
 from diegod.models.validation.release_rules import config_problems
 from diegod.specs.apps.bindings import NO_BROKER, BindingRequest, has_variable
 from diegod.specs.apps.config import commands_of
-from diegod.specs.databases.engines import POSTGRES
+from diegod.specs.databases.engines import DEFAULT_ENGINE
 from diegod.v1.app_pb2 import AppConfig
 
 
@@ -41,9 +41,9 @@ def plan_push(
 ) -> PushPlan:
     """Plan a first push. Raise DeployError if it would stop before the upload."""
     # The engines are unknown here. The builder's notes assume that one database is PostgreSQL.
-    assumed = [x for x in bindings if x.variable in ("", POSTGRES.variable)][:1]
+    assumed = [x for x in bindings if x.variable in ("", DEFAULT_ENGINE.variable)][:1]
     prepared = prepare_push(target, None, flags, unset)
-    if assumed and not has_variable(prepared.config, POSTGRES.variable):
+    if assumed and not has_variable(prepared.config, DEFAULT_ENGINE.variable):
         prepared = prepare_push(target, None, flags, unset, bindings=assumed)
     notes = [*prepared.notes]
     if services := ", ".join(each.database for each in bindings if each.place):

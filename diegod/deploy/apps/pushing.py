@@ -10,6 +10,7 @@ from diegod.client import Client
 from diegod.deploy.apps.builder_grant import GrantConsent, offer_builder, require_builder
 from diegod.deploy.apps.building import build_app, wait_for_second_copy
 from diegod.deploy.apps.database_requests import existing_databases, requested_bindings
+from diegod.deploy.apps.database_roles import roles_for
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.apps.preflight import check_cells_run_images
@@ -19,7 +20,6 @@ from diegod.deploy.apps.result import DeployedApp, finish_deployment
 from diegod.deploy.apps.source_identity import other_project, source_ids
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.caller import Caller
-from diegod.deploy.databases.app_roles import roles_for
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import usable_release
 from diegod.deploy.lookup.workloads import caller_domain, or_none

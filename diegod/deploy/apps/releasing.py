@@ -11,10 +11,11 @@ from diegod.deploy.apps.preflight import check_definitions
 from diegod.deploy.apps.rollout import roll_out
 from diegod.deploy.apps.sampling import sample_app
 from diegod.deploy.apps.sizing import check_release_task, check_sizes, process_memory
-from diegod.deploy.apps.tasks import failure_text, new_task_guid, run_task
+from diegod.deploy.apps.tasks import new_task_guid, run_task
 from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.apps.volumes import check_volumes, create_volumes
 from diegod.deploy.errors import DeployError, as_deploy_error
+from diegod.deploy.texts import failure_text
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.release_rules import config_problems

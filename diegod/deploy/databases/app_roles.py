@@ -4,19 +4,17 @@ A binding's secret is written last and removed first. An interrupted step can th
 repeated, and no app has the password of an incomplete role.
 """
 
-from collections.abc import AsyncIterator, Collection
-from contextlib import asynccontextmanager
+from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from diegod.database_tools.layout import ROLE_KEY
-from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.bound_apps import apps_with_secret
 from diegod.deploy.databases.creation import new_password
 from diegod.deploy.databases.programs import run_in_server, running_server
-from diegod.deploy.databases.reachability import tunnel_warning
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
 from diegod.deploy.errors import DeployError
+from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.apps import usable_release
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models import limits
@@ -25,11 +23,9 @@ from diegod.specs.apps.bindings import app_bindings
 from diegod.specs.databases.credentials import (
     ROLE_PREFIX,
     binding_secret,
-    binding_values,
     role_name,
 )
 from diegod.specs.databases.definitions import tool_command
-from diegod.v1.app_pb2 import AppConfig
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -37,52 +33,32 @@ if TYPE_CHECKING:
 _CAUSE = "diegod db unbind"
 
 
-@asynccontextmanager
-async def roles_for(app: LockedApp, config: AppConfig) -> AsyncIterator[None]:
-    """Create the roles that `config` needs. After the deployment, disable the unused ones."""
-    needed = app_bindings(config, app.name)
-    before = app.current or app.lock.draft_release
-    if not needed and not (before and app_bindings(before.config, app.name)):
-        yield
-        return
-    network = await app.client.network()
-    try:
-        for database in await list_databases(app.client, app.domain):
-            if database.name in needed:
-                await grant_role(app, database)
-                if why := tunnel_warning(database.name, database.cell_id, network):
-                    app.caller.warn(f"warning: {why}")
-        yield
-    except DeployError:
-        if not app.is_changing:
-            await revoke_unused(app.caller, app.client, app.domain, app.name)
-        raise
-    await revoke_unused(app.caller, app.client, app.domain, app.name)
+async def grant_role(
+    caller: Caller, client: "Client", database: StoredDatabase, app: str, cause: str
+) -> None:
+    """Create an app's role, unless it exists. The caller holds the app's lock."""
 
+    async def store(secret: str, values: dict[str, str]) -> None:
+        encoded = {key: value.encode() for key, value in values.items()}
+        await client.secrets.set(secret, encoded, domain=database.domain, cause=cause)
 
-async def grant_role(app: LockedApp, database: StoredDatabase) -> None:
-    client, role = app.client, role_name(app.name)
-    if has_role(database, app.name) and app.name in await apps_with_secret(client, database):
+    role = role_name(app)
+    if has_role(database, app) and app in await apps_with_secret(client, database):
         return
     await running_server(client, database)
-    await _revoke_removed_apps(app, database)
+    await _revoke_removed_apps(caller, client, database)
     database = await find_database(client, database.name, database.domain)
     if len(_app_roles(database) - {role}) >= limits.DATABASE_BINDINGS_MAX:
         why = f"database {database.name} already has {limits.DATABASE_BINDINGS_MAX} bindings"
         fix = database.command("db unbind", "APP")
         raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. To remove one: {fix}")
-    app.step(f"Creating the role {role} in database {database.name}")
+    caller.report(StepStarted(f"Creating the role {role} in database {database.name}"))
     password = new_password()
-    await _store(app, database.secret.name, {ROLE_KEY + role: password})
+    await store(database.secret.name, {ROLE_KEY + role: password})
     command = tool_command("roles", "add", role)
     await run_in_server(client, database, f"create the role {role}", command, password)
-    values = binding_values(database.engine, database.name, role, password)
-    await _store(app, binding_secret(database.name, app.name), values)
-
-
-async def _store(app: LockedApp, secret: str, values: dict[str, str]) -> None:
-    encoded = {key: value.encode() for key, value in values.items()}
-    await app.client.secrets.set(secret, encoded, domain=app.domain, cause=app.cause)
+    values = database.engine.binding_values(database.name, role, password)
+    await store(binding_secret(database.name, app), values)
 
 
 def has_role(database: StoredDatabase, app: str) -> bool:
@@ -94,13 +70,13 @@ def _app_roles(database: StoredDatabase) -> set[str]:
     return {each.removeprefix(ROLE_KEY) for each in keys}
 
 
-async def _revoke_removed_apps(app: LockedApp, database: StoredDatabase) -> None:
+async def _revoke_removed_apps(caller: Caller, client: "Client", database: StoredDatabase) -> None:
     """Disable the roles of removed apps, such as previews that expired without a client."""
-    names = {*await apps_with_secret(app.client, database)}
-    names -= {each.name for each in await app.client.apps.list(domain=app.domain)}
-    names -= {each.app for each in await app.client.lrps.list(domain=app.domain)}
+    names = {*await apps_with_secret(client, database)}
+    names -= {each.name for each in await client.apps.list(domain=database.domain)}
+    names -= {each.app for each in await client.lrps.list(domain=database.domain)}
     for name in sorted(names):
-        await _try_revoke(app.caller, app.client, database, name)
+        await _try_revoke(caller, client, database, name)
 
 
 async def revoke_unused(caller: Caller, client: "Client", domain: str, app: str) -> None:

@@ -30,7 +30,8 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.databases.definitions import CONSOLE_KEY
-from diegod.specs.databases.engines import POSTGRES, DatabaseEngine, engine_named
+from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.engines import DEFAULT_ENGINE, ENGINES, engine_named
 from diegod.specs.databases.names import NAME_RULE, is_valid_name, secret_name
 from diegod.specs.databases.repositories import LOCAL
 from diegod.v1.backup_pb2 import BackupDestination
@@ -124,7 +125,7 @@ async def _create_members(
         raise DeployError(Reason.RESOURCE_CONFLICT, f"{name} has a single server's data. {fix}")
     own = [x.cell_id for x in intact_directories(found.volume)] if found and found.volume else []
     usual_mb = (found.retained_memory_mb if found else 0) or engine.memory_mb
-    memory_mb = member_memory_mb(options.memory_mb, usual_mb)
+    memory_mb = member_memory_mb(engine, options.memory_mb, usual_mb)
     cells = await require_machines(client, name, memory_mb, own)
     await require_bbs_majority(client, cells)
     domain, cell_id = caller_domain(client), cells[0].cell_id
@@ -185,11 +186,12 @@ async def claim_database(
 
 def _chosen_engine(text: str, found: StoredDatabase | None) -> DatabaseEngine:
     if not text:
-        return found.engine if found else POSTGRES
+        return found.engine if found else DEFAULT_ENGINE
     if (engine := engine_named(text)) is None:
+        names = " or ".join(dict.fromkeys(each.name for each in ENGINES))
         raise DeployError(
             Reason.INVALID_REQUEST,
-            f'unknown engine "{one_line(text)}": use postgres or valkey. Run another engine or '
+            f'unknown engine "{one_line(text)}": use {names}. Run another engine or '
             "version from its image, with diegod lrp run",
         )
     if found and found.engine.name != engine.name:

@@ -1,4 +1,4 @@
-"""Exports a database: PostgreSQL in pg_dump's custom format, and Valkey as an RDB file."""
+"""Exports a database, in the format of its engine."""
 
 import asyncio
 import os
@@ -8,24 +8,20 @@ from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
-from diegod.database_tools.layout import DATABASE, IMPORT_REPLACED, IMPORT_STAGING
+from diegod.database_tools.layout import DATABASE
 from diegod.deploy.caller import Caller
-from diegod.deploy.databases.programs import last_lines, run_in_server, running_server
+from diegod.deploy.databases.programs import run_in_server, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import UploadProgress
+from diegod.deploy.waiting.task_result import last_lines
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.quantities import amount
-from diegod.specs.databases.engines import POSTGRES
 from diegod.world.atomic_files import sync_directory
 
 if TYPE_CHECKING:
     from diegod.client import Client
-
-#: Only the superuser can read all rows of a table with forced row-level security.
-_PG_DUMP = ("pg_dump", "-Upostgres", "-Fc")
-_LIST = ("psql", "-XAt", "-Upostgres", "-cselect datname from pg_database where not datistemplate")
 
 
 async def export_dump(caller: Caller, client: "Client", name: str, target: Path | BinaryIO) -> None:
@@ -44,10 +40,8 @@ async def export_dump(caller: Caller, client: "Client", name: str, target: Path 
 async def _download(
     caller: Caller, client: "Client", database: StoredDatabase, file: BinaryIO
 ) -> None:
-    command = [*database.engine.console, "--rdb", "-"]
-    if database.engine.name == POSTGRES.name:
-        command = [*_PG_DUMP, DATABASE]
-        await _warn_of_other_databases(caller, client, database)
+    await _warn_of_other_databases(caller, client, database)
+    command = database.engine.export_command
     size, errors = 0, bytearray()
     try:
         async with client.exec(await running_server(client, database), command) as program:
@@ -67,14 +61,14 @@ async def _download(
 async def _warn_of_other_databases(
     caller: Caller, client: "Client", database: StoredDatabase
 ) -> None:
-    names = await run_in_server(client, database, "list its databases", _LIST)
-    if others := sorted(
-        {*names.splitlines()} - {"postgres", DATABASE, IMPORT_STAGING, IMPORT_REPLACED}
-    ):
+    if (omitted := database.engine.omitted_databases) is None:
+        return
+    names = await run_in_server(client, database, "list its databases", omitted.list_command)
+    if others := sorted({*names.splitlines()} - {*omitted.ignored}):
         caller.warn(
             f"warning: the export contains only the database {DATABASE}, but the server also has "
             f"{one_line(', '.join(others))}. To export one of them: "
-            f"{database.command('exec')} -- {' '.join(_PG_DUMP)} DATABASE > FILE"
+            f"{database.command('exec')} -- {' '.join(omitted.export_command)} DATABASE > FILE"
         )
 
 

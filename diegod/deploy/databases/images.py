@@ -8,15 +8,15 @@ from diegod.builders.database_image import image_task
 from diegod.contracts.builder import BuildError
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task, image_cells
-from diegod.deploy.databases.programs import await_task
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
+from diegod.deploy.lookup.builds import usable_build
 from diegod.deploy.waiting.pulls import pulls_reported
+from diegod.deploy.waiting.task_result import await_task
 from diegod.models.errors import Reason
 from diegod.specs.databases.definitions import PACKAGES_TAG, VERSION_TAG
-from diegod.specs.databases.engines import DatabaseEngine
+from diegod.specs.databases.engine import DatabaseEngine
 from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.record_pb2 import Task
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -76,15 +76,3 @@ async def engine_image(
     task = await client.tasks.get(task.task_guid)
     version, packages = task.result.split()
     return EngineImage(task.built_image, version, f"{recipe}-{packages[:16]}")
-
-
-async def usable_build(client: "Client", builds: list[Task], *, fresh: bool = False) -> Task | None:
-    """Return the newest build that is in progress, or whose image a connected cell stores."""
-    found = await client.imported_images.overview()
-    cells = {each.cell_id for each in found.cells}
-    stored = {each.digest for each in found.images if cells.intersection(each.cell_ids)}
-    for task in sorted(builds, key=lambda each: -each.provenance.revision):
-        has_image = task.built_image.rpartition("@")[2] in stored
-        if task.state in (Task.PENDING, Task.RUNNING) or (has_image and not fresh):
-            return task
-    return None

@@ -11,23 +11,24 @@ from typing import TYPE_CHECKING, BinaryIO
 
 from diegod.database_tools.import_dump import HAS_TABLES, LOAD_FAILED, RESULT_FILE
 from diegod.database_tools.layout import CONSOLE_ROLE, REPOSITORY_KEY
-from diegod.deploy.apps.tasks import failure_text
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task, image_cells
 from diegod.deploy.databases.creation import DatabaseOptions, create_database
 from diegod.deploy.databases.dump_upload import DumpUpload, open_dump
-from diegod.deploy.databases.programs import last_lines, running_server
+from diegod.deploy.databases.programs import running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
 from diegod.deploy.databases.removal import remove_database
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import UploadProgress
 from diegod.deploy.lookup.workloads import or_none
+from diegod.deploy.texts import failure_text
 from diegod.deploy.waiting.task_follower import TaskFollower, cancel_all
+from diegod.deploy.waiting.task_result import last_lines
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.limits import MINUTE_MS
 from diegod.specs.databases.definitions import CONSOLE_KEY, tool_command, tool_task
-from diegod.specs.databases.engines import POSTGRES
+from diegod.specs.databases.engines import ENGINES
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 from diegod.v1.stream_pb2 import LogChunk
@@ -65,7 +66,7 @@ async def import_dump(
 
     `only` selects a database in the output of pg_dumpall.
     """
-    original = database = _require_postgres(await find_database(client, name))
+    original = database = _require_import(await find_database(client, name))
     async with open_dump(source) as upload:
         is_new = False
         if new_name:
@@ -98,12 +99,13 @@ async def import_dump(
     raise DeployError(Reason.FAILED, why, last_lines(run.errors))
 
 
-def _require_postgres(database: StoredDatabase) -> StoredDatabase:
-    if database.engine.name != POSTGRES.name:
+def _require_import(database: StoredDatabase) -> StoredDatabase:
+    if not database.engine.can_import:
+        titles = " and ".join(each.title for each in ENGINES if each.can_import)
         raise DeployError(
             Reason.INVALID_REQUEST,
             f"{database.name} is a {database.engine.title} database, and db import supports only "
-            f"PostgreSQL. To run a file of commands: {database.command('db shell')} < FILE",
+            f"{titles}. To run a file of commands: {database.command('db shell')} < FILE",
         )
     return database
 
@@ -113,7 +115,7 @@ async def _find_or_create(
 ) -> tuple[StoredDatabase, bool]:
     """Return the running database, and whether this call has created it."""
     found = await or_none(find_database(client, name))
-    if found and (volume := _require_postgres(found).volume) and volume.volume.folders:
+    if found and (volume := _require_import(found).volume) and volume.volume.folders:
         found.require_lrp()  # an import must not start a removed database
     options = DatabaseOptions()
     if not (found and found.lrp):

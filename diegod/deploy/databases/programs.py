@@ -1,23 +1,18 @@
-"""Runs programs in a database's container, and in tasks."""
+"""Runs programs in a database's container, and discards its tasks."""
 
 import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from diegod.deploy.apps.tasks import failure_text
-from diegod.deploy.caller import Caller
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.errors import DeployError
-from diegod.deploy.waiting.task_follower import TaskFollower
+from diegod.deploy.waiting.task_result import last_lines
 from diegod.models.errors import DomainError, Reason
-from diegod.models.hints.printable import one_line
-from diegod.v1.record_pb2 import ActualLrp, Task
+from diegod.v1.record_pb2 import ActualLrp
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
-_TAIL_BYTES = 8192
-_TAIL_LINES = 15
 _FAILOVER_S = 30
 
 
@@ -57,28 +52,6 @@ async def run_in_server(
     return output.decode(errors="replace")
 
 
-async def await_task(
-    caller: Caller, client: "Client", task: Task, subject: str, *, continues: bool = True
-) -> Task:
-    """Return the successful task, or raise DeployError with the end of its output."""
-    tail = bytearray()
-
-    def write(stream: int, data: bytes) -> None:
-        tail[:] = (tail + data)[-_TAIL_BYTES:]
-
-    try:
-        await TaskFollower(caller, client, task.task_guid, write).follow()
-    except asyncio.CancelledError:
-        if continues:
-            caller.note(f"{subject} continues. To finish, run the command again")
-        raise
-    task = await client.tasks.get(task.task_guid)
-    if task.failed:
-        why = failure_text(task, task.definition)
-        raise DeployError(Reason.FAILED, f"{subject} {why}", last_lines(tail))
-    return task
-
-
 async def discard_task(client: "Client", guid: str) -> None:
     """Cancel and delete a task, if it exists."""
     for step in (client.tasks.cancel, client.tasks.delete):
@@ -87,8 +60,3 @@ async def discard_task(client: "Client", guid: str) -> None:
         except DomainError as error:
             if error.reason not in (Reason.RESOURCE_NOT_FOUND, Reason.INVALID_STATE_TRANSITION):
                 raise
-
-
-def last_lines(output: bytes | bytearray) -> list[str]:
-    lines = output.decode(errors="replace").splitlines()
-    return [one_line(each.removeprefix("error: ")) for each in lines if each.strip()][-_TAIL_LINES:]

@@ -13,7 +13,8 @@ from diegod.models.hints.did_you_mean import closest
 from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
-from diegod.specs.databases.engines import DatabaseEngine, engine_of_secret
+from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.engines import engine_of_secret
 from diegod.specs.databases.names import PREFIX, volume_name
 from diegod.v1.record_pb2 import DesiredLrp
 from diegod.v1.secret_pb2 import Secret

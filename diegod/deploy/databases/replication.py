@@ -10,18 +10,19 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.databases.images import EngineImage
 from diegod.deploy.databases.inspection import show_database
 from diegod.deploy.databases.member_machines import require_machines
-from diegod.deploy.databases.programs import await_task, run_in_server
+from diegod.deploy.databases.programs import run_in_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.databases.server import start_server
 from diegod.deploy.databases.trials import schedule_trial
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
+from diegod.deploy.waiting.task_result import await_task
 from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.errors import Reason
 from diegod.models.replication.directories import is_replicated
 from diegod.security.shared_certificate import shared_certificate
 from diegod.specs.databases.definitions import tool_command, updated_server
-from diegod.specs.databases.engines import POSTGRES, DatabaseEngine
+from diegod.specs.databases.engine import DatabaseEngine
 from diegod.specs.databases.repositories import LOCAL
 from diegod.specs.databases.restores import trial_name
 from diegod.v1.backup_pb2 import BackupDestination
@@ -49,7 +50,7 @@ def wants_members(
         raise DeployError(Reason.RESOURCE_CONFLICT, f"{found.name} has {MEMBERS} members. {fix}")
     if replicas != MEMBERS and not (found and found.has_members):
         return False
-    if engine.name != POSTGRES.name:
+    if not engine.member_packages:
         fix = "Replicate its volume instead, with diegod volume update --replicas"
         raise DeployError(Reason.INVALID_REQUEST, f"{engine.title} has no --replicas. {fix}")
     has_own = found is not None and layout.REPOSITORY_KEY in found.secret.keys
@@ -65,8 +66,8 @@ def wants_members(
     return True
 
 
-def member_memory_mb(given_mb: int, usual_mb: int) -> int:
-    least_mb = 2 * POSTGRES.memory_mb_min + layout.MEMBER_OVERHEAD_MB
+def member_memory_mb(engine: DatabaseEngine, given_mb: int, usual_mb: int) -> int:
+    least_mb = 2 * engine.memory_mb_min + layout.MEMBER_OVERHEAD_MB
     if 0 < given_mb < least_mb:
         why = f"a member needs at least {least_mb} MB of memory, with Patroni and etcd. Raise -m"
         raise DeployError(Reason.INVALID_REQUEST, why)

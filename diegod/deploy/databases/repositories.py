@@ -6,15 +6,16 @@ from typing import TYPE_CHECKING
 from diegod.database_tools import layout
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task, image_cells
-from diegod.deploy.databases.programs import await_task, discard_task, run_in_server
+from diegod.deploy.databases.programs import discard_task, run_in_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.workloads import caller_domain
+from diegod.deploy.waiting.task_result import await_task
 from diegod.models.backups.sftp_address import sftp_server
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.databases.definitions import tool_command, tool_task
-from diegod.specs.databases.engines import POSTGRES, DatabaseEngine
+from diegod.specs.databases.engine import DatabaseEngine
 from diegod.specs.databases.repositories import LOCAL, repository_problems, repository_settings
 from diegod.v1.backup_pb2 import BackupDestination
 from diegod.world import RandomIds
@@ -29,7 +30,7 @@ _CHECK_PREFIX = "db-repository-check-"
 def validate_repository(engine: DatabaseEngine, repository: BackupDestination | None) -> None:
     if repository is None:
         return
-    if engine.name != POSTGRES.name:
+    if not engine.has_archive:
         why = f"{engine.title} has no repository. Volume backups protect it: diegod backup setup"
         raise DeployError(Reason.INVALID_REQUEST, why)
     if repository.address != LOCAL and (problems := [*repository_problems(repository)]):

@@ -14,7 +14,7 @@ from diegod.deploy.databases.creation import (
     create_database,
 )
 from diegod.deploy.databases.images import EngineImage, engine_image
-from diegod.deploy.databases.programs import await_task, run_in_server, running_server
+from diegod.deploy.databases.programs import run_in_server, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.databases.removal import remove_database
 from diegod.deploy.databases.repositories import (
@@ -26,11 +26,11 @@ from diegod.deploy.databases.server import server_memory_mb, start_server
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.workloads import or_none
+from diegod.deploy.waiting.task_result import await_task
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.replication.directories import is_replicated
 from diegod.specs.databases.definitions import tool_command
-from diegod.specs.databases.engines import POSTGRES
 from diegod.specs.databases.restores import restore_guid, restore_task
 from diegod.v1.record_pb2 import Task, Volume
 
@@ -107,7 +107,7 @@ async def restore_database(
 
 
 def _check_request(source: StoredDatabase, moment: datetime | None, now: float) -> None:
-    if source.engine.name != POSTGRES.name:
+    if not source.engine.has_archive:
         raise DeployError(
             Reason.INVALID_REQUEST,
             f"{source.engine.title} has no recovery to a point in time. To restore a backup of "

@@ -27,7 +27,7 @@ from diegod.specs.databases.definitions import (
     server_definition,
     updated_server,
 )
-from diegod.specs.databases.engines import DatabaseEngine
+from diegod.specs.databases.engine import DatabaseEngine
 from diegod.specs.databases.members import make_member
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 

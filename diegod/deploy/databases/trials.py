@@ -5,7 +5,6 @@ from typing import TYPE_CHECKING
 from diegod.deploy.databases.programs import discard_task
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.lookup.workloads import or_none
-from diegod.specs.databases.engines import POSTGRES
 from diegod.specs.databases.restores import restore_guid, trial_name, trial_schedule
 from diegod.v1.definition_pb2 import LrpDefinition
 
@@ -16,7 +15,7 @@ _CAUSE = "diegod db"
 
 
 async def schedule_trial(client: "Client", database: StoredDatabase, server: LrpDefinition) -> None:
-    if database.engine.name == POSTGRES.name and database.volume:
+    if database.engine.has_archive and database.volume:
         has_quota = bool((await client.domains.quota(database.domain)).memory_mb)
         created_at = database.volume.volume.created_at.ToDatetime()
         schedule = trial_schedule(server, created_at, has_quota=has_quota)

@@ -2,7 +2,6 @@
 
 from typing import TYPE_CHECKING
 
-from diegod.database_tools.layout import max_memory_mb
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.creation import DatabaseOptions
 from diegod.deploy.databases.images import EngineImage, engine_image
@@ -19,7 +18,6 @@ from diegod.deploy.databases.server import server_memory_mb, start_server
 from diegod.deploy.errors import DeployError
 from diegod.models.definitions.features import DATABASE_MEMBER_TAG
 from diegod.models.errors import Reason
-from diegod.specs.databases.engines import VALKEY
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION, tools_version
 
 if TYPE_CHECKING:
@@ -34,7 +32,10 @@ async def update_database(
     server, engine = database.require_lrp().definition, database.engine
     image, memory_mb = EngineImage.of(server), server.memory_mb
     if has_members := wants_members(engine, database, options.replicas, options.repository):
-        engine, memory_mb = engine.for_members(), member_memory_mb(options.memory_mb, memory_mb)
+        engine, memory_mb = (
+            engine.for_members(),
+            member_memory_mb(engine, options.memory_mb, memory_mb),
+        )
         own = [*database.cell_ids.values()]
         cells = await require_machines(client, name, memory_mb, own, server.memory_mb)
         if not database.has_members:
@@ -43,8 +44,8 @@ async def update_database(
         memory_mb = await server_memory_mb(
             client, engine, options.memory_mb, database.cell_id, memory_mb
         )
-    if engine.name == VALKEY.name and memory_mb < server.memory_mb:
-        await _check_data_fits(client, name, memory_mb)
+    if engine.data_mb_max and memory_mb < server.memory_mb:
+        await _check_data_fits(client, name, memory_mb, engine.data_mb_max(memory_mb))
     validate_repository(engine, options.repository)
     await check_repository(caller, client, options.repository, image.rootfs, database.cell_id)
     if options.size_mb:
@@ -77,10 +78,8 @@ async def update_database(
     return await start_members(caller, client, database, image, memory_mb)
 
 
-async def _check_data_fits(client: "Client", name: str, memory_mb: int) -> None:
+async def _check_data_fits(client: "Client", name: str, memory_mb: int, limit_mb: int) -> None:
     data_mb = ((await show_database(client, name)).data_bytes or 0) >> 20
-    if data_mb >= max_memory_mb(memory_mb):
-        why = (
-            f"{name} has {data_mb} MB of data, but -m {memory_mb} allows {max_memory_mb(memory_mb)}"
-        )
+    if data_mb >= limit_mb:
+        why = f"{name} has {data_mb} MB of data, but -m {memory_mb} allows {limit_mb}"
         raise DeployError(Reason.RESOURCE_CONFLICT, f"{why} MB. Delete keys first, or raise -m")

@@ -68,7 +68,8 @@ async def _prepare_app(
     if bindings or not await or_none(client.apps.get(name, domain=client.domain)):
         async with locked_app(caller, client, name, "app connect", create=True) as app:
             for each in bindings:
-                await grant_role(app, await find_database(client, each.database))
+                database = await find_database(client, each.database)
+                await grant_role(caller, app.client, database, name, app.cause)
 
 
 async def await_access(caller: Caller, client: "Client", connection: GitConnection) -> GitReply:

@@ -13,8 +13,6 @@ from diegod.client.file_layers import PackingError, pack_layer
 from diegod.contracts.builder import BuildError
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task, image_cells
-from diegod.deploy.databases.images import usable_build
-from diegod.deploy.databases.programs import await_task
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.git.runner_source import (
@@ -23,9 +21,11 @@ from diegod.deploy.git.runner_source import (
     requirements,
     source_entries,
 )
+from diegod.deploy.lookup.builds import usable_build
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.waiting.lrps import wait_until_gone
 from diegod.deploy.waiting.pulls import pulls_reported
+from diegod.deploy.waiting.task_result import await_task
 from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.definitions.features import GIT_VERSION_TAG
 from diegod.models.definitions.repeated_fields import remove_where

@@ -8,7 +8,8 @@ from diegod.models.validation.field_rules import environment_name
 from diegod.specs.apps.config import AppConfigError, merge_environment, secret_target
 from diegod.specs.databases import credentials
 from diegod.specs.databases.credentials import URL_KEY, binding_of, binding_secret
-from diegod.specs.databases.engines import ENGINES, POSTGRES, DatabaseEngine
+from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.engines import DEFAULT_ENGINE, ENGINES
 from diegod.v1.app_pb2 import AppConfig, BuildConfig
 from diegod.v1.definition_pb2 import SecretReference
 
@@ -32,7 +33,7 @@ class BindingRequest:
     database: str
     variable: str = ""  # empty: that of the engine
     place: str = ""  # FILE:LINE for an entry of `services`, which is skipped if it cannot be bound
-    engine: DatabaseEngine = POSTGRES  # assumed until the database is found
+    engine: DatabaseEngine = DEFAULT_ENGINE  # assumed until the database is found
 
 
 def bound_database(reference: SecretReference, app: str) -> str:
@@ -105,7 +106,7 @@ def add_binding(
 
 def add_framework_variables(config: AppConfig, app: str) -> list[str]:
     """Set `database_variables` from the binding that provides DATABASE_URL, and return notes."""
-    primary = _reference(config, POSTGRES.variable)
+    primary = _reference(config, DEFAULT_ENGINE.variable)
     if not (database := bound_database(primary, app)):
         return []
     variables, notes = config.environment_variables, []

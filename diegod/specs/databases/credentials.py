@@ -3,8 +3,6 @@
 import re
 from hashlib import sha256
 
-from diegod.database_tools.layout import DATABASE
-from diegod.specs.databases.engines import VALKEY, DatabaseEngine
 from diegod.specs.databases.names import PREFIX
 
 URL_KEY = "url"
@@ -38,23 +36,3 @@ def binding_of(secret: str) -> tuple[str, str]:
     """Return the database and the app. Both are empty for any other secret."""
     found = re.fullmatch(binding_secret("([^_]+)", "([^_]+)"), secret)
     return (found[1], found[2]) if found else ("", "")
-
-
-def binding_values(engine: DatabaseEngine, host: str, role: str, password: str) -> dict[str, str]:
-    """Return every form of the address, because no client can read the password later."""
-    parts = {"host": host, "port": str(engine.port), "username": role, "password": password}
-    server = f"{role}:{password}@{host}:{engine.port}"
-    if engine.name == VALKEY.name:
-        return {**parts, URL_KEY: f"redis://{server}"}
-    url = f"postgresql://{server}/{DATABASE}"
-    jdbc = f"jdbc:postgresql://{host}:{engine.port}/{DATABASE}"
-    return {
-        **parts,
-        "database": DATABASE,
-        URL_KEY: url,
-        LARAVEL_URL: url,
-        LARAVEL_DRIVER: "pgsql",
-        **dict(zip(SPRING, (jdbc, role, password), strict=True)),
-        **dict(zip(JDBC, (f"{jdbc}?user={role}&password={password}", role, password), strict=True)),
-        **{variable: f"{url}_{name}" for name, variable in RAILS.items()},
-    }

@@ -4,7 +4,7 @@ from copy import deepcopy
 
 from diegod.database_tools import layout
 from diegod.models.limits import DAY_MS, MINUTE_MS
-from diegod.specs.databases.engines import VALKEY, DatabaseEngine
+from diegod.specs.databases.engine import DatabaseEngine
 from diegod.specs.databases.names import secret_name, volume_name
 from diegod.specs.databases.tool_bundle import mount_tools
 from diegod.v1 import definition_pb2 as d
@@ -15,7 +15,6 @@ PACKAGES_TAG = "diegod.database.packages"
 #: Marks the server of a preview, which has no trial restores.
 PREVIEW_TAG = "diegod.database.preview"
 CONSOLE_KEY = layout.ROLE_KEY + layout.CONSOLE_ROLE
-VALKEY_PASSWORD_VARIABLE = "REDISCLI_AUTH"  # noqa: S105
 
 
 def tool_command(module: str, *arguments: str) -> list[str]:
@@ -43,10 +42,8 @@ def server_definition(
     _run_tool(lrp, domain, rootfs, memory_mb, tool_command("serve"))
     lrp.volume_mounts.add(path=layout.VOLUME, volume=volume_name(domain, name))
     lrp.secrets.add(name=secret_name(name), path=layout.SECRETS)
-    if engine.name == VALKEY.name:
-        lrp.secrets.add(
-            name=secret_name(name), key=CONSOLE_KEY, environment_variable=VALKEY_PASSWORD_VARIABLE
-        )
+    if variable := engine.console_password_variable:
+        lrp.secrets.add(name=secret_name(name), key=CONSOLE_KEY, environment_variable=variable)
     script = f"test -e {layout.READY_FILE} || ! echo the server is not ready yet"
     is_ready = d.CommandCheck(path="sh", args=["-c", script])
     lrp.check_definition.startup_checks.add(command_check=is_ready, timeout_ms=10_000)

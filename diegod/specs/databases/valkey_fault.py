@@ -5,15 +5,15 @@ from collections.abc import Iterable, Iterator
 
 from diegod.models.definitions.image_volumes import UNSAVED_DATA
 from diegod.models.network.workload_names import name_of
-from diegod.specs.databases.definitions import VALKEY_PASSWORD_VARIABLE
 from diegod.specs.databases.tool_bundle import UNBUNDLED_VERSION, tools_version
+from diegod.specs.databases.valkey import VALKEY
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp
 
 
 def loses_transactions(server: LrpDefinition) -> bool:
-    is_valkey = any(x.environment_variable == VALKEY_PASSWORD_VARIABLE for x in server.secrets)
+    is_valkey = VALKEY.console_password_variable in (x.environment_variable for x in server.secrets)
     return is_valkey and tools_version(server) == UNBUNDLED_VERSION
 
 

@@ -18,7 +18,7 @@ from diegod.dashboard.viewer import Viewer
 from diegod.models.errors import DomainError, Reason
 from diegod.specs import volume_backups
 from diegod.specs.databases.credentials import binding_secret
-from diegod.specs.databases.engines import POSTGRES
+from diegod.specs.databases.postgres import POSTGRES
 from diegod.status.database_alarms import DatabaseServer, database_status
 from diegod.v1.app_pb2 import GetAppReply, ListAppsReply, ListReleasesReply, Release
 from diegod.v1.brain_pb2 import ExplainReply

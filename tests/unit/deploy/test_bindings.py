@@ -17,7 +17,8 @@ from diegod.models import limits
 from diegod.specs.apps.bindings import BindingRequest, add_binding, app_bindings, retain_bindings
 from diegod.specs.apps.manifest import read_manifest
 from diegod.specs.databases import credentials
-from diegod.specs.databases.engines import POSTGRES, VALKEY
+from diegod.specs.databases.postgres import POSTGRES
+from diegod.specs.databases.valkey import VALKEY
 from diegod.v1.app_pb2 import AppConfig
 
 ONE = BindingRequest("one")
@@ -67,7 +68,7 @@ def pushed(files, *requests, **variables):
 def test_a_framework_gets_its_variables_and_no_database_advice(files, own, added):
     push = pushed(files, ONE, **own)
     assert app_bindings(push.config, "shop") == {"one": ["DATABASE_URL", *added]}
-    stored = credentials.binding_values(POSTGRES, "one", "role", "password")
+    stored = POSTGRES.binding_values("one", "role", "password")
     assert all(each.key in stored for each in push.config.secrets)
     assert not [note for note in push.notes if "database" in note.lower() or "DB_" in note]
 

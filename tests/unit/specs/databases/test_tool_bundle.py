@@ -10,9 +10,10 @@ from diegod.database_tools.layout import TOOLS
 from diegod.models.limits import DEFINITION_BYTES_MAX
 from diegod.models.validation.admission import problems
 from diegod.specs.databases.definitions import server_definition, tool_command, updated_server
-from diegod.specs.databases.engines import POSTGRES, VALKEY
 from diegod.specs.databases.members import make_member
+from diegod.specs.databases.postgres import POSTGRES
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION, tool_sources, tools_version
+from diegod.specs.databases.valkey import VALKEY
 from diegod.specs.databases.valkey_fault import transaction_alarms
 from diegod.v1.record_pb2 import DesiredLrp
 

@@ -2,13 +2,14 @@
 
 from typing import TYPE_CHECKING
 
+from diegod.deploy.apps.database_roles import roles_for
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.apps.releasing import Deployment, copy_of
 from diegod.deploy.apps.result import DeployedApp, finish_deployment
 from diegod.deploy.apps.rollout import remove_lrp
 from diegod.deploy.caller import Caller
-from diegod.deploy.databases.app_roles import has_role, revoke, roles_for
+from diegod.deploy.databases.app_roles import has_role, revoke
 from diegod.deploy.databases.records import find_database
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none

@@ -1,0 +1,84 @@
+"""The engine PostgreSQL."""
+
+from diegod.database_tools import layout
+from diegod.database_tools.layout import CONSOLE_ROLE, DATABASE
+from diegod.specs.databases.credentials import (
+    JDBC,
+    LARAVEL_DRIVER,
+    LARAVEL_URL,
+    RAILS,
+    SPRING,
+    URL_KEY,
+)
+from diegod.specs.databases.engine import DatabaseEngine, OmittedDatabases
+
+_MAJOR = "17"
+#: The JIT compiler would double the layer's size.
+_BEFORE_PACKAGES = r"""
+mkdir -p /etc/postgresql-common
+echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf
+printf 'path-exclude=%s\n' '/usr/lib/*/libLLVM*' '/usr/lib/*/libz3*' \
+    '/usr/lib/postgresql/*/llvmjit*' '/usr/lib/postgresql/*/bitcode/*' >>/etc/dpkg/dpkg.cfg.d/diegod
+"""
+#: Migrations create these extensions without a superuser, as on Heroku.
+_TRUSTED = "vector pg_stat_statements moddatetime bloom"
+_AFTER_PACKAGES = f"""
+mkdir -p "$root/usr/lib/locale"
+localedef --no-archive -i en_US -f UTF-8 "$root/usr/lib/locale/en_US.utf8"
+for extension in {_TRUSTED}; do
+    echo 'trusted = true' >>"$root/usr/share/postgresql/{_MAJOR}/extension/$extension.control"
+done
+"""
+#: Only the superuser can read all rows of a table with forced row-level security.
+_PG_DUMP = ("pg_dump", "-Upostgres", "-Fc")
+_OWN_DATABASES = ("postgres", DATABASE, layout.IMPORT_STAGING, layout.IMPORT_REPLACED)
+_LIST = ("psql", "-XAt", "-Upostgres", "-cselect datname from pg_database where not datistemplate")
+
+
+def _url_values(address: str, role: str, password: str) -> dict[str, str]:
+    url = f"postgresql://{role}:{password}@{address}/{DATABASE}"
+    jdbc = f"jdbc:postgresql://{address}/{DATABASE}"
+    return {
+        "database": DATABASE,
+        URL_KEY: url,
+        LARAVEL_URL: url,
+        LARAVEL_DRIVER: "pgsql",
+        **dict(zip(SPRING, (jdbc, role, password), strict=True)),
+        **dict(zip(JDBC, (f"{jdbc}?user={role}&password={password}", role, password), strict=True)),
+        **{variable: f"{url}_{name}" for name, variable in RAILS.items()},
+    }
+
+
+POSTGRES = DatabaseEngine(
+    name="postgres",
+    other_names=("postgresql", "pg"),
+    title="PostgreSQL",
+    major=_MAJOR,
+    memory_mb=512,
+    memory_mb_min=128,
+    debian="13",
+    packages=(
+        f"postgresql-{_MAJOR}",
+        f"postgresql-{_MAJOR}-pgvector",
+        "pgbackrest",
+        "zstd",  # for compressed dumps
+        "lz4",
+        "ca-certificates",
+        "python3",
+    ),
+    script_before_packages=_BEFORE_PACKAGES,
+    script_after_packages=_AFTER_PACKAGES,
+    image_variables=(
+        ("PATH", f"/usr/lib/postgresql/{_MAJOR}/bin:${{PATH}}"),
+        ("PGHOST", layout.RUNTIME),
+    ),
+    port=5432,
+    variable="DATABASE_URL",
+    url_values=_url_values,
+    console=("env", f"PGUSER={CONSOLE_ROLE}", f"PGDATABASE={DATABASE}", "psql"),
+    export_command=(*_PG_DUMP, DATABASE),
+    omitted_databases=OmittedDatabases(_LIST, _OWN_DATABASES, _PG_DUMP),
+    can_import=True,
+    has_archive=True,
+    member_packages=("patroni", "python3-etcd", "etcd-server"),
+)

@@ -1,0 +1,25 @@
+"""The engine Valkey."""
+
+from diegod.database_tools.layout import CONSOLE_ROLE, max_memory_mb
+from diegod.specs.databases.credentials import URL_KEY
+from diegod.specs.databases.engine import DatabaseEngine
+
+_CONSOLE = ("valkey-cli", "-e", "--user", CONSOLE_ROLE)
+
+VALKEY = DatabaseEngine(
+    name="valkey",
+    other_names=("redis",),
+    title="Valkey",
+    major="8",
+    memory_mb=192,
+    memory_mb_min=48,
+    data_mb_max=max_memory_mb,
+    debian="13",
+    packages=("valkey-server", "python3"),
+    port=6379,
+    variable="REDIS_URL",
+    url_values=lambda address, role, password: {URL_KEY: f"redis://{role}:{password}@{address}"},
+    console=_CONSOLE,
+    console_password_variable="REDISCLI_AUTH",  # noqa: S106
+    export_command=(*_CONSOLE, "--rdb", "-"),
+)
