@@ -13,9 +13,9 @@ from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import DomainOption, WorkDomainOption, command_group, verb
 from diegod.database_tools.layout import REPOSITORY_KEY
+from diegod.models.databases.names import PREFIX
 from diegod.models.errors import DomainError, Reason
 from diegod.models.limits import SECRET_BYTES_MAX
-from diegod.specs.databases.names import PREFIX
 from diegod.specs.json_form import json_form
 from diegod.v1.secret_pb2 import Secret, SetSecretReply
 from diegod.views.records import since
@@ -200,7 +200,7 @@ async def _reject_database(session: Session, name: str, domain: str) -> None:
 
     async with session.client() as client:
         versions = await client.secrets.versions(name, domain=domain)
-    for database in databases_of(versions[:1], (), ()):
+    for database in databases_of(None, versions[:1], (), ()):
         if REPOSITORY_KEY in database.secret.keys:
             why = f"secret {name} has the encryption key of the archive of database {database.name}"
             fix = database.command("db rm", "--delete-data")

@@ -17,6 +17,7 @@ from diegod.client.brains import Brains
 from diegod.client.cells import Cells
 from diegod.client.connect import Connection, connect
 from diegod.client.credentials import UserCredentials
+from diegod.client.databases import DatabaseRecords
 from diegod.client.disks import Disks
 from diegod.client.domains import Domains
 from diegod.client.forwarded_connection import ForwardedConnection
@@ -57,7 +58,8 @@ class Client:
 
     Operations are grouped by resource in the attributes `tasks`, `lrps`, `schedules`, `domains`,
     `cells`, `disks`, `images`, `imported_images`, `registries`, `secrets`, `volumes`, `users`,
-    `audit`, `credentials`, `machines`, `members`, `ingress`, `brains`, `stories`, `apps` and `git`.
+    `audit`, `credentials`, `machines`, `members`, `ingress`, `brains`, `stories`, `apps`, `git`
+    and `databases`.
     """
 
     def __init__(
@@ -155,6 +157,7 @@ class Client:
         self.history = MetricsHistory(connection.cluster, timeout_s)
         self.audit = Audit(connection.cluster, timeout_s)
         self.secrets = Secrets(connection.cluster, ids, timeout_s)
+        self.databases = DatabaseRecords(connection.cluster, ids, timeout_s)
         self.imported_images = ImportedImages(connection.cluster, ids, timeout_s)
         self.volumes = Volumes(connection.cluster, ids, timeout_s)
         self.machines = Machines(connection.cluster, ids, timeout_s)

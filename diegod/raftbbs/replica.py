@@ -157,9 +157,12 @@ class Replica:
             for record in decision.forgotten:
                 state.remove_record(record, decision.revision)
         elif isinstance(decision, RecordRemoved):
-            state.remove_record(decision.record, decision.revision)
+            for record in (decision.record, *decision.dependents):
+                state.remove_record(record, decision.revision)
         elif isinstance(decision, FormatRaised):
             state.raise_format(decision.cluster_format)
+            if decision.records:
+                state.write_records(decision.records, context.revision)
             if decision.changes:
                 provenance = Provenance(revision=context.revision, by=by, cause=cause)
                 changes.extend(state.record(decision.changes, provenance))

@@ -53,6 +53,7 @@ from diegod.raftbbs.api.relays.disks import DiskService
 from diegod.raftbbs.api.relays.logs import LogRelay
 from diegod.raftbbs.api.relays.router_streams import RouterStreams
 from diegod.raftbbs.api.relays.usage import UsageOfCells
+from diegod.raftbbs.api.resources.databases import DatabaseService
 from diegod.raftbbs.api.resources.images import ImageNames
 from diegod.raftbbs.api.resources.imported_images import ImportedImageService
 from diegod.raftbbs.api.resources.registries import RegistryService
@@ -195,6 +196,7 @@ def handlers(
         **RegistryService(handle, images).handlers(),
         **ImportedImageService(handle, dialer, wall).handlers(),
         **SecretService(handle).handlers(),
+        **DatabaseService(handle).handlers(),
         **UserService(handle).handlers(),
         **CredentialService(handle, wall).handlers(),
         **SignInService(handle, wall).handlers(),

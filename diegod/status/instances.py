@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from diegod.models.definitions.database_members import is_database_member
+from diegod.models.databases.members import is_database_member
 from diegod.models.lifecycle.instance_health import EXITED, health_label
 from diegod.models.lifecycle.listening import listening_problem
 from diegod.models.lifecycle.restart import NeverAgain, RestartAt, backoff_s, restart

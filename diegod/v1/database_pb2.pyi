@@ -21,6 +21,331 @@ else:
 DESCRIPTOR: _descriptor.FileDescriptor
 
 @_typing.final
+class ListDatabasesRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    STALE_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    stale: _builtins.bool
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        stale: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "stale", b"stale"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListDatabasesRequest: _TypeAlias = ListDatabasesRequest  # noqa: Y015
+
+@_typing.final
+class ListDatabasesReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DATABASES_FIELD_NUMBER: _builtins.int
+    REVISION_FIELD_NUMBER: _builtins.int
+    revision: _builtins.int
+    @_builtins.property
+    def databases(self) -> _containers.RepeatedCompositeFieldContainer[Global___Database]: ...
+    def __init__(
+        self,
+        *,
+        databases: _abc.Iterable[Global___Database] | None = ...,
+        revision: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["databases", b"databases", "revision", b"revision"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListDatabasesReply: _TypeAlias = ListDatabasesReply  # noqa: Y015
+
+@_typing.final
+class UpdateDatabaseRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    OPERATION_FIELD_NUMBER: _builtins.int
+    MEMORY_MB_FIELD_NUMBER: _builtins.int
+    REPLICAS_FIELD_NUMBER: _builtins.int
+    SIZE_MB_FIELD_NUMBER: _builtins.int
+    SAME_PACKAGES_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    domain: _builtins.str
+    """Empty: "default" """
+    name: _builtins.str
+    cause: _builtins.str
+    memory_mb: _builtins.int
+    """For a database without a server. 0: unchanged"""
+    replicas: _builtins.int
+    """For a database without a server: 1 or 3. 0: unchanged"""
+    size_mb: _builtins.int
+    """For a database without a volume. 0: unchanged"""
+    @_builtins.property
+    def operation(self) -> Global___DatabaseOperation:
+        """Unset: unchanged. With the kind NONE, it is cleared"""
+
+    @_builtins.property
+    def same_packages(self) -> Global___DatabaseImage:
+        """A newer build. If it has the packages of the server's image, that gets its `checked_at`"""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        cause: _builtins.str = ...,
+        operation: Global___DatabaseOperation | None = ...,
+        memory_mb: _builtins.int = ...,
+        replicas: _builtins.int = ...,
+        size_mb: _builtins.int = ...,
+        same_packages: Global___DatabaseImage | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["operation", b"operation", "same_packages", b"same_packages"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "domain", b"domain", "memory_mb", b"memory_mb", "name", b"name", "operation", b"operation", "replicas", b"replicas", "request_id", b"request_id", "same_packages", b"same_packages", "size_mb", b"size_mb"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___UpdateDatabaseRequest: _TypeAlias = UpdateDatabaseRequest  # noqa: Y015
+
+@_typing.final
+class UpdateDatabaseReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REVISION_FIELD_NUMBER: _builtins.int
+    revision: _builtins.int
+    def __init__(
+        self,
+        *,
+        revision: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["revision", b"revision"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___UpdateDatabaseReply: _TypeAlias = UpdateDatabaseReply  # noqa: Y015
+
+@_typing.final
+class Database(_message.Message):
+    """A database. Its passwords, keys and bindings are in secrets."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class SettingsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    NAME_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    ENGINE_FIELD_NUMBER: _builtins.int
+    DATA_FORMAT_FIELD_NUMBER: _builtins.int
+    MEMORY_MB_FIELD_NUMBER: _builtins.int
+    SIZE_MB_FIELD_NUMBER: _builtins.int
+    REPLICAS_FIELD_NUMBER: _builtins.int
+    SETTINGS_FIELD_NUMBER: _builtins.int
+    EXTENSIONS_FIELD_NUMBER: _builtins.int
+    TOOLS_VERSION_FIELD_NUMBER: _builtins.int
+    IMAGE_FIELD_NUMBER: _builtins.int
+    IS_PREVIEW_FIELD_NUMBER: _builtins.int
+    OPERATION_FIELD_NUMBER: _builtins.int
+    CREATED_AT_FIELD_NUMBER: _builtins.int
+    HAS_SERVER_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    domain: _builtins.str
+    engine: _builtins.str
+    """Such as postgres or valkey"""
+    data_format: _builtins.str
+    """The engine, its major version and the distribution, such as postgres-17-debian-13"""
+    memory_mb: _builtins.int
+    """The memory of each server. A removed database retains it. 0: the engine's default"""
+    size_mb: _builtins.int
+    """The size of its volume"""
+    replicas: _builtins.int
+    """1, or 3 for members, also while a conversion has only the first"""
+    tools_version: _builtins.int
+    """The version of diegod's tools in its last server. 0: unknown"""
+    is_preview: _builtins.bool
+    """It belongs to a preview, and has no trial restores"""
+    has_server: _builtins.bool
+    """False after `db rm`, and until its creation or restore has finished"""
+    @_builtins.property
+    def settings(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """The server's settings that differ from diegod's. No request sets them yet"""
+
+    @_builtins.property
+    def extensions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The extensions that the superuser creates. No request sets them yet"""
+
+    @_builtins.property
+    def image(self) -> Global___DatabaseImage:
+        """The image of its last server"""
+
+    @_builtins.property
+    def operation(self) -> Global___DatabaseOperation:
+        """The operation that is in progress, or was interrupted"""
+
+    @_builtins.property
+    def created_at(self) -> _timestamp_pb2.Timestamp:
+        """When its volume was created"""
+
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        domain: _builtins.str = ...,
+        engine: _builtins.str = ...,
+        data_format: _builtins.str = ...,
+        memory_mb: _builtins.int = ...,
+        size_mb: _builtins.int = ...,
+        replicas: _builtins.int = ...,
+        settings: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        extensions: _abc.Iterable[_builtins.str] | None = ...,
+        tools_version: _builtins.int = ...,
+        image: Global___DatabaseImage | None = ...,
+        is_preview: _builtins.bool = ...,
+        operation: Global___DatabaseOperation | None = ...,
+        created_at: _timestamp_pb2.Timestamp | None = ...,
+        has_server: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "image", b"image", "operation", b"operation"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "data_format", b"data_format", "domain", b"domain", "engine", b"engine", "extensions", b"extensions", "has_server", b"has_server", "image", b"image", "is_preview", b"is_preview", "memory_mb", b"memory_mb", "name", b"name", "operation", b"operation", "replicas", b"replicas", "settings", b"settings", "size_mb", b"size_mb", "tools_version", b"tools_version"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Database: _TypeAlias = Database  # noqa: Y015
+
+@_typing.final
+class DatabaseImage(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ROOTFS_FIELD_NUMBER: _builtins.int
+    VERSION_FIELD_NUMBER: _builtins.int
+    PACKAGES_FIELD_NUMBER: _builtins.int
+    CHECKED_AT_FIELD_NUMBER: _builtins.int
+    rootfs: _builtins.str
+    version: _builtins.str
+    """The server's version, such as 17.6"""
+    packages: _builtins.str
+    """A digest of the versions of all packages"""
+    @_builtins.property
+    def checked_at(self) -> _timestamp_pb2.Timestamp:
+        """When its packages were last known to be the newest"""
+
+    def __init__(
+        self,
+        *,
+        rootfs: _builtins.str = ...,
+        version: _builtins.str = ...,
+        packages: _builtins.str = ...,
+        checked_at: _timestamp_pb2.Timestamp | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "packages", b"packages", "rootfs", b"rootfs", "version", b"version"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DatabaseImage: _TypeAlias = DatabaseImage  # noqa: Y015
+
+@_typing.final
+class DatabaseOperation(_message.Message):
+    """A command with several steps, which its client carries out. Any client can finish it."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    class _Kind:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _KindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[DatabaseOperation._Kind.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        NONE: DatabaseOperation._Kind.ValueType  # 0
+        CREATE: DatabaseOperation._Kind.ValueType  # 1
+        RESTORE: DatabaseOperation._Kind.ValueType  # 2
+        CONVERT: DatabaseOperation._Kind.ValueType  # 3
+        RECOVER: DatabaseOperation._Kind.ValueType  # 4
+        REMOVE: DatabaseOperation._Kind.ValueType  # 5
+        DELETE: DatabaseOperation._Kind.ValueType  # 6
+
+    class Kind(_Kind, metaclass=_KindEnumTypeWrapper): ...
+    NONE: DatabaseOperation.Kind.ValueType  # 0
+    CREATE: DatabaseOperation.Kind.ValueType  # 1
+    RESTORE: DatabaseOperation.Kind.ValueType  # 2
+    CONVERT: DatabaseOperation.Kind.ValueType  # 3
+    RECOVER: DatabaseOperation.Kind.ValueType  # 4
+    REMOVE: DatabaseOperation.Kind.ValueType  # 5
+    DELETE: DatabaseOperation.Kind.ValueType  # 6
+
+    KIND_FIELD_NUMBER: _builtins.int
+    SOURCE_FIELD_NUMBER: _builtins.int
+    MOMENT_FIELD_NUMBER: _builtins.int
+    MEMORY_MB_FIELD_NUMBER: _builtins.int
+    SINCE_FIELD_NUMBER: _builtins.int
+    BY_FIELD_NUMBER: _builtins.int
+    kind: Global___DatabaseOperation.Kind.ValueType
+    """CONVERT: to three members. REMOVE retains the data, and DELETE does not"""
+    source: _builtins.str
+    """For RESTORE: the database whose archive is restored. Empty: unknown"""
+    memory_mb: _builtins.int
+    """For CONVERT: the memory of each member. 0: the default"""
+    by: _builtins.str
+    """Who started it: role/ID. The BBS sets it"""
+    @_builtins.property
+    def moment(self) -> _timestamp_pb2.Timestamp:
+        """For RESTORE: the target time. Unset: the end of the archive"""
+
+    @_builtins.property
+    def since(self) -> _timestamp_pb2.Timestamp:
+        """When it started. The BBS sets it"""
+
+    def __init__(
+        self,
+        *,
+        kind: Global___DatabaseOperation.Kind.ValueType = ...,
+        source: _builtins.str = ...,
+        moment: _timestamp_pb2.Timestamp | None = ...,
+        memory_mb: _builtins.int = ...,
+        since: _timestamp_pb2.Timestamp | None = ...,
+        by: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["moment", b"moment", "since", b"since"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "kind", b"kind", "memory_mb", b"memory_mb", "moment", b"moment", "since", b"since", "source", b"source"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DatabaseOperation: _TypeAlias = DatabaseOperation  # noqa: Y015
+
+@_typing.final
 class DatabaseReport(_message.Message):
     """The state of a server from `diegod db create`, as its container measures it every 30 s."""
 

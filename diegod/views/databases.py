@@ -9,6 +9,7 @@ from diegod.models.quantities import age, amount, amount_mb
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs.databases.engines import ENGINES
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION
+from diegod.status.database_notes import OPERATION_NOUNS
 from diegod.views.tables import Column, RecordView
 
 _ENGINES = {each.name: each for each in ENGINES}
@@ -55,12 +56,16 @@ def database_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
     yield "domain", row.domain
     yield "engine", engine_text(row)
     yield "state", _state_line(row, now)
+    if row.operation:
+        yield "unfinished", _operation_line(row)
     for each in row.alarms:
         yield "alarm", f"{each.what}. {fix_text(each.fix, each.command, '')}"
     yield "apps", ", ".join(row.apps) or "none"
     yield from member_fields(row) if row.members else [("cell", row.cell_id)]
     yield "volume", row.volume
     yield "tools", _tools_text(row)
+    if row.image_checked_at:
+        yield "image", f"had the newest packages {_ago(row.image_checked_at, now)}"
     yield from server_fields(row)
     yield from recovery_fields(row, now)
 
@@ -125,7 +130,7 @@ def status_fields(
 
 def _needs_attention(row: DatabaseSummary) -> bool:
     is_degraded = row.primary_cell_id and not row.can_fail_over
-    return bool(row.alarms or is_degraded) or row.state not in _NEED_NO_ATTENTION
+    return bool(row.alarms or row.operation or is_degraded) or row.state not in _NEED_NO_ATTENTION
 
 
 def engine_text(row: DatabaseSummary) -> str:
@@ -140,10 +145,18 @@ def _tools_text(row: DatabaseSummary) -> str:
 
 
 def _state_text(row: DatabaseSummary) -> str:
-    if row.state is DatabaseState.REMOVED:
-        return "removed, data retained"
     count = len(row.alarms)
-    return f"{row.state}, {count} alarm{'' if count == 1 else 's'}" if count else str(row.state)
+    texts = (
+        "removed, data retained" if row.state is DatabaseState.REMOVED else str(row.state),
+        row.operation and f"unfinished {OPERATION_NOUNS[row.operation]}",
+        f"{count} alarm{'' if count == 1 else 's'}" if count else "",
+    )
+    return ", ".join(filter(None, texts))
+
+
+def _operation_line(row: DatabaseSummary) -> str:
+    noun = OPERATION_NOUNS[row.operation]
+    return f"{noun}. If its command was interrupted, run: {row.operation_command}"
 
 
 def state_note(row: DatabaseSummary, now: float) -> str:
@@ -153,7 +166,7 @@ def state_note(row: DatabaseSummary, now: float) -> str:
 
 def _state_line(row: DatabaseSummary, now: float) -> str:
     line = ": ".join(filter(None, (row.state, state_note(row, now))))
-    if row.state not in NEXT_STEPS:
+    if row.state not in NEXT_STEPS or row.operation:
         return line
     purpose, verb = NEXT_STEPS[row.state]
     domain = "" if row.domain == DEFAULT_DOMAIN else f" -d {row.domain}"

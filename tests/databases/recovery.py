@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 from diegod.database_tools import pgbackrest
 from diegod.database_tools.layout import REPORT_NAME
-from diegod.specs.databases.definitions import tool_command
+from diegod.models.databases.servers import tool_command
 from tests.cluster.waiting import until
 from tests.push.database_packages import BASE_IMAGE, RELEASE
 from tests.push.packages import PACKAGES

@@ -9,7 +9,7 @@ from threading import Thread
 import pytest
 
 from diegod.database_tools.layout import REPORT_NAME
-from diegod.specs.databases.restores import trial_name
+from diegod.models.databases.names import trial_name
 from tests.cluster.waiting import until
 from tests.small_disk import tmpfs
 

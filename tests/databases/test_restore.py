@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from diegod.database_tools.layout import TABLE_DIRECTORY
-from diegod.specs.databases.definitions import tool_command
+from diegod.models.databases.servers import tool_command
 from tests.cluster.waiting import until
 from tests.databases.recovery import (
     LOCAL_WAL,

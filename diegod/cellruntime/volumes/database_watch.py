@@ -13,15 +13,14 @@ from diegod.cellruntime.volumes.manager import CellVolumes, VolumeRecords
 from diegod.cellruntime.volumes.users import DirectoryUsers
 from diegod.contracts.backend import BackendError
 from diegod.internal.v1 import database_status_pb2 as api
-from diegod.models.definitions.database_members import is_database_member
+from diegod.models.databases.members import is_database_member
+from diegod.models.databases.names import trial_name, volume_name
+from diegod.models.databases.servers import PREVIEW_TAG, VERSION_TAG
 from diegod.models.definitions.volume_locations import directory_of
 from diegod.models.errors import DomainError
 from diegod.models.network.workload_names import name_of
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
-from diegod.specs.databases.definitions import PREVIEW_TAG, VERSION_TAG
-from diegod.specs.databases.names import volume_name
-from diegod.specs.databases.restores import trial_name
 from diegod.status.database_alarms import DatabaseServer, database_status
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.database_pb2 import DatabaseReport

@@ -21,7 +21,7 @@ from diegod.deploy.databases.summary import DatabaseSummary, summary_of
 from diegod.models.cluster.alarms import alarm_text
 from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.errors import DomainError
-from diegod.specs.databases.valkey import VALKEY
+from diegod.specs.databases.tool_bundle import TOOLS_VERSION
 from diegod.specs.databases.valkey_fault import transaction_alarms
 from diegod.specs.json_form import json_form
 from diegod.status.peer_findings import NetworkFinding
@@ -67,6 +67,7 @@ _DATABASE_KEYS = (
     "trial_at",
     "trial_error",
     "volume_backup_at",
+    "operation",
 )
 
 
@@ -218,13 +219,15 @@ async def _replicated_volumes(client: "Client", cells: Sequence[Cell]) -> list[V
 
 
 async def _databases(client: "Client") -> list[StoredDatabase] | None:
-    """Read the databases, with the definitions of the Valkey servers.
+    """Read the databases, with the definitions of the servers that can have earlier tools.
 
     Their alarms are in the status, so the verdict does not depend on these calls.
     """
     try:
         return [
-            await with_definition(client, each) if each.engine.name == VALKEY.name else each
+            await with_definition(client, each)
+            if each.record.tools_version < TOOLS_VERSION
+            else each
             for each in await list_databases(client, with_reports=True)
         ]
     except DomainError:

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.drain_progress import Look, instance_line, primary_line
-from diegod.models.definitions.database_members import is_database_member
+from diegod.models.databases.members import is_database_member
 from diegod.models.replication.directories import is_replicated
 from diegod.models.settings.needed_grants import needed_grants
 from diegod.v1.record_pb2 import ActualLrp, Cell

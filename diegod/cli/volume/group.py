@@ -7,7 +7,7 @@ import typer
 from diegod.cli.terminal.errors import REFUSED, CliError
 from diegod.cli.terminal.verbs import command_group
 from diegod.deploy.lookup.refs import chosen, named
-from diegod.models.definitions.database_members import replace_command
+from diegod.models.databases.members import replace_command
 from diegod.specs.volume_backups import folder_of
 from diegod.v1.record_pb2 import Volume
 from diegod.v1.volume_pb2 import VolumeStatus

@@ -8,11 +8,11 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.databases.records import find_database, list_databases
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain
+from diegod.models.databases.names import is_valid_name
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.validation.field_rules import environment_name
 from diegod.specs.apps.bindings import NO_BROKER, BindingRequest
-from diegod.specs.databases.names import is_valid_name
 
 if TYPE_CHECKING:
     from diegod.client import Client

@@ -18,14 +18,11 @@ from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.apps import usable_release
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models import limits
+from diegod.models.databases.names import binding_secret
+from diegod.models.databases.servers import tool_command
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.apps.bindings import app_bindings
-from diegod.specs.databases.credentials import (
-    ROLE_PREFIX,
-    binding_secret,
-    role_name,
-)
-from diegod.specs.databases.definitions import tool_command
+from diegod.specs.databases.credentials import ROLE_PREFIX, role_name
 
 if TYPE_CHECKING:
     from diegod.client import Client

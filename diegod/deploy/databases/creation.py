@@ -1,15 +1,19 @@
-"""Creates a database: its secret, its volume and its server. Each step can be repeated."""
+"""Creates a database: its secret and record, its volume and its server. Steps can be repeated."""
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from diegod.database_tools.layout import REPOSITORY_KEY, RESTORING_KEY
+from diegod.database_tools.layout import MEMBERS, REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import image_cells
 from diegod.deploy.databases.images import engine_image
 from diegod.deploy.databases.member_machines import require_bbs_majority, require_machines
-from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.databases.records import (
+    StoredDatabase,
+    find_database,
+    record_operation,
+    update_record,
+)
 from diegod.deploy.databases.replication import (
     await_protection,
     member_memory_mb,
@@ -18,23 +22,27 @@ from diegod.deploy.databases.replication import (
 )
 from diegod.deploy.databases.repositories import (
     check_repository,
+    note_new_key,
+    repository_values,
     store_repository,
     validate_repository,
 )
 from diegod.deploy.databases.server import server_memory_mb, start_server
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain, or_none
+from diegod.models.databases.names import NAME_RULE, is_valid_name, secret_name
 from diegod.models.definitions.field_formats import NewerFields
 from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
-from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.databases.definitions import CONSOLE_KEY
 from diegod.specs.databases.engine import DatabaseEngine
 from diegod.specs.databases.engines import DEFAULT_ENGINE, ENGINES, engine_named
-from diegod.specs.databases.names import NAME_RULE, is_valid_name, secret_name
+from diegod.specs.databases.parts import database_parts
 from diegod.specs.databases.repositories import LOCAL
+from diegod.status.database_notes import finishing_command
 from diegod.v1.backup_pb2 import BackupDestination
+from diegod.v1.database_pb2 import Database, DatabaseOperation, UpdateDatabaseRequest
 from diegod.world import RandomIds
 
 if TYPE_CHECKING:
@@ -70,12 +78,16 @@ async def create_database(
     found = await or_none(find_database(client, name))
     engine = _chosen_engine(options.engine, found)
     validate_repository(engine, options.repository)
+    if found and found.lrp is None:
+        options = with_recorded(options, found.record)
     has_members = wants_members(engine, found, options.replicas, options.repository)
     if has_members and options.cell_id:
         why = "--cell applies only to a single server. To move a member, use diegod volume move"
         raise DeployError(Reason.INVALID_REQUEST, why)
     if found and RESTORING_KEY in found.secret.keys:
-        fix = f"Run diegod db restore again, or: {found.command('db rm', '--delete-data')}"
+        again = finishing_command(found.record) if found.record.operation.source else ""
+        discard = found.command("db rm", "--delete-data")
+        fix = f"Run {again or 'diegod db restore again'}, or: {discard}"
         raise DeployError(Reason.RESOURCE_CONFLICT, f"{name} is an unfinished restore. {fix}")
     if found and found.lrp:
         _check_unchanged(found, options)
@@ -89,6 +101,8 @@ async def create_database(
             if (options.repository.address == LOCAL) == (REPOSITORY_KEY in found.secret.keys):
                 raise DeployError(Reason.RESOURCE_CONFLICT, why)
             caller.warn(why)
+        if found.record.operation.kind in (DatabaseOperation.REMOVE, DatabaseOperation.DELETE):
+            await record_operation(client, found, DatabaseOperation.NONE)
         found = await start_server(caller, client, found)
         if has_members:
             await await_protection(caller, client, found)
@@ -97,17 +111,26 @@ async def create_database(
         return await _create_members(caller, client, name, engine, found, options)
     cell_id = (found.cell_id if found else "") or options.cell_id
     await check_new_server(client, name, cell_id)
-    memory_mb = options.memory_mb or (found.retained_memory_mb if found else 0)
-    memory_mb = memory_mb or (engine.memory_mb_min if options.is_preview else 0)
+    memory_mb = options.memory_mb or (engine.memory_mb_min if options.is_preview else 0)
     memory_mb = await server_memory_mb(client, engine, memory_mb, cell_id)
     if found and found.volume and found.volume.volume.folders:
         caller.note(f"database {name} starts with its retained data")
     image = await engine_image(caller, client, caller_domain(client), engine, cell_id)
     await check_repository(caller, client, options.repository, image.rootfs, cell_id)
-    database = await claim_database(client, name, engine, options)
-    database = await store_repository(caller, client, database, options.repository)
-    return await start_server(
-        caller, client, database, image, memory_mb, is_preview=options.is_preview
+    options = replace(options, memory_mb=memory_mb, replicas=1)
+    database = await claim_database(caller, client, name, engine, options)
+    wanted = database.wanted(image, memory_mb)
+    wanted.replicas, wanted.is_preview = 1, options.is_preview
+    return await start_server(caller, client, database, wanted)
+
+
+def with_recorded(options: DatabaseOptions, record: Database) -> DatabaseOptions:
+    """Fill in the omitted options of a removed or unfinished database."""
+    return replace(
+        options,
+        memory_mb=options.memory_mb or record.memory_mb,
+        size_mb=options.size_mb or record.size_mb,
+        replicas=options.replicas or record.replicas,
     )
 
 
@@ -124,15 +147,14 @@ async def _create_members(
         fix = f"Run {found.command('db create')}, then {found.command('db update', '--replicas 3')}"
         raise DeployError(Reason.RESOURCE_CONFLICT, f"{name} has a single server's data. {fix}")
     own = [x.cell_id for x in intact_directories(found.volume)] if found and found.volume else []
-    usual_mb = (found.retained_memory_mb if found else 0) or engine.memory_mb
-    memory_mb = member_memory_mb(engine, options.memory_mb, usual_mb)
+    memory_mb = member_memory_mb(engine, options.memory_mb, engine.memory_mb)
     cells = await require_machines(client, name, memory_mb, own)
     await require_bbs_majority(client, cells)
     domain, cell_id = caller_domain(client), cells[0].cell_id
     image = await engine_image(caller, client, domain, engine.for_members(), cell_id)
     await check_repository(caller, client, options.repository, image.rootfs, cell_id)
-    database = await claim_database(client, name, engine, options)
-    database = await store_repository(caller, client, database, options.repository)
+    options = replace(options, memory_mb=memory_mb, replicas=MEMBERS)
+    database = await claim_database(caller, client, name, engine, options)
     return await start_members(caller, client, database, image, memory_mb)
 
 
@@ -158,30 +180,65 @@ async def check_new_server(client: "Client", name: str, cell_id: str) -> None:
 
 
 async def claim_database(
+    caller: Caller,
     client: "Client",
     name: str,
     engine: DatabaseEngine,
     options: DatabaseOptions,
-    values: Mapping[str, bytes] | None = None,
+    restore: DatabaseOperation | None = None,
 ) -> StoredDatabase:
-    """Create the secret, with these additional values, and the volume, unless they exist."""
+    """Create the secret, the record and the volume, unless they exist.
+
+    They have all options, so that any client can finish the creation or the `restore`.
+    """
+    is_new = await _create_secret(caller, client, name, engine, options, restore)
+    found = await or_none(find_database(client, name))
+    if found is None or found.engine != engine:
+        why = f"the secret {secret_name(name)} belongs to something else. Choose another name"
+        raise DeployError(Reason.RESOURCE_CONFLICT, why)
+    if restore and RESTORING_KEY not in found.secret.keys:
+        return found
+    if not is_new:
+        await store_repository(caller, client, found, options.repository)
+    if restore or not found.parts.has_data:
+        intent = UpdateDatabaseRequest(
+            operation=restore or DatabaseOperation(kind=DatabaseOperation.CREATE),
+            memory_mb=options.memory_mb,
+            size_mb=options.size_mb,
+            replicas=options.replicas,
+        )
+        await update_record(client, found, intent)
+    if not found.parts.has_volume:
+        found.record.size_mb = options.size_mb
+        volume = database_parts(found.record, engine).volume
+        await client.volumes.create(
+            volume.name, volume.size_mb, cell_id=options.cell_id, domain=volume.domain, cause=_CAUSE
+        )
+    return await find_database(client, name)
+
+
+async def _create_secret(
+    caller: Caller,
+    client: "Client",
+    name: str,
+    engine: DatabaseEngine,
+    options: DatabaseOptions,
+    restore: DatabaseOperation | None,
+) -> bool:
+    """Return False if the secret already exists."""
     domain, secret = caller_domain(client), secret_name(name)
-    initial = {engine.data_format: b"1", CONSOLE_KEY: new_password().encode(), **(values or {})}
+    values = {engine.data_format: b"1", CONSOLE_KEY: new_password().encode()}
+    values |= repository_values(name, (), options.repository)
+    values |= {RESTORING_KEY: b"1"} if restore else {}
     try:
-        await client.secrets.set(secret, initial, domain=domain, expected_version=0, cause=_CAUSE)
+        await client.secrets.set(secret, values, domain=domain, expected_version=0, cause=_CAUSE)
     except DomainError as error:
         if error.reason is not Reason.RESOURCE_CONFLICT:
             raise
-    found = await or_none(find_database(client, name))
-    if found is None or found.engine != engine:
-        why = f"the secret {secret} belongs to something else. Choose another name"
-        raise DeployError(Reason.RESOURCE_CONFLICT, why)
-    if found.volume is None or found.volume.volume.removing:
-        size_mb = options.size_mb or DEFAULT_VOLUME_MB
-        await client.volumes.create(
-            found.volume_name, size_mb, cell_id=options.cell_id, domain=domain, cause=_CAUSE
-        )
-    return await find_database(client, name)
+        return False
+    if REPOSITORY_KEY in values:
+        note_new_key(caller, secret)
+    return True
 
 
 def _chosen_engine(text: str, found: StoredDatabase | None) -> DatabaseEngine:

@@ -1,7 +1,7 @@
 """Builds the image of an engine, or reuses one that the domain has built in the last day."""
 
 from hashlib import sha256
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from diegod.builders.base_images import configured_images
 from diegod.builders.database_image import image_task
@@ -14,26 +14,14 @@ from diegod.deploy.lookup.builds import usable_build
 from diegod.deploy.waiting.pulls import pulls_reported
 from diegod.deploy.waiting.task_result import await_task
 from diegod.models.errors import Reason
-from diegod.specs.databases.definitions import PACKAGES_TAG, VERSION_TAG
 from diegod.specs.databases.engine import DatabaseEngine
-from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.database_pb2 import DatabaseImage
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
 #: Compiling the locale takes 150 MB.
 _BUILD_MB_MIN = 192
-
-
-class EngineImage(NamedTuple):
-    rootfs: str
-    version: str
-    packages: str  # a digest of their versions
-
-    @classmethod
-    def of(cls, server: LrpDefinition) -> "EngineImage":
-        tags = server.metric_tags
-        return cls(server.rootfs, tags.get(VERSION_TAG, ""), tags.get(PACKAGES_TAG, ""))
 
 
 async def engine_image(
@@ -44,7 +32,7 @@ async def engine_image(
     cell_id: str = "",
     *,
     fresh: bool = False,
-) -> EngineImage:
+) -> DatabaseImage:
     """Return an image for the architecture of `cell_id`. `fresh`: reuse no finished build."""
     try:
         definition = image_task(domain, engine, configured_images(await client.settings.list()))
@@ -75,4 +63,9 @@ async def engine_image(
             await await_task(caller, client, task, "the build")
     task = await client.tasks.get(task.task_guid)
     version, packages = task.result.split()
-    return EngineImage(task.built_image, version, f"{recipe}-{packages[:16]}")
+    return DatabaseImage(
+        rootfs=task.built_image,
+        version=version,
+        packages=f"{recipe}-{packages[:16]}",
+        checked_at=task.completed_at,
+    )

@@ -24,11 +24,13 @@ from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.texts import failure_text
 from diegod.deploy.waiting.task_follower import TaskFollower, cancel_all
 from diegod.deploy.waiting.task_result import last_lines
+from diegod.models.databases.servers import tool_command
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.limits import MINUTE_MS
-from diegod.specs.databases.definitions import CONSOLE_KEY, tool_command, tool_task
+from diegod.specs.databases.definitions import CONSOLE_KEY, tool_task
 from diegod.specs.databases.engines import ENGINES
+from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 from diegod.v1.stream_pb2 import LogChunk
@@ -120,15 +122,14 @@ async def _find_or_create(
     options = DatabaseOptions()
     if not (found and found.lrp):
         options = DatabaseOptions(
-            memory_mb=original.lrp.definition.memory_mb if original.lrp else 0,
-            size_mb=original.volume.volume.size_mb if original.volume else 0,
+            memory_mb=original.record.memory_mb, size_mb=original.record.size_mb
         )
     try:
         return await create_database(caller, client, name, options), found is None
     except DeployError as error:
         if error.reason is not Reason.NOT_PLACED:
             raise
-        create = replace(original, name=name).command("db create", "-m", "SIZE")
+        create = _named(original, name).command("db create", "-m", "SIZE")
         fix = f"To use less memory, first run: {create}"
         raise DeployError(error.reason, f"{error.message}. {fix}", error.details) from None
 
@@ -154,6 +155,11 @@ async def _import_task(client: "Client", database: StoredDatabase, only: str) ->
     return task
 
 
+def _named(database: StoredDatabase, name: str) -> StoredDatabase:
+    """Return another database of the same domain, for the commands in a message."""
+    return replace(database, record=Database(name=name, domain=database.domain))
+
+
 def _switch_command(database: StoredDatabase) -> str:
     return database.command("db bind", "APP", "--replace")
 
@@ -168,7 +174,7 @@ async def _has_tables_error(
         Reason.RESOURCE_CONFLICT,
         f"database {database.name} already has tables, for example from an app's migrations, so "
         f"nothing was imported. To import into a new database, and switch the app to it: {again} "
-        f"&& {_switch_command(replace(database, name=new))}",
+        f"&& {_switch_command(_named(database, new))}",
     )
 
 

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from diegod.database_tools.layout import REPOSITORY_KEY
@@ -47,4 +46,4 @@ async def with_definition(client: "Client", database: StoredDatabase) -> StoredD
     if database.lrp is None or database.lrp.HasField("definition"):
         return database
     found = await or_none(client.lrps.get(database.lrp.process_guid))
-    return replace(database, lrp=found.desired_lrp if found else None)
+    return database.with_server(found.desired_lrp if found else None)

@@ -14,7 +14,7 @@ from diegod.deploy.checks.capacity import (
 from diegod.deploy.databases.reachability import tunnel_warning
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain
-from diegod.models.definitions.database_members import share_machine
+from diegod.models.databases.members import share_machine
 from diegod.models.definitions.features import DATABASE_MEMBERS, missing_features_reason
 from diegod.models.errors import Reason
 from diegod.status.quorum import cells_needed_for_quorum

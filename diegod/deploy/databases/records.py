@@ -1,21 +1,24 @@
-"""Finds the records of databases. A database exists for as long as its secret does."""
+"""Reads a database's record together with its parts, and updates the record."""
 
 import asyncio
 from collections.abc import Iterable, Iterator
+from copy import deepcopy
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain
-from diegod.models.definitions.features import DATABASE_MEMBERS
-from diegod.models.errors import Reason
+from diegod.models.databases.names import PREFIX, volume_name
+from diegod.models.databases.records import StoredParts, data_format_of, followed, new_record
+from diegod.models.databases.servers import is_server
+from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs.databases.engine import DatabaseEngine
-from diegod.specs.databases.engines import engine_of_secret
-from diegod.specs.databases.names import PREFIX, volume_name
+from diegod.specs.databases.engines import engine_of
+from diegod.v1.database_pb2 import Database, DatabaseImage, DatabaseOperation, UpdateDatabaseRequest
 from diegod.v1.record_pb2 import DesiredLrp
 from diegod.v1.secret_pb2 import Secret
 from diegod.v1.volume_pb2 import VolumeStatus
@@ -23,22 +26,29 @@ from diegod.v1.volume_pb2 import VolumeStatus
 if TYPE_CHECKING:
     from diegod.client import Client
 
-#: The prefix of a key of the secret. The size follows it, because clients cannot read values.
-MEMORY_KEY = "memory."
-
 
 @dataclass(frozen=True)
 class StoredDatabase:
-    name: str
+    record: Database
     engine: DatabaseEngine
     secret: Secret
     volume: VolumeStatus | None = None
     #: None after `db rm`, and before `db create` has finished. Lists omit its definition.
     lrp: DesiredLrp | None = None
+    #: False before cluster format 7. The record is then derived from the parts.
+    is_recorded: bool = True
+
+    @property
+    def name(self) -> str:
+        return self.record.name
 
     @property
     def domain(self) -> str:
-        return self.secret.domain
+        return self.record.domain
+
+    @property
+    def parts(self) -> StoredParts:
+        return StoredParts(self.secret, self.volume.volume if self.volume else None, self.lrp)
 
     @property
     def volume_name(self) -> str:
@@ -57,15 +67,19 @@ class StoredDatabase:
 
     @property
     def has_members(self) -> bool:
-        """Whether it runs under Patroni. During a conversion, only its LRP shows that."""
-        is_marked = self.volume is not None and self.volume.volume.replicated_by != ""
-        return is_marked or (self.lrp is not None and DATABASE_MEMBERS in self.lrp.needs.features)
+        return self.parts.has_members
 
-    @property
-    def retained_memory_mb(self) -> int:
-        """The memory of its removed server, or 0."""
-        sizes = (x.removeprefix(MEMORY_KEY) for x in self.secret.keys if x.startswith(MEMORY_KEY))
-        return next((int(each) for each in sizes if each.isdecimal()), 0)
+    def with_server(self, lrp: DesiredLrp | None) -> "StoredDatabase":
+        """Return the database with a server that was read later, or with its definition."""
+        new, since = replace(self, lrp=lrp), self.secret.since
+        return replace(new, record=followed(self.record, self.parts, new.parts, since, ""))
+
+    def wanted(self, image: DatabaseImage, memory_mb: int) -> Database:
+        """Return a copy of the record with these values."""
+        record = deepcopy(self.record)
+        record.image.CopyFrom(image)
+        record.memory_mb = memory_mb
+        return record
 
     def command(self, verb: str, *arguments: str) -> str:
         """Return a command for a message, such as `diegod db show NAME` for the verb "db show"."""
@@ -83,21 +97,22 @@ class StoredDatabase:
 
 
 def databases_of(
-    secrets: Iterable[Secret], volumes: Iterable[VolumeStatus], lrps: Iterable[DesiredLrp]
+    records: Iterable[Database] | None,
+    secrets: Iterable[Secret],
+    volumes: Iterable[VolumeStatus],
+    lrps: Iterable[DesiredLrp],
 ) -> Iterator[StoredDatabase]:
+    """Join the records with their parts. Without `records`, derive them."""
+    known = {(each.domain, each.name): each for each in records or ()}
     stored = {(each.volume.domain, each.volume.name): each for each in volumes}
-    servers = {
-        (name_of(each), use.volume, each.domain): each
-        for each in lrps
-        for use in each.needs.volumes
-        if not each.removing
-    }
-    for secret in secrets:
-        if engine := engine_of_secret(secret):
-            name = secret.name.removeprefix(PREFIX)
-            volume = volume_name(secret.domain, name)
-            lrp = servers.get((name, volume, secret.domain))
-            yield StoredDatabase(name, engine, secret, stored.get((secret.domain, volume)), lrp)
+    servers = {(x.domain, name_of(x)): x for x in lrps if is_server(x, name_of(x))}
+    for secret in filter(data_format_of, secrets):
+        key = secret.domain, secret.name.removeprefix(PREFIX)
+        status, lrp = stored.get((secret.domain, volume_name(*key))), servers.get(key)
+        parts = StoredParts(secret, status.volume if status else None, lrp)
+        record = known.get(key) or new_record(parts)
+        if engine := engine_of(record):
+            yield StoredDatabase(record, engine, secret, status, lrp, records is not None)
 
 
 async def list_databases(
@@ -110,10 +125,21 @@ async def list_databases(
     secrets = [x for x in await client.secrets.list(domain=domain) if x.name.startswith(PREFIX)]
     if not secrets:
         return []
-    volumes, lrps = await asyncio.gather(
-        client.volumes.list(with_databases=with_reports), client.lrps.list(domain=domain)
+    records, volumes, lrps = await asyncio.gather(
+        _records(client, domain),
+        client.volumes.list(with_databases=with_reports),
+        client.lrps.list(domain=domain),
     )
-    return list(databases_of(secrets, volumes, lrps))
+    return list(databases_of(records, secrets, volumes, lrps))
+
+
+async def _records(client: "Client", domain: str) -> list[Database] | None:
+    try:
+        return await client.databases.list(domain=domain)
+    except DomainError as error:
+        if error.reason is not Reason.UNIMPLEMENTED:
+            raise
+        return None
 
 
 async def find_database(
@@ -132,4 +158,22 @@ async def find_database(
         )
     if found.lrp is None:
         return found
-    return replace(found, lrp=(await client.lrps.get(found.lrp.process_guid)).desired_lrp)
+    return found.with_server((await client.lrps.get(found.lrp.process_guid)).desired_lrp)
+
+
+async def update_record(
+    client: "Client", database: StoredDatabase, changes: UpdateDatabaseRequest
+) -> None:
+    """Update the record, unless the cluster has none yet."""
+    if database.is_recorded:
+        changes.domain, changes.name, changes.cause = database.domain, database.name, "diegod db"
+        await client.databases.update(changes)
+
+
+async def record_operation(
+    client: "Client", database: StoredDatabase, kind: DatabaseOperation.Kind.ValueType
+) -> None:
+    """Record that an operation starts. The BBS clears it when the parts show its result."""
+    await update_record(
+        client, database, UpdateDatabaseRequest(operation=DatabaseOperation(kind=kind))
+    )

@@ -2,30 +2,36 @@
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from diegod.database_tools import layout
 from diegod.database_tools.layout import MEMBERS
 from diegod.deploy.caller import Caller
-from diegod.deploy.databases.images import EngineImage
 from diegod.deploy.databases.inspection import show_database
 from diegod.deploy.databases.member_machines import require_machines
 from diegod.deploy.databases.programs import run_in_server
-from diegod.deploy.databases.records import StoredDatabase, find_database
-from diegod.deploy.databases.server import start_server
+from diegod.deploy.databases.records import (
+    StoredDatabase,
+    find_database,
+    record_operation,
+    update_record,
+)
+from diegod.deploy.databases.server import derive_parts, start_server
 from diegod.deploy.databases.trials import schedule_trial
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.waiting.task_result import await_task
+from diegod.models.databases.names import trial_name
+from diegod.models.databases.servers import tool_command
 from diegod.models.definitions.volume_locations import intact_directories
-from diegod.models.errors import Reason
+from diegod.models.errors import DomainError, Reason
 from diegod.models.replication.directories import is_replicated
 from diegod.security.shared_certificate import shared_certificate
-from diegod.specs.databases.definitions import tool_command, updated_server
 from diegod.specs.databases.engine import DatabaseEngine
 from diegod.specs.databases.repositories import LOCAL
-from diegod.specs.databases.restores import trial_name
 from diegod.v1.backup_pb2 import BackupDestination
+from diegod.v1.database_pb2 import Database, DatabaseImage, DatabaseOperation, UpdateDatabaseRequest
 from diegod.v1.lrp_pb2 import ControlLrpRequest
 
 if TYPE_CHECKING:
@@ -75,41 +81,57 @@ def member_memory_mb(engine: DatabaseEngine, given_mb: int, usual_mb: int) -> in
 
 
 async def start_members(
-    caller: Caller, client: "Client", database: StoredDatabase, image: EngineImage, memory_mb: int
+    caller: Caller, client: "Client", database: StoredDatabase, image: DatabaseImage, memory_mb: int
 ) -> StoredDatabase:
     """Create, convert or update the servers. An interrupted call can be repeated."""
-    if database.lrp and not database.has_members:
-        database = await _convert(caller, client, database, image, memory_mb)
-    elif database.lrp and database.lrp.instances == 1:  # it can still be rolled back
-        database = await start_server(caller, client, database)
+    wanted = database.wanted(image, memory_mb)
+    wanted.replicas = MEMBERS
+    if database.lrp and (database.lrp.instances == 1 or not database.has_members):
+        database = await _convert(caller, client, database, wanted)
     await _store_certificate(client, database)
     await client.volumes.update(database.volume_name, replicated_by=database.name, cause=_CAUSE)
-    database = await start_server(caller, client, database, image, memory_mb, members=MEMBERS)
+    wanted.ClearField("operation")
+    database = await start_server(caller, client, database, wanted)
     if not database.require_lrp().stopped:
         await await_protection(caller, client, database)
     return database
 
 
 async def _convert(
-    caller: Caller, client: "Client", database: StoredDatabase, image: EngineImage, memory_mb: int
+    caller: Caller, client: "Client", database: StoredDatabase, wanted: Database
 ) -> StoredDatabase:
     """Restart the server as the only member. If that fails, the brain rolls it back."""
+    operation = DatabaseOperation(kind=DatabaseOperation.CONVERT, memory_mb=wanted.memory_mb)
+    wanted.operation.CopyFrom(operation)
+    await update_record(client, database, UpdateDatabaseRequest(operation=operation))
+    try:
+        if database.has_members:  # it can still be rolled back
+            return await start_server(caller, client, database)
+        await _prepare_conversion(caller, client, database, wanted)
+        caller.report(StepStarted(f"Restarting {database.name} under Patroni"))
+        database = await start_server(caller, client, database, wanted)
+    except DeployError:  # the BBS retains the operation if the server is a member
+        with suppress(DomainError):
+            await record_operation(client, database, DatabaseOperation.NONE)
+        raise
+    caller.report(StepStarted("Copying it to two standbys. It accepts writes meanwhile"))
+    return database
+
+
+async def _prepare_conversion(
+    caller: Caller, client: "Client", database: StoredDatabase, wanted: Database
+) -> None:
     caller.report(StepStarted(f"Taking a backup of {database.name}"))
     await run_in_server(client, database, "be converted", tool_command("conversion"))
     caller.report(StepStarted("Verifying the backup with a trial restore"))
     # The trial uses the new image, so the restart does not wait for its download.
-    server = updated_server(database.require_lrp().definition, image.rootfs, memory_mb)
-    await schedule_trial(client, database, server)
+    await schedule_trial(client, await derive_parts(client, database, wanted))
     trial = trial_name(database.domain, database.name)
     task = (await client.schedules.dispatch(trial, cause=_CAUSE)).task
     await await_task(caller, client, task, "the trial restore")
     await _store_certificate(client, database)
     mark = ["sh", "-ec", 'touch "$0"; sync -f "$0"', layout.CONVERTING_FILE]
     await run_in_server(client, database, "prepare its conversion", mark)
-    caller.report(StepStarted(f"Restarting {database.name} under Patroni"))
-    database = await start_server(caller, client, database, image, memory_mb, members=1)
-    caller.report(StepStarted("Copying it to two standbys. It accepts writes meanwhile"))
-    return database
 
 
 async def _store_certificate(client: "Client", database: StoredDatabase) -> None:
@@ -164,10 +186,13 @@ async def recover_database(
         caller.note(f"no machine of {name} is missing")
     guid = database.require_lrp().process_guid
     if not intact:  # after an interruption, a new and empty directory would count as a survivor
+        await record_operation(client, database, DatabaseOperation.RECOVER)
         await client.lrps.control(guid, ControlLrpRequest.STOP, cause=_CAUSE)
     for each in lost:
         await client.volumes.abandon_directory(status.volume.name, each.index, cause=_CAUSE)
     await client.lrps.control(guid, ControlLrpRequest.START, cause=_CAUSE)
+    if database.record.operation.kind == DatabaseOperation.RECOVER:  # it may not have stopped
+        await record_operation(client, database, DatabaseOperation.NONE)
     await _await_directories(client, database)
     database = await find_database(client, name)
     await await_protection(caller, client, await start_server(caller, client, database))

@@ -1,5 +1,6 @@
 """Checks a database's own repository, and stores it in the database's secret."""
 
+from collections.abc import Collection
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,9 @@ from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.deploy.waiting.task_result import await_task
 from diegod.models.backups.sftp_address import sftp_server
+from diegod.models.databases.servers import tool_command
 from diegod.models.errors import DomainError, Reason
-from diegod.specs.databases.definitions import tool_command, tool_task
+from diegod.specs.databases.definitions import tool_task
 from diegod.specs.databases.engine import DatabaseEngine
 from diegod.specs.databases.repositories import LOCAL, repository_problems, repository_settings
 from diegod.v1.backup_pb2 import BackupDestination
@@ -85,25 +87,16 @@ async def _remove_check(client: "Client", domain: str, name: str) -> None:
 async def store_repository(
     caller: Caller, client: "Client", database: StoredDatabase, repository: BackupDestination | None
 ) -> StoredDatabase:
-    """Store the repository for the server's next start. The encryption key is never replaced."""
+    """Store the repository for the server's next start."""
     if repository is None:
         return database
     secret = (await find_database(client, database.name, database.domain)).secret
-    has_own, values = layout.REPOSITORY_KEY in secret.keys, {}
-    if repository.address != LOCAL:
-        values[layout.REPOSITORY_KEY] = repository_settings(repository)
-        if layout.REPOSITORY_CIPHER_KEY not in secret.keys:
-            key = RandomIds().new_id() + RandomIds().new_id()
-            values[layout.REPOSITORY_CIPHER_KEY] = key.encode()
-        if not has_own:
-            with suppress(DomainError):  # otherwise the local archive ends up to 30 s earlier
-                await run_in_server(client, database, "archive its WAL", tool_command("wal_queue"))
-            directory = f"{database.name}-{RandomIds().new_id()[-12:]}"
-            values[layout.REPOSITORY_DIRECTORY_KEY] = directory.encode()
-            caller.note(
-                f"only the secret {secret.name} has the repository's encryption key. "
-                "To include it in the cluster's backups now: diegod backup now"
-            )
+    has_own = layout.REPOSITORY_KEY in secret.keys
+    values = repository_values(database.name, secret.keys, repository)
+    if values and not has_own:
+        with suppress(DomainError):  # otherwise the local archive ends up to 30 s earlier
+            await run_in_server(client, database, "archive its WAL", tool_command("wal_queue"))
+        note_new_key(caller, secret.name)
     if values or has_own:
         await client.secrets.set(
             secret.name,
@@ -114,3 +107,25 @@ async def store_repository(
             cause=_CAUSE,
         )
     return await find_database(client, database.name, database.domain)
+
+
+def repository_values(
+    name: str, keys: Collection[str], repository: BackupDestination | None
+) -> dict[str, bytes]:
+    """Return the new values of a secret with these keys. The encryption key is never replaced."""
+    if repository is None or repository.address == LOCAL:
+        return {}
+    values = {layout.REPOSITORY_KEY: repository_settings(repository)}
+    if layout.REPOSITORY_CIPHER_KEY not in keys:
+        key = RandomIds().new_id() + RandomIds().new_id()
+        values[layout.REPOSITORY_CIPHER_KEY] = key.encode()
+    if layout.REPOSITORY_KEY not in keys:
+        values[layout.REPOSITORY_DIRECTORY_KEY] = f"{name}-{RandomIds().new_id()[-12:]}".encode()
+    return values
+
+
+def note_new_key(caller: Caller, secret: str) -> None:
+    caller.note(
+        f"only the secret {secret} has the repository's encryption key. "
+        "To include it in the cluster's backups now: diegod backup now"
+    )

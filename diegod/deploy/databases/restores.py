@@ -12,26 +12,28 @@ from diegod.deploy.databases.creation import (
     check_new_server,
     claim_database,
     create_database,
+    with_recorded,
 )
-from diegod.deploy.databases.images import EngineImage, engine_image
+from diegod.deploy.databases.images import engine_image
 from diegod.deploy.databases.programs import run_in_server, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
-from diegod.deploy.databases.removal import remove_database
+from diegod.deploy.databases.removal import delete_volume, remove_database
 from diegod.deploy.databases.repositories import (
     check_repository,
-    store_repository,
     validate_repository,
 )
 from diegod.deploy.databases.server import server_memory_mb, start_server
+from diegod.deploy.databases.trials import remove_restores
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.waiting.task_result import await_task
+from diegod.models.databases.servers import tool_command
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.replication.directories import is_replicated
-from diegod.specs.databases.definitions import tool_command
 from diegod.specs.databases.restores import restore_guid, restore_task
+from diegod.v1.database_pb2 import DatabaseOperation
 from diegod.v1.record_pb2 import Task, Volume
 
 if TYPE_CHECKING:
@@ -64,46 +66,67 @@ async def restore_database(
     source = await find_database(client, name)
     _check_request(source, moment, caller.clock.wall())
     validate_repository(source.engine, options.repository)
-    request = f"restore of {name} to {moment.astimezone(UTC) if moment else 'its newest state'}"
-    task = await _earlier_attempt(caller, client, new_name, request if moment else None)
-    if task and RESTORING_KEY not in (await find_database(client, new_name)).secret.keys:
-        new = await create_database(caller, client, new_name, replace(options, repository=None))
-        return RestoredDatabase(new, _moment(task.result))
+    task, earlier = None, await or_none(find_database(client, new_name))
+    if earlier:
+        is_repeated = _is_repeated(earlier.record.operation, name, moment)
+        if is_repeated:
+            cell_id = options.cell_id or _volume(earlier).cell_id
+            options = replace(with_recorded(options, earlier.record), cell_id=cell_id)
+        request = _request(name, moment) if moment else None
+        task = await _earlier_attempt(caller, client, earlier, request, is_repeated=is_repeated)
+        if task and RESTORING_KEY not in earlier.secret.keys:
+            new = await create_database(caller, client, new_name, replace(options, repository=None))
+            return RestoredDatabase(new, _moment(task.result))
     mounts_source = _mounts_source(source, options.cell_id)
     cell_id = source.cell_id if mounts_source else options.cell_id
     await check_new_server(client, new_name, cell_id)
     memory_mb = await _memory_mb(caller, client, source, options.memory_mb, cell_id)
     if source.lrp and (mounts_source or (source.has_members and not cell_id)):
-        image = EngineImage.of(source.lrp.definition)
+        image = source.record.image
     else:
         image = await engine_image(caller, client, source.domain, source.engine, cell_id)
     await check_repository(caller, client, options.repository, image.rootfs, cell_id)
     if task is None:
         moment = await _archive_until(caller, client, source, moment)
-        options = replace(options, size_mb=options.size_mb or _volume(source).size_mb)
-        new = await claim_database(client, new_name, source.engine, options, {RESTORING_KEY: b"1"})
-        if RESTORING_KEY not in new.secret.keys:
-            raise _exists(new)
+    operation = DatabaseOperation(kind=DatabaseOperation.RESTORE, source=name)
+    if moment:
+        operation.moment.FromDatetime(moment)
+    size_mb = options.size_mb or source.record.size_mb
+    options = replace(options, memory_mb=memory_mb, size_mb=size_mb)
+    new = await claim_database(caller, client, new_name, source.engine, options, operation)
+    if RESTORING_KEY not in new.secret.keys:
+        raise _exists(new)
+    if task is None:
         work = restore_task(name, _volume(new), image.rootfs, moment, mounts_source=mounts_source)
-        work.annotation = request
+        work.annotation = _request(name, moment)
         cells = [x for x in await client.cells.list() if cell_id in ("", x.cell.cell_id)]
         await fit_task(client, image_cells(cells), "the restore", work)
         task = (await client.tasks.desire(work, _CAUSE)).task
     when = moment_text(moment) if moment else "the end of its archive"
     caller.report(StepStarted(f"Restoring {name} to {when}"))
     restored = await _await_restore(caller, client, task, new_name)
-    new = await find_database(client, new_name)
-    new = await store_repository(caller, client, new, options.repository)
     await client.secrets.set(
         new.secret.name, {}, domain=new.domain, removed_keys=[RESTORING_KEY], cause=_CAUSE
     )
-    if REPOSITORY_KEY in source.secret.keys and options.repository is None:
+    new = await find_database(client, new_name)
+    if REPOSITORY_KEY in {*source.secret.keys} - {*new.secret.keys} and not options.repository:
         fix = new.command("db update", "--repository", "ADDRESS")
         caller.warn(f"unlike {name}, {new_name} has only a local repository. To change that: {fix}")
     if source.has_members:
         fix = new.command("db update", "--replicas 3")
         caller.warn(f"unlike {name}, {new_name} is a single server. To change that: {fix}")
-    return RestoredDatabase(await start_server(caller, client, new, image, memory_mb), restored)
+    new = await start_server(caller, client, new, new.wanted(image, memory_mb))
+    return RestoredDatabase(new, restored)
+
+
+def _request(source: str, moment: datetime | None) -> str:
+    """Return the annotation by which a client of any release recognizes a restore's task."""
+    return f"restore of {source} to {moment.astimezone(UTC) if moment else 'its newest state'}"
+
+
+def _is_repeated(operation: DatabaseOperation, source: str, moment: datetime | None) -> bool:
+    recorded = operation.moment.ToDatetime(UTC) if operation.HasField("moment") else None
+    return (operation.source, recorded) == (source, moment)
 
 
 def _check_request(source: StoredDatabase, moment: datetime | None, now: float) -> None:
@@ -121,11 +144,18 @@ def _check_request(source: StoredDatabase, moment: datetime | None, now: float) 
 
 
 async def _earlier_attempt(
-    caller: Caller, client: "Client", name: str, request: str | None
+    caller: Caller,
+    client: "Client",
+    found: StoredDatabase,
+    request: str | None,
+    *,
+    is_repeated: bool,
 ) -> Task | None:
-    """Return the task of the same request, or remove the unfinished result of another one."""
-    if (found := await or_none(find_database(client, name))) is None:
-        return None
+    """Return the task of the same request, or else remove the unfinished result.
+
+    A repeated restore retains its secret, which can have a repository.
+    """
+    name = found.name
     task = await or_none(client.tasks.get(restore_guid(_volume(found))))
     is_unfinished = RESTORING_KEY in found.secret.keys and found.lrp is None
     # A database that has a server can have later writes.
@@ -141,8 +171,12 @@ async def _earlier_attempt(
         )
     if not is_unfinished:
         raise _exists(found)
-    caller.note(f"discarding the unfinished restore {name}")
-    await remove_database(caller, client, found, delete_data=True)
+    if is_repeated:
+        await remove_restores(client, found)
+        await delete_volume(caller, client, found)
+    else:
+        caller.note(f"discarding the unfinished restore {name}")
+        await remove_database(caller, client, found, delete_data=True)
     return None
 
 
@@ -181,7 +215,7 @@ async def _memory_mb(
 ) -> int:
     """Return the new server's memory. The default is the source's, halved until it fits."""
     engine = source.engine
-    usual_mb = source.lrp.definition.memory_mb if source.lrp else engine.memory_mb
+    usual_mb = source.record.memory_mb or engine.memory_mb
     memory_mb = given_mb or usual_mb
     while True:
         try:

@@ -11,7 +11,6 @@ from diegod.deploy.checks.capacity import (
     image_cells,
     require_quota,
 )
-from diegod.deploy.databases.images import EngineImage
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.databases.trials import schedule_trial
 from diegod.deploy.databases.valkey_repair import save_transactions
@@ -20,20 +19,15 @@ from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.errors import Reason
-from diegod.specs.databases.definitions import (
-    PACKAGES_TAG,
-    PREVIEW_TAG,
-    VERSION_TAG,
-    server_definition,
-    updated_server,
-)
 from diegod.specs.databases.engine import DatabaseEngine
-from diegod.specs.databases.members import make_member
-from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
+from diegod.specs.databases.parts import DatabaseParts, database_parts
+from diegod.v1.database_pb2 import Database
+from diegod.v1.definition_pb2 import TaskDefinition
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
+_CAUSE = "diegod db"
 #: A server with 1 GB offers less than this.
 _SMALL_CELL_MB = 1024
 
@@ -66,40 +60,24 @@ async def server_memory_mb(
 
 
 async def start_server(
-    caller: Caller,
-    client: "Client",
-    database: StoredDatabase,
-    image: EngineImage | None = None,
-    memory_mb: int = 0,
-    *,
-    is_preview: bool = False,
-    members: int = 0,
+    caller: Caller, client: "Client", database: StoredDatabase, wanted: Database | None = None
 ) -> StoredDatabase:
-    """Create or update the server. Without an image, only wait for the existing one."""
-    if image is None:
+    """Store the parts of the `wanted` record. Without one, leave the existing server unchanged."""
+    parts = await derive_parts(client, database, wanted or database.record)
+    if wanted is None:
         lrp = database.require_lrp()
-        definition = lrp.definition
     else:
-        definition = _definition(database, image, memory_mb)
-        if members:
-            make_member(definition)
-            definition.instances = members
-        if is_preview:
-            definition.metric_tags[PREVIEW_TAG] = "true"
         await save_transactions(caller, client, database)
-        lrp = await store(caller, client, definition, at=None, cause="diegod db")
-    if PREVIEW_TAG not in definition.metric_tags:
-        await schedule_trial(client, database, definition)
+        lrp = await store(caller, client, parts.server, at=None, cause=_CAUSE)
+    if database.volume:
+        await schedule_trial(client, parts)
     await wait_for_workloads(caller, client, [lrp])
     return await find_database(client, database.name, database.domain)
 
 
-def _definition(database: StoredDatabase, image: EngineImage, memory_mb: int) -> LrpDefinition:
-    if database.lrp:
-        definition = updated_server(database.lrp.definition, image.rootfs, memory_mb)
-    else:
-        definition = server_definition(
-            database.domain, database.name, database.engine, image.rootfs, memory_mb
-        )
-    definition.metric_tags.update({VERSION_TAG: image.version, PACKAGES_TAG: image.packages})
-    return definition
+async def derive_parts(
+    client: "Client", database: StoredDatabase, wanted: Database
+) -> DatabaseParts:
+    quota = await client.domains.quota(database.domain)
+    present = database.lrp.definition if database.lrp else None
+    return database_parts(wanted, database.engine, present, has_quota=bool(quota.memory_mb))

@@ -11,12 +11,11 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from diegod.database_tools.layout import MEMBERS, REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.models.replication.directories import is_replicated
-from diegod.specs.databases.definitions import VERSION_TAG
-from diegod.specs.databases.tool_bundle import tools_version
 from diegod.specs.databases.valkey_fault import transaction_alarms
+from diegod.status.database_notes import finishing_command, operation_name
 from diegod.status.replicas import IsPresent
 from diegod.status.volume_alarms import ready_replicas
-from diegod.v1.database_pb2 import DatabaseReport, ReplicationReport
+from diegod.v1.database_pb2 import DatabaseOperation, DatabaseReport, ReplicationReport
 from diegod.v1.record_pb2 import DesiredLrp, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
@@ -104,6 +103,9 @@ class DatabaseSummary:
     bbs_needs_cell_ids: tuple[str, ...] = ()  # the members' cells that the BBS cannot lose
     tools_version: int | None = None  # of diegod's programs in its container
     key_survives: bool | None = None  # its own repository's key has a copy outside its machines
+    image_checked_at: datetime | None = None  # when its packages were last known to be the newest
+    operation: str = ""  # if unfinished: create, restore, convert, recover, remove or delete
+    operation_command: str = ""  # it finishes that operation, if its client was interrupted
 
     def form(self) -> dict[str, Any]:
         """Return the output of `db show -o json`: every field, with times in RFC 3339."""
@@ -131,6 +133,7 @@ def summary_of(
     data survives.
     """
     status, lrp = database.volume or VolumeStatus(), database.lrp or DesiredLrp()
+    record = database.record
     directory = next(iter(status.volume.folders), VolumeFolder())
     alarms = [*transaction_alarms([lrp])]
     alarms += status.database.alarms if database.lrp and not lrp.stopped else ()
@@ -138,19 +141,22 @@ def summary_of(
         name=database.name,
         domain=database.domain,
         engine=database.engine.name,
-        version=lrp.definition.metric_tags.get(VERSION_TAG) or database.engine.major,
+        version=(record.image.version if database.lrp else "") or database.engine.major,
         state=_state(database, status),
         host=f"{database.name}.internal",
         port=database.engine.port,
         cell_id=database.cell_id,
-        memory_mb=lrp.definition.memory_mb or lrp.needs.resources.memory_mb or None,
+        memory_mb=record.memory_mb or None,
         volume=status.volume.name,
         apps=tuple(sorted(apps)),
         alarms=tuple(DatabaseAlarm(x.kind, x.what, x.fix, x.command) for x in alarms),
         volume_backup_at=_time(directory.backup.taken_at) if status.backed_up_indexes else None,
         has_offsite_repository=status.has_offsite_repository,
         replica_cell_ids=tuple(ready_replicas(directory, is_present)),
-        tools_version=tools_version(lrp.definition) or None,
+        tools_version=(record.tools_version if database.lrp else 0) or None,
+        image_checked_at=_time(record.image.checked_at) if database.lrp else None,
+        operation=operation_name(record),
+        operation_command=finishing_command(record),
     )
     if REPOSITORY_KEY in database.secret.keys:
         is_in_store = database.cell_id in store_elsewhere and not database.has_members
@@ -170,8 +176,7 @@ def summary_of(
 
 def _state(database: StoredDatabase, status: VolumeStatus) -> DatabaseState:
     if (lrp := database.lrp) is None:
-        is_partial = status.volume.removing or RESTORING_KEY in database.secret.keys
-        has_data = status.volume.folders and not is_partial
+        has_data = database.parts.has_data and RESTORING_KEY not in database.secret.keys
         return DatabaseState.REMOVED if has_data else DatabaseState.INCOMPLETE
     counts, has_report = lrp.counts, status.database.HasField("report")
     is_missing = any(each.cell_id in status.missing_cells for each in status.volume.folders)
@@ -204,6 +209,8 @@ def _with_members(
     needed = tuple(sorted(each for each in cells.values() if each in bbs_needs))
     # The cells and the BBS route the apps to a new primary.
     obstacles = (
+        database.record.operation.kind == DatabaseOperation.CONVERT
+        and "its conversion is unfinished",
         not primary and "no member reports that it is the primary",
         *(f"cell {each} is missing" for each in status.missing_cells),
         report.failover_obstacle,

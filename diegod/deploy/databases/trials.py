@@ -5,8 +5,9 @@ from typing import TYPE_CHECKING
 from diegod.deploy.databases.programs import discard_task
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.lookup.workloads import or_none
-from diegod.specs.databases.restores import restore_guid, trial_name, trial_schedule
-from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.models.databases.names import trial_name
+from diegod.specs.databases.parts import DatabaseParts
+from diegod.specs.databases.restores import restore_guid
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -14,12 +15,9 @@ if TYPE_CHECKING:
 _CAUSE = "diegod db"
 
 
-async def schedule_trial(client: "Client", database: StoredDatabase, server: LrpDefinition) -> None:
-    if database.engine.has_archive and database.volume:
-        has_quota = bool((await client.domains.quota(database.domain)).memory_mb)
-        created_at = database.volume.volume.created_at.ToDatetime()
-        schedule = trial_schedule(server, created_at, has_quota=has_quota)
-        await client.schedules.desire(schedule, cause=_CAUSE)
+async def schedule_trial(client: "Client", parts: DatabaseParts) -> None:
+    if parts.trial:
+        await client.schedules.desire(parts.trial, cause=_CAUSE)
 
 
 async def remove_restores(client: "Client", database: StoredDatabase) -> None:

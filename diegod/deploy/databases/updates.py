@@ -4,10 +4,15 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.creation import DatabaseOptions
-from diegod.deploy.databases.images import EngineImage, engine_image
+from diegod.deploy.databases.images import engine_image
 from diegod.deploy.databases.inspection import show_database
 from diegod.deploy.databases.member_machines import require_bbs_majority, require_machines
-from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.databases.records import (
+    StoredDatabase,
+    find_database,
+    record_operation,
+    update_record,
+)
 from diegod.deploy.databases.replication import member_memory_mb, start_members, wants_members
 from diegod.deploy.databases.repositories import (
     check_repository,
@@ -18,7 +23,9 @@ from diegod.deploy.databases.server import server_memory_mb, start_server
 from diegod.deploy.errors import DeployError
 from diegod.models.definitions.features import DATABASE_MEMBER_TAG
 from diegod.models.errors import Reason
-from diegod.specs.databases.tool_bundle import TOOLS_VERSION, tools_version
+from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.tool_bundle import TOOLS_VERSION
+from diegod.v1.database_pb2 import DatabaseImage, DatabaseOperation, UpdateDatabaseRequest
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -29,39 +36,25 @@ async def update_database(
 ) -> StoredDatabase:
     """Without options, install the newest packages. The server restarts only if it changes."""
     database = await find_database(client, name)
-    server, engine = database.require_lrp().definition, database.engine
-    image, memory_mb = EngineImage.of(server), server.memory_mb
+    server, engine, image = (
+        database.require_lrp().definition,
+        database.engine,
+        database.record.image,
+    )
     if has_members := wants_members(engine, database, options.replicas, options.repository):
-        engine, memory_mb = (
-            engine.for_members(),
-            member_memory_mb(engine, options.memory_mb, memory_mb),
-        )
-        own = [*database.cell_ids.values()]
-        cells = await require_machines(client, name, memory_mb, own, server.memory_mb)
-        if not database.has_members:
-            await require_bbs_majority(client, cells)
-    elif options.memory_mb:
-        memory_mb = await server_memory_mb(
-            client, engine, options.memory_mb, database.cell_id, memory_mb
-        )
-    if engine.data_mb_max and memory_mb < server.memory_mb:
-        await _check_data_fits(client, name, memory_mb, engine.data_mb_max(memory_mb))
+        engine = engine.for_members()
+    memory_mb = await _checked_memory_mb(client, database, options.memory_mb, has_members)
     validate_repository(engine, options.repository)
     await check_repository(caller, client, options.repository, image.rootfs, database.cell_id)
+    if options.replicas == 1 and database.record.operation.kind == DatabaseOperation.CONVERT:
+        await record_operation(client, database, DatabaseOperation.NONE)
     if options.size_mb:
         await client.volumes.update(
             database.volume_name, size_mb=options.size_mb, cause="diegod db update"
         )
     if options == DatabaseOptions():
-        newest = await engine_image(
-            caller, client, database.domain, engine, database.cell_id, fresh=True
-        )
-        if newest.packages == image.packages:
-            caller.note(f"{name} already has the newest packages of {engine.title} {image.version}")
-        else:
-            caller.note(f"{name} gets the newest packages of {engine.title} {newest.version}")
-            image = newest
-    if tools_version(server) < TOOLS_VERSION:
+        image = await _newest_image(caller, client, database, engine)
+    if database.record.tools_version < TOOLS_VERSION:
         caller.note(f"{name} gets version {TOOLS_VERSION} of diegod's database tools")
     if options.repository:
         database = await store_repository(caller, client, database, options.repository)
@@ -70,12 +63,48 @@ async def update_database(
         variables["DATABASE_SECRET_VERSION"] = str(database.secret.version)
     if not database.has_members:
         single_mb = server.memory_mb if has_members else memory_mb  # it can avoid a restart
-        database = await start_server(caller, client, database, image, single_mb)
+        database = await start_server(caller, client, database, database.wanted(image, single_mb))
     if not has_members:
         return database
     if DATABASE_MEMBER_TAG not in server.metric_tags:
         image = await engine_image(caller, client, database.domain, engine, database.cell_id)
     return await start_members(caller, client, database, image, memory_mb)
+
+
+async def _checked_memory_mb(
+    client: "Client", database: StoredDatabase, given_mb: int, has_members: bool
+) -> int:
+    """Return the new memory. Raises DeployError if that is too much or too little."""
+    name, engine, present_mb = database.name, database.engine, database.record.memory_mb
+    if has_members:
+        memory_mb = member_memory_mb(engine, given_mb, present_mb)
+        own = [*database.cell_ids.values()]
+        cells = await require_machines(client, name, memory_mb, own, present_mb)
+        if not database.has_members:
+            await require_bbs_majority(client, cells)
+        return memory_mb
+    if not given_mb:
+        return present_mb
+    await server_memory_mb(client, engine, given_mb, database.cell_id, present_mb)
+    if engine.data_mb_max and given_mb < present_mb:
+        await _check_data_fits(client, name, given_mb, engine.data_mb_max(given_mb))
+    return given_mb
+
+
+async def _newest_image(
+    caller: Caller, client: "Client", database: StoredDatabase, engine: DatabaseEngine
+) -> DatabaseImage:
+    """Return a new build, or the present image if it has the same packages."""
+    name, image = database.name, database.record.image
+    newest = await engine_image(
+        caller, client, database.domain, engine, database.cell_id, fresh=True
+    )
+    if newest.packages != image.packages:
+        caller.note(f"{name} gets the newest packages of {engine.title} {newest.version}")
+        return newest
+    caller.note(f"{name} already has the newest packages of {engine.title} {image.version}")
+    await update_record(client, database, UpdateDatabaseRequest(same_packages=newest))
+    return image
 
 
 async def _check_data_fits(client: "Client", name: str, memory_mb: int, limit_mb: int) -> None:

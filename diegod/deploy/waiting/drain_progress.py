@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.result import WaitResult
-from diegod.models.definitions.database_members import is_database_member
+from diegod.models.databases.members import is_database_member
 from diegod.models.definitions.volume_locations import volume_needs
 from diegod.models.errors import Reason
 from diegod.models.quantities import age

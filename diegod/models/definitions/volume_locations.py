@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from diegod.models.definitions.database_members import replace_command
+from diegod.models.databases.members import replace_command
 from diegod.models.replication.text import unavailable_state
 from diegod.v1.record_pb2 import ActualLrp, PlacementNeeds, Volume, VolumeDriver, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus

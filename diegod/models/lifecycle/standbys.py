@@ -7,7 +7,7 @@ service's address.
 
 from collections.abc import Iterable
 
-from diegod.models.definitions.database_members import is_database_member
+from diegod.models.databases.members import is_database_member
 from diegod.models.lifecycle.instance_health import passes_status_check
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 

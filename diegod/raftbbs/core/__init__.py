@@ -8,6 +8,7 @@ return value (`Refused`), not an exception. `kinds` lists the record kinds and t
 from diegod.internal.v1.command_pb2 import Command
 from diegod.models.errors import Reason
 from diegod.raftbbs.core.apps.fencing import fenced
+from diegod.raftbbs.core.databases.effects import with_databases
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged
 from diegod.raftbbs.core.guards import lock_held, speaking_cell
 from diegod.raftbbs.core.keys import illegal_keys
@@ -53,5 +54,7 @@ def apply(view: View, command: Command, context: CommandContext) -> Decision:
     if (row := answered_before(view, kind, body, command)) is not None:
         return Unchanged(row)
     if command.app_lock_token:
-        return fenced(view, rule, body, command.app_lock_token, context)
-    return rule.decide(view, body, context)
+        decision = fenced(view, rule, body, command.app_lock_token, context)
+    else:
+        decision = rule.decide(view, body, context)
+    return with_databases(view, decision, context)

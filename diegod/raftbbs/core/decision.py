@@ -14,6 +14,7 @@ from diegod.internal.v1.command_pb2 import (
 )
 from diegod.models.errors import Reason
 from diegod.v1.app_pb2 import Release
+from diegod.v1.database_pb2 import Database
 from diegod.v1.git_pb2 import GitConnection
 from diegod.v1.imported_image_pb2 import ImportedImage
 from diegod.v1.machine_pb2 import RemovedMachine
@@ -87,6 +88,7 @@ Record: TypeAlias = (
     | Release
     | GitConnection
     | StoredIsolationDefault
+    | Database
 )
 
 
@@ -120,6 +122,7 @@ class RecordsKept(NamedTuple):
 class RecordRemoved(NamedTuple):
     record: Record
     revision: int
+    dependents: tuple[Record, ...] = ()  # records that are deleted with it
 
 
 class FormatRaised(NamedTuple):
@@ -127,6 +130,7 @@ class FormatRaised(NamedTuple):
 
     cluster_format: int
     changes: tuple[RowChange, ...] = ()  # changes that preserve the previous format's behaviour
+    records: tuple[Record, ...] = ()  # the first records of a new kind
 
 
 Decision: TypeAlias = (

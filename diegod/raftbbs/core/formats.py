@@ -41,7 +41,8 @@ differ and one of them is quarantined. So each change to a rule applies only fro
         subjects. A cell retains a routed subnet that has a conflict if no other one is free.
         A prune removes an unused built image or file layer even if it was stored recently.
         A domain can be confined.
-    7   A route can have `https_redirect_when_certified`.
+    7   A route can have `https_redirect_when_certified`. Each database has a record, and a user's
+        command is rejected if it would replace or break the database's server.
 
 A rule checks `view.cluster_format() >= FORMAT_3`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster

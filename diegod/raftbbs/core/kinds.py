@@ -16,6 +16,7 @@ from diegod.raftbbs.core.cluster import (
     membership,
     routers,
 )
+from diegod.raftbbs.core.databases import kind as databases
 from diegod.raftbbs.core.lrps import kinds as lrps
 from diegod.raftbbs.core.record_kind import BBS, CommandRule, RecordKind
 from diegod.raftbbs.core.resources import (
@@ -57,6 +58,7 @@ KINDS: tuple[RecordKind[Any], ...] = (
     credentials.KIND,
     backups.KIND,
     git.KIND,
+    databases.KIND,
 )
 
 WATCHED_KINDS = tuple(kind for kind in KINDS if kind.watched)

@@ -12,6 +12,7 @@ from diegod.raftbbs.store.environment import WriteTransaction
 from diegod.raftbbs.store.tables import Tables, number_key
 from diegod.v1.app_pb2 import Release
 from diegod.v1.audit_pb2 import AuditEntry
+from diegod.v1.database_pb2 import Database
 from diegod.v1.record_pb2 import ActualLrp
 
 ENTRIES_MAX = 100_000
@@ -71,5 +72,7 @@ def _name(decision: Decision) -> str:
 
 
 def _is_bookkeeping(record: Record) -> bool:
-    """A draft, and what a release stores for its undo, accompany the change of a row."""
+    """A database, a draft, and what a release stores for its undo accompany a row's change."""
+    if isinstance(record, Database):
+        return True
     return isinstance(record, Release) and (not record.number or bool(record.changed_in_place))

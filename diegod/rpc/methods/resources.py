@@ -1,4 +1,4 @@
-"""The methods for volumes, images, disks and secrets."""
+"""The methods for volumes, images, disks, secrets and databases."""
 
 from diegod.rpc.methods.declaration import (
     CLIENTS,
@@ -11,6 +11,7 @@ from diegod.rpc.methods.declaration import (
     write_method,
 )
 from diegod.v1 import (
+    database_pb2,
     disk_pb2,
     image_pb2,
     imported_image_pb2,
@@ -152,4 +153,15 @@ class SecretApi:
     REMOVE = write_method(
         "diegod.v1.SecretService/Remove", secret_pb2.RemoveSecretRequest,
         secret_pb2.RemoveSecretReply, UserAccess.DOMAIN_OPERATOR, removes=True,
+    )  # fmt: skip
+
+
+class DatabaseApi:
+    LIST = read_method(
+        "diegod.v1.DatabaseService/List", database_pb2.ListDatabasesRequest,
+        database_pb2.ListDatabasesReply, UserAccess.ANY_USER,
+    )  # fmt: skip
+    UPDATE = write_method(
+        "diegod.v1.DatabaseService/Update", database_pb2.UpdateDatabaseRequest,
+        database_pb2.UpdateDatabaseReply, UserAccess.DOMAIN_OPERATOR,
     )  # fmt: skip

@@ -3,11 +3,12 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from diegod.models.databases.names import binding_secret
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.validation.field_rules import environment_name
 from diegod.specs.apps.config import AppConfigError, merge_environment, secret_target
 from diegod.specs.databases import credentials
-from diegod.specs.databases.credentials import URL_KEY, binding_of, binding_secret
+from diegod.specs.databases.credentials import URL_KEY, binding_of
 from diegod.specs.databases.engine import DatabaseEngine
 from diegod.specs.databases.engines import DEFAULT_ENGINE, ENGINES
 from diegod.v1.app_pb2 import AppConfig, BuildConfig

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from diegod.models import limits
+from diegod.models.databases.names import binding_secret
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.network.route_option_text import duration_text
 from diegod.models.validation.defaults import DEFAULT_DISK_MB, value_of
@@ -21,7 +22,7 @@ from diegod.specs.apps.memory import has_reduced_reservation
 from diegod.specs.apps.process_checks import check_definition
 from diegod.specs.apps.procfile import RELEASE, WEB
 from diegod.specs.apps.profile_scripts import profile_prefix
-from diegod.specs.databases.credentials import URL_KEY, binding_secret
+from diegod.specs.databases.credentials import URL_KEY
 from diegod.specs.yaml_nodes import dump
 from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildConfig
 from diegod.v1.definition_pb2 import Check, LrpDefinition, UpdatePolicy, VolumeMount

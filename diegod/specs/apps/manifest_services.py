@@ -1,5 +1,6 @@
 """Converts `services` of a manifest's application to requests for database bindings. Pure."""
 
+from diegod.models.databases.names import is_valid_name
 from diegod.models.validation.field_rules import environment_name
 from diegod.specs.apps.bindings import NO_BROKER, BindingRequest
 from diegod.specs.apps.manifest_keys import ManifestKeys
@@ -13,7 +14,6 @@ from diegod.specs.compose.files.parts import (
     ComposePart,
     shown,
 )
-from diegod.specs.databases.names import is_valid_name
 
 
 def read_services(keys: ManifestKeys) -> tuple[BindingRequest, ...]:

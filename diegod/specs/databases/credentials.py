@@ -3,7 +3,7 @@
 import re
 from hashlib import sha256
 
-from diegod.specs.databases.names import PREFIX
+from diegod.models.databases.names import binding_secret
 
 URL_KEY = "url"
 #: The prefix avoids reserved roles, such as `postgres`, `public` and `default`.
@@ -22,14 +22,6 @@ def role_name(app: str) -> str:
     if len(role) < _ROLE_BYTES_MAX:
         return role
     return role[: _ROLE_BYTES_MAX - 12] + sha256(app.encode()).hexdigest()[:12]
-
-
-def binding_secret(database: str, app: str) -> str:
-    """Return the name of a binding's secret.
-
-    The word "binding" distinguishes it from a user's secret, such as db_password_shop.
-    """
-    return f"{PREFIX}{database}_binding_{app}"
 
 
 def binding_of(secret: str) -> tuple[str, str]:

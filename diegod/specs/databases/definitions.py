@@ -3,23 +3,14 @@
 from copy import deepcopy
 
 from diegod.database_tools import layout
+from diegod.models.databases.names import secret_name, volume_name
+from diegod.models.databases.servers import tool_command
 from diegod.models.limits import DAY_MS, MINUTE_MS
 from diegod.specs.databases.engine import DatabaseEngine
-from diegod.specs.databases.names import secret_name, volume_name
 from diegod.specs.databases.tool_bundle import mount_tools
 from diegod.v1 import definition_pb2 as d
 
-#: Keys of the server's `metric_tags`: its version, and a digest of its packages' versions.
-VERSION_TAG = "diegod.database.version"
-PACKAGES_TAG = "diegod.database.packages"
-#: Marks the server of a preview, which has no trial restores.
-PREVIEW_TAG = "diegod.database.preview"
 CONSOLE_KEY = layout.ROLE_KEY + layout.CONSOLE_ROLE
-
-
-def tool_command(module: str, *arguments: str) -> list[str]:
-    """Return the command that runs a program of `diegod.database_tools`."""
-    return ["python3", "-SP", "-m", f"diegod.database_tools.{module}", *arguments]
 
 
 def server_definition(

@@ -1,10 +1,9 @@
 """The list of the database engines."""
 
 from diegod.specs.databases.engine import DatabaseEngine
-from diegod.specs.databases.names import PREFIX, is_valid_name
 from diegod.specs.databases.postgres import POSTGRES
 from diegod.specs.databases.valkey import VALKEY
-from diegod.v1.secret_pb2 import Secret
+from diegod.v1.database_pb2 import Database
 
 #: A new database gets the first one with the requested name. Existing databases retain theirs, so
 #: add a new major version or distribution as another entry.
@@ -16,8 +15,6 @@ def engine_named(text: str) -> DatabaseEngine | None:
     return next((x for x in ENGINES if text.lower() in (x.name, *x.other_names)), None)
 
 
-def engine_of_secret(secret: Secret) -> DatabaseEngine | None:
-    """Return None unless this is the secret of a database."""
-    if not (secret.name.startswith(PREFIX) and is_valid_name(secret.name.removeprefix(PREFIX))):
-        return None
-    return next((each for each in ENGINES if each.data_format in secret.keys), None)
+def engine_of(database: Database) -> DatabaseEngine | None:
+    """Return None for a data format of a later release."""
+    return next((each for each in ENGINES if each.data_format == database.data_format), None)

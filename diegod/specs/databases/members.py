@@ -1,10 +1,10 @@
 """The definition of a replicated database's members."""
 
 from diegod.database_tools import layout
+from diegod.models.databases.servers import tool_command
 from diegod.models.definitions.features import DATABASE_MEMBER_TAG
 from diegod.models.limits import DAY_MS, HOUR_MS
 from diegod.models.network.workload_names import name_of
-from diegod.specs.databases.definitions import tool_command
 from diegod.v1 import definition_pb2 as d
 
 #: This check exits when the role changes, or after 5 s. Frequent probes would use a tenth of a

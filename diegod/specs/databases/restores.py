@@ -1,13 +1,22 @@
 """The task of `db restore`, and the schedule of the trial restore."""
 
+import re
 from datetime import datetime, timedelta
 
 from diegod.database_tools import layout
+from diegod.models.databases.names import (
+    PREFIX,
+    is_valid_name,
+    secret_name,
+    trial_name,
+    volume_name,
+)
+from diegod.models.databases.servers import TOOLS_FILE, tool_command, tools_version
 from diegod.models.limits import DAY_MS, MINUTE_MS
 from diegod.models.network.workload_names import name_of
-from diegod.specs.databases.definitions import tool_command, tool_task
-from diegod.specs.databases.names import secret_name, volume_name
+from diegod.specs.databases.definitions import tool_task
 from diegod.v1 import definition_pb2 as d
+from diegod.v1.database_pb2 import DatabaseOperation
 from diegod.v1.record_pb2 import Volume
 
 _MEMORY_MB = 192
@@ -37,8 +46,16 @@ def restore_task(
     return task
 
 
-def trial_name(domain: str, name: str) -> str:
-    return f"trial_{volume_name(domain, name)}"
+def requested_restore(task: d.TaskDefinition) -> DatabaseOperation:
+    """Return the source and the moment of a `restore_task`. Any other task has neither."""
+    operation, command = DatabaseOperation(), tool_command("restore", "new")
+    words = [task.action.run.path, *task.action.run.args]
+    source = next((each.name.removeprefix(PREFIX) for each in task.secrets), "")
+    if words[: len(command)] == command and is_valid_name(source):
+        operation.source = source
+        if re.fullmatch(r"[0-9]{1,11}\.[0-9]{6}", words[-1]):
+            operation.moment.FromMicroseconds(int(words[-1].replace(".", "")))
+    return operation
 
 
 def trial_schedule(
@@ -49,6 +66,10 @@ def trial_schedule(
     task = tool_task(domain, server.rootfs, _MEMORY_MB, tool_command("restore", "trial"))
     if not has_quota:  # with a quota, the limit equals the reservation
         task.memory_mb, task.container.memory_limit_mb = _TRIAL_RESERVED_MB, _MEMORY_MB
+    if tools_version(server) > tools_version(task):  # a later client has updated the server
+        task.volume_mounted_files[0].CopyFrom(
+            next(each for each in server.volume_mounted_files if each.path == TOOLS_FILE)
+        )
     task.priority = task.cpu_weight = 1
     task.start_deadline_ms = task.execution_timeout_ms = DAY_MS
     task.retention_ms = 7 * DAY_MS

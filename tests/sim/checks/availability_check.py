@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from diegod.internal.v1.command_pb2 import Command
-from diegod.models.definitions.database_members import is_database_member
+from diegod.models.databases.members import is_database_member
 from diegod.scheduler.core.lrps.rollout import _REPLACED
 from diegod.scheduler.lock import TTL_S
 from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy

@@ -128,6 +128,9 @@ class InMemoryBbs:
     def removed_incarnation(self) -> int:
         return 0
 
+    def secret(self, domain: str, name: str) -> None:
+        return None
+
     def cluster_format(self) -> int:
         return CLUSTER_FORMAT
 

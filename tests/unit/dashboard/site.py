@@ -15,9 +15,9 @@ from diegod.dashboard.auth import Admission
 from diegod.dashboard.server.application import serving
 from diegod.dashboard.server.local_gate import LocalGate
 from diegod.dashboard.viewer import Viewer
+from diegod.models.databases.names import binding_secret
 from diegod.models.errors import DomainError, Reason
 from diegod.specs import volume_backups
-from diegod.specs.databases.credentials import binding_secret
 from diegod.specs.databases.postgres import POSTGRES
 from diegod.status.database_alarms import DatabaseServer, database_status
 from diegod.v1.app_pb2 import GetAppReply, ListAppsReply, ListReleasesReply, Release

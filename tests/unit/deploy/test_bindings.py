@@ -14,6 +14,7 @@ from diegod.deploy.apps.preparation import prepare_push
 from diegod.deploy.apps.targets import PushTarget, push_targets
 from diegod.deploy.errors import DeployError
 from diegod.models import limits
+from diegod.models.databases.names import binding_secret
 from diegod.specs.apps.bindings import BindingRequest, add_binding, app_bindings, retain_bindings
 from diegod.specs.apps.manifest import read_manifest
 from diegod.specs.databases import credentials
@@ -150,5 +151,5 @@ def test_an_invalid_variable_of_a_service_is_rejected_with_its_line():
 def test_the_longest_names_fit_and_remain_distinct():
     apps = ["a" * (limits.APP_NAME_BYTES_MAX - 1) + last for last in "bc"]
     assert [len(role) for role in {*map(credentials.role_name, apps)}] == [63, 63]
-    secret = credentials.binding_secret("d" * limits.DATABASE_NAME_BYTES_MAX, apps[0])
+    secret = binding_secret("d" * limits.DATABASE_NAME_BYTES_MAX, apps[0])
     assert len(secret) <= limits.NAME_BYTES_MAX

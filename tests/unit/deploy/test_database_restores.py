@@ -7,13 +7,14 @@ from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.restores import _mounts_source
 from diegod.deploy.errors import DeployError
 from diegod.specs.databases.postgres import POSTGRES
+from diegod.v1.database_pb2 import Database
 from diegod.v1.secret_pb2 import Secret
 from diegod.v1.volume_pb2 import VolumeStatus
 
 
 def test_a_volume_that_is_being_removed_is_not_mounted():
     status = VolumeStatus(volume={"folders": [{"cell_id": "c1"}]})
-    source = StoredDatabase("shop", POSTGRES, Secret(domain="default"), status)
+    source = StoredDatabase(Database(name="shop"), POSTGRES, Secret(domain="default"), status)
     assert _mounts_source(source, "")
 
     status.volume.removing = True

@@ -146,6 +146,9 @@ class BrainTestBbs:
     def removed_incarnation(self) -> int:
         return self._removed_incarnation
 
+    def secret(self, domain: str, name: str) -> None:
+        return None
+
     def cluster_format(self) -> int:
         return CLUSTER_FORMAT
 

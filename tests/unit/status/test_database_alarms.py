@@ -13,7 +13,7 @@ from diegod.specs.databases.postgres import POSTGRES
 from diegod.status.database_alarms import DatabaseServer, database_status, has_complete_archive
 from diegod.status.quorum import cells_with_store_elsewhere
 from diegod.v1.cluster_pb2 import BbsMember
-from diegod.v1.database_pb2 import DatabaseReport
+from diegod.v1.database_pb2 import Database, DatabaseReport
 from diegod.v1.record_pb2 import Cell, DesiredLrp
 from diegod.v1.secret_pb2 import Secret
 from diegod.v1.volume_pb2 import VolumeStatus
@@ -39,7 +39,13 @@ def stored(status=None, **lrp):
     directory = {"cell_id": "c1", "backup": {"taken_at": ago(7200)}}
     volume = VolumeStatus(volume={"name": SERVER.volume, "folders": [directory]}, database=status)
     server = DesiredLrp(**{"instances": 1, "counts": {"running": 1}, **lrp})
-    return StoredDatabase("db", POSTGRES, Secret(domain="shop"), volume, server)
+    return StoredDatabase(
+        Database(name="db", domain="shop"),
+        POSTGRES,
+        Secret(name="db_db", domain="shop"),
+        volume,
+        server,
+    )
 
 
 def shown(database):
@@ -128,7 +134,8 @@ def test_the_json_form_is_stable():
         "volume_backup_at has_offsite_repository replica_cell_ids checked_at data_bytes "
         "disk_free_bytes disk_total_bytes repository restorable archived_until base_backup_at "
         "trial_at trial_error restore_obstacle members primary_cell_id can_fail_over "
-        "failover_obstacle bbs_needs_cell_ids tools_version key_survives"
+        "failover_obstacle bbs_needs_cell_ids tools_version key_survives image_checked_at "
+        "operation operation_command"
     )
     assert form["restorable"] == [{"start": "2027-01-14T08:00:00Z", "end": "2027-01-15T07:59:40Z"}]
     assert list(form["alarms"][0]) == ["kind", "what", "fix", "command"]

@@ -23,6 +23,7 @@ from diegod.v1 import (
     app_pb2,
     cell_pb2,
     cluster_pb2,
+    database_pb2,
     domain_pb2,
     event_pb2,
     image_pb2,
@@ -129,6 +130,7 @@ _ENVELOPES: Mapping[type[Message], tuple[str, ...]] = {
     cluster_pb2.GetNetworkReply: (),
     cluster_pb2.GetStatusReply: (),
     cluster_pb2.GetBbsStatusReply: (),
+    database_pb2.ListDatabasesReply: (),
     ingress_pb2.GetIngressReply: (),
     imported_image_pb2.ListImportedImagesReply: (),
     imported_image_pb2.KeepImageReply: (),
@@ -150,6 +152,8 @@ def hide(reply: Any, domains: Collection[str], state: StateView) -> None:
     elif isinstance(reply, image_pb2.RemoveCachedImagesReply):
         _hide_cached(reply.removed, domains, state)
         _hide_cached(reply.in_use, domains, state)
+    elif isinstance(reply, database_pb2.ListDatabasesReply):
+        _keep(reply.databases, [each for each in reply.databases if each.domain in domains])
     elif isinstance(reply, cluster_pb2.GetNetworkReply):
         _hide_network(reply, domains)
     elif isinstance(reply, cluster_pb2.GetStatusReply):

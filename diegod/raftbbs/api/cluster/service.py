@@ -13,6 +13,7 @@ from diegod.raftbbs.api.cluster.overview import overview
 from diegod.raftbbs.api.cluster.settings import is_admin
 from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.api.resources.databases import all_databases
 from diegod.raftbbs.api.resources.volume_alarms import (
     failover_readiness,
     read_obstacles,
@@ -25,6 +26,8 @@ from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.rpc.methods.cluster import ClusterApi
 from diegod.security.identity import Principal
+from diegod.specs.databases.tool_bundle import TOOLS_VERSION
+from diegod.status.database_notes import database_notes
 from diegod.v1 import cluster_pb2 as api
 
 _SERVICE = "diegod.v1.ClusterService"
@@ -127,6 +130,7 @@ class ClusterService:
             if is_admin(state, caller):
                 reply.ssh_destinations.update(named_values(state, SSH))
             of_volumes = volume_alarms(state, caller, now, bbs.members, obstacles)
+            notes = database_notes(all_databases(state), TOOLS_VERSION, now)
             if obstacles is not None and (
                 readiness := failover_readiness(state, caller, bbs.members, obstacles)
             ):
@@ -135,8 +139,8 @@ class ClusterService:
         if not request.stale:
             for other in await asyncio.gather(*map(self._status_of, self._other_addresses())):
                 _add_alarms(reply.bbs, other)
-        reply.bbs.alarms.extend(map(alarm_text, of_volumes))
-        reply.bbs.known_alarms.extend(of_volumes)
+        reply.bbs.alarms.extend(map(alarm_text, (*of_volumes, *notes)))
+        reply.bbs.known_alarms.extend((*of_volumes, *notes))
         return reply
 
     def _other_addresses(self) -> list[str]:

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from functools import cached_property
 
+from diegod.models.databases.names import binding_secret
 from diegod.models.definitions.built_images import built_reference
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.apps import lrp_name
@@ -19,7 +20,6 @@ from diegod.raftbbs.api.workloads.lrps import latest_definition
 from diegod.raftbbs.core.apps import records
 from diegod.raftbbs.core.resources.owners import catch_all_ports, foreign_owner
 from diegod.raftbbs.store.state import StateView
-from diegod.specs.databases.credentials import binding_secret
 from diegod.specs.git.allowed_fields import denied_lrp_fields, denied_task_fields
 from diegod.specs.git.attachments import (
     AUTOMATIC_HOSTNAME,

@@ -1,16 +1,14 @@
 """Describes a deployment to its task."""
 
-from diegod.internal.v1.command_pb2 import StoredSecret
 from diegod.models.git.branches import last_attempt
 from diegod.raftbbs.api.git.credentials import GitScope
 from diegod.raftbbs.api.git.preview_protection import preview_limit
 from diegod.raftbbs.core.apps import records
+from diegod.raftbbs.core.databases.lookup import stored_database
 from diegod.raftbbs.store.state import StateView
 from diegod.specs.apps.bindings import app_bindings
 from diegod.specs.apps.config import changed_variables
 from diegod.specs.apps.declared_settings import mounted_paths
-from diegod.specs.databases.engines import ENGINES
-from diegod.specs.databases.names import secret_name
 from diegod.specs.git.flags import preview_job
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.git_pb2 import GitJob
@@ -41,13 +39,8 @@ def deployment_job(state: StateView, scope: GitScope) -> GitJob:
         return job
     domain, name = connection.domain, connection.app
     config = usable_config(state, records.find_app(state, domain, name) or App())
-    engines = {
-        database: engine.name
-        for database in app_bindings(config, name)
-        for version in (state.secret(domain, secret_name(database)) or StoredSecret()).versions[-1:]
-        for engine in ENGINES
-        if engine.data_format in version.values
-    }
+    bound = (stored_database(state, domain, each) for each in app_bindings(config, name))
+    engines = {each.name: each.engine for each in bound if each}
     protection = preview_limit(state, connection).http[0]
     job.MergeFrom(preview_job(connection.previews, branch, config, protection, engines))
     own = usable_config(state, records.find_app(state, branch.domain, branch.app) or App())

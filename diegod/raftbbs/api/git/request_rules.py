@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from diegod.models.databases.names import secret_name
 from diegod.models.network.workload_names import name_of
 from diegod.raftbbs.api.git.app_limits import AppLimits, require
 from diegod.raftbbs.api.workloads.naming import is_by_name
@@ -10,6 +11,7 @@ from diegod.v1 import app_pb2 as apps
 from diegod.v1 import lrp_pb2 as lrps
 from diegod.v1 import task_pb2 as tasks
 from diegod.v1.container_pb2 import ExecRequest
+from diegod.v1.database_pb2 import UpdateDatabaseRequest
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.image_pb2 import PullImageRequest
 from diegod.v1.imported_image_pb2 import KeepImageRequest
@@ -26,6 +28,7 @@ UNCHECKED = frozenset(
         "App": "List",
         "Cell": "Get List",
         "Cluster": "GetBbsStatus GetNetwork GetStatus GetVersion",
+        "Database": "List",
         "Domain": "List",
         "Event": "Watch",
         "Git": "GetJob Report Review",
@@ -59,6 +62,8 @@ def created_record(request: Any) -> str:
             return f"volume/{request.name}"
         case SetSecretRequest() | RemoveSecretRequest():
             return f"secret/{request.name}"
+        case UpdateDatabaseRequest():  # the record is created and removed with its secret
+            return f"secret/{secret_name(request.name)}"
     return ""
 
 
@@ -90,6 +95,8 @@ def check_request(limits: AppLimits, method_name: str, request: Any) -> None:
             require(is_plain or limits.state.volume(request.name), "choose a volume driver")
         case SetSecretRequest() | RemoveSecretRequest():
             require(is_preview, "change a secret")
+        case UpdateDatabaseRequest():
+            require(is_preview, "change a database")
         case _:
             _check_access(limits, method_name, request)
 

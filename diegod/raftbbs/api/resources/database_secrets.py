@@ -5,11 +5,11 @@ from collections.abc import Iterable
 
 from diegod.database_tools import layout
 from diegod.internal.v1.command_pb2 import StoredSecret
+from diegod.models.databases.names import PREFIX, volume_name
+from diegod.models.databases.records import data_format_of
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.core.cluster.backups import stored_backups
 from diegod.raftbbs.store.state import StateView
-from diegod.specs.databases.engines import engine_of_secret
-from diegod.specs.databases.names import PREFIX, volume_name
 from diegod.v1.secret_pb2 import Secret, SetSecretRequest
 from diegod.v1.volume_pb2 import VolumeStatus
 
@@ -19,7 +19,7 @@ _ARCHIVE_KEYS = {layout.REPOSITORY_CIPHER_KEY, layout.REPOSITORY_DIRECTORY_KEY}
 def check_secret_removal(state: StateView, domain: str, name: str) -> None:
     """Reject the removal of a database's secret while its volume exists."""
     stored = state.secret(domain, name)
-    if stored is None or not engine_of_secret(stored.versions[-1].secret):
+    if stored is None or not data_format_of(stored.versions[-1].secret):
         return
     database = name.removeprefix(PREFIX)
     volume = state.volume(volume_name(domain, database))
@@ -34,10 +34,10 @@ def check_secret_removal(state: StateView, domain: str, name: str) -> None:
 def check_secret_change(state: StateView, domain: str, request: SetSecretRequest) -> None:
     """Reject a request that replaces or removes a key which cannot be set again."""
     stored = state.secret(domain, request.name)
-    if stored is None or not (engine := engine_of_secret(stored.versions[-1].secret)):
+    if stored is None or not (data_format := data_format_of(stored.versions[-1].secret)):
         return
     values = stored.versions[-1].values
-    protected = {engine.data_format, layout.REPOSITORY_CIPHER_KEY}
+    protected = {data_format, layout.REPOSITORY_CIPHER_KEY}
     if layout.REPOSITORY_KEY in values:  # otherwise the next repository gets a new directory
         protected.add(layout.REPOSITORY_DIRECTORY_KEY)
     for key in sorted(protected.intersection(values)):
@@ -60,7 +60,7 @@ def add_key_backups(state: StateView, statuses: Iterable[VolumeStatus]) -> None:
     for stored in state.scan(StoredSecret):
         secret = _last_key_change(stored)
         name = volume_name(secret.domain, secret.name.removeprefix(PREFIX))
-        if engine_of_secret(secret) and (status := volumes.get((secret.domain, name))):
+        if data_format_of(secret) and (status := volumes.get((secret.domain, name))):
             is_saved = secret.since.ToNanoseconds() < newest.verified_backup_at.ToNanoseconds()
             status.has_key_backup = is_saved
 

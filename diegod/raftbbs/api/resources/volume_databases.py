@@ -5,11 +5,11 @@ from collections.abc import Collection
 from contextlib import suppress
 
 from diegod.internal.v1.database_status_pb2 import ListDatabaseStatusesRequest
+from diegod.models.databases.names import PREFIX
 from diegod.models.errors import DomainError
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.methods.internal import DatabaseStatusApi
-from diegod.specs.databases.names import PREFIX
 from diegod.v1.record_pb2 import Cell
 from diegod.v1.volume_pb2 import DatabaseStatus, VolumeStatus
 

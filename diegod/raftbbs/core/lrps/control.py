@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.definitions.database_members import change_problem
+from diegod.models.databases.members import change_problem
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import rollout_lifecycle
 from diegod.models.replication.mounts import combination_problem

@@ -7,7 +7,7 @@ commands that need no new definition (`control`).
 """
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.definitions.database_members import change_problem
+from diegod.models.databases.members import change_problem
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.autoscaling import bounds_text, instances_after_desire, within_bounds
 from diegod.models.network.moved_routes import carry_moves, record_move

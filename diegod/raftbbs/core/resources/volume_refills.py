@@ -8,7 +8,7 @@ a failed refill changes nothing, and a cell that returns in time continues with 
 """
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.definitions.database_members import replace_command
+from diegod.models.databases.members import replace_command
 from diegod.models.definitions.features import REPLICATED_VOLUMES, VOLUME_REFILLS
 from diegod.models.definitions.volume_locations import has_driver, refill_state
 from diegod.models.errors import Reason

@@ -12,7 +12,7 @@ Does not belong here: how volumes affect placement (the brain), which drivers ex
 from typing import Any
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.definitions.database_members import machine_problem
+from diegod.models.databases.members import machine_problem
 from diegod.models.definitions.volume_locations import has_driver
 from diegod.models.errors import Reason
 from diegod.models.timestamps import stamp

@@ -12,9 +12,9 @@ from typing import Protocol, runtime_checkable
 import numpy as np
 
 from diegod.contracts.strategy import CellColumns, Ints, Mask, PlacementFilter, Work
+from diegod.models.databases.members import machine_problem
 from diegod.models.definitions import features, host_access
 from diegod.models.definitions.constraints import parse_constraint
-from diegod.models.definitions.database_members import machine_problem
 from diegod.models.definitions.host_folders import denial_reason
 from diegod.models.definitions.volume_locations import (
     VolumeNeed,

@@ -6,7 +6,7 @@ A pass decides one step, and the resulting change of the volume starts the next 
 from typing import NamedTuple
 
 from diegod.internal.v1.command_pb2 import PlanReplication
-from diegod.models.definitions.database_members import is_database_member
+from diegod.models.databases.members import is_database_member
 from diegod.models.definitions.volume_locations import is_quiescing
 from diegod.models.replication.directories import has_complete_replica, is_failing_over
 from diegod.models.replication.promotion import FailoverStage, judge_promotion, offers_deadline

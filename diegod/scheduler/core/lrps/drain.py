@@ -8,7 +8,7 @@ cell do not move. At the drain deadline, all remaining instances are stopped.
 A member of a replicated database stops as soon as the others have caught up, and never earlier.
 """
 
-from diegod.models.definitions.database_members import is_database_member
+from diegod.models.databases.members import is_database_member
 from diegod.models.definitions.volume_locations import is_tied
 from diegod.models.lifecycle.standbys import is_ready_or_standby
 from diegod.models.settings.needed_grants import needed_grants

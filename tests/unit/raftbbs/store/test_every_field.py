@@ -37,6 +37,7 @@ from diegod.raftbbs.store.tables import number_key
 from diegod.security.at_rest import NO_KEYS, Keyring
 from diegod.v1 import definition_pb2, options_pb2, record_pb2
 from diegod.v1.app_pb2 import Release
+from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition, TaskScheduleDefinition
 from diegod.v1.git_pb2 import GitConnection
 from diegod.v1.machine_pb2 import RemovedMachine
@@ -68,6 +69,7 @@ ROOTS: tuple[type[Message], ...] = (
     Release,
     Credential,
     GitConnection,
+    Database,
     RemovedMachine,
     RecentRequest,
     StoredBackups,
@@ -91,6 +93,8 @@ KEYS = {
     "diegod.v1.App.name",
     "diegod.v1.GitConnection.domain",
     "diegod.v1.GitConnection.app",
+    "diegod.v1.Database.domain",
+    "diegod.v1.Database.name",
     "diegod.v1.Release.domain",
     "diegod.v1.Release.app",
     "diegod.v1.Setting.key",
@@ -251,7 +255,7 @@ def write_state(member: Parts) -> None:
                 connection = planted.message
                 connection.app = connection.app or f"key-{revision}"
                 writer.write_records([connection], revision)
-            elif planted.root is User:
+            elif planted.root in (User, Database):
                 user = planted.message
                 user.name = user.name or f"key-{revision}"
                 writer.write_records([user], revision)

@@ -1,11 +1,14 @@
 """The names of a database's records. Its own name has no underscore, so they are unambiguous."""
 
 import re
+import shlex
 from hashlib import sha256
 
 from diegod.models.limits import DATABASE_NAME_BYTES_MAX
+from diegod.v1.database_pb2 import Database
 
 PREFIX = "db_"
+TRIAL_PREFIX = "trial_"
 NAME_RULE = (
     f"use at most {DATABASE_NAME_BYTES_MAX} lowercase letters, digits and hyphens, with a letter "
     "first and no hyphen last"
@@ -31,3 +34,21 @@ def volume_name(domain: str, name: str) -> str:
     if not re.fullmatch("[A-Za-z0-9_-]{1,40}", domain):
         domain = sha256(domain.encode()).hexdigest()[:41]
     return f"{PREFIX}{name}_{domain}"
+
+
+def binding_secret(database: str, app: str) -> str:
+    """Return the name of a binding's secret.
+
+    The word "binding" distinguishes it from a user's secret, such as db_password_shop.
+    """
+    return f"{PREFIX}{database}_binding_{app}"
+
+
+def trial_name(domain: str, name: str) -> str:
+    """Return the name of the schedule of a database's trial restores."""
+    return f"{TRIAL_PREFIX}{volume_name(domain, name)}"
+
+
+def database_command(database: Database, verb: str, *arguments: str) -> str:
+    """Return a command for a message, such as `diegod db show NAME -d DOMAIN` for "db show"."""
+    return shlex.join(("diegod", *verb.split(), database.name, *arguments, "-d", database.domain))

@@ -1,0 +1,90 @@
+"""DatabaseService: lists the records of databases, and stores their operations."""
+
+from collections.abc import Iterator
+
+from diegod.database_tools.layout import MEMBERS
+from diegod.internal.v1.command_pb2 import Command, UpdateDatabase
+from diegod.models import limits
+from diegod.models.databases.names import NAME_RULE, is_valid_name, volume_name
+from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.validation.defaults import DEFAULT_DOMAIN
+from diegod.raftbbs.api.member_handle import MemberHandle, invalid
+from diegod.raftbbs.core.databases.lookup import stored_databases
+from diegod.raftbbs.core.formats import FORMAT_7
+from diegod.raftbbs.store.state import StateView
+from diegod.rpc.handlers import Handlers
+from diegod.security.identity import Principal
+from diegod.specs.databases.restores import requested_restore, restore_guid
+from diegod.v1 import database_pb2 as api
+from diegod.v1.definition_pb2 import TaskDefinition
+
+_SERVICE = "diegod.v1.DatabaseService"
+#: The end of the year 9999. Later times cannot be formatted.
+_MOMENT_S_MAX = 253_402_300_799
+
+
+class DatabaseService:
+    def __init__(self, handle: MemberHandle) -> None:
+        self._handle = handle
+
+    def handlers(self) -> Handlers:
+        return {f"{_SERVICE}/List": self.list, f"{_SERVICE}/Update": self.update}
+
+    async def list(
+        self, request: api.ListDatabasesRequest, caller: Principal
+    ) -> api.ListDatabasesReply:
+        await self._handle.read(request.stale)
+        if not self._handle.has_format(FORMAT_7):  # the same reason as from an earlier member
+            why = "the records of databases need cluster format 7: upgrade every BBS member first"
+            raise DomainError(Reason.UNIMPLEMENTED, why)
+        with self._handle.state() as state:
+            found = [each for each in all_databases(state) if request.domain in ("", each.domain)]
+            return api.ListDatabasesReply(databases=found, revision=state.counters().revision)
+
+    async def update(
+        self, request: api.UpdateDatabaseRequest, caller: Principal
+    ) -> api.UpdateDatabaseReply:
+        if problems := [*_problems(request)]:
+            raise invalid(problems)
+        update = UpdateDatabase(
+            domain=request.domain or DEFAULT_DOMAIN,
+            name=request.name,
+            operation=request.operation if request.HasField("operation") else None,
+            memory_mb=request.memory_mb,
+            replicas=request.replicas,
+            size_mb=request.size_mb,
+            same_packages=request.same_packages,
+        )
+        update.DiscardUnknownFields()
+        outcome = await self._handle.write(caller, request, Command(update_database=update))
+        return api.UpdateDatabaseReply(revision=outcome.revision)
+
+
+def all_databases(state: StateView) -> Iterator[api.Database]:
+    """Yield the records. For a restore by a client of 0.5, only its task has the source."""
+    for each in stored_databases(state) if state.cluster_format() >= FORMAT_7 else ():
+        operation, volume = each.operation, state.volume(volume_name(each.domain, each.name))
+        if operation.kind == operation.RESTORE and not operation.source and volume:
+            task = TaskDefinition.FromString(state.task_definition(restore_guid(volume)) or b"")
+            if task.domain == each.domain:
+                operation.MergeFrom(requested_restore(task))
+        yield each
+
+
+def _problems(request: api.UpdateDatabaseRequest) -> Iterator[Problem]:
+    operation = request.operation
+    if operation.kind not in api.DatabaseOperation.Kind.values():
+        yield Problem("operation.kind", "is unknown to this version of diegod")
+    if operation.source and not is_valid_name(operation.source):
+        yield Problem("operation.source", f"is not a database's name: {NAME_RULE}")
+    if not (0 <= operation.moment.seconds <= _MOMENT_S_MAX and 0 <= operation.moment.nanos < 10**9):
+        yield Problem("operation.moment", "must be a time between the years 1970 and 9999")
+    if request.replicas not in (0, 1, MEMBERS):
+        yield Problem("replicas", f"must be 1 or {MEMBERS}")
+    for field, size_mb, size_mb_max in (
+        ("memory_mb", request.memory_mb, limits.MEMORY_MB_MAX),
+        ("operation.memory_mb", operation.memory_mb, limits.MEMORY_MB_MAX),
+        ("size_mb", request.size_mb, limits.DISK_MB_MAX),
+    ):
+        if size_mb > size_mb_max:
+            yield Problem(field, f"must be at most {size_mb_max}")

@@ -1,0 +1,1 @@
+"""The records of databases, and their effect on the commands of other kinds."""

@@ -1,0 +1,121 @@
+"""Checks the effect of any command on databases, and adds their changed records to its decision.
+
+It sees decisions instead of requests, so no command can bypass it, and a record changes in the same
+transaction as its parts.
+"""
+
+from diegod.internal.v1.command_pb2 import StoredSecret
+from diegod.models.databases import names
+from diegod.models.databases.admission import removal_problem, server_problem
+from diegod.models.databases.records import StoredParts, data_format_of, followed, new_record
+from diegod.models.databases.servers import tools_version
+from diegod.models.errors import Reason
+from diegod.models.network.workload_names import name_of
+from diegod.models.timestamps import stamp
+from diegod.raftbbs.core.databases import lookup
+from diegod.raftbbs.core.decision import (
+    Changed,
+    Decision,
+    FormatRaised,
+    Record,
+    RecordRemoved,
+    RecordsKept,
+    Refused,
+    Row,
+    RowChange,
+    Unchanged,
+)
+from diegod.raftbbs.core.formats import FORMAT_7
+from diegod.raftbbs.core.record_kind import USER
+from diegod.raftbbs.core.view import CommandContext, View
+from diegod.v1.database_pb2 import Database
+from diegod.v1.definition_pb2 import TaskDefinition
+from diegod.v1.record_pb2 import Change, DesiredLrp, TaskSchedule, Volume
+
+
+def with_databases(view: View, decision: Decision, context: CommandContext) -> Decision:
+    match decision:
+        case Changed() | RecordsKept():
+            return _with_followed(view, decision, context)
+        case RecordRemoved(record=StoredSecret() as secret) if key := _owner(secret):
+            record = view.get(Database, lookup.database_key(*key))
+            return decision._replace(dependents=(record,)) if record else decision
+        case FormatRaised(cluster_format=raised) if raised == FORMAT_7:
+            return decision._replace(records=(*lookup.stored_databases(view),))
+    return decision
+
+
+def _with_followed(
+    view: View, decision: Changed | RecordsKept, context: CommandContext
+) -> Decision:
+    rows = decision.changes if isinstance(decision, Changed) else ()
+    written = (*(each.row for each in rows), *decision.records)
+    keys = dict.fromkeys(filter(None, map(_owner, written)))
+    if not keys or view.cluster_format() < FORMAT_7:
+        return decision
+    records = []
+    for key in keys:
+        changes = [each for each in rows if _owner(each.row) == key]
+        secrets = (x for x in decision.records if isinstance(x, StoredSecret) and _owner(x) == key)
+        secret = next((each.versions[-1].secret for each in secrets), None)
+        if (record := lookup.stored_database(view, *key)) is None:
+            if secret and data_format_of(secret):
+                records.append(new_record(lookup.stored_parts(view, secret)))
+            continue
+        before = lookup.parts_of(view, record)
+        after = before._replace(secret=secret or before.secret)
+        for change in changes:
+            if context.role == USER and (other := _objection(view, record, before, change)):
+                return other
+            after = _changed(view, after, change)
+        new = followed(record, before, after, stamp(context.at_ns), context.by)
+        if new != view.get(Database, lookup.database_key(*key)):
+            records.append(new)
+    return decision._replace(records=(*records, *decision.records))
+
+
+def _owner(part: Row | Record) -> tuple[str, str] | None:
+    """Return the domain and the name of the database that would have this part."""
+    match part:
+        case DesiredLrp():
+            domain, name = part.domain, name_of(part)
+            return (domain, name) if names.is_valid_name(name) else None
+        case StoredSecret():
+            secret = part.versions[-1].secret
+            is_database = data_format_of(secret) != ""
+            return (secret.domain, secret.name.removeprefix(names.PREFIX)) if is_database else None
+        case Volume() | TaskSchedule():
+            name = part.name.partition(names.PREFIX)[2].partition("_")[0]
+            naming = names.volume_name if isinstance(part, Volume) else names.trial_name
+            return (part.domain, name) if name and naming(part.domain, name) == part.name else None
+    return None
+
+
+def _changed(view: View, parts: StoredParts, change: RowChange) -> StoredParts:
+    row, is_removed = change.row, change.verb == Change.REMOVED
+    if isinstance(row, Volume):
+        return parts._replace(volume=None if is_removed else row)
+    if isinstance(row, DesiredLrp) and not change.is_waiting_definition:
+        return lookup.with_lrp(view, parts, None if is_removed else row, change.definition)
+    return parts
+
+
+def _objection(
+    view: View, record: Database, before: StoredParts, change: RowChange
+) -> Refused | Unchanged | None:
+    """Return the decision that replaces a user's harmful change."""
+    row = change.row
+    if isinstance(row, TaskSchedule) and change.task_definition:
+        # `db create` and `db recover` of 0.5 store the schedule again, and must still succeed.
+        version = tools_version(TaskDefinition.FromString(change.task_definition))
+        stored = view.task_schedule(row.name)
+        return Unchanged(stored) if stored and 0 < version < record.tools_version else None
+    if not isinstance(row, DesiredLrp):
+        return None
+    requested = _changed(view, before, change)
+    if change.is_waiting_definition:  # the brain starts it without another check
+        requested = lookup.with_lrp(view, before, row.waiting.desired, change.definition)
+    why = server_problem(record, before, requested)
+    if before.server and requested.lrp is None:
+        why = removal_problem(record, lookup.bound_apps(view, record))
+    return Refused(Reason.RESOURCE_CONFLICT, why) if why else None

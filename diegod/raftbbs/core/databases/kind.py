@@ -1,0 +1,40 @@
+"""Declares the record kind of databases. `effects` creates, follows and removes the records."""
+
+from diegod.internal.v1 import command_pb2 as c
+from diegod.models.databases.records import followed, set_operation
+from diegod.models.timestamps import nanoseconds, stamp
+from diegod.raftbbs.core.databases.lookup import database_key, parts_of, stored_database
+from diegod.raftbbs.core.decision import Decision, RecordsKept
+from diegod.raftbbs.core.formats import FORMAT_7
+from diegod.raftbbs.core.guards import not_found
+from diegod.raftbbs.core.record_kind import USER, CommandRule, RecordKind
+from diegod.raftbbs.core.view import CommandContext, View
+from diegod.v1.database_pb2 import Database
+
+
+def update(view: View, command: c.UpdateDatabase, context: CommandContext) -> Decision:
+    """Record a client's intent. The parts take precedence, so a late request does no harm."""
+    record = stored_database(view, command.domain, command.name)
+    if record is None:
+        return not_found("database", command.name)
+    now, parts = stamp(context.at_ns), parts_of(view, record)
+    record.memory_mb = command.memory_mb or record.memory_mb
+    record.size_mb = command.size_mb or record.size_mb
+    record.replicas = command.replicas or record.replicas
+    if command.HasField("operation"):
+        set_operation(record, command.operation, now, context.by)
+    image, newer = record.image, command.same_packages
+    checked_ns = min(nanoseconds(newer.checked_at), context.at_ns)
+    if newer.packages == image.packages and checked_ns > nanoseconds(image.checked_at):
+        image.checked_at.CopyFrom(stamp(checked_ns))
+    return RecordsKept((followed(record, parts, parts, now, context.by),), context.revision)
+
+
+KIND = RecordKind(
+    name="database",
+    message=Database,
+    key=lambda database: database_key(database.domain, database.name),
+    key_fields=("domain", "name"),
+    from_format=FORMAT_7,
+    commands={"update_database": CommandRule(USER, update)},
+)

@@ -1,0 +1,54 @@
+"""Derives a database's volume, server and trial restores from its record."""
+
+from typing import NamedTuple
+
+from diegod.database_tools.layout import MEMBERS
+from diegod.models.databases.names import volume_name
+from diegod.models.databases.servers import PACKAGES_TAG, PREVIEW_TAG, VERSION_TAG
+from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
+from diegod.specs.databases.definitions import server_definition, updated_server
+from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.members import make_member
+from diegod.specs.databases.restores import trial_schedule
+from diegod.v1.database_pb2 import Database, DatabaseOperation
+from diegod.v1.definition_pb2 import LrpDefinition, TaskScheduleDefinition, VolumeDefinition
+
+
+class DatabaseParts(NamedTuple):
+    volume: VolumeDefinition
+    server: LrpDefinition
+    trial: TaskScheduleDefinition | None
+
+
+def database_parts(
+    record: Database,
+    engine: DatabaseEngine,
+    present: LrpDefinition | None = None,
+    *,
+    has_quota: bool = False,
+) -> DatabaseParts:
+    """Return the parts that a record needs.
+
+    `present` is the server's definition, whose other changes by `lrp update` remain. `has_quota`:
+    the domain has a memory quota.
+    """
+    domain, name, image = record.domain, record.name, record.image
+    memory_mb = record.memory_mb or engine.memory_mb
+    if present is None:
+        server = server_definition(domain, name, engine, image.rootfs, memory_mb)
+    else:
+        server = updated_server(present, image.rootfs, memory_mb)
+    server.metric_tags.update({VERSION_TAG: image.version, PACKAGES_TAG: image.packages})
+    if record.is_preview:
+        server.metric_tags[PREVIEW_TAG] = "true"
+    if record.replicas == MEMBERS:
+        make_member(server)
+        server.instances = 1 if record.operation.kind == DatabaseOperation.CONVERT else MEMBERS
+    else:  # 0.5 allowed any number, and 0 is a way to stop it
+        server.instances = min(server.instances, 1)
+    trial = None
+    if engine.has_archive and not record.is_preview:
+        trial = trial_schedule(server, record.created_at.ToDatetime(), has_quota=has_quota)
+    size_mb = record.size_mb or DEFAULT_VOLUME_MB
+    volume = VolumeDefinition(name=volume_name(domain, name), domain=domain, size_mb=size_mb)
+    return DatabaseParts(volume, server, trial)

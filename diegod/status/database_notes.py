@@ -1,0 +1,107 @@
+"""The warnings that follow from a database's record: an unfinished operation, or old software."""
+
+from collections.abc import Iterable
+from datetime import UTC
+
+from diegod.database_tools.layout import MEMBERS
+from diegod.models.databases.names import database_command
+from diegod.models.quantities import age
+from diegod.models.timestamps import seconds
+from diegod.v1.cluster_pb2 import Alarm
+from diegod.v1.database_pb2 import Database, DatabaseOperation
+
+#: Values of `Alarm.kind`. Scripts depend on them.
+UNFINISHED, OUTDATED = "database_unfinished", "database_outdated"
+IMAGE_AGE_DAYS_MAX = 90
+
+_Operation = DatabaseOperation
+OPERATION_NOUNS = {
+    "create": "creation",
+    "restore": "restore",
+    "convert": "conversion",
+    "recover": "recovery",
+    "remove": "removal",
+    "delete": "deletion",
+}
+
+
+def database_notes(databases: Iterable[Database], tools_version: int, now: float) -> list[Alarm]:
+    """Return the warnings, with the operations first.
+
+    The cluster itself updates and removes the databases of previews.
+    """
+    own = [each for each in databases if not each.is_preview]
+    found = [_unfinished(each, now) for each in own]
+    found += [_outdated(each, tools_version, now) for each in own if each.has_server]
+    return [*filter(None, found)]
+
+
+def operation_name(database: Database) -> str:
+    """Return a key of `OPERATION_NOUNS`. It is "" for none, and for one of a later release."""
+    names = {value: name.lower() for name, value in _Operation.Kind.items() if value}
+    return names.get(database.operation.kind, "")
+
+
+def _unfinished(database: Database, now: float) -> Alarm | None:
+    """Nothing shows whether the operation's client still runs, so this is only a warning."""
+    operation, noun = database.operation, OPERATION_NOUNS.get(operation_name(database))
+    if noun is None:
+        return None
+    what = (
+        f"has an unfinished {noun}, which {operation.by} started "
+        f"{age(now - seconds(operation.since))} ago"
+    )
+    fix = "if that command was interrupted, finish it"
+    if operation.kind == _Operation.RESTORE:
+        fix += f", or discard it with `{database_command(database, 'db rm', '--delete-data')}`"
+    elif operation.kind == _Operation.CONVERT and database.replicas == 1:
+        fix += f", or cancel it with `{database_command(database, 'db update', '--replicas=1')}`"
+    return _warning(database, UNFINISHED, what, fix, finishing_command(database))
+
+
+def finishing_command(database: Database) -> str:
+    """Return the command that finishes the database's operation, or ""."""
+    operation = database.operation
+    match operation.kind:
+        case _Operation.CREATE:
+            return database_command(database, "db create")
+        case _Operation.RESTORE:
+            source = Database(name=operation.source or "SOURCE", domain=database.domain)
+            moment = f"{operation.moment.ToDatetime(UTC):%Y-%m-%dT%H:%M:%S.%f}Z"
+            target = ("--to", moment) if operation.HasField("moment") else ()
+            return database_command(source, "db restore", *target, "--as", database.name)
+        case _Operation.CONVERT:
+            memory = ("-m", str(operation.memory_mb)) if operation.memory_mb else ()
+            return database_command(database, "db update", "--replicas", str(MEMBERS), *memory)
+        case _Operation.RECOVER:
+            return database_command(database, "db recover")
+        case _Operation.REMOVE:
+            return database_command(database, "db rm")
+        case _Operation.DELETE:
+            return database_command(database, "db rm", "--delete-data")
+    return ""
+
+
+def _outdated(database: Database, tools_version: int, now: float) -> Alarm | None:
+    reasons, fix = [], "update it, which restarts its server"
+    if database.tools_version < tools_version:
+        reasons.append(f"version {database.tools_version} of diegod's tools, not {tools_version}")
+        fix = "update it with a current client, which restarts its server"
+    days = int(now - seconds(database.image.checked_at)) // 86_400
+    if database.image.HasField("checked_at") and days >= IMAGE_AGE_DAYS_MAX:
+        reasons.append(f"an image that has had no security updates for {days} days")
+    what, update = f"has {', and '.join(reasons)}", database_command(database, "db update")
+    return _warning(database, OUTDATED, what, fix, update) if reasons else None
+
+
+def _warning(database: Database, kind: str, what: str, fix: str, command: str) -> Alarm:
+    about = f"{database.domain}/{database.name}"
+    return Alarm(
+        kind=kind,
+        about=about,
+        what=f"database {about} {what}",
+        fix=fix,
+        command=command,
+        is_warning=True,
+        domain=database.domain,
+    )
