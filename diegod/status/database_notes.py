@@ -56,6 +56,8 @@ def _unfinished(database: Database, now: float) -> Alarm | None:
         fix += f", or discard it with `{database_command(database, 'db rm', '--delete-data')}`"
     elif operation.kind == _Operation.CONVERT and database.replicas == 1:
         fix += f", or cancel it with `{database_command(database, 'db update', '--replicas=1')}`"
+    elif operation.kind in (_Operation.REMOVE, _Operation.DELETE) and database.has_server:
+        fix += f", or cancel it with `{database_command(database, 'db create')}`"
     return _warning(database, UNFINISHED, what, fix, finishing_command(database))
 
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from diegod.models.databases.servers import tool_command
 from tests.cluster.dev import add_operator
 from tests.cluster.terminal import ended
 from tests.cluster.waiting import until
@@ -71,9 +72,8 @@ def test_a_server_rejects_a_volume_that_is_in_use_or_has_another_format(db):
         done = db.cluster.dev.run("logs", instance)
         return done.out + done.err
 
-    db.cluster.run("lrp", "scale", "shop", "2")
-    until("the second one exits", lambda: "another instance is using" in logs("shop/1"), 120)
-    db.cluster.run("lrp", "scale", "shop", "1")
+    second = db.cluster.dev.run("exec", "shop", "--", *tool_command("serve"))
+    assert "another instance is using" in second.err
     assert db.sql("shop", "table t") == "1"
     db.cluster.run("exec", "shop/0", "sh", "-c", "echo postgres-17-debian-12 >/data/format")
     db.cluster.run("lrp", "restart", "shop", "--detach")

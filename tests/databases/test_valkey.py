@@ -105,8 +105,7 @@ def test_a_repaired_server_has_the_data_from_just_before(db, earlier_db, steps):
 
 def test_a_server_is_reported_until_its_data_is_saved(db, earlier_db):
     run = db.cluster.run
-    db.run("create", "jobs", "--engine", "valkey")
-    earlier_db.run("update", "jobs", "-m", "100")  # it installs its own tools
+    earlier_db.run("create", "jobs", "--engine", "valkey")
     call(db, "multi", "set a 1", "set b 2", "exec")
 
     in_server(db, "jobs", f"chmod 500 {VALKEY_DIRECTORY}")

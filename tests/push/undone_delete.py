@@ -1,6 +1,7 @@
 """Deletes rows under pgbench, restores the second before, and checks what the Django app sees."""
 
 from tests.cluster.waiting import until
+from tests.databases.records import check_mistaken_commands, kill_at, warnings
 
 _HISTORY = (
     "select count(*) || ' ' || md5(string_agg(h::text, '' order by mtime)) from pgbench_history h"
@@ -51,7 +52,10 @@ def check_undone_delete(db):
     history = db.sql("db", f"{_HISTORY} where pg_xact_commit_timestamp(xmin) <= '{second}'")
     assert history not in ("", db.sql("db", _HISTORY))
 
-    db.run("restore", "db", "--to", second, "--as", "db-2")
+    check_mistaken_commands(db, "db", "django")
+    kill_at(db, "Restoring", "restore", "db", "--to", second, "--as", "db-2")
+    (finishing,) = warnings(db, "database_unfinished")
+    db.run(*finishing)
     db.run("bind", "db-2", "django", "--replace")
 
     queries = ("python", "-c", _QUERY, _TABLES, _HISTORY, _BALANCE)

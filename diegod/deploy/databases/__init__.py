@@ -1,1 +1,1 @@
-"""Databases: a template over an LRP, a volume, secrets and a schedule (decision 0060)."""
+"""The operations of `diegod db`, which store the parts of a database's record (decision 0064)."""

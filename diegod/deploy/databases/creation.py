@@ -91,6 +91,8 @@ async def create_database(
         raise DeployError(Reason.RESOURCE_CONFLICT, f"{name} is an unfinished restore. {fix}")
     if found and found.lrp:
         _check_unchanged(found, options)
+        if found.record.operation.kind in (DatabaseOperation.REMOVE, DatabaseOperation.DELETE):
+            await record_operation(client, found, DatabaseOperation.NONE)
         if found.lrp.stopped:
             why = f"database {name} already exists, but is stopped"
             raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. Run: {found.command('lrp start')}")
@@ -101,8 +103,6 @@ async def create_database(
             if (options.repository.address == LOCAL) == (REPOSITORY_KEY in found.secret.keys):
                 raise DeployError(Reason.RESOURCE_CONFLICT, why)
             caller.warn(why)
-        if found.record.operation.kind in (DatabaseOperation.REMOVE, DatabaseOperation.DELETE):
-            await record_operation(client, found, DatabaseOperation.NONE)
         found = await start_server(caller, client, found)
         if has_members:
             await await_protection(caller, client, found)

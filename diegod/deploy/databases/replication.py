@@ -27,6 +27,7 @@ from diegod.models.databases.servers import tool_command
 from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.errors import DomainError, Reason
 from diegod.models.replication.directories import is_replicated
+from diegod.models.validation.admission import problems
 from diegod.security.shared_certificate import shared_certificate
 from diegod.specs.databases.engine import DatabaseEngine
 from diegod.specs.databases.repositories import LOCAL
@@ -103,6 +104,9 @@ async def _convert(
     """Restart the server as the only member. If that fails, the brain rolls it back."""
     operation = DatabaseOperation(kind=DatabaseOperation.CONVERT, memory_mb=wanted.memory_mb)
     wanted.operation.CopyFrom(operation)
+    if found := problems((await derive_parts(client, database, wanted)).server):
+        why = f"{database.name} cannot be converted with its changes by lrp update"
+        raise DeployError(Reason.INVALID_REQUEST, why, [*map(str, found)])
     await update_record(client, database, UpdateDatabaseRequest(operation=operation))
     try:
         if database.has_members:  # it can still be rolled back
@@ -110,7 +114,7 @@ async def _convert(
         await _prepare_conversion(caller, client, database, wanted)
         caller.report(StepStarted(f"Restarting {database.name} under Patroni"))
         database = await start_server(caller, client, database, wanted)
-    except DeployError:  # the BBS retains the operation if the server is a member
+    except DomainError:  # the BBS retains the operation if the server is a member
         with suppress(DomainError):
             await record_operation(client, database, DatabaseOperation.NONE)
         raise

@@ -19,10 +19,10 @@ def server_problem(database: Database, before: StoredParts, requested: StoredPar
 
     A fault from before cluster format 7 blocks no other change.
     """
-    if before.lrp and not before.server:
+    if before.lrp and not before.server and not requested.server:
         return ""
     change = database_command(database, "db update" if before.server else "db create")
-    known = {*_problems(database, before, change)}
+    known = {*_problems(database, before, change)} if before.server and requested.server else ()
     return next((x for x in _problems(database, requested, change) if x not in known), "")
 
 
@@ -47,7 +47,6 @@ def _problems(database: Database, parts: StoredParts, change: str) -> Iterator[s
             f"its server on its volume. Choose another name, or see: "
             f"{database_command(database, 'db show')}"
         )
-        return
     if not built_reference(lrp.definition.rootfs) or (parts.image and parts.image.app):
         yield (
             f"database {name} cannot run the image {lrp.definition.rootfs}, which was not built "

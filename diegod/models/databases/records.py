@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
-from diegod.database_tools.layout import MEMBERS, RESTORING_KEY
+from diegod.database_tools.layout import MEMBERS, REPOSITORY_KEY, RESTORING_KEY
 from diegod.models.databases import servers
 from diegod.models.databases.names import PREFIX, is_valid_name
 from diegod.models.definitions.features import DATABASE_MEMBERS
@@ -34,8 +34,7 @@ class StoredParts(NamedTuple):
 
     @property
     def server(self) -> DesiredLrp | None:
-        name = self.secret.name.removeprefix(PREFIX)
-        return self.lrp if self.lrp and servers.is_server(self.lrp, name) else None
+        return self.lrp if self.lrp and servers.is_server(self.lrp, name_in(self.secret)) else None
 
     @property
     def has_volume(self) -> bool:
@@ -53,11 +52,15 @@ class StoredParts(NamedTuple):
         return is_marked or (server is not None and DATABASE_MEMBERS in server.needs.features)
 
 
+def name_in(secret: Secret) -> str:
+    """Return the name of the database that would have this secret, or ""."""
+    name = secret.name.removeprefix(PREFIX)
+    return name if name != secret.name and is_valid_name(name) else ""
+
+
 def data_format_of(secret: Secret) -> str:
     """Return "" unless this is the secret of a database."""
-    if not (secret.name.startswith(PREFIX) and is_valid_name(secret.name.removeprefix(PREFIX))):
-        return ""
-    return next(filter(_DATA_FORMAT.fullmatch, secret.keys), "")
+    return next(filter(_DATA_FORMAT.fullmatch, secret.keys), "") if name_in(secret) else ""
 
 
 def new_record(parts: StoredParts) -> Database:
@@ -65,7 +68,7 @@ def new_record(parts: StoredParts) -> Database:
     secret, data_format = parts.secret, data_format_of(parts.secret)
     sizes = (re.fullmatch(re.escape(MEMORY_KEY) + "([0-9]{1,9})", each) for each in secret.keys)
     record = Database(
-        name=secret.name.removeprefix(PREFIX),
+        name=name_in(secret),
         domain=secret.domain,
         engine=data_format.partition("-")[0],
         data_format=data_format,
@@ -75,8 +78,8 @@ def new_record(parts: StoredParts) -> Database:
     kind = _Operation.NONE
     if not (parts.server or parts.has_data):
         had_data = parts.volume.removing if parts.volume else record.memory_mb > 0
-        kind = _Operation.DELETE if had_data else _Operation.CREATE
-    if RESTORING_KEY in secret.keys and kind != _Operation.DELETE:
+        kind = _after_data_removal(secret) if had_data else _Operation.CREATE
+    if RESTORING_KEY in secret.keys:
         kind = _Operation.RESTORE
     set_operation(record, _Operation(kind=kind), secret.since, secret.by)
     return followed(record, parts, parts, secret.since, secret.by)
@@ -140,10 +143,16 @@ def _unfinished(
 def _without_server(
     kind: DatabaseOperation.Kind.ValueType, before: StoredParts, parts: StoredParts
 ) -> DatabaseOperation.Kind.ValueType:
-    if before.has_volume and not parts.has_volume:
-        return _Operation.DELETE
+    is_recorded = kind in (_Operation.DELETE, _Operation.RESTORE)  # a restore can start again
+    if before.has_volume and not parts.has_volume and not is_recorded:
+        return _after_data_removal(parts.secret)
     if kind == _Operation.DELETE and parts.has_volume and not before.has_volume:
         kind = _Operation.CREATE
     if kind in (_Operation.CREATE, _Operation.RESTORE):  # a finished restore only needs a server
         return _Operation.RESTORE if RESTORING_KEY in parts.secret.keys else _Operation.CREATE
     return kind if kind == _Operation.DELETE else _Operation.NONE
+
+
+def _after_data_removal(secret: Secret) -> DatabaseOperation.Kind.ValueType:
+    """Assume a deletion, unless that would delete the key of an archive which can be restored."""
+    return _Operation.NONE if REPOSITORY_KEY in secret.keys else _Operation.DELETE

@@ -7,7 +7,13 @@ transaction as its parts.
 from diegod.internal.v1.command_pb2 import StoredSecret
 from diegod.models.databases import names
 from diegod.models.databases.admission import removal_problem, server_problem
-from diegod.models.databases.records import StoredParts, data_format_of, followed, new_record
+from diegod.models.databases.records import (
+    StoredParts,
+    data_format_of,
+    followed,
+    name_in,
+    new_record,
+)
 from diegod.models.databases.servers import tools_version
 from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
@@ -82,8 +88,7 @@ def _owner(part: Row | Record) -> tuple[str, str] | None:
             return (domain, name) if names.is_valid_name(name) else None
         case StoredSecret():
             secret = part.versions[-1].secret
-            is_database = data_format_of(secret) != ""
-            return (secret.domain, secret.name.removeprefix(names.PREFIX)) if is_database else None
+            return (secret.domain, name) if (name := name_in(secret)) else None
         case Volume() | TaskSchedule():
             name = part.name.partition(names.PREFIX)[2].partition("_")[0]
             naming = names.volume_name if isinstance(part, Volume) else names.trial_name
@@ -105,7 +110,7 @@ def _objection(
 ) -> Refused | Unchanged | None:
     """Return the decision that replaces a user's harmful change."""
     row = change.row
-    if isinstance(row, TaskSchedule) and change.task_definition:
+    if isinstance(row, TaskSchedule) and change.task_definition and not row.steps:
         # `db create` and `db recover` of 0.5 store the schedule again, and must still succeed.
         version = tools_version(TaskDefinition.FromString(change.task_definition))
         stored = view.task_schedule(row.name)

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from diegod.internal.v1.command_pb2 import StoredSecret
-from diegod.models.databases.names import PREFIX, binding_secret, secret_name, volume_name
-from diegod.models.databases.records import StoredParts, data_format_of, new_record
+from diegod.models.databases.names import binding_secret, secret_name, volume_name
+from diegod.models.databases.records import StoredParts, data_format_of, name_in, new_record
 from diegod.models.definitions.built_images import built_reference
 from diegod.models.network.workload_names import name_of
 from diegod.raftbbs.core.apps import records as apps
@@ -34,8 +34,7 @@ def stored_database(view: View, domain: str, name: str) -> Database | None:
 def stored_databases(view: View) -> Iterator[Database]:
     for stored in view.scan(StoredSecret):
         secret = stored.versions[-1].secret
-        name = secret.name.removeprefix(PREFIX)
-        if data_format_of(secret) and (record := stored_database(view, secret.domain, name)):
+        if (name := name_in(secret)) and (record := stored_database(view, secret.domain, name)):
             yield record
 
 
@@ -46,7 +45,7 @@ def parts_of(view: View, record: Database) -> StoredParts:
 
 
 def stored_parts(view: View, secret: Secret) -> StoredParts:
-    domain, name = secret.domain, secret.name.removeprefix(PREFIX)
+    domain, name = secret.domain, name_in(secret)
     volume, lrp = view.volume(volume_name(domain, name)), lrp_in(view, domain, name)
     parts = StoredParts(secret, volume if volume and volume.domain == domain else None)
     return with_lrp(view, parts, lrp) if lrp and name_of(lrp) == name else parts

@@ -1,5 +1,7 @@
 """The credential of a deployment is limited to its app, whatever its task sends."""
 
+from functools import partial
+
 import pytest
 
 from diegod.internal.v1 import command_pb2 as c
@@ -7,6 +9,7 @@ from diegod.models.errors import Reason
 from diegod.raftbbs.api.git.request_rules import UNCHECKED
 from diegod.rpc.methods import method
 from diegod.rpc.methods.declaration import CLIENTS
+from diegod.specs.databases.postgres import POSTGRES
 from diegod.v1.container_pb2 import ExecRequest
 from diegod.v1.definition_pb2 import TaskDefinition
 from tests.unit.raftbbs.api.git.connected import IMAGE, SHOP_APP, web
@@ -193,8 +196,17 @@ async def test_a_preview_owns_only_what_it_has_created(shop):
     assert await is_denied(store(task, f"db_{app}", "shop"))
     assert await is_denied(shop.call(task, "AppService/Get", **SHOP_APP))
 
+    for caller, name in ((task, app), (ADMIN, f"{app}-other")):
+        secret = {"name": f"db_{name}", "values": {POSTGRES.data_format: b"1"}}
+        await shop.call(caller, "SecretService/Set", domain="previews", **secret)
+    update = partial(shop.call, task, "DatabaseService/Update", domain="previews", memory_mb=128)
+    await update(name=app)
+    assert await is_denied(update(name=f"{app}-other"))
+
     await shop.call(ADMIN, "AppService/Remove", **SHOP_APP)
     await shop.advance()
     left = (await shop.call(ADMIN, "SecretService/List")).secrets
-    assert [each.name for each in left] == [f"{app}-of-admin"]
+    assert [each.name for each in left] == [f"db_{app}-other", f"{app}-of-admin"]
+    (database,) = (await shop.call(ADMIN, "DatabaseService/List")).databases
+    assert database.name == f"{app}-other"
     assert "the-token" not in str(shop.connection)
