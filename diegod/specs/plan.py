@@ -10,6 +10,7 @@ from copy import deepcopy
 from dataclasses import dataclass
 from enum import StrEnum
 
+from diegod.models.databases.admission import replacement_problem
 from diegod.models.definitions import in_place
 from diegod.models.definitions.rows import lrp_row
 from diegod.models.lifecycle.autoscaling import instances_after_desire
@@ -76,7 +77,10 @@ def plan(current: DesiredLrp | None, instances: Sequence[ActualLrp], new: LrpDef
     if current is None:
         return _creation(new)
     if current.domain != new.domain:
-        return _refused(current, new)
+        domain = f"{current.process_guid} is in domain {current.domain}"
+        return _refused(current, new, f"{domain}; an LRP cannot change its domain")
+    if not current.removing and (why := replacement_problem(current.definition, new)):
+        return _refused(current, new, why)
     changes = tuple(differences(_as_scaled(current), new))
     of_definition = [change for change in changes if change.path != "instances"]
     is_seen = not all(in_place.is_in_place(new, change.path) for change in changes)
@@ -108,8 +112,7 @@ def _creation(new: LrpDefinition) -> Plan:
     )
 
 
-def _refused(current: DesiredLrp, new: LrpDefinition) -> Plan:
-    why = f"{current.process_guid} is in domain {current.domain}; an LRP cannot change its domain"
+def _refused(current: DesiredLrp, new: LrpDefinition, why: str) -> Plan:
     revision = current.provenance.revision
     return Plan(new.process_guid, Action.NONE, revision, current.version, refusal=why)
 

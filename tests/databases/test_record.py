@@ -9,13 +9,14 @@ from tests.databases.recovery import insert, rows, volume_of
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
 
-def test_a_database_survives_mistaken_commands_with_its_memory(db):
+def test_a_database_survives_mistaken_commands_with_its_memory(db, earlier_db):
     run = db.cluster.run
     db.run("create", "jobs", "--engine", "valkey", "-m", "700")
     db.run("shell", "jobs", "--", "set", "first", "job")
     db.cluster.write("site", {"index.html": "hello"})
     db.cluster.push("site", "--db", "jobs", "-m", "16")
-    check_mistaken_commands(db, "jobs", "site")
+    for client in (db, earlier_db):
+        check_mistaken_commands(client, "jobs", "site")
     assert db.cluster.dev.run("lrp", "update", "jobs", "--image", "debian:13-slim").status == 4
 
     run("lrp", "update", "jobs", "-m", "600", "-e", "NOTE=mine")

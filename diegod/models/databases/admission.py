@@ -10,6 +10,7 @@ from diegod.models.databases.names import database_command
 from diegod.models.databases.records import StoredParts
 from diegod.models.databases.servers import runs_server, tools_version
 from diegod.models.definitions.built_images import built_reference
+from diegod.models.network.workload_names import name_of
 from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import LrpDefinition
 
@@ -24,6 +25,13 @@ def server_problem(database: Database, before: StoredParts, requested: StoredPar
     change = database_command(database, "db update" if before.server else "db create")
     known = {*_problems(database, before, change)} if before.server and requested.server else ()
     return next((x for x in _problems(database, requested, change) if x not in known), "")
+
+
+def replacement_problem(present: LrpDefinition, new: LrpDefinition) -> str:
+    """Return the `server_problem` that a plan can predict from the definitions alone, or ""."""
+    domain, name = present.domain, name_of(present)
+    is_replaced = runs_server(present, domain, name) and not runs_server(new, domain, name)
+    return _not_its_server(Database(domain=domain, name=name)) if is_replaced else ""
 
 
 def removal_problem(database: Database, bound_apps: Sequence[str]) -> str:
@@ -42,11 +50,7 @@ def _problems(database: Database, parts: StoredParts, change: str) -> Iterator[s
         return
     name = database.name
     if not runs_server(lrp.definition, database.domain, name):
-        yield (
-            f"{name} is a database in domain {database.domain}, and this definition does not run "
-            f"its server on its volume. Choose another name, or see: "
-            f"{database_command(database, 'db show')}"
-        )
+        yield _not_its_server(database)
     if not built_reference(lrp.definition.rootfs) or (parts.image and parts.image.app):
         yield (
             f"database {name} cannot run the image {lrp.definition.rootfs}, which was not built "
@@ -68,3 +72,11 @@ def _problems(database: Database, parts: StoredParts, change: str) -> Iterator[s
             f"return to version {version}. With a current client, run: "
             f"{change}"
         )
+
+
+def _not_its_server(database: Database) -> str:
+    return (
+        f"{database.name} is a database in domain {database.domain}, and this definition does not "
+        "run its server on its volume. Choose another name, or see: "
+        f"{database_command(database, 'db show')}"
+    )

@@ -5,6 +5,8 @@ from hypothesis import given
 
 from diegod.models.validation.admission import fill_defaults, lrp_row, problems, task_row
 from diegod.models.validation.former_defaults import START_DEADLINE_MS
+from diegod.specs.databases.definitions import server_definition, updated_server
+from diegod.specs.databases.valkey import VALKEY
 from diegod.specs.files import parse_spec
 from diegod.specs.json_form import spec_form
 from diegod.specs.plan import Action, Plan, PlanStep, plan
@@ -257,6 +259,13 @@ def test_changing_the_domain_is_rejected() -> None:
     made = plan(stored(an_lrp()), (), filled(an_lrp(domain="shop")))
     assert made.refusal == "web is in domain default; an LRP cannot change its domain"
     assert not made.changes_something
+
+
+def test_replacing_the_server_of_a_database_is_rejected() -> None:
+    server = filled(server_definition("default", "web", VALKEY, "docker://image", 64))
+    assert "diegod db show web" in plan(stored(server), (), filled(an_lrp())).refusal
+    larger = filled(updated_server(server, "docker://image", 128))
+    assert plan(stored(server), (), larger).action is Action.UPDATE
 
 
 def test_a_plan_hides_the_values_of_secret_fields() -> None:

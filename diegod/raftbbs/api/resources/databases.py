@@ -9,7 +9,6 @@ from diegod.models.databases.names import NAME_RULE, is_valid_name, volume_name
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
-from diegod.raftbbs.core.databases.lookup import stored_databases
 from diegod.raftbbs.core.formats import FORMAT_7
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
@@ -62,7 +61,7 @@ class DatabaseService:
 
 def all_databases(state: StateView) -> Iterator[api.Database]:
     """Yield the records. For a restore by a client of 0.5, only its task has the source."""
-    for each in stored_databases(state) if state.cluster_format() >= FORMAT_7 else ():
+    for each in state.scan(api.Database):
         operation, volume = each.operation, state.volume(volume_name(each.domain, each.name))
         if operation.kind == operation.RESTORE and not operation.source and volume:
             task = TaskDefinition.FromString(state.task_definition(restore_guid(volume)) or b"")

@@ -32,6 +32,7 @@ def stored_database(view: View, domain: str, name: str) -> Database | None:
 
 
 def stored_databases(view: View) -> Iterator[Database]:
+    """Yield the record of each database. This reads all secrets."""
     for stored in view.scan(StoredSecret):
         secret = stored.versions[-1].secret
         if (name := name_in(secret)) and (record := stored_database(view, secret.domain, name)):
