@@ -8,6 +8,7 @@ from tests.mutants.backups import BACKUPS
 from tests.mutants.cluster_network import CLUSTER_NETWORK
 from tests.mutants.comparing import COMPARING
 from tests.mutants.copies import COPIES
+from tests.mutants.databases import DATABASES
 from tests.mutants.durability import DURABILITY
 from tests.mutants.elections import ELECTIONS
 from tests.mutants.epochs import EPOCHS
@@ -56,4 +57,5 @@ MUTANTS = _by_name(
     APPS,
     BACKUPS,
     CLUSTER_NETWORK,
+    DATABASES,
 )

@@ -33,6 +33,8 @@ _KEY_OF = {
     "cell": "cell_id",
     "domain": "domain",
     "lock": "name",
+    "volume": "name",
+    "app": "name",
 }
 #: The caller has lost its registration or lock, which is checked before the request itself.
 _NO_STANDING = (Reason.STALE_INCARNATION, Reason.CELL_MISSING, Reason.LOCK_COLLISION)
@@ -241,7 +243,7 @@ def row_of(change: Change) -> tuple[RowKey, Any]:
 def concerns(request: WatchRequest, change: Change, is_row: bool = False) -> bool:
     """Whether a change or its row matches a watch filter, computed independently of the product."""
     (kind, key), row = row_of(change)
-    if (request.kinds or kind == "setting") and kind not in request.kinds:
+    if (request.kinds or kind in ("setting", "app")) and kind not in request.kinds:
         return False
     if request.domain and getattr(row, "domain", request.domain) != request.domain:
         return False

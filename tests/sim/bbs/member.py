@@ -13,12 +13,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from diegod.internal.v1.raft_pb2 import RaftFrame
+from diegod.raftbbs.core.decision import Decision, Refused
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.raft.api import Fatal, Proposal, StepResult
 from diegod.raftbbs.raft.engine import Engine
 from diegod.raftbbs.raft.snapshot import Background, inline
+from diegod.raftbbs.replica import Replica
 from diegod.raftbbs.store.environment import StoreFailed
+from diegod.raftbbs.store.state import StateWriter
+from diegod.raftbbs.store.tables import Tables
 from diegod.raftbbs.tick import TickResult
+from tests.sim.bbs import databases
 from tests.sim.roles import Build, ObservedTicking, SimMember
 from tests.sim.world.host import Killed, Machine, Process
 from tests.sim.world.loop import Turn, VirtualLoop
@@ -57,6 +62,24 @@ class BbsMember(SimMember):
         self.member.note = self._noticed
         self._look_at_reads(self.log)
         self._count_conflicts(self.log)
+
+    def _replica(self, tables: Tables, history_changes: int) -> Replica:
+        """Check the databases around each command, because watchers do not receive records."""
+        replica = super()._replica(tables, history_changes)
+        apply = replica._apply
+
+        def checked(state: StateWriter, *rest: Any) -> Decision:
+            before = databases.stored(state)
+            decision = apply(state, *rest)
+            for complaint in databases.violations(before, databases.stored(state)):
+                self.ring.complain(complaint)
+            if isinstance(decision, Refused) and "cannot be applied" in decision.message:
+                self.ring.complain(f"a rule raised an exception: {decision.message}")
+            return decision
+
+        if self.ring.has_databases:
+            replica._apply = checked  # type: ignore[method-assign,assignment]
+        return replica
 
     def _look_at_reads(self, log: Engine) -> None:
         """Check that each read index includes all writes acknowledged before the read."""

@@ -21,6 +21,7 @@ from diegod.security.identity import Principal, Role
 from diegod.v1.event_pb2 import WatchRequest
 from tests.sim.bbs import (
     credentials,
+    databases,
     isolation,
     maintenance,
     port_forwards,
@@ -56,6 +57,8 @@ _PRODUCTION_TIMING = 0.15
 _STORM = 0.4
 #: The fraction of seeds with users, in which two isolated teams compete for host names.
 _TEAMS = 0.25
+#: The fraction of the seeds without users in which clients manage databases.
+_DATABASES = 0.2
 #: The fraction of seeds that retain so little history that watchers must resynchronize.
 _SHORT_HISTORY = 0.3
 
@@ -92,6 +95,7 @@ COUNTS = (
     "access changes denied",
     "guids generated",
     "routes moved",
+    *databases.COUNTS,
 )
 
 
@@ -126,6 +130,7 @@ class Bbs(SimulatedSystem):
         self.faults_end_s = chance.uniform(*FAULTS_S)
         self.build = chosen_build(chance, build)
         self.is_over = False
+        self.has_databases = False
         self.history: BbsHistory = BbsHistory(
             self.complain, stamped=self.time.stamped, now=loop.time, count=self._count
         )
@@ -197,6 +202,7 @@ class Bbs(SimulatedSystem):
 
     async def tell(self, weather: Weather = WEATHER) -> float:
         has_teams = self.chance("teams").random() < _TEAMS
+        self.has_databases = not has_teams and self.chance("databases").random() < _DATABASES
         for member in self.members:
             if has_teams:
                 member.isolate_domains = self.chance("settings").choice((None, None, False, True))
@@ -251,6 +257,9 @@ class Bbs(SimulatedSystem):
             self.clients[speaker.name].spawn(speaker.work())
         for watcher in self.watchers:
             self.clients[watcher.name].spawn(watcher.run())
+        for name in databases.CLIENTS if self.has_databases else ():
+            client = self._client(name)
+            self.clients[name].spawn(databases.manage(self, name, client))
 
     def _heal_majority(self) -> None:
         needed = len(self.members) // 2 + 1
@@ -338,6 +347,8 @@ class Bbs(SimulatedSystem):
                     self.history.check_state(member.name, state)
                     for lost in port_forwards.missing_entries(state, self.audited_forwards)[:1]:
                         self.complain(lost)
+                    for complaint in databases.violations({}, databases.stored(state)):
+                        self.complain(complaint)
         feed = self.history.feed
         for complaint in (*teams.shared_hostnames(feed)[:1], *teams.shared_names(feed)[:1]):
             self.complain(complaint)
