@@ -43,7 +43,7 @@ def test_old_tools_are_noted_and_do_not_return(db, earlier_db):
     assert warnings(db, "database_outdated") == []
 
     done = earlier_db.attempt("update", "shop", "-m", "256")
-    assert (done.status, "With a current client" in done.err) == (4, True), done.shown
+    assert (done.status, "Use a current client" in done.err) == (4, True), done.shown
     assert db.cluster.dev.run("lrp", "rollback", "shop").status == 4
     earlier_db.run("create", "shop")
     assert trial_has_new_tools()

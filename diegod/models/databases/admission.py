@@ -69,7 +69,7 @@ def _problems(database: Database, parts: StoredParts, change: str) -> Iterator[s
     if (version := tools_version(lrp.definition)) < database.tools_version:
         yield (
             f"database {name} has version {database.tools_version} of diegod's tools, and cannot "
-            f"return to version {version}. With a current client, run: "
+            f"return to version {version}. Use a current client, with the same options: "
             f"{change}"
         )
 

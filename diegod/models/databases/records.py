@@ -98,6 +98,8 @@ def followed(
         new.replicas = MEMBERS if parts.has_members else 1
     if server := parts.server:
         _follow_server(new, server, parts.image)
+    elif not parts.has_volume:  # any tools can start on an empty volume
+        new.tools_version = 0
     kind = _unfinished(record.operation.kind, before, parts)
     if kind != record.operation.kind:
         set_operation(new, _Operation(kind=kind), now, by)

@@ -150,6 +150,7 @@ class Stored(NamedTuple):
 
     record: Database | None
     has_secret: bool
+    has_volume: bool
     is_bound: bool
     is_broken: bool  # an LRP has the name, and is not one instance of the server
     server: tuple[int, int] | None  # the memory and the tools' version of an LRP with the volume
@@ -170,7 +171,9 @@ def _stored(state: StateView, name: str) -> Stored:
     draft = state.get(Release, release_key(_DOMAIN, f"{name}-app", 0)) or Release()
     is_bound = any(state.secret(_DOMAIN, each.name) for each in draft.config.secrets)
     record, secret = state.get(Database, f"{_DOMAIN}/{name}"), state.secret(_DOMAIN, f"db_{name}")
-    return Stored(record, secret is not None, is_bound, is_broken, server)
+    volume = state.volume(f"db_{name}_{_DOMAIN}")
+    has_volume = volume is not None and not volume.removing
+    return Stored(record, secret is not None, has_volume, is_bound, is_broken, server)
 
 
 def violations(before: dict[str, Stored], after: dict[str, Stored]) -> Iterator[str]:
@@ -191,7 +194,7 @@ def violations(before: dict[str, Stored], after: dict[str, Stored]) -> Iterator[
             continue  # an LRP had the name before the database did
         if new.is_broken and not old.is_broken:
             yield f"the LRP {name} is no longer one instance of its database's server"
-        if record.tools_version < old.record.tools_version:
+        if record.tools_version < old.record.tools_version and (new.has_volume or new.server):
             yield f"the tools of database {name} returned to version {record.tools_version}"
         if old.server and old.is_bound and not new.server:
             yield f"the server of database {name} was removed while an app was bound"

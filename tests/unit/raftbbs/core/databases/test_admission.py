@@ -102,6 +102,13 @@ def test_older_tools_return_neither_by_a_rollback_nor_after_a_removal(shop):
     shop.do(**desire(server(tools=3)))
 
 
+def test_any_tools_can_start_on_a_new_volume(shop):
+    shop.do(**REMOVE)
+    shop.do(remove_volume={"name": "db_shop_default"})
+    shop.do(**desire(server(tools=1)))
+    assert shop.record.tools_version == 1
+
+
 def test_a_client_of_0_5_stores_the_trial_again_without_effect(shop):
     trial = parts().trial
     row = {"name": trial.name, "domain": "default"}

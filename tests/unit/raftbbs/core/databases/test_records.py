@@ -274,5 +274,9 @@ def test_a_database_of_0_5_gets_its_record_with_format_7(
         memory_mb,
         replicas,
     )
-    assert (shop.operation, record.size_mb, record.tools_version) == (operation, 2048, has_server)
+    assert (shop.operation, record.size_mb, record.tools_version) == (
+        operation,
+        2048,
+        int(has_server),
+    )
     assert shop.board.changes_after(revision) == []  # so nothing restarts
