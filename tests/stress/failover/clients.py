@@ -7,7 +7,6 @@ to an old primary for as long as it accepts writes.
 import itertools
 import threading
 import time
-import uuid
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -63,5 +62,5 @@ class Clients:
     def _write(self, machine: str, connection: Connection) -> None:
         number, sent_at = next(self._ids), time.time()
         self.sent.add(number)
-        connection.query(f"insert into writes values ({number}, '{uuid.uuid4().hex * 4}')")
+        connection.insert(number)
         self.writes.append(Write(number, machine, connection.writer, sent_at, time.time()))

@@ -2,6 +2,7 @@
 
 import socket
 import struct
+import uuid
 from abc import ABC, abstractmethod
 
 _PROTOCOL_3 = 196608
@@ -28,6 +29,9 @@ class Connection(ABC):
     @abstractmethod
     def query(self, sql: str) -> list[str]:
         """Return the first column of each row, after the statements have been committed."""
+
+    def insert(self, number: int) -> None:
+        self.query(f"insert into writes values ({number}, '{uuid.uuid4().hex * 4}')")
 
 
 class PostgresConnection(Connection):

@@ -79,6 +79,12 @@ class HistoryChecker:
         return verdict
 
 
+def wrongly_restored(writes: Sequence[Write], rows: Set[int], moment: float) -> list[Write]:
+    """Return the earlier writes that a restore to `moment` lacks, and later ones that it has."""
+    wrong = [x for x in writes if x.acknowledged_at < moment and x.id not in rows]
+    return wrong + [x for x in writes if x.sent_at > moment and x.id in rows]
+
+
 def longest_pause_s(writes: Sequence[Write]) -> float:
     times = sorted(each.acknowledged_at for each in writes)
     return max((later - earlier for earlier, later in pairwise(times)), default=0.0)

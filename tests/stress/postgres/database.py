@@ -17,7 +17,7 @@ from tests.stress.failover.clients import Clients
 from tests.stress.failover.cluster import MACHINES, DatabaseCluster
 from tests.stress.failover.connections import PsqlConnection
 from tests.stress.failover.databases import POSTGRES
-from tests.stress.failover.history import HistoryChecker, longest_pause_s
+from tests.stress.failover.history import HistoryChecker, longest_pause_s, wrongly_restored
 
 PAGE = "docs/howto/replicated-databases.md"
 NAME = "shop-db"
@@ -25,32 +25,43 @@ REPOSITORY = "--repository sftp:archive@10.0.0.9:/srv/archive --ssh-key archive-
 #: The documented maximum pause of writes after the loss of a machine.
 FAILOVER_S = 30
 _THROUGH_PSQL = replace(POSTGRES, name=NAME, port=7001, connection=PsqlConnection)
-#: Runs psql for each connection. Like most apps, it sets no timeouts.
+#: Like most apps, it sets no timeouts.
+PSQL = "psql -XqAt -vON_ERROR_STOP=1"
 _RELAY = """
-import socket, subprocess
-server = socket.create_server(("", 7001))
+import socket, subprocess, sys
+server = socket.create_server(("", int(sys.argv[1])))
 while True:
     with server.accept()[0] as c:
-        subprocess.Popen(["psql", "-XqAt", "-vON_ERROR_STOP=1"], stdin=c, stdout=c, stderr=c)
+        subprocess.Popen(sys.argv[2:], stdin=c, stdout=c, stderr=c)
 """
+
+
+def relay_flags(port, command):
+    """Return the last arguments of `lrp run` for a server that runs a command per connection."""
+    relay = f"python3 -Sc {shlex.quote(_RELAY)} {port} {command}"
+    return f"--drain-timeout 1s -p {port}:{port} -- {relay}"
 
 
 class ReplicatedDatabase:
     """The database under test. Its backup repository is on the operator's machine."""
 
-    def __init__(self, cluster: DatabaseCluster, stack: ExitStack) -> None:
+    def __init__(self, cluster: DatabaseCluster, stack: ExitStack, *, builds_apps=False) -> None:
         self.cluster, self.site, self.operator = cluster, cluster.site, cluster.operator
         self.clients = Clients(self.site, _THROUGH_PSQL)
         self._stack = stack
         self._checker = HistoryChecker(max_loss_s=0)
-        self.settings = app_sources.start_registry(stack, self.site, self.site.shared, [BASE_IMAGE])
+        images = [BASE_IMAGE, "python:3.13"] if builds_apps else [BASE_IMAGE]
+        self.settings = app_sources.start_registry(stack, self.site, self.site.shared, images)
         machines = [self.site.hosts[each] for each in MACHINES]
         for host in machines:
             app_sources.add_settings(host, self.settings)
             host.run("systemctl restart diegod-cell")
         self.site.allow_ssh(self.operator, self.operator, *machines)
         add_sftp_account(self.operator, self.operator, "archive", "/srv/archive", "archive-key")
-        app_sources.start_debian_mirror(self.site, self.operator)
+        if builds_apps:
+            app_sources.start_package_index(self.site, self.operator)
+        else:
+            app_sources.start_debian_mirror(self.site, self.operator)
 
     def run(self, arguments, **options):
         return self.operator.run(f"diegod {arguments}", timeout_s=900, **options)
@@ -77,10 +88,7 @@ class ReplicatedDatabase:
 
     def start_clients(self):
         self.sql(POSTGRES.schema.partition(";")[2])
-        command = f"python3 -Sc {shlex.quote(_RELAY)}"
-        self.run(
-            f"lrp run client --drain-timeout 1s -p 7001:7001 {self.client_flags()} -- {command}"
-        )
+        self.run(f"lrp run client {self.client_flags()} {relay_flags(_THROUGH_PSQL.port, PSQL)}")
         spec = self.run("lrp show client -o yaml").stdout
         self.run("lrp rm client")
         self.run("apply -", input=re.sub(r"(?m)^instances: 1\n", "", spec) + "mode: GLOBAL\n")
@@ -150,8 +158,6 @@ class ReplicatedDatabase:
         """Check that a restore has each write that was acknowledged earlier, and no later one."""
         text = time.strftime("%FT%TZ", time.gmtime(moment := int(moment)))
         self.run(f"db restore {NAME} --to {text} --as restored")
-        rows, writes = self.ids("restored"), self.clients.writes
+        wrong = wrongly_restored(self.clients.writes, self.ids("restored"), moment)
         self.run("db rm restored --delete-data")
-        wrong = [x for x in writes if x.acknowledged_at < moment and x.id not in rows]
-        wrong += [x for x in writes if x.sent_at > moment and x.id in rows]
         return [f"the restore to {text} is wrong about {each}" for each in wrong[:3]]
