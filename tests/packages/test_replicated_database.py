@@ -7,6 +7,7 @@ import time
 from contextlib import ExitStack
 
 import pytest
+import yaml
 
 from diegod.database_tools import pgbackrest
 from tests.cluster.waiting import until
@@ -62,6 +63,21 @@ def run_section(db, heading):
     print(*follow(db.site, PAGE, heading, on="operator"))
 
 
+def check_changes_that_exclude_members(db):
+    convert = f"db update {NAME} --replicas 3 {REPOSITORY}"
+    spec = yaml.safe_load(db.run(f"lrp show {NAME} -o yaml").stdout)
+    db.run("apply -", input=json.dumps(spec | {"placement": {"constraints": ["cell != m3"]}}))
+    rejected(db, convert, 6, 'cell m3 does not meet its constraint "cell != m3"')
+    db.run("apply -", input=json.dumps(spec))
+
+    db.run("volume create words")
+    db.run(f"lrp update {NAME} -v words:/words")
+    fix = f"lrp update {NAME} --mount-rm /words"
+    rejected(db, convert, 4, f"First run: diegod {fix}")
+    assert db.show()["operation"] == ""
+    db.run(fix)
+
+
 def test_a_conversion_retains_the_data_and_the_bindings(db):
     rejected(db, f"db update {NAME} --replicas 3", 2, "S3 or SFTP")
     rejected(db, f"db update {NAME} --replicas 2", 2, "1 or 3")
@@ -70,6 +86,7 @@ def test_a_conversion_retains_the_data_and_the_bindings(db):
     db.run("cell cordon m3")
     rejected(db, f"db create other --replicas 3 {REPOSITORY}", 6, "needs 3 machines, but only 2")
     db.run("cell uncordon m3")
+    check_changes_that_exclude_members(db)
     db.run(f"exec {NAME} -- psql -c 'alter system set max_locks_per_transaction = 70'")
     db.sql("create unlogged table cache as select 1")
     rejected(db, f"db update {NAME} --replicas 3 {REPOSITORY}", 1, "public.cache")

@@ -1,6 +1,7 @@
 """Checks that the cluster has the machines which a replicated database needs."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from shlex import quote
 from typing import TYPE_CHECKING
 
 from diegod.database_tools.layout import MEMBERS
@@ -12,33 +13,43 @@ from diegod.deploy.checks.capacity import (
     require_quota,
 )
 from diegod.deploy.databases.reachability import tunnel_warning
+from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.databases.members import share_machine
+from diegod.models.definitions.constraints import attributes_of, parse_constraint
 from diegod.models.definitions.features import DATABASE_MEMBERS, missing_features_reason
 from diegod.models.errors import Reason
+from diegod.models.hints.printable import one_line
 from diegod.status.quorum import cells_needed_for_quorum
 from diegod.v1.cell_pb2 import CellStatus
-from diegod.v1.definition_pb2 import TaskDefinition
-from diegod.v1.record_pb2 import Cell
+from diegod.v1.definition_pb2 import LrpDefinition, Placement, TaskDefinition
+from diegod.v1.record_pb2 import Cell, Volume
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
 
 async def require_machines(
-    client: "Client", name: str, memory_mb: int, own: Sequence[str] = (), reserved_mb: int = 0
+    client: "Client",
+    name: str,
+    memory_mb: int,
+    own: Sequence[str] = (),
+    server: LrpDefinition | None = None,
 ) -> list[Cell]:
     """Return the cells that can run a member, or raise DeployError if they are too few.
 
-    The cells `own` already have a member's data, and `reserved_mb` of memory for it.
+    The cells `own` already have a member's data, and the memory of the present `server` for it.
     """
+    server = server or LrpDefinition()
+    reserved_mb = server.memory_mb
     listed = image_cells(await client.cells.list())
     arches = [x.cell.arch for x in listed if x.cell.cell_id in own] or [x.cell.arch for x in listed]
     usable, details = list[Cell](), []
     for each in sorted(listed, key=lambda each: each.cell.cell_id not in own):
         cell, is_own = each.cell, each.cell.cell_id in own
         why = await _obstacle(client, each, memory_mb - reserved_mb * is_own)
+        why = why or placement_obstacle(server.placement, cell, usable)
         if cell.arch != (arch := max(arches, key=arches.count)):
             why = f"has the architecture {cell.arch}, and the others have {arch}"
         if same := next((other for other in usable if share_machine(cell, other)), None):
@@ -72,6 +83,29 @@ async def _obstacle(client: "Client", status: CellStatus, memory_mb: int) -> str
     _, free = await capacity_for(client, [status], TaskDefinition(memory_mb=max(1, memory_mb)))
     lacking_mb = memory_mb - free.memory_mb
     return f"lacks {lacking_mb} MB of memory for it" if lacking_mb > 0 else ""
+
+
+def placement_obstacle(placement: Placement, cell: Cell, chosen: Sequence[Cell]) -> str:
+    """Return why the user's placement rules allow no member on this cell, or ""."""
+    for text in placement.constraints:
+        if not parse_constraint(text).holds(attributes_of(cell)):
+            return f'does not meet its constraint "{one_line(text)}"'
+    if 0 < placement.max_per_zone <= sum(each.zone == cell.zone for each in chosen):
+        return f"would exceed its max_per_zone of {placement.max_per_zone}"
+    return ""
+
+
+def require_separate_volumes(database: StoredDatabase, volumes: Iterable[Volume]) -> None:
+    """Raise DeployError if the user has mounted a volume that only one machine could reach."""
+    local = {x.name: x for x in volumes if not x.shared and x.name != database.volume_name}
+    for mount in database.require_lrp().definition.volume_mounts:
+        if (volume := local.get(mount.volume)) and (volume.cell_id or not mount.per_instance):
+            fix = database.command("lrp update", "--mount-rm", quote(mount.path))
+            raise DeployError(
+                Reason.RESOURCE_CONFLICT,
+                f"{database.name} also mounts the volume {mount.volume}, which is on only one "
+                f"machine. First run: {fix}",
+            )
 
 
 async def require_bbs_majority(client: "Client", cells: Sequence[Cell]) -> None:

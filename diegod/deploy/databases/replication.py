@@ -181,7 +181,7 @@ async def recover_database(
     if lost:
         await _require_survivors(client, database, len(intact), cells)
         own = [each.cell_id for each in intact]
-        await require_machines(client, name, server.memory_mb, own, server.memory_mb)
+        await require_machines(client, name, server.memory_mb, own, server)
         source = "the primary" if intact else "the repository, without the unarchived commits"
         if not is_confirmed(f"Give up the data of {name} on {cells}, and copy it from {source}?"):
             return False

@@ -6,7 +6,11 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.databases.creation import DatabaseOptions
 from diegod.deploy.databases.images import engine_image
 from diegod.deploy.databases.inspection import show_database
-from diegod.deploy.databases.member_machines import require_bbs_majority, require_machines
+from diegod.deploy.databases.member_machines import (
+    require_bbs_majority,
+    require_machines,
+    require_separate_volumes,
+)
 from diegod.deploy.databases.records import (
     StoredDatabase,
     find_database,
@@ -79,8 +83,10 @@ async def _checked_memory_mb(
     if has_members:
         memory_mb = member_memory_mb(engine, given_mb, present_mb)
         own = [*database.cell_ids.values()]
-        cells = await require_machines(client, name, memory_mb, own, present_mb)
+        server = database.require_lrp().definition
+        cells = await require_machines(client, name, memory_mb, own, server)
         if not database.has_members:
+            require_separate_volumes(database, [x.volume for x in await client.volumes.list()])
             await require_bbs_majority(client, cells)
         return memory_mb
     if not given_mb:
