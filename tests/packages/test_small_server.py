@@ -144,10 +144,14 @@ REMOVALS = (
 
 
 def fill_disk(server):
-    """Use the last block, as a container that continues to write would."""
+    """Use the last block, as a container that continues to write would.
+
+    Each size has few steps, because the cell can free hundreds of megabytes during the smallest.
+    """
     fill = (
         f"cd {DATA}; touch filler; sync -f .; for size in 256m 16m 1m 64k 4k; do "
-        "while fallocate -o $(stat -c %s filler) -l $size filler; do :; done; done; stat -f -c %a ."
+        "for _ in $(seq 32); do fallocate -o $(stat -c %s filler) -l $size filler || break; done; "
+        "done; stat -f -c %a ."
     )
     until("no block is free", lambda: server.run(fill).stdout == "0\n", 60)
 
