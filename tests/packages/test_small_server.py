@@ -161,10 +161,12 @@ def stored_volumes(server):
 
 
 def test_workloads_can_be_stopped_and_removed_on_a_full_disk(server):
+    def is_reported():
+        fill_disk(server)  # the cell's cleanup frees some space again
+        return "has 0 MB of free disk space" in server.run("diegod status").stdout
+
     create_workloads(server)
-    fill_disk(server)
-    alarm = "has 0 MB of free disk space"
-    until("the leader notices", lambda: alarm in server.run("diegod status").stdout, 60)
+    until("the leader notices", is_reported, 60)
     assert server.run("diegod task run --detach true", check=False).returncode == 4
     for command in REMOVALS:
         fill_disk(server)
