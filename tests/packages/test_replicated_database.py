@@ -76,6 +76,7 @@ def check_changes_that_exclude_members(db):
     rejected(db, convert, 4, f"First run: diegod {fix}")
     assert db.show()["operation"] == ""
     db.run(fix)
+    db.run("volume rm words --yes")
 
 
 def test_a_conversion_retains_the_data_and_the_bindings(db):
