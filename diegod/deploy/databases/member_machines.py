@@ -39,7 +39,8 @@ async def require_machines(
 ) -> list[Cell]:
     """Return the cells that can run a member, or raise DeployError if they are too few.
 
-    The cells `own` already have a member's data, and the memory of the present `server` for it.
+    The cells `own` already have a member's data. `server` is the stored definition, if there is
+    one: its memory is already reserved on those cells, and the members inherit its placement rules.
     """
     server = server or LrpDefinition()
     reserved_mb = server.memory_mb
@@ -95,7 +96,7 @@ def placement_obstacle(placement: Placement, cell: Cell, chosen: Sequence[Cell])
     return ""
 
 
-def require_separate_volumes(database: StoredDatabase, volumes: Iterable[Volume]) -> None:
+def reject_single_machine_volumes(database: StoredDatabase, volumes: Iterable[Volume]) -> None:
     """Raise DeployError if the user has mounted a volume that only one machine could reach."""
     local = {x.name: x for x in volumes if not x.shared and x.name != database.volume_name}
     for mount in database.require_lrp().definition.volume_mounts:

@@ -7,9 +7,9 @@ from diegod.deploy.databases.creation import DatabaseOptions
 from diegod.deploy.databases.images import engine_image
 from diegod.deploy.databases.inspection import show_database
 from diegod.deploy.databases.member_machines import (
+    reject_single_machine_volumes,
     require_bbs_majority,
     require_machines,
-    require_separate_volumes,
 )
 from diegod.deploy.databases.records import (
     StoredDatabase,
@@ -47,7 +47,10 @@ async def update_database(
     )
     if has_members := wants_members(engine, database, options.replicas, options.repository):
         engine = engine.for_members()
-    memory_mb = await _checked_memory_mb(client, database, options.memory_mb, has_members)
+        memory_mb = member_memory_mb(database.engine, options.memory_mb, database.record.memory_mb)
+        await _require_member_machines(client, database, memory_mb)
+    else:
+        memory_mb = await _checked_memory_mb(client, database, options.memory_mb)
     validate_repository(engine, options.repository)
     await check_repository(caller, client, options.repository, image.rootfs, database.cell_id)
     if options.replicas == 1 and database.record.operation.kind == DatabaseOperation.CONVERT:
@@ -75,20 +78,19 @@ async def update_database(
     return await start_members(caller, client, database, image, memory_mb)
 
 
-async def _checked_memory_mb(
-    client: "Client", database: StoredDatabase, given_mb: int, has_members: bool
-) -> int:
-    """Return the new memory. Raises DeployError if that is too much or too little."""
+async def _require_member_machines(
+    client: "Client", database: StoredDatabase, memory_mb: int
+) -> None:
+    own, server = [*database.cell_ids.values()], database.require_lrp().definition
+    cells = await require_machines(client, database.name, memory_mb, own, server)
+    if not database.has_members:
+        reject_single_machine_volumes(database, [x.volume for x in await client.volumes.list()])
+        await require_bbs_majority(client, cells)
+
+
+async def _checked_memory_mb(client: "Client", database: StoredDatabase, given_mb: int) -> int:
+    """Return a single server's new memory. Raises DeployError if that is too much or too little."""
     name, engine, present_mb = database.name, database.engine, database.record.memory_mb
-    if has_members:
-        memory_mb = member_memory_mb(engine, given_mb, present_mb)
-        own = [*database.cell_ids.values()]
-        server = database.require_lrp().definition
-        cells = await require_machines(client, name, memory_mb, own, server)
-        if not database.has_members:
-            require_separate_volumes(database, [x.volume for x in await client.volumes.list()])
-            await require_bbs_majority(client, cells)
-        return memory_mb
     if not given_mb:
         return present_mb
     await server_memory_mb(client, engine, given_mb, database.cell_id, present_mb)

@@ -2,7 +2,10 @@
 
 import pytest
 
-from diegod.deploy.databases.member_machines import placement_obstacle, require_separate_volumes
+from diegod.deploy.databases.member_machines import (
+    placement_obstacle,
+    reject_single_machine_volumes,
+)
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.errors import DeployError
 from diegod.specs.databases.postgres import POSTGRES
@@ -44,6 +47,6 @@ def test_another_volume_must_reach_each_member(volume, per_instance, is_rejected
     volumes = [Volume(name="db_shop_team", cell_id="m1"), Volume(name="words", **volume)]
     if is_rejected:
         with pytest.raises(DeployError, match="lrp update shop --mount-rm '/my words' -d team"):
-            require_separate_volumes(database, volumes)
+            reject_single_machine_volumes(database, volumes)
     else:
-        require_separate_volumes(database, volumes)
+        reject_single_machine_volumes(database, volumes)
