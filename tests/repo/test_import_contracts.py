@@ -21,6 +21,12 @@ VIOLATIONS = (
         "The product does not need its test kit",
     ),
     ("diegod/deploy/__init__.py", "import sys", "Deployment reports events"),
+    ("diegod/deploy/databases/__init__.py", "import diegod.deploy.apps", "Apps use databases"),
+    (
+        "diegod/deploy/databases/__init__.py",
+        "import diegod.specs.databases.postgres",
+        "Only the list of database engines",
+    ),
     ("diegod/cli/__init__.py", "import diegod.builders", "The CLI does not build"),
     ("diegod/cellruntime/core/__init__.py", "import time", "A core is pure"),
     ("plugins/runc/diegod_runc/__init__.py", "import diegod.node", "Plugins import the interfaces"),
