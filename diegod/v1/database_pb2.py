@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18\x64iegod/v1/database.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"5\n\x14ListDatabasesRequest\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\r\n\x05stale\x18\x02 \x01(\x08\"N\n\x12ListDatabasesReply\x12&\n\tdatabases\x18\x01 \x03(\x0b\x32\x13.diegod.v1.Database\x12\x10\n\x08revision\x18\x02 \x01(\x04\"\xf0\x01\n\x15UpdateDatabaseRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\x12/\n\toperation\x18\x05 \x01(\x0b\x32\x1c.diegod.v1.DatabaseOperation\x12\x11\n\tmemory_mb\x18\x06 \x01(\r\x12\x10\n\x08replicas\x18\x07 \x01(\r\x12\x0f\n\x07size_mb\x18\x08 \x01(\r\x12/\n\rsame_packages\x18\t \x01(\x0b\x32\x18.diegod.v1.DatabaseImage\"\'\n\x13UpdateDatabaseReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"\xc6\x03\n\x08\x44\x61tabase\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\x0e\n\x06\x65ngine\x18\x03 \x01(\t\x12\x13\n\x0b\x64\x61ta_format\x18\x04 \x01(\t\x12\x11\n\tmemory_mb\x18\x05 \x01(\r\x12\x0f\n\x07size_mb\x18\x06 \x01(\r\x12\x10\n\x08replicas\x18\x07 \x01(\r\x12\x33\n\x08settings\x18\x08 \x03(\x0b\x32!.diegod.v1.Database.SettingsEntry\x12\x12\n\nextensions\x18\t \x03(\t\x12\x15\n\rtools_version\x18\n \x01(\r\x12\'\n\x05image\x18\x0b \x01(\x0b\x32\x18.diegod.v1.DatabaseImage\x12\x12\n\nis_preview\x18\x0c \x01(\x08\x12/\n\toperation\x18\r \x01(\x0b\x32\x1c.diegod.v1.DatabaseOperation\x12.\n\ncreated_at\x18\x0e \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x12\n\nhas_server\x18\x0f \x01(\x08\x1a/\n\rSettingsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"r\n\rDatabaseImage\x12\x0e\n\x06rootfs\x18\x01 \x01(\t\x12\x0f\n\x07version\x18\x02 \x01(\t\x12\x10\n\x08packages\x18\x03 \x01(\t\x12.\n\nchecked_at\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"\xa7\x02\n\x11\x44\x61tabaseOperation\x12/\n\x04kind\x18\x01 \x01(\x0e\x32!.diegod.v1.DatabaseOperation.Kind\x12\x0e\n\x06source\x18\x02 \x01(\t\x12*\n\x06moment\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x11\n\tmemory_mb\x18\x04 \x01(\r\x12)\n\x05since\x18\x05 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x06 \x01(\t\"[\n\x04Kind\x12\x08\n\x04NONE\x10\x00\x12\n\n\x06\x43REATE\x10\x01\x12\x0b\n\x07RESTORE\x10\x02\x12\x0b\n\x07\x43ONVERT\x10\x03\x12\x0b\n\x07RECOVER\x10\x04\x12\n\n\x06REMOVE\x10\x05\x12\n\n\x06\x44\x45LETE\x10\x06\"\x95\x02\n\x0e\x44\x61tabaseReport\x12.\n\nchecked_at\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x14\n\x0cserver_error\x18\x02 \x01(\t\x12\x12\n\ndata_bytes\x18\x03 \x01(\x04\x12\x17\n\x0f\x64isk_free_bytes\x18\x04 \x01(\x04\x12\x18\n\x10\x64isk_total_bytes\x18\x05 \x01(\x04\x12\x16\n\x0ememory_percent\x18\x06 \x01(\r\x12+\n\x08recovery\x18\x07 \x01(\x0b\x32\x19.diegod.v1.RecoveryReport\x12\x31\n\x0breplication\x18\x08 \x01(\x0b\x32\x1c.diegod.v1.ReplicationReport\"\x8e\x02\n\x11ReplicationReport\x12\x34\n\x07members\x18\x01 \x03(\x0b\x32#.diegod.v1.ReplicationReport.Member\x12\x19\n\x11\x66\x61ilover_obstacle\x18\x02 \x01(\t\x1a\xa7\x01\n\x06Member\x12\r\n\x05index\x18\x01 \x01(\r\x12\x36\n\x04role\x18\x02 \x01(\x0e\x32(.diegod.v1.ReplicationReport.Member.Role\x12\x11\n\tlag_bytes\x18\x03 \x01(\x04\"C\n\x04Role\x12\x10\n\x0c\x44ISCONNECTED\x10\x00\x12\x0b\n\x07PRIMARY\x10\x01\x12\x0f\n\x0bSYNCHRONOUS\x10\x02\x12\x0b\n\x07STANDBY\x10\x03\"\xba\x02\n\x0eRecoveryReport\x12\x12\n\nrepository\x18\x01 \x01(\t\x12*\n\x07windows\x18\x02 \x03(\x0b\x32\x19.diegod.v1.RecoveryWindow\x12\x32\n\x0elast_backup_at\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x14\n\x0c\x62\x61\x63kup_error\x18\x04 \x01(\t\x12\x15\n\rarchive_error\x18\x05 \x01(\t\x12\x14\n\x0chas_open_gap\x18\x06 \x01(\x08\x12,\n\x08trial_at\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x13\n\x0btrial_error\x18\x08 \x01(\t\x12.\n\ncreated_at\x18\t \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"d\n\x0eRecoveryWindow\x12)\n\x05start\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\'\n\x03\x65nd\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp2\xa5\x01\n\x0f\x44\x61tabaseService\x12\x46\n\x04List\x12\x1f.diegod.v1.ListDatabasesRequest\x1a\x1d.diegod.v1.ListDatabasesReply\x12J\n\x06Update\x12 .diegod.v1.UpdateDatabaseRequest\x1a\x1e.diegod.v1.UpdateDatabaseReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18\x64iegod/v1/database.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"5\n\x14ListDatabasesRequest\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\r\n\x05stale\x18\x02 \x01(\x08\"N\n\x12ListDatabasesReply\x12&\n\tdatabases\x18\x01 \x03(\x0b\x32\x13.diegod.v1.Database\x12\x10\n\x08revision\x18\x02 \x01(\x04\"\xa9\x02\n\x15UpdateDatabaseRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\x12/\n\toperation\x18\x05 \x01(\x0b\x32\x1c.diegod.v1.DatabaseOperation\x12\x11\n\tmemory_mb\x18\x06 \x01(\r\x12\x10\n\x08replicas\x18\x07 \x01(\r\x12\x0f\n\x07size_mb\x18\x08 \x01(\r\x12/\n\rsame_packages\x18\t \x01(\x0b\x32\x18.diegod.v1.DatabaseImage\x12\x37\n\rconfiguration\x18\n \x01(\x0b\x32 .diegod.v1.DatabaseConfiguration\"\x9e\x01\n\x15\x44\x61tabaseConfiguration\x12@\n\x08settings\x18\x01 \x03(\x0b\x32..diegod.v1.DatabaseConfiguration.SettingsEntry\x12\x12\n\nextensions\x18\x02 \x03(\t\x1a/\n\rSettingsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\'\n\x13UpdateDatabaseReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"\xc6\x03\n\x08\x44\x61tabase\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\x0e\n\x06\x65ngine\x18\x03 \x01(\t\x12\x13\n\x0b\x64\x61ta_format\x18\x04 \x01(\t\x12\x11\n\tmemory_mb\x18\x05 \x01(\r\x12\x0f\n\x07size_mb\x18\x06 \x01(\r\x12\x10\n\x08replicas\x18\x07 \x01(\r\x12\x33\n\x08settings\x18\x08 \x03(\x0b\x32!.diegod.v1.Database.SettingsEntry\x12\x12\n\nextensions\x18\t \x03(\t\x12\x15\n\rtools_version\x18\n \x01(\r\x12\'\n\x05image\x18\x0b \x01(\x0b\x32\x18.diegod.v1.DatabaseImage\x12\x12\n\nis_preview\x18\x0c \x01(\x08\x12/\n\toperation\x18\r \x01(\x0b\x32\x1c.diegod.v1.DatabaseOperation\x12.\n\ncreated_at\x18\x0e \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x12\n\nhas_server\x18\x0f \x01(\x08\x1a/\n\rSettingsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"r\n\rDatabaseImage\x12\x0e\n\x06rootfs\x18\x01 \x01(\t\x12\x0f\n\x07version\x18\x02 \x01(\t\x12\x10\n\x08packages\x18\x03 \x01(\t\x12.\n\nchecked_at\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"\xcb\x02\n\x11\x44\x61tabaseOperation\x12/\n\x04kind\x18\x01 \x01(\x0e\x32!.diegod.v1.DatabaseOperation.Kind\x12\x0e\n\x06source\x18\x02 \x01(\t\x12*\n\x06moment\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x11\n\tmemory_mb\x18\x04 \x01(\r\x12)\n\x05since\x18\x05 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x06 \x01(\t\x12\x16\n\x0eis_replacement\x18\x07 \x01(\x08\"g\n\x04Kind\x12\x08\n\x04NONE\x10\x00\x12\n\n\x06\x43REATE\x10\x01\x12\x0b\n\x07RESTORE\x10\x02\x12\x0b\n\x07\x43ONVERT\x10\x03\x12\x0b\n\x07RECOVER\x10\x04\x12\n\n\x06REMOVE\x10\x05\x12\n\n\x06\x44\x45LETE\x10\x06\x12\n\n\x06ROTATE\x10\x07\"\xb2\x02\n\x0e\x44\x61tabaseReport\x12.\n\nchecked_at\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x14\n\x0cserver_error\x18\x02 \x01(\t\x12\x12\n\ndata_bytes\x18\x03 \x01(\x04\x12\x17\n\x0f\x64isk_free_bytes\x18\x04 \x01(\x04\x12\x18\n\x10\x64isk_total_bytes\x18\x05 \x01(\x04\x12\x16\n\x0ememory_percent\x18\x06 \x01(\r\x12+\n\x08recovery\x18\x07 \x01(\x0b\x32\x19.diegod.v1.RecoveryReport\x12\x31\n\x0breplication\x18\x08 \x01(\x0b\x32\x1c.diegod.v1.ReplicationReport\x12\x1b\n\x13unrecorded_settings\x18\t \x01(\t\"\x8e\x02\n\x11ReplicationReport\x12\x34\n\x07members\x18\x01 \x03(\x0b\x32#.diegod.v1.ReplicationReport.Member\x12\x19\n\x11\x66\x61ilover_obstacle\x18\x02 \x01(\t\x1a\xa7\x01\n\x06Member\x12\r\n\x05index\x18\x01 \x01(\r\x12\x36\n\x04role\x18\x02 \x01(\x0e\x32(.diegod.v1.ReplicationReport.Member.Role\x12\x11\n\tlag_bytes\x18\x03 \x01(\x04\"C\n\x04Role\x12\x10\n\x0c\x44ISCONNECTED\x10\x00\x12\x0b\n\x07PRIMARY\x10\x01\x12\x0f\n\x0bSYNCHRONOUS\x10\x02\x12\x0b\n\x07STANDBY\x10\x03\"\xba\x02\n\x0eRecoveryReport\x12\x12\n\nrepository\x18\x01 \x01(\t\x12*\n\x07windows\x18\x02 \x03(\x0b\x32\x19.diegod.v1.RecoveryWindow\x12\x32\n\x0elast_backup_at\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x14\n\x0c\x62\x61\x63kup_error\x18\x04 \x01(\t\x12\x15\n\rarchive_error\x18\x05 \x01(\t\x12\x14\n\x0chas_open_gap\x18\x06 \x01(\x08\x12,\n\x08trial_at\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x13\n\x0btrial_error\x18\x08 \x01(\t\x12.\n\ncreated_at\x18\t \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"d\n\x0eRecoveryWindow\x12)\n\x05start\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\'\n\x03\x65nd\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp2\xa5\x01\n\x0f\x44\x61tabaseService\x12\x46\n\x04List\x12\x1f.diegod.v1.ListDatabasesRequest\x1a\x1d.diegod.v1.ListDatabasesReply\x12J\n\x06Update\x12 .diegod.v1.UpdateDatabaseRequest\x1a\x1e.diegod.v1.UpdateDatabaseReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,6 +33,8 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'diegod.v1.database_pb2', _g
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\022diegod/v1;diegodv1'
+  _globals['_DATABASECONFIGURATION_SETTINGSENTRY']._loaded_options = None
+  _globals['_DATABASECONFIGURATION_SETTINGSENTRY']._serialized_options = b'8\001'
   _globals['_DATABASE_SETTINGSENTRY']._loaded_options = None
   _globals['_DATABASE_SETTINGSENTRY']._serialized_options = b'8\001'
   _globals['_LISTDATABASESREQUEST']._serialized_start=72
@@ -40,31 +42,35 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_LISTDATABASESREPLY']._serialized_start=127
   _globals['_LISTDATABASESREPLY']._serialized_end=205
   _globals['_UPDATEDATABASEREQUEST']._serialized_start=208
-  _globals['_UPDATEDATABASEREQUEST']._serialized_end=448
-  _globals['_UPDATEDATABASEREPLY']._serialized_start=450
-  _globals['_UPDATEDATABASEREPLY']._serialized_end=489
-  _globals['_DATABASE']._serialized_start=492
-  _globals['_DATABASE']._serialized_end=946
-  _globals['_DATABASE_SETTINGSENTRY']._serialized_start=899
-  _globals['_DATABASE_SETTINGSENTRY']._serialized_end=946
-  _globals['_DATABASEIMAGE']._serialized_start=948
-  _globals['_DATABASEIMAGE']._serialized_end=1062
-  _globals['_DATABASEOPERATION']._serialized_start=1065
-  _globals['_DATABASEOPERATION']._serialized_end=1360
-  _globals['_DATABASEOPERATION_KIND']._serialized_start=1269
-  _globals['_DATABASEOPERATION_KIND']._serialized_end=1360
-  _globals['_DATABASEREPORT']._serialized_start=1363
-  _globals['_DATABASEREPORT']._serialized_end=1640
-  _globals['_REPLICATIONREPORT']._serialized_start=1643
-  _globals['_REPLICATIONREPORT']._serialized_end=1913
-  _globals['_REPLICATIONREPORT_MEMBER']._serialized_start=1746
-  _globals['_REPLICATIONREPORT_MEMBER']._serialized_end=1913
-  _globals['_REPLICATIONREPORT_MEMBER_ROLE']._serialized_start=1846
-  _globals['_REPLICATIONREPORT_MEMBER_ROLE']._serialized_end=1913
-  _globals['_RECOVERYREPORT']._serialized_start=1916
-  _globals['_RECOVERYREPORT']._serialized_end=2230
-  _globals['_RECOVERYWINDOW']._serialized_start=2232
-  _globals['_RECOVERYWINDOW']._serialized_end=2332
-  _globals['_DATABASESERVICE']._serialized_start=2335
-  _globals['_DATABASESERVICE']._serialized_end=2500
+  _globals['_UPDATEDATABASEREQUEST']._serialized_end=505
+  _globals['_DATABASECONFIGURATION']._serialized_start=508
+  _globals['_DATABASECONFIGURATION']._serialized_end=666
+  _globals['_DATABASECONFIGURATION_SETTINGSENTRY']._serialized_start=619
+  _globals['_DATABASECONFIGURATION_SETTINGSENTRY']._serialized_end=666
+  _globals['_UPDATEDATABASEREPLY']._serialized_start=668
+  _globals['_UPDATEDATABASEREPLY']._serialized_end=707
+  _globals['_DATABASE']._serialized_start=710
+  _globals['_DATABASE']._serialized_end=1164
+  _globals['_DATABASE_SETTINGSENTRY']._serialized_start=619
+  _globals['_DATABASE_SETTINGSENTRY']._serialized_end=666
+  _globals['_DATABASEIMAGE']._serialized_start=1166
+  _globals['_DATABASEIMAGE']._serialized_end=1280
+  _globals['_DATABASEOPERATION']._serialized_start=1283
+  _globals['_DATABASEOPERATION']._serialized_end=1614
+  _globals['_DATABASEOPERATION_KIND']._serialized_start=1511
+  _globals['_DATABASEOPERATION_KIND']._serialized_end=1614
+  _globals['_DATABASEREPORT']._serialized_start=1617
+  _globals['_DATABASEREPORT']._serialized_end=1923
+  _globals['_REPLICATIONREPORT']._serialized_start=1926
+  _globals['_REPLICATIONREPORT']._serialized_end=2196
+  _globals['_REPLICATIONREPORT_MEMBER']._serialized_start=2029
+  _globals['_REPLICATIONREPORT_MEMBER']._serialized_end=2196
+  _globals['_REPLICATIONREPORT_MEMBER_ROLE']._serialized_start=2129
+  _globals['_REPLICATIONREPORT_MEMBER_ROLE']._serialized_end=2196
+  _globals['_RECOVERYREPORT']._serialized_start=2199
+  _globals['_RECOVERYREPORT']._serialized_end=2513
+  _globals['_RECOVERYWINDOW']._serialized_start=2515
+  _globals['_RECOVERYWINDOW']._serialized_end=2615
+  _globals['_DATABASESERVICE']._serialized_start=2618
+  _globals['_DATABASESERVICE']._serialized_end=2783
 # @@protoc_insertion_point(module_scope)

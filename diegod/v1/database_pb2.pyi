@@ -78,6 +78,7 @@ class UpdateDatabaseRequest(_message.Message):
     REPLICAS_FIELD_NUMBER: _builtins.int
     SIZE_MB_FIELD_NUMBER: _builtins.int
     SAME_PACKAGES_FIELD_NUMBER: _builtins.int
+    CONFIGURATION_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     domain: _builtins.str
     """Empty: "default" """
@@ -97,6 +98,10 @@ class UpdateDatabaseRequest(_message.Message):
     def same_packages(self) -> Global___DatabaseImage:
         """A newer build. If it has the packages of the server's image, that gets its `checked_at`"""
 
+    @_builtins.property
+    def configuration(self) -> Global___DatabaseConfiguration:
+        """For a database without a server. Unset: unchanged"""
+
     def __init__(
         self,
         *,
@@ -109,14 +114,59 @@ class UpdateDatabaseRequest(_message.Message):
         replicas: _builtins.int = ...,
         size_mb: _builtins.int = ...,
         same_packages: Global___DatabaseImage | None = ...,
+        configuration: Global___DatabaseConfiguration | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["operation", b"operation", "same_packages", b"same_packages"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["configuration", b"configuration", "operation", b"operation", "same_packages", b"same_packages"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "domain", b"domain", "memory_mb", b"memory_mb", "name", b"name", "operation", b"operation", "replicas", b"replicas", "request_id", b"request_id", "same_packages", b"same_packages", "size_mb", b"size_mb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "configuration", b"configuration", "domain", b"domain", "memory_mb", b"memory_mb", "name", b"name", "operation", b"operation", "replicas", b"replicas", "request_id", b"request_id", "same_packages", b"same_packages", "size_mb", b"size_mb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___UpdateDatabaseRequest: _TypeAlias = UpdateDatabaseRequest  # noqa: Y015
+
+@_typing.final
+class DatabaseConfiguration(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class SettingsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    SETTINGS_FIELD_NUMBER: _builtins.int
+    EXTENSIONS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def settings(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]: ...
+    @_builtins.property
+    def extensions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    def __init__(
+        self,
+        *,
+        settings: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        extensions: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["extensions", b"extensions", "settings", b"settings"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DatabaseConfiguration: _TypeAlias = DatabaseConfiguration  # noqa: Y015
 
 @_typing.final
 class UpdateDatabaseReply(_message.Message):
@@ -198,11 +248,11 @@ class Database(_message.Message):
     """False after `db rm`, and until its creation or restore has finished"""
     @_builtins.property
     def settings(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
-        """The server's settings that differ from diegod's. No request sets them yet"""
+        """The settings of `db update --set`. A removed database retains them"""
 
     @_builtins.property
     def extensions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The extensions that the superuser creates. No request sets them yet"""
+        """The extensions that the superuser creates, from `db update --extension`"""
 
     @_builtins.property
     def image(self) -> Global___DatabaseImage:
@@ -295,6 +345,7 @@ class DatabaseOperation(_message.Message):
         RECOVER: DatabaseOperation._Kind.ValueType  # 4
         REMOVE: DatabaseOperation._Kind.ValueType  # 5
         DELETE: DatabaseOperation._Kind.ValueType  # 6
+        ROTATE: DatabaseOperation._Kind.ValueType  # 7
 
     class Kind(_Kind, metaclass=_KindEnumTypeWrapper): ...
     NONE: DatabaseOperation.Kind.ValueType  # 0
@@ -304,6 +355,7 @@ class DatabaseOperation(_message.Message):
     RECOVER: DatabaseOperation.Kind.ValueType  # 4
     REMOVE: DatabaseOperation.Kind.ValueType  # 5
     DELETE: DatabaseOperation.Kind.ValueType  # 6
+    ROTATE: DatabaseOperation.Kind.ValueType  # 7
 
     KIND_FIELD_NUMBER: _builtins.int
     SOURCE_FIELD_NUMBER: _builtins.int
@@ -311,14 +363,17 @@ class DatabaseOperation(_message.Message):
     MEMORY_MB_FIELD_NUMBER: _builtins.int
     SINCE_FIELD_NUMBER: _builtins.int
     BY_FIELD_NUMBER: _builtins.int
+    IS_REPLACEMENT_FIELD_NUMBER: _builtins.int
     kind: Global___DatabaseOperation.Kind.ValueType
     """CONVERT: to three members. REMOVE retains the data, and DELETE does not"""
     source: _builtins.str
     """For RESTORE: the database whose archive is restored. Empty: unknown"""
     memory_mb: _builtins.int
-    """For CONVERT: the memory of each member. 0: the default"""
+    """For CONVERT, and a RESTORE that a conversion follows: the memory of each member"""
     by: _builtins.str
     """Who started it: role/ID. The BBS sets it"""
+    is_replacement: _builtins.bool
+    """For RESTORE: it gets the replicas and the repository of its source"""
     @_builtins.property
     def moment(self) -> _timestamp_pb2.Timestamp:
         """For RESTORE: the target time. Unset: the end of the archive"""
@@ -336,10 +391,11 @@ class DatabaseOperation(_message.Message):
         memory_mb: _builtins.int = ...,
         since: _timestamp_pb2.Timestamp | None = ...,
         by: _builtins.str = ...,
+        is_replacement: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["moment", b"moment", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "kind", b"kind", "memory_mb", b"memory_mb", "moment", b"moment", "since", b"since", "source", b"source"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "is_replacement", b"is_replacement", "kind", b"kind", "memory_mb", b"memory_mb", "moment", b"moment", "since", b"since", "source", b"source"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -359,6 +415,7 @@ class DatabaseReport(_message.Message):
     MEMORY_PERCENT_FIELD_NUMBER: _builtins.int
     RECOVERY_FIELD_NUMBER: _builtins.int
     REPLICATION_FIELD_NUMBER: _builtins.int
+    UNRECORDED_SETTINGS_FIELD_NUMBER: _builtins.int
     server_error: _builtins.str
     """Why the server does not answer queries, or cannot store writes. Empty: it works"""
     data_bytes: _builtins.int
@@ -369,6 +426,8 @@ class DatabaseReport(_message.Message):
     """The size of that file system"""
     memory_percent: _builtins.int
     """For Valkey: the size of its data, relative to the size at which it rejects writes"""
+    unrecorded_settings: _builtins.str
+    """The names of settings that were changed without `db update --set`, with spaces between them"""
     @_builtins.property
     def checked_at(self) -> _timestamp_pb2.Timestamp: ...
     @_builtins.property
@@ -390,10 +449,11 @@ class DatabaseReport(_message.Message):
         memory_percent: _builtins.int = ...,
         recovery: Global___RecoveryReport | None = ...,
         replication: Global___ReplicationReport | None = ...,
+        unrecorded_settings: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "recovery", b"recovery", "replication", b"replication"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "data_bytes", b"data_bytes", "disk_free_bytes", b"disk_free_bytes", "disk_total_bytes", b"disk_total_bytes", "memory_percent", b"memory_percent", "recovery", b"recovery", "replication", b"replication", "server_error", b"server_error"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "data_bytes", b"data_bytes", "disk_free_bytes", b"disk_free_bytes", "disk_total_bytes", b"disk_total_bytes", "memory_percent", b"memory_percent", "recovery", b"recovery", "replication", b"replication", "server_error", b"server_error", "unrecorded_settings", b"unrecorded_settings"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

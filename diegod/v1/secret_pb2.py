@@ -26,7 +26,7 @@ from diegod.v1 import options_pb2 as diegod_dot_v1_dot_options__pb2
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x64iegod/v1/secret.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/options.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8b\x02\n\x10SetSecretRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12=\n\x06values\x18\x04 \x03(\x0b\x32\'.diegod.v1.SetSecretRequest.ValuesEntryB\x04\x88\xe7\x18\x01\x12\x14\n\x0cremoved_keys\x18\x05 \x03(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\x12\x1d\n\x10\x65xpected_version\x18\x07 \x01(\rH\x00\x88\x01\x01\x1a-\n\x0bValuesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\x42\x13\n\x11_expected_version\"\x83\x01\n\x0eSetSecretReply\x12!\n\x06secret\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Secret\x12\x11\n\tunchanged\x18\x02 \x01(\x08\x12\x11\n\trestarted\x18\x03 \x03(\t\x12(\n\x08outdated\x18\x04 \x03(\x0b\x32\x16.diegod.v1.OutdatedLrp\";\n\x0bOutdatedLrp\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0b\n\x03\x61pp\x18\x02 \x01(\t\x12\x11\n\tinstances\x18\x03 \x01(\r\"?\n\x10GetSecretRequest\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05stale\x18\x03 \x01(\x08\"G\n\x0eGetSecretReply\x12#\n\x08versions\x18\x01 \x03(\x0b\x32\x11.diegod.v1.Secret\x12\x10\n\x08revision\x18\x02 \x01(\x04\"3\n\x12ListSecretsRequest\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\r\n\x05stale\x18\x02 \x01(\x08\"H\n\x10ListSecretsReply\x12\"\n\x07secrets\x18\x01 \x03(\x0b\x32\x11.diegod.v1.Secret\x12\x10\n\x08revision\x18\x02 \x01(\x04\"V\n\x13RemoveSecretRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"%\n\x11RemoveSecretReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"\x92\x01\n\x06Secret\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\x0f\n\x07version\x18\x03 \x01(\r\x12\x0c\n\x04keys\x18\x04 \x03(\t\x12\x14\n\x0c\x63hanged_keys\x18\x05 \x03(\t\x12)\n\x05since\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x07 \x01(\t2\x99\x02\n\rSecretService\x12=\n\x03Set\x12\x1b.diegod.v1.SetSecretRequest\x1a\x19.diegod.v1.SetSecretReply\x12=\n\x03Get\x12\x1b.diegod.v1.GetSecretRequest\x1a\x19.diegod.v1.GetSecretReply\x12\x42\n\x04List\x12\x1d.diegod.v1.ListSecretsRequest\x1a\x1b.diegod.v1.ListSecretsReply\x12\x46\n\x06Remove\x12\x1e.diegod.v1.RemoveSecretRequest\x1a\x1c.diegod.v1.RemoveSecretReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x64iegod/v1/secret.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/options.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb5\x02\n\x10SetSecretRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12=\n\x06values\x18\x04 \x03(\x0b\x32\'.diegod.v1.SetSecretRequest.ValuesEntryB\x04\x88\xe7\x18\x01\x12\x14\n\x0cremoved_keys\x18\x05 \x03(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\x12\x1d\n\x10\x65xpected_version\x18\x07 \x01(\rH\x00\x88\x01\x01\x12\x13\n\x0b\x63opied_from\x18\x08 \x01(\t\x12\x13\n\x0b\x63opied_keys\x18\t \x03(\t\x1a-\n\x0bValuesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x0c:\x02\x38\x01\x42\x13\n\x11_expected_version\"\x83\x01\n\x0eSetSecretReply\x12!\n\x06secret\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Secret\x12\x11\n\tunchanged\x18\x02 \x01(\x08\x12\x11\n\trestarted\x18\x03 \x03(\t\x12(\n\x08outdated\x18\x04 \x03(\x0b\x32\x16.diegod.v1.OutdatedLrp\";\n\x0bOutdatedLrp\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0b\n\x03\x61pp\x18\x02 \x01(\t\x12\x11\n\tinstances\x18\x03 \x01(\r\"?\n\x10GetSecretRequest\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05stale\x18\x03 \x01(\x08\"G\n\x0eGetSecretReply\x12#\n\x08versions\x18\x01 \x03(\x0b\x32\x11.diegod.v1.Secret\x12\x10\n\x08revision\x18\x02 \x01(\x04\"3\n\x12ListSecretsRequest\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\r\n\x05stale\x18\x02 \x01(\x08\"H\n\x10ListSecretsReply\x12\"\n\x07secrets\x18\x01 \x03(\x0b\x32\x11.diegod.v1.Secret\x12\x10\n\x08revision\x18\x02 \x01(\x04\"V\n\x13RemoveSecretRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"%\n\x11RemoveSecretReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"\x92\x01\n\x06Secret\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\x12\x0f\n\x07version\x18\x03 \x01(\r\x12\x0c\n\x04keys\x18\x04 \x03(\t\x12\x14\n\x0c\x63hanged_keys\x18\x05 \x03(\t\x12)\n\x05since\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x07 \x01(\t2\x99\x02\n\rSecretService\x12=\n\x03Set\x12\x1b.diegod.v1.SetSecretRequest\x1a\x19.diegod.v1.SetSecretReply\x12=\n\x03Get\x12\x1b.diegod.v1.GetSecretRequest\x1a\x19.diegod.v1.GetSecretReply\x12\x42\n\x04List\x12\x1d.diegod.v1.ListSecretsRequest\x1a\x1b.diegod.v1.ListSecretsReply\x12\x46\n\x06Remove\x12\x1e.diegod.v1.RemoveSecretRequest\x1a\x1c.diegod.v1.RemoveSecretReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -39,27 +39,27 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SETSECRETREQUEST'].fields_by_name['values']._loaded_options = None
   _globals['_SETSECRETREQUEST'].fields_by_name['values']._serialized_options = b'\210\347\030\001'
   _globals['_SETSECRETREQUEST']._serialized_start=96
-  _globals['_SETSECRETREQUEST']._serialized_end=363
-  _globals['_SETSECRETREQUEST_VALUESENTRY']._serialized_start=297
-  _globals['_SETSECRETREQUEST_VALUESENTRY']._serialized_end=342
-  _globals['_SETSECRETREPLY']._serialized_start=366
-  _globals['_SETSECRETREPLY']._serialized_end=497
-  _globals['_OUTDATEDLRP']._serialized_start=499
-  _globals['_OUTDATEDLRP']._serialized_end=558
-  _globals['_GETSECRETREQUEST']._serialized_start=560
-  _globals['_GETSECRETREQUEST']._serialized_end=623
-  _globals['_GETSECRETREPLY']._serialized_start=625
-  _globals['_GETSECRETREPLY']._serialized_end=696
-  _globals['_LISTSECRETSREQUEST']._serialized_start=698
-  _globals['_LISTSECRETSREQUEST']._serialized_end=749
-  _globals['_LISTSECRETSREPLY']._serialized_start=751
-  _globals['_LISTSECRETSREPLY']._serialized_end=823
-  _globals['_REMOVESECRETREQUEST']._serialized_start=825
-  _globals['_REMOVESECRETREQUEST']._serialized_end=911
-  _globals['_REMOVESECRETREPLY']._serialized_start=913
-  _globals['_REMOVESECRETREPLY']._serialized_end=950
-  _globals['_SECRET']._serialized_start=953
-  _globals['_SECRET']._serialized_end=1099
-  _globals['_SECRETSERVICE']._serialized_start=1102
-  _globals['_SECRETSERVICE']._serialized_end=1383
+  _globals['_SETSECRETREQUEST']._serialized_end=405
+  _globals['_SETSECRETREQUEST_VALUESENTRY']._serialized_start=339
+  _globals['_SETSECRETREQUEST_VALUESENTRY']._serialized_end=384
+  _globals['_SETSECRETREPLY']._serialized_start=408
+  _globals['_SETSECRETREPLY']._serialized_end=539
+  _globals['_OUTDATEDLRP']._serialized_start=541
+  _globals['_OUTDATEDLRP']._serialized_end=600
+  _globals['_GETSECRETREQUEST']._serialized_start=602
+  _globals['_GETSECRETREQUEST']._serialized_end=665
+  _globals['_GETSECRETREPLY']._serialized_start=667
+  _globals['_GETSECRETREPLY']._serialized_end=738
+  _globals['_LISTSECRETSREQUEST']._serialized_start=740
+  _globals['_LISTSECRETSREQUEST']._serialized_end=791
+  _globals['_LISTSECRETSREPLY']._serialized_start=793
+  _globals['_LISTSECRETSREPLY']._serialized_end=865
+  _globals['_REMOVESECRETREQUEST']._serialized_start=867
+  _globals['_REMOVESECRETREQUEST']._serialized_end=953
+  _globals['_REMOVESECRETREPLY']._serialized_start=955
+  _globals['_REMOVESECRETREPLY']._serialized_end=992
+  _globals['_SECRET']._serialized_start=995
+  _globals['_SECRET']._serialized_end=1141
+  _globals['_SECRETSERVICE']._serialized_start=1144
+  _globals['_SECRETSERVICE']._serialized_end=1425
 # @@protoc_insertion_point(module_scope)

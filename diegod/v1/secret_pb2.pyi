@@ -50,6 +50,8 @@ class SetSecretRequest(_message.Message):
     REMOVED_KEYS_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
     EXPECTED_VERSION_FIELD_NUMBER: _builtins.int
+    COPIED_FROM_FIELD_NUMBER: _builtins.int
+    COPIED_KEYS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     domain: _builtins.str
     """Empty: "default". Only workloads in the same domain can use the secret"""
@@ -57,12 +59,18 @@ class SetSecretRequest(_message.Message):
     cause: _builtins.str
     expected_version: _builtins.int
     """Reject the request unless this is the current version. 0: the secret must be new. It needs cluster format 6"""
+    copied_from: _builtins.str
+    """Another secret of the domain. It needs cluster format 7"""
     @_builtins.property
     def values(self) -> _containers.ScalarMap[_builtins.str, _builtins.bytes]:
         """The values by key. Other keys are unchanged"""
 
     @_builtins.property
     def removed_keys(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def copied_keys(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The keys that get their values from `copied_from`"""
+
     def __init__(
         self,
         *,
@@ -73,10 +81,12 @@ class SetSecretRequest(_message.Message):
         removed_keys: _abc.Iterable[_builtins.str] | None = ...,
         cause: _builtins.str = ...,
         expected_version: _builtins.int | None = ...,
+        copied_from: _builtins.str = ...,
+        copied_keys: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "expected_version", b"expected_version"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "cause", b"cause", "domain", b"domain", "expected_version", b"expected_version", "name", b"name", "removed_keys", b"removed_keys", "request_id", b"request_id", "values", b"values"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version", "cause", b"cause", "copied_from", b"copied_from", "copied_keys", b"copied_keys", "domain", b"domain", "expected_version", b"expected_version", "name", b"name", "removed_keys", b"removed_keys", "request_id", b"request_id", "values", b"values"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__expected_version: _TypeAlias = _typing.Literal["expected_version"]  # noqa: Y015
     _WhichOneofArgType__expected_version: _TypeAlias = _typing.Literal["_expected_version", b"_expected_version"]  # noqa: Y015

@@ -4771,6 +4771,7 @@ class UpdateDatabase(_message.Message):
     REPLICAS_FIELD_NUMBER: _builtins.int
     SIZE_MB_FIELD_NUMBER: _builtins.int
     SAME_PACKAGES_FIELD_NUMBER: _builtins.int
+    CONFIGURATION_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
     name: _builtins.str
     memory_mb: _builtins.int
@@ -4780,6 +4781,8 @@ class UpdateDatabase(_message.Message):
     def operation(self) -> _database_pb2.DatabaseOperation: ...
     @_builtins.property
     def same_packages(self) -> _database_pb2.DatabaseImage: ...
+    @_builtins.property
+    def configuration(self) -> _database_pb2.DatabaseConfiguration: ...
     def __init__(
         self,
         *,
@@ -4790,10 +4793,11 @@ class UpdateDatabase(_message.Message):
         replicas: _builtins.int = ...,
         size_mb: _builtins.int = ...,
         same_packages: _database_pb2.DatabaseImage | None = ...,
+        configuration: _database_pb2.DatabaseConfiguration | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["operation", b"operation", "same_packages", b"same_packages"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["configuration", b"configuration", "operation", b"operation", "same_packages", b"same_packages"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "memory_mb", b"memory_mb", "name", b"name", "operation", b"operation", "replicas", b"replicas", "same_packages", b"same_packages", "size_mb", b"size_mb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["configuration", b"configuration", "domain", b"domain", "memory_mb", b"memory_mb", "name", b"name", "operation", b"operation", "replicas", b"replicas", "same_packages", b"same_packages", "size_mb", b"size_mb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
