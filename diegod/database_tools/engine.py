@@ -19,11 +19,6 @@ class EngineModule(Protocol):
     def set_up(self, passwords: Mapping[str, str]) -> None:
         """Give a started server exactly these roles, and start its background jobs."""
 
-    def add_role(self, role: str, password: str) -> None: ...
-
-    def remove_role(self, role: str) -> None:
-        """Remove a role and close its connections. The role need not exist."""
-
     def measure(self) -> dict[str, Any]:
         """Return fields of a `DatabaseReport`. Raises DatabaseToolError."""
 

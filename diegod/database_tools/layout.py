@@ -18,12 +18,20 @@ TOOLS = "/opt/diegod"
 
 #: The secret's key for a role's password is this prefix and the role's name.
 ROLE_KEY = "role."
+#: The same for a read-only role. Earlier tools ignore it, and would let a `ROLE_KEY` write.
+READER_KEY = "reader."
+#: The start of the name of each read-only role.
+READER_PREFIX = "read_"
+#: Only the name of a temporary role of `db connect` contains it.
+GUEST_MARK = "guest."
 #: The role of `db shell` and `db import`, which has the permissions of a binding.
 CONSOLE_ROLE = "diegod"
 #: The system user of `db shell`, who can read neither the data files nor the secret.
 CONSOLE_USER = "nobody"
 #: The PostgreSQL role that owns all objects. It cannot log in; the other roles act as it.
 OWNER_ROLE = "owner"
+#: The PostgreSQL role whose members can read all tables.
+READERS_ROLE = "pg_read_all_data"
 #: The database in the PostgreSQL server. The name is fixed, so a restore renames nothing.
 DATABASE = "app"
 PGDATA = f"{VOLUME}/postgres"

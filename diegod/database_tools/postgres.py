@@ -7,41 +7,39 @@ from pathlib import Path
 from threading import Thread
 from typing import Any
 
-from diegod.database_tools import archiving, pgbackrest, system, wal_queue
+from diegod.database_tools import archiving, pgbackrest, postgres_overrides, system, wal_queue
+from diegod.database_tools.configuration import listed_extensions, listed_settings
+from diegod.database_tools.extensions import create_extensions
+from diegod.database_tools.guests import remove_abandoned_guests
 from diegod.database_tools.layout import (
     CONVERTING_FILE,
-    DATABASE,
     IMPORT_LOCK,
     IMPORT_REPLACED,
     IMPORT_STAGING,
     MEMBER_FILE,
-    OWNER_ROLE,
     PGDATA,
     RUNTIME,
     STORE_DIRECTORY,
     VOLUME,
 )
-from diegod.database_tools.postgres_settings import LOCALE, server_command, server_settings
+from diegod.database_tools.postgres_roles import apply_roles
+from diegod.database_tools.postgres_settings import (
+    LOCALE,
+    admit_apps,
+    server_command,
+    server_settings,
+)
 from diegod.database_tools.roll_forward import roll_forward
-from diegod.database_tools.sql import identifier, literal, query
+from diegod.database_tools.sql import query
 
 STOP_SIGNAL: int = signal.SIGINT
 PID_FILE = Path(PGDATA, "postmaster.pid")
-#: The comment of the roles that follow the secret. Roles that a user has created remain.
-_MANAGED = "'managed by diegod'"
-#: Rails and Prisma create further databases.
-_OWNER = rf"""
-select 'create role {OWNER_ROLE} createdb in role pg_read_all_stats, pg_signal_backend'
-    where not exists (select from pg_roles where rolname = '{OWNER_ROLE}') \gexec
-grant set on parameter session_replication_role to {OWNER_ROLE};
-select 'create database {DATABASE} owner {OWNER_ROLE}'
-    where not exists (select from pg_database where datname = '{DATABASE}') \gexec
-"""
 
 
 def prepare() -> list[str]:
     leave_members()
     prepare_files()
+    postgres_overrides.replace_altered()
     return server_command(PGDATA, settings(system.memory_limit_mb()))
 
 
@@ -70,7 +68,7 @@ def prepare_files() -> None:
 
 def settings(memory_mb: int) -> dict[str, str]:
     sizes = server_settings(memory_mb, shutil.disk_usage(VOLUME).total >> 20)
-    return sizes | _tls_settings() | wal_queue.SETTINGS
+    return sizes | listed_settings() | _tls_settings() | wal_queue.SETTINGS
 
 
 def _initialize() -> None:
@@ -113,44 +111,10 @@ def accepts_writes() -> bool:
 
 def set_up(passwords: Mapping[str, str]) -> None:
     apply_roles(passwords)
+    create_extensions(listed_extensions())
+    admit_apps()
     Thread(target=wal_queue.limit_shutdown, daemon=True).start()
     archiving.RepositoryJobs().start()
-
-
-def apply_roles(passwords: Mapping[str, str], session: str = "") -> None:
-    """Apply the roles. `session` has statements that precede the changes."""
-    roles = "".join(_role_script(*each) for each in passwords.items())
-    query(session + _OWNER + roles, timeout_s=None)
-    managed = f"select rolname from pg_roles where shobj_description(oid, 'pg_authid') = {_MANAGED}"
-    for role in set(query(f"{managed} and rolcanlogin").splitlines()) - set(passwords):
-        remove_role(role, session)
-
-
-def add_role(role: str, password: str) -> None:
-    query(_role_script(role, password))
-
-
-def _role_script(role: str, password: str) -> str:
-    name = identifier(role)
-    return rf"""
-        begin;
-        select {literal(f"create role {name} in role {OWNER_ROLE}")}
-            where not exists (select from pg_roles where rolname = {literal(role)}) \gexec
-        alter role {name} login password {literal(password)};
-        alter role {name} set role = {OWNER_ROLE};
-        comment on role {name} is {_MANAGED};
-        commit;
-    """
-
-
-def remove_role(role: str, session: str = "") -> None:
-    """Disable a role. It is not dropped, because a grant or policy in any database can name it."""
-    query(rf"""
-        {session}
-        select format('alter role %I nologin password null', rolname)
-            from pg_roles where rolname = {literal(role)} \gexec
-        select pg_terminate_backend(pid) from pg_stat_activity where usename = {literal(role)};
-    """)
 
 
 def _remove_abandoned_import() -> None:
@@ -167,5 +131,10 @@ def _remove_abandoned_import() -> None:
 
 def measure() -> dict[str, Any]:
     _remove_abandoned_import()
+    remove_abandoned_guests()
     sizes = "select sum(pg_database_size(oid)) from pg_database where datdba <> 'postgres'::regrole"
-    return {"data_bytes": int(query(sizes) or 0), "recovery": archiving.measure()}
+    return {
+        "data_bytes": int(query(sizes) or 0),
+        "recovery": archiving.measure(),
+        "unrecorded_settings": " ".join(sorted(postgres_overrides.unrecorded())),
+    }

@@ -1,12 +1,18 @@
 """The configuration of a PostgreSQL server. It is generated at each start, outside the volume.
 
-`ALTER SYSTEM` writes to the volume, and takes precedence.
+`ALTER SYSTEM` writes to the volume, and takes precedence, except over `db update --set`.
 """
 
 from collections.abc import Mapping
 
-from diegod.database_tools.layout import CONSOLE_ROLE, CONSOLE_USER, OWNER_ROLE, RUNTIME
-from diegod.database_tools.sql import literal
+from diegod.database_tools.layout import (
+    CONSOLE_ROLE,
+    CONSOLE_USER,
+    OWNER_ROLE,
+    READERS_ROLE,
+    RUNTIME,
+)
+from diegod.database_tools.sql import literal, query
 from diegod.database_tools.system import write_file
 
 LOCALE = "en_US.UTF-8"
@@ -14,7 +20,7 @@ CONFIG_FILE = f"{RUNTIME}/postgresql.conf"
 ACCESS_FILES = {"hba_file": f"{RUNTIME}/hba.conf", "ident_file": f"{RUNTIME}/ident.conf"}
 #: The superuser cannot connect through the network, and no app can replicate.
 OWN_ACCESS = "local all all peer map=local\nhost all postgres all reject\n"
-APP_ACCESS = f"host all +{OWNER_ROLE} all scram-sha-256\n"
+APP_ACCESS = f"host all +{OWNER_ROLE},+{READERS_ROLE} all scram-sha-256\n"
 _USERS = f"local postgres postgres\nlocal {CONSOLE_USER} {CONSOLE_ROLE}\n"
 
 
@@ -22,7 +28,6 @@ def server_settings(memory_mb: int, disk_mb: int) -> dict[str, str]:
     """Return the server's settings. `disk_mb` is the size of the file system."""
     return {
         "listen_addresses": "*",
-        # Recovery needs at least the value of the server that wrote the WAL, so this is fixed.
         "max_connections": "100",
         "shared_buffers": f"{memory_mb // 4}MB",
         "effective_cache_size": f"{memory_mb * 3 // 4}MB",
@@ -54,8 +59,14 @@ def server_command(directory: str, settings: Mapping[str, str]) -> list[str]:
 
 
 def write_configuration(settings: Mapping[str, str]) -> None:
-    write_file(ACCESS_FILES["hba_file"], OWN_ACCESS + APP_ACCESS)
+    write_file(ACCESS_FILES["hba_file"], OWN_ACCESS)
     write_file(ACCESS_FILES["ident_file"], _USERS)
     complete = {**ACCESS_FILES, "unix_socket_directories": RUNTIME, **settings}
     lines = (f"{name} = {literal(value)}\n" for name, value in complete.items())
-    write_file(CONFIG_FILE, "".join(lines))
+    write_file(CONFIG_FILE, "".join(lines).replace("\\", "\\\\"))
+
+
+def admit_apps() -> None:
+    """Call it after the roles are applied, because restored files can have replaced passwords."""
+    write_file(ACCESS_FILES["hba_file"], OWN_ACCESS + APP_ACCESS)
+    query("select pg_reload_conf()")

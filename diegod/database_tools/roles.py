@@ -5,23 +5,49 @@ after a restore of older files. A client changes the secret first, and then runs
 """
 
 import sys
+from collections.abc import Mapping
+from importlib import import_module
 from pathlib import Path
+from typing import Protocol, cast
 
-from diegod.database_tools.engine import load_engine
-from diegod.database_tools.layout import ROLE_KEY, SECRETS
+from diegod.database_tools.engine import engine_name
+from diegod.database_tools.layout import READER_KEY, ROLE_KEY, SECRETS
 from diegod.database_tools.system import run_main
 
 
+class RolesModule(Protocol):
+    """The modules `postgres_roles` and `valkey_roles` implement it."""
+
+    def set_roles(self, passwords: Mapping[str, str]) -> None:
+        """Create these roles, or change their passwords. Their connections remain open."""
+
+    def remove_role(self, role: str) -> None:
+        """Remove a role and close its connections. The role need not exist."""
+
+    def session_mark(self, passwords: Mapping[str, str]) -> str:
+        """Return a text that separates the present connections from later ones."""
+
+    def end_sessions(self, passwords: Mapping[str, str], mark: str) -> None:
+        """Close the connections of these roles that precede the mark."""
+
+
+def load_roles() -> RolesModule:
+    return cast("RolesModule", import_module(f"{__package__}.{engine_name()}_roles"))
+
+
 def stored_passwords() -> dict[str, str]:
-    files = Path(SECRETS).glob(f"{ROLE_KEY}*")
-    return {each.name.removeprefix(ROLE_KEY): each.read_text("utf-8").strip() for each in files}
+    return {
+        file.name.removeprefix(key): file.read_text("utf-8").strip()
+        for key in (ROLE_KEY, READER_KEY)
+        for file in Path(SECRETS).glob(f"{key}*")
+    }
 
 
 def main(verb: str, role: str) -> None:
     if verb == "add":
-        load_engine().add_role(role, sys.stdin.read())
+        load_roles().set_roles({role: sys.stdin.read()})
     else:
-        load_engine().remove_role(role)
+        load_roles().remove_role(role)
 
 
 if __name__ == "__main__":

@@ -2,12 +2,16 @@
 
 from diegod.database_tools.system import run
 
-#: The owner can set these for its databases. No log or view may show a password.
+#: An operator can set these, and the owner for its databases.
+#: No log or view may show a password.
 _SESSION = (
-    "set search_path = pg_catalog; set role none; set statement_timeout = 0;"
+    "set statement_timeout = 0; set transaction_timeout = 0; set lock_timeout = 0;"
+    "set search_path = pg_catalog; set role none;"
+    "set default_transaction_isolation = 'read committed';"
     "set default_transaction_read_only = off; set standard_conforming_strings = on;"
     "set log_min_error_statement = panic; set log_min_duration_statement = -1;"
-    "set track_activities = off;\n"
+    "set log_statement = none; set log_min_duration_sample = -1;"
+    "set log_transaction_sample_rate = 0; set track_activities = off;\n"
 )
 
 

@@ -2,17 +2,18 @@
 
 import signal
 from collections.abc import Mapping
-from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from diegod.database_tools import system
-from diegod.database_tools.layout import CONSOLE_ROLE, RUNTIME, VALKEY_DIRECTORY, max_memory_mb
+from diegod.database_tools import system, valkey_overrides
+from diegod.database_tools.configuration import listed_settings
+from diegod.database_tools.guests import remove_abandoned_guests
+from diegod.database_tools.layout import RUNTIME, VALKEY_DIRECTORY, max_memory_mb
 from diegod.database_tools.roles import stored_passwords
+from diegod.database_tools.valkey_cli import call
+from diegod.database_tools.valkey_roles import access_rule
 
 STOP_SIGNAL = signal.SIGTERM
-#: Queue libraries list their workers, and check the eviction policy.
-_APP_COMMANDS = "+@all -@admin +client|list +client|unblock +config|get"
 
 
 def prepare() -> list[str]:
@@ -26,19 +27,11 @@ def prepare() -> list[str]:
         "maxmemory-policy noeviction",  # a queue must not lose jobs
         # Valkey replays transactions and scripts as this user, who cannot log in.
         "user default reset off ~* &* +@all",
-        *(f"user {_rule(*each)}" for each in stored_passwords().items()),
+        *(f"user {access_rule(*each)}" for each in stored_passwords().items()),
+        *valkey_overrides.config_lines(listed_settings()),
     )
     system.write_file(f"{RUNTIME}/valkey.conf", "\n".join(lines))
     return ["valkey-server", f"{RUNTIME}/valkey.conf"]
-
-
-def _rule(role: str, password: str) -> str:
-    commands = "+@all" if role == CONSOLE_ROLE else _APP_COMMANDS
-    return f"{role} reset on #{sha256(password.encode()).hexdigest()} ~* &* {commands}"
-
-
-def _call(*words: str) -> str:
-    return system.run("valkey-cli", "-e", "--user", CONSOLE_ROLE, *words)
 
 
 def accepts_writes() -> bool:
@@ -54,28 +47,26 @@ def set_up(passwords: Mapping[str, str]) -> None:
     After a power cut, Valkey 8.1 can leave an unfinished transaction at the end of the old file.
     The next start would discard all later writes as a part of it.
     """
+    valkey_overrides.remember_settings()
     try:
-        _call("BGREWRITEAOF")
+        call("BGREWRITEAOF")
     except system.DatabaseToolError as error:  # the report has it, and reads must still work
         system.log(f"cannot rewrite the append-only file: {error}")
 
 
-def add_role(role: str, password: str) -> None:
-    _call("ACL", "SETUSER", *_rule(role, password).split())
-
-
-def remove_role(role: str) -> None:
-    _call("ACL", "DELUSER", role)
-
-
 def _info() -> dict[str, str]:
-    return dict(line.partition(":")[::2] for line in _call("INFO").splitlines())
+    return dict(line.partition(":")[::2] for line in call("INFO").splitlines())
 
 
 def measure() -> dict[str, Any]:
+    remove_abandoned_guests()
     info = _info()
     if {info["aof_last_write_status"], info["aof_last_bgrewrite_status"]} != {"ok"}:
         raise system.DatabaseToolError("it cannot write its append-only file")
     used, limit = int(info["used_memory"]), int(info["maxmemory"])
     rejects_writes = limit and info["maxmemory_policy"] == "noeviction"
-    return {"data_bytes": used, "memory_percent": 100 * used // limit if rejects_writes else 0}
+    return {
+        "data_bytes": used,
+        "memory_percent": 100 * used // limit if rejects_writes else 0,
+        "unrecorded_settings": " ".join(sorted(valkey_overrides.unrecorded())),
+    }

@@ -4,6 +4,7 @@ from typing import Annotated
 
 import typer
 
+from diegod.cli.db.configuration_flags import DatabaseConfigurationFlags
 from diegod.cli.db.group import NameArgument, app
 from diegod.cli.db.output import print_result
 from diegod.cli.db.repository_flags import DatabaseRepositoryFlags
@@ -18,6 +19,7 @@ async def create(
     name: NameArgument,
     sizes: DatabaseSizeFlags,
     repository: DatabaseRepositoryFlags,
+    configuration: DatabaseConfigurationFlags,
     engine: Annotated[
         str,
         typer.Option(
@@ -53,6 +55,8 @@ async def create(
         cell_id=cell,
         replicas=replicas or 0,
         repository=repository.repository(session.environ),
+        settings=configuration.settings,
+        extensions=configuration.extensions,
     )
     async with session.client() as client:
         database = await create_database(session, client, name, options)

@@ -1,5 +1,6 @@
-"""`diegod db update`: changes a database's sizes, or installs its minor updates."""
+"""`diegod db update`: changes a database's sizes and settings, or installs its minor updates."""
 
+from diegod.cli.db.configuration_flags import DatabaseConfigurationFlags
 from diegod.cli.db.group import NameArgument, app
 from diegod.cli.db.output import print_result
 from diegod.cli.db.repository_flags import DatabaseRepositoryFlags
@@ -14,9 +15,10 @@ async def update(
     name: NameArgument,
     sizes: DatabaseSizeFlags,
     repository: DatabaseRepositoryFlags,
+    configuration: DatabaseConfigurationFlags,
     replicas: ReplicasOption = None,
 ) -> None:
-    """Resize or replicate a database, or install minor updates.
+    """Configure, resize, replicate or patch a database.
 
     Without options, it installs Debian's newest packages of the same major version. Each update
     also installs diegod's own fixes for the server. A change restarts the server, which closes its
@@ -29,6 +31,12 @@ async def update(
         # Give it more memory
         diegod db update shop-db -m 2g
 
+        # Change a setting, and add PostGIS
+        diegod db update shop-db --set max_connections=200 --extension postgis
+
+        # Let a cache evict keys
+        diegod db update shop-cache --set maxmemory-policy=allkeys-lru
+
         # Run it on three machines, with the same URL
         diegod db update shop-db --replicas 3
     """
@@ -40,6 +48,8 @@ async def update(
         size_mb=sizes.size_mb,
         replicas=replicas or 0,
         repository=repository.repository(session.environ),
+        settings=configuration.settings,
+        extensions=configuration.extensions,
     )
     async with session.client() as client:
         await update_database(session, client, name, options)

@@ -58,8 +58,9 @@ def command(joined: Iterable[int] = ()) -> list[str]:
     return ["env", "GOMAXPROCS=2", "etcd", *(f"--{k}={v}" for k, v in options.items())]
 
 
-def _call(path: str, **body: object) -> Any:
-    return peers.request(peers.own_index(), PORT, "POST", f"/v3/{path}", body)
+def _call(path: str, member: int | None = None, **body: object) -> Any:
+    index = peers.own_index() if member is None else member
+    return peers.request(index, PORT, "POST", f"/v3/{path}", body)
 
 
 def _call_other(path: str, **body: object) -> Any:
@@ -123,13 +124,13 @@ def hand_over(targets: Iterable[int]) -> None:
                 _call("maintenance/transfer-leadership", targetID=each["ID"])
 
 
-def read(key: str) -> str:
-    found = _call("kv/range", key=_encoded(key)).get("kvs", [{}])
+def read(key: str, member: int | None = None) -> str:
+    found = _call("kv/range", member, key=_encoded(key)).get("kvs", [{}])
     return b64decode(found[0].get("value", "")).decode()
 
 
-def write(key: str, value: str) -> None:
-    _call("kv/put", key=_encoded(key), value=_encoded(value))
+def write(key: str, value: str, member: int | None = None) -> None:
+    _call("kv/put", member, key=_encoded(key), value=_encoded(value))
 
 
 def _encoded(text: str) -> str:

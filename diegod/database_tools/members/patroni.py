@@ -6,7 +6,8 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from diegod.database_tools import postgres, system
+from diegod.database_tools import postgres, postgres_overrides, system
+from diegod.database_tools.configuration import listed_settings
 from diegod.database_tools.layout import (
     CONVERTING_FILE,
     MEMBER_OVERHEAD_MB,
@@ -15,7 +16,7 @@ from diegod.database_tools.layout import (
     RUNTIME,
     VOLUME,
 )
-from diegod.database_tools.members import etcd, peers
+from diegod.database_tools.members import etcd, peers, shared_settings
 from diegod.database_tools.members.rules import member_name
 from diegod.database_tools.postgres_settings import (
     ACCESS_FILES,
@@ -38,11 +39,6 @@ hostssl replication,postgres {ROLE} all scram-sha-256
 _REWIND_FUNCTIONS = (
     "pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean), pg_read_binary_file(text), "
     "pg_read_binary_file(text, bigint, bigint, boolean)"
-)
-#: Patroni overrides `ALTER SYSTEM` for these, because all members need the same values.
-_SHARED_SETTINGS = (
-    *("max_connections", "max_locks_per_transaction", "max_prepared_transactions"),
-    *("max_worker_processes", "track_commit_timestamp", "wal_level"),
 )
 _COPYING = "python3 -SP -m diegod.database_tools.members.copying"
 
@@ -71,6 +67,7 @@ def write_access(*, admits_apps: bool) -> None:
 def configure(first_store: int) -> None:
     """Configure Patroni. It exits at startup unless the etcd of member `first_store` responds."""
     _configure_postgres()
+    shared_settings.publish(first_store)
     own, pem = peers.own_index(), peers.CERTIFICATE
     order = dict.fromkeys((first_store, own, *peers.other_indexes()))
     stores = [f"{peers.nearest_host(each)}:{etcd.PORT}" for each in order]
@@ -104,7 +101,7 @@ def configure(first_store: int) -> None:
             "pgpass": f"{RUNTIME}/pgpass",
             "use_unix_socket": True,
             "use_unix_socket_repl": True,
-            "parameters": {**ACCESS_FILES, "unix_socket_directories": RUNTIME},
+            "parameters": {**listed_settings(), **ACCESS_FILES, "unix_socket_directories": RUNTIME},
             "authentication": {
                 "superuser": {"username": "postgres"},
                 **dict.fromkeys(("replication", "rewind"), account),
@@ -130,6 +127,11 @@ def _configure_postgres() -> None:
     settings |= dict.fromkeys(("wal_sender_timeout", "wal_receiver_timeout"), "10s")
     settings["wal_retrieve_retry_interval"] = "500ms"
     settings["max_slot_wal_keep_size"] = f"{_retained_wal_mb()}MB"  # for a superuser's slots
+    if listed_settings() and Path(PGDATA, "global/pg_control").exists():
+        # Patroni would retry forever. After an exit, the update is rolled back.
+        postgres_overrides.dry_run(settings, "-C", "shared_memory_size")
+        postgres_overrides.dry_run(settings, "--check")
+    postgres_overrides.replace_altered()
     write_configuration(settings)
     write_access(admits_apps=False)
 
@@ -141,7 +143,7 @@ def _retained_wal_mb() -> int:
 def _first_configuration() -> dict[str, Any]:
     """Return the configuration for an empty store. `patronictl edit-config` changes it later."""
     show = ("postgres", "-D", PGDATA, f"--config-file={CONFIG_FILE}", "-C")
-    parameters = {name: system.run(*show, name).strip() for name in _SHARED_SETTINGS}
+    parameters = {name: system.run(*show, name).strip() for name in shared_settings.NAMES}
     is_converting = Path(CONVERTING_FILE).exists()
     return {
         "ttl": 20,  # Patroni's minimum
@@ -157,6 +159,7 @@ def _first_configuration() -> dict[str, Any]:
         "synchronous_node_count": 2,
         "synchronous_mode_strict": not is_converting,
         CONVERTING: is_converting,
+        shared_settings.MARK: shared_settings.listed(),
         "postgresql": {
             "use_slots": False,
             "parameters": parameters | {"wal_keep_size": f"{_retained_wal_mb()}MB"},

@@ -9,8 +9,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from diegod.database_tools import archiving, postgres, system
-from diegod.database_tools.layout import OWNER_ROLE, PGDATA, PRIMARY_FILE
+from diegod.database_tools import archiving, postgres, postgres_roles, system
+from diegod.database_tools.configuration import listed_extensions
+from diegod.database_tools.extensions import create_extensions
+from diegod.database_tools.guests import held_guests
+from diegod.database_tools.layout import OWNER_ROLE, PGDATA, PRIMARY_FILE, READERS_ROLE
 from diegod.database_tools.members import patroni
 from diegod.database_tools.roles import stored_passwords
 from diegod.database_tools.sql import query
@@ -21,7 +24,8 @@ if TYPE_CHECKING:
 _DISCONNECT_APPS = f"""
     select pg_reload_conf();
     select pg_terminate_backend(pid) from pg_stat_activity where client_addr is not null
-        and pg_has_role(usesysid, '{OWNER_ROLE}', 'member') and pg_is_in_recovery();
+        and pg_is_in_recovery() and (pg_has_role(usesysid, '{OWNER_ROLE}', 'member')
+            or pg_has_role(usesysid, '{READERS_ROLE}', 'member'));
 """
 
 
@@ -51,11 +55,16 @@ class PrimaryDuties:
     def _start(self) -> None:
         if not postgres.accepts_writes():
             return
+        without_standby = "set synchronous_commit = local;"
         if self.has_current_secret:
-            without_standby = "set synchronous_commit = local;"
             query(without_standby + patroni.role_script())
-            postgres.apply_roles(stored_passwords(), without_standby)
+            postgres_roles.apply_roles(stored_passwords(), without_standby)
             self.has_current_secret = False
+        postgres_roles.remove_guests(held_guests(), without_standby)
+        try:
+            create_extensions(listed_extensions(), without_standby)
+        except system.DatabaseToolError as error:  # it must not prevent a failover
+            system.log(f"cannot create the extensions: {error}")
         patroni.write_access(admits_apps=True)
         query("select pg_reload_conf()")
         Path(PRIMARY_FILE).touch()

@@ -1,11 +1,14 @@
 """Creates a database: its secret and record, its volume and its server. Steps can be repeated."""
 
+import shlex
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from diegod.database_tools.layout import MEMBERS, REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import image_cells
+from diegod.deploy.databases.configuration import valid_configuration
 from diegod.deploy.databases.images import engine_image
 from diegod.deploy.databases.member_machines import require_bbs_majority, require_machines
 from diegod.deploy.databases.records import (
@@ -42,7 +45,12 @@ from diegod.specs.databases.parts import database_parts
 from diegod.specs.databases.repositories import LOCAL
 from diegod.status.database_notes import finishing_command
 from diegod.v1.backup_pb2 import BackupDestination
-from diegod.v1.database_pb2 import Database, DatabaseOperation, UpdateDatabaseRequest
+from diegod.v1.database_pb2 import (
+    Database,
+    DatabaseConfiguration,
+    DatabaseOperation,
+    UpdateDatabaseRequest,
+)
 from diegod.world import RandomIds
 
 if TYPE_CHECKING:
@@ -63,7 +71,14 @@ class DatabaseOptions:
     replicas: int = 0
     #: S3, SFTP, or the address "local".
     repository: BackupDestination | None = field(default=None, repr=False)
+    #: They are added to the present ones. An empty value removes a setting.
+    settings: Mapping[str, str] = field(default_factory=dict)
+    extensions: tuple[str, ...] = ()
     is_preview: bool = False
+
+    def with_configuration(self, configuration: DatabaseConfiguration) -> "DatabaseOptions":
+        settings, extensions = dict(configuration.settings), (*configuration.extensions,)
+        return replace(self, settings=settings, extensions=extensions)
 
 
 def new_password() -> str:
@@ -78,6 +93,11 @@ async def create_database(
     found = await or_none(find_database(client, name))
     engine = _chosen_engine(options.engine, found)
     validate_repository(engine, options.repository)
+    record = found.record if found else Database()
+    configuration = valid_configuration(engine, record, options.settings, options.extensions)
+    engine = engine.with_extensions(configuration.extensions)
+    if not (found and found.lrp):
+        options = options.with_configuration(configuration)
     if found and found.lrp is None:
         options = with_recorded(options, found.record)
     has_members = wants_members(engine, found, options.replicas, options.repository)
@@ -193,19 +213,21 @@ async def claim_database(
     """
     is_new = await _create_secret(caller, client, name, engine, options, restore)
     found = await or_none(find_database(client, name))
-    if found is None or found.engine != engine:
+    if found is None or found.engine.data_format != engine.data_format:
         why = f"the secret {secret_name(name)} belongs to something else. Choose another name"
         raise DeployError(Reason.RESOURCE_CONFLICT, why)
     if restore and RESTORING_KEY not in found.secret.keys:
         return found
     if not is_new:
         await store_repository(caller, client, found, options.repository)
+    configuration = DatabaseConfiguration(settings=options.settings, extensions=options.extensions)
     if restore or not found.parts.has_data:
         intent = UpdateDatabaseRequest(
             operation=restore or DatabaseOperation(kind=DatabaseOperation.CREATE),
             memory_mb=options.memory_mb,
             size_mb=options.size_mb,
             replicas=options.replicas,
+            configuration=configuration,
         )
         await update_record(client, found, intent)
     if not found.parts.has_volume:
@@ -214,7 +236,7 @@ async def claim_database(
         await client.volumes.create(
             volume.name, volume.size_mb, cell_id=options.cell_id, domain=volume.domain, cause=_CAUSE
         )
-    return await find_database(client, name)
+    return (await find_database(client, name)).configured(configuration)
 
 
 async def _create_secret(
@@ -270,3 +292,12 @@ def _check_unchanged(found: StoredDatabase, options: DatabaseOptions) -> None:
             fix = move if flag == "--cell" else found.command("db update", flag, str(given))
             why = f"database {found.name} already exists, with {flag} {present}"
             raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. To change that: {fix}")
+    record = found.record
+    flags = [f"--extension={each}" for each in options.extensions if each not in record.extensions]
+    flags += [
+        f"--set={k}={v}" for k, v in options.settings.items() if record.settings.get(k.lower()) != v
+    ]
+    if flags:
+        why = f"database {found.name} already exists, with other settings or extensions"
+        fix = found.command("db update", shlex.join(flags))
+        raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. To change that: {fix}")

@@ -14,6 +14,27 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _FAILOVER_S = 30
+#: The first tools with read-only roles, temporary roles, rotation and settings.
+_TOOLS_VERSION_MIN = 3
+
+
+def has_current_tools(database: StoredDatabase) -> bool:
+    return database.record.tools_version >= _TOOLS_VERSION_MIN
+
+
+def require_current_tools(database: StoredDatabase, what: str) -> None:
+    database.require_lrp()
+    if not has_current_tools(database):
+        why = f"the tools of database {database.name} are too old for {what}"
+        fix = f"First run this, which restarts its server: {database.command('db update')}"
+        raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. {fix}")
+
+
+async def is_running(client: "Client", database: StoredDatabase) -> bool:
+    try:
+        return bool(await running_server(client, database))
+    except DeployError:
+        return False
 
 
 async def running_server(client: "Client", database: StoredDatabase) -> ActualLrp:

@@ -9,7 +9,13 @@ from typing import TYPE_CHECKING
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.databases.names import PREFIX, volume_name
-from diegod.models.databases.records import StoredParts, data_format_of, followed, new_record
+from diegod.models.databases.records import (
+    StoredParts,
+    data_format_of,
+    followed,
+    new_record,
+    set_configuration,
+)
 from diegod.models.databases.servers import is_server
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.did_you_mean import closest
@@ -18,7 +24,13 @@ from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs.databases.engine import DatabaseEngine
 from diegod.specs.databases.engines import engine_of
-from diegod.v1.database_pb2 import Database, DatabaseImage, DatabaseOperation, UpdateDatabaseRequest
+from diegod.v1.database_pb2 import (
+    Database,
+    DatabaseConfiguration,
+    DatabaseImage,
+    DatabaseOperation,
+    UpdateDatabaseRequest,
+)
 from diegod.v1.record_pb2 import DesiredLrp
 from diegod.v1.secret_pb2 import Secret
 from diegod.v1.volume_pb2 import VolumeStatus
@@ -72,7 +84,14 @@ class StoredDatabase:
     def with_server(self, lrp: DesiredLrp | None) -> "StoredDatabase":
         """Return the database with a server that was read later, or with its definition."""
         new, since = replace(self, lrp=lrp), self.secret.since
-        return replace(new, record=followed(self.record, self.parts, new.parts, since, ""))
+        record = followed(self.record, self.parts, new.parts, since, "")
+        return replace(new, record=record, engine=self.engine.with_extensions(record.extensions))
+
+    def configured(self, configuration: DatabaseConfiguration) -> "StoredDatabase":
+        """Return the database with other settings and extensions, for its next server."""
+        record = deepcopy(self.record)
+        set_configuration(record, configuration)
+        return replace(self, record=record, engine=self.engine.with_extensions(record.extensions))
 
     def wanted(self, image: DatabaseImage, memory_mb: int) -> Database:
         """Return a copy of the record with these values."""

@@ -1,8 +1,13 @@
-"""Changes a database's sizes, or installs the newest packages of its major version."""
+"""Changes a database's sizes and settings, or installs the newest packages of its major version."""
 
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
+from diegod.deploy.databases.configuration import (
+    check_settings,
+    finish_configuration,
+    valid_configuration,
+)
 from diegod.deploy.databases.creation import DatabaseOptions
 from diegod.deploy.databases.images import engine_image
 from diegod.deploy.databases.inspection import show_database
@@ -40,42 +45,70 @@ async def update_database(
 ) -> StoredDatabase:
     """Without options, install the newest packages. The server restarts only if it changes."""
     database = await find_database(client, name)
-    server, engine, image = (
-        database.require_lrp().definition,
-        database.engine,
-        database.record.image,
-    )
+    record, engine = database.record, database.engine
+    database.require_lrp()
+    configuration = valid_configuration(engine, record, options.settings, options.extensions)
     if has_members := wants_members(engine, database, options.replicas, options.repository):
-        engine = engine.for_members()
-        memory_mb = member_memory_mb(database.engine, options.memory_mb, database.record.memory_mb)
+        memory_mb = member_memory_mb(engine, options.memory_mb, record.memory_mb)
         await _require_member_machines(client, database, memory_mb)
     else:
         memory_mb = await _checked_memory_mb(client, database, options.memory_mb)
     validate_repository(engine, options.repository)
-    await check_repository(caller, client, options.repository, image.rootfs, database.cell_id)
+    if options.settings or options.memory_mb:
+        await check_settings(client, database, configuration.settings, memory_mb)
+    await check_repository(
+        caller, client, options.repository, record.image.rootfs, database.cell_id
+    )
+    image = await _next_image(caller, client, database, options)
+
+    database = await _store_other_parts(caller, client, database, options)
+    database = database.configured(configuration)
+    if not database.has_members:
+        single_mb = record.memory_mb if has_members else memory_mb  # it can avoid a restart
+        database = await start_server(caller, client, database, database.wanted(image, single_mb))
+    if has_members:
+        if DATABASE_MEMBER_TAG not in database.require_lrp().definition.metric_tags:
+            engine = database.engine.for_members()
+            image = await engine_image(caller, client, database.domain, engine, database.cell_id)
+        database = await start_members(caller, client, database, image, memory_mb)
+    if options.settings or options.extensions:
+        await finish_configuration(client, database)
+    return database
+
+
+async def _store_other_parts(
+    caller: Caller, client: "Client", database: StoredDatabase, options: DatabaseOptions
+) -> StoredDatabase:
+    """Update the record, the volume and the secret."""
     if options.replicas == 1 and database.record.operation.kind == DatabaseOperation.CONVERT:
         await record_operation(client, database, DatabaseOperation.NONE)
     if options.size_mb:
         await client.volumes.update(
             database.volume_name, size_mb=options.size_mb, cause="diegod db update"
         )
-    if options == DatabaseOptions():
-        image = await _newest_image(caller, client, database, engine)
     if database.record.tools_version < TOOLS_VERSION:
-        caller.note(f"{name} gets version {TOOLS_VERSION} of diegod's database tools")
+        caller.note(f"{database.name} gets version {TOOLS_VERSION} of diegod's database tools")
     if options.repository:
         database = await store_repository(caller, client, database, options.repository)
         # The server reads its secret at its start, and a changed variable restarts it.
         variables = database.require_lrp().definition.environment_variables
         variables["DATABASE_SECRET_VERSION"] = str(database.secret.version)
-    if not database.has_members:
-        single_mb = server.memory_mb if has_members else memory_mb  # it can avoid a restart
-        database = await start_server(caller, client, database, database.wanted(image, single_mb))
-    if not has_members:
-        return database
-    if DATABASE_MEMBER_TAG not in server.metric_tags:
-        image = await engine_image(caller, client, database.domain, engine, database.cell_id)
-    return await start_members(caller, client, database, image, memory_mb)
+    return database
+
+
+async def _next_image(
+    caller: Caller, client: "Client", database: StoredDatabase, options: DatabaseOptions
+) -> DatabaseImage:
+    engine = database.engine.with_extensions(options.extensions)
+    needs_packages = engine != database.engine
+    engine = engine.for_members() if database.has_members else engine
+    if needs_packages:  # an earlier build could have older packages than the server
+        return await engine_image(
+            caller, client, database.domain, engine, database.cell_id, fresh=True
+        )
+    if options == DatabaseOptions():
+        return await _newest_image(caller, client, database, engine)
+    return database.record.image
 
 
 async def _require_member_machines(

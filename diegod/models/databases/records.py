@@ -10,11 +10,16 @@ from typing import NamedTuple
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
+from diegod.database_tools.configuration_variables import (
+    EXTENSIONS_VARIABLE,
+    SETTINGS_VARIABLE,
+    parse_settings,
+)
 from diegod.database_tools.layout import MEMBERS, REPOSITORY_KEY, RESTORING_KEY
 from diegod.models.databases import servers
 from diegod.models.databases.names import PREFIX, is_valid_name
 from diegod.models.definitions.features import DATABASE_MEMBERS
-from diegod.v1.database_pb2 import Database, DatabaseImage, DatabaseOperation
+from diegod.v1.database_pb2 import Database, DatabaseConfiguration, DatabaseImage, DatabaseOperation
 from diegod.v1.imported_image_pb2 import ImportedImage
 from diegod.v1.record_pb2 import DesiredLrp, Volume
 from diegod.v1.secret_pb2 import Secret
@@ -101,7 +106,10 @@ def followed(
     elif not parts.has_volume:  # any tools can start on an empty volume
         new.tools_version = 0
     kind = _unfinished(record.operation.kind, before, parts)
-    if kind != record.operation.kind:
+    member_mb = record.operation.memory_mb if record.operation.kind == _Operation.RESTORE else 0
+    if member_mb and parts.server and not parts.has_members:
+        set_operation(new, _Operation(kind=_Operation.CONVERT, memory_mb=member_mb), now, by)
+    elif kind != record.operation.kind:
         set_operation(new, _Operation(kind=kind), now, by)
     return new
 
@@ -114,6 +122,12 @@ def set_operation(record: Database, operation: DatabaseOperation, now: Timestamp
         record.operation.by = by
 
 
+def set_configuration(record: Database, configuration: DatabaseConfiguration) -> None:
+    record.settings.clear()
+    record.settings.update(configuration.settings)
+    record.extensions[:] = configuration.extensions
+
+
 def _follow_server(record: Database, server: DesiredLrp, image: ImportedImage | None) -> None:
     record.memory_mb = server.definition.memory_mb or server.needs.resources.memory_mb
     if not server.HasField("definition"):
@@ -121,6 +135,12 @@ def _follow_server(record: Database, server: DesiredLrp, image: ImportedImage | 
     rootfs, tags = server.definition.rootfs, server.definition.metric_tags
     record.tools_version = servers.tools_version(server.definition)
     record.is_preview = servers.PREVIEW_TAG in tags
+    variables = server.definition.environment_variables
+    configuration = DatabaseConfiguration(
+        settings=parse_settings(variables.get(SETTINGS_VARIABLE, "")),
+        extensions=variables.get(EXTENSIONS_VARIABLE, "").split(),
+    )
+    set_configuration(record, configuration)
     if record.image.rootfs != rootfs:
         record.image.CopyFrom(DatabaseImage(rootfs=rootfs, checked_at=image and image.since))
     record.image.version = tags.get(servers.VERSION_TAG, "")

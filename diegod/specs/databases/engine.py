@@ -4,7 +4,7 @@ Other modules read these fields, and never test an engine's name. The part of an
 its container is a `database_tools.engine.EngineModule`.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
@@ -45,6 +45,13 @@ class DatabaseEngine:
     export_command: tuple[str, ...]  # writes a dump to standard output
     omitted_databases: OmittedDatabases | None = None
 
+    #: Returns why `db update --set` rejects a name with a value, or "".
+    setting_objection: Callable[[str, str], str]
+    memory_settings: tuple[str, ...] = ()  # a restore with less memory omits them
+    extensions: tuple[str, ...] = ()  # those that `--extension` accepts
+    #: The start of some extensions' names, and a package that only their images have.
+    extension_packages: tuple[tuple[str, str], ...] = ()
+
     can_import: bool = False
     #: It archives its writes in a repository, so it has `db restore` and trial restores.
     has_archive: bool = False
@@ -64,6 +71,13 @@ class DatabaseEngine:
         A single server's image omits them, because it is built on small machines.
         """
         return replace(self, packages=(*self.packages, *self.member_packages))
+
+    def with_extensions(self, names: Collection[str]) -> "DatabaseEngine":
+        """Return the engine with the packages that these extensions need."""
+        needed = (
+            x for start, x in self.extension_packages if any(n.startswith(start) for n in names)
+        )
+        return replace(self, packages=tuple(dict.fromkeys((*self.packages, *needed))))
 
     def binding_values(self, host: str, role: str, password: str) -> dict[str, str]:
         """Return every form of the address, because no client can read the password later."""

@@ -16,5 +16,6 @@ def engine_named(text: str) -> DatabaseEngine | None:
 
 
 def engine_of(database: Database) -> DatabaseEngine | None:
-    """Return None for a data format of a later release."""
-    return next((each for each in ENGINES if each.data_format == database.data_format), None)
+    """Return the engine with its extensions' packages, or None for a later release's format."""
+    found = (each for each in ENGINES if each.data_format == database.data_format)
+    return next((each.with_extensions(database.extensions) for each in found), None)

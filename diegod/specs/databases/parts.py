@@ -2,6 +2,11 @@
 
 from typing import NamedTuple
 
+from diegod.database_tools.configuration_variables import (
+    EXTENSIONS_VARIABLE,
+    SETTINGS_VARIABLE,
+    settings_text,
+)
 from diegod.database_tools.layout import MEMBERS
 from diegod.models.databases.names import volume_name
 from diegod.models.databases.servers import PACKAGES_TAG, PREVIEW_TAG, VERSION_TAG
@@ -39,6 +44,13 @@ def database_parts(
     else:
         server = updated_server(present, image.rootfs, memory_mb)
     server.metric_tags.update({VERSION_TAG: image.version, PACKAGES_TAG: image.packages})
+    for variable, text in (
+        (SETTINGS_VARIABLE, settings_text(record.settings)),
+        (EXTENSIONS_VARIABLE, " ".join(record.extensions)),
+    ):
+        server.environment_variables[variable] = text
+        if not text:
+            del server.environment_variables[variable]
     if record.is_preview:
         server.metric_tags[PREVIEW_TAG] = "true"
     if record.replicas == MEMBERS:

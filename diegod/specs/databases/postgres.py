@@ -2,6 +2,7 @@
 
 from diegod.database_tools import layout
 from diegod.database_tools.layout import CONSOLE_ROLE, DATABASE
+from diegod.database_tools.setting_rules import postgres_objection
 from diegod.specs.databases.credentials import (
     JDBC,
     LARAVEL_DRIVER,
@@ -29,6 +30,17 @@ for extension in {_TRUSTED}; do
     echo 'trusted = true' >>"$root/usr/share/postgresql/{_MAJOR}/extension/$extension.control"
 done
 """
+_EXTENSIONS = f"""
+    {_TRUSTED} amcheck autoinc btree_gin btree_gist citext cube dblink dict_int dict_xsyn
+    earthdistance file_fdw fuzzystrmatch hstore insert_username intagg intarray isn lo ltree
+    pageinspect pg_buffercache pg_freespacemap pg_prewarm pg_trgm pg_visibility pg_walinspect
+    pgcrypto pgrowlocks pgstattuple postgres_fdw refint seg sslinfo tablefunc tcn tsm_system_rows
+    tsm_system_time unaccent uuid-ossp xml2 postgis postgis_raster postgis_sfcgal postgis_topology
+    """
+_MEMORY_SETTINGS = """
+    shared_buffers effective_cache_size work_mem maintenance_work_mem autovacuum_work_mem
+    temp_buffers wal_buffers logical_decoding_work_mem
+    """
 #: Only the superuser can read all rows of a table with forced row-level security.
 _PG_DUMP = ("pg_dump", "-Upostgres", "-Fc")
 _OWN_DATABASES = ("postgres", DATABASE, layout.IMPORT_STAGING, layout.IMPORT_REPLACED)
@@ -78,6 +90,10 @@ POSTGRES = DatabaseEngine(
     console=("env", f"PGUSER={CONSOLE_ROLE}", f"PGDATABASE={DATABASE}", "psql"),
     export_command=(*_PG_DUMP, DATABASE),
     omitted_databases=OmittedDatabases(_LIST, _OWN_DATABASES, _PG_DUMP),
+    setting_objection=postgres_objection,
+    memory_settings=tuple(_MEMORY_SETTINGS.split()),
+    extensions=tuple(_EXTENSIONS.split()),
+    extension_packages=(("postgis", f"postgresql-{_MAJOR}-postgis-3"),),
     can_import=True,
     has_archive=True,
     member_packages=("patroni", "python3-etcd", "etcd-server"),

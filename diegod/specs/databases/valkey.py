@@ -1,6 +1,7 @@
 """The engine Valkey."""
 
 from diegod.database_tools.layout import CONSOLE_ROLE, max_memory_mb
+from diegod.database_tools.setting_rules import valkey_objection
 from diegod.specs.databases.credentials import URL_KEY
 from diegod.specs.databases.engine import DatabaseEngine
 
@@ -22,4 +23,5 @@ VALKEY = DatabaseEngine(
     console=_CONSOLE,
     console_password_variable="REDISCLI_AUTH",  # noqa: S106
     export_command=(*_CONSOLE, "--rdb", "-"),
+    setting_objection=valkey_objection,
 )

@@ -53,6 +53,7 @@ class DatabaseService:
             replicas=request.replicas,
             size_mb=request.size_mb,
             same_packages=request.same_packages,
+            configuration=request.configuration if request.HasField("configuration") else None,
         )
         update.DiscardUnknownFields()
         outcome = await self._handle.write(caller, request, Command(update_database=update))
@@ -80,6 +81,9 @@ def _problems(request: api.UpdateDatabaseRequest) -> Iterator[Problem]:
         yield Problem("operation.moment", "must be a time between the years 1970 and 9999")
     if request.replicas not in (0, 1, MEMBERS):
         yield Problem("replicas", f"must be 1 or {MEMBERS}")
+    if request.configuration.ByteSize() > limits.DATABASE_CONFIGURATION_BYTES_MAX:
+        why = f"must have at most {limits.DATABASE_CONFIGURATION_BYTES_MAX} bytes"
+        yield Problem("configuration", why)
     for field, size_mb, size_mb_max in (
         ("memory_mb", request.memory_mb, limits.MEMORY_MB_MAX),
         ("operation.memory_mb", operation.memory_mb, limits.MEMORY_MB_MAX),

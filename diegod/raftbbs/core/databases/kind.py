@@ -1,7 +1,7 @@
 """Declares the record kind of databases. `effects` creates, follows and removes the records."""
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.databases.records import followed, set_operation
+from diegod.models.databases.records import followed, set_configuration, set_operation
 from diegod.models.timestamps import nanoseconds, stamp
 from diegod.raftbbs.core.databases.lookup import database_key, parts_of, stored_database
 from diegod.raftbbs.core.decision import Decision, RecordsKept
@@ -23,6 +23,8 @@ def update(view: View, command: c.UpdateDatabase, context: CommandContext) -> De
     record.replicas = command.replicas or record.replicas
     if command.HasField("operation"):
         set_operation(record, command.operation, now, context.by)
+    if command.HasField("configuration"):
+        set_configuration(record, command.configuration)
     image, newer = record.image, command.same_packages
     checked_ns = min(nanoseconds(newer.checked_at), context.at_ns)
     if newer.packages == image.packages and checked_ns > nanoseconds(image.checked_at):

@@ -1,0 +1,58 @@
+"""Decides which settings an operator can give a server. Pure."""
+
+from fnmatch import fnmatchcase
+
+#: Patterns of names, by the reason for their rejection.
+_POSTGRES_REJECTED = {
+    "it could lose or damage committed data": """
+        fsync full_page_writes synchronous_commit wal_sync_method data_sync_retry
+        zero_damaged_pages ignore_* allow_* session_replication_role debug_* restart_after_crash
+        """,
+    "the archive and its restores depend on it": """
+        archive_* restore_command recovery_* max_prepared_transactions data_directory config_file
+        include include_* external_pid_file
+        """,
+    "replication and failover depend on it": """
+        synchronous_standby_names primary_* hot_standby wal_log_hints wal_keep_size cluster_name
+        max_wal_senders max_replication_slots max_slot_wal_keep_size wal_sender_timeout
+        wal_receiver_* wal_retrieve_retry_interval
+        """,
+    "it controls who can connect, and with which permissions": """
+        listen_addresses port unix_socket_* hba_file ident_file ssl ssl_* password_encryption
+        scram_iterations role session_authorization *reserved_connections lo_compat_privileges
+        dynamic_library_path local_preload_libraries session_preload_libraries
+        pg_stat_statements.track_utility
+        """,
+    "diegod's logs and checks depend on it": """
+        logging_collector log_destination lc_messages track_activities track_counts
+        """,
+}
+_VALKEY_ACCEPTED = """
+    maxmemory maxmemory-* lfu-* active-expire-effort lazyfree-* activedefrag active-defrag-*
+    notify-keyspace-events databases maxclients timeout tcp-keepalive client-*-limit
+    proto-max-bulk-len busy-reply-threshold lua-time-limit hz io-threads loglevel slowlog-*
+    latency-* *-max-listpack-* set-max-intset-entries list-compress-depth stream-node-*
+    auto-aof-rewrite-*
+    """
+
+
+def postgres_objection(name: str, value: str) -> str:
+    """Return why PostgreSQL cannot have this setting, or ""."""
+    name = name.replace("-", "_")  # as PostgreSQL does for its arguments
+    if name == "wal_level" and value.lower() not in ("replica", "logical"):
+        return "the archive needs replica or logical"
+    return next((why for why, names in _POSTGRES_REJECTED.items() if _matches(name, names)), "")
+
+
+def valkey_objection(name: str, value: str) -> str:
+    """Return why Valkey cannot have this setting, or ""."""
+    if _matches(name, _VALKEY_ACCEPTED):
+        return ""
+    return (
+        "it is unknown, or it could void durability or access control. These are accepted: "
+        + ", ".join(_VALKEY_ACCEPTED.split())
+    )
+
+
+def _matches(name: str, patterns: str) -> bool:
+    return any(fnmatchcase(name, each) for each in patterns.split())
