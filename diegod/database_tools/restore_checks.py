@@ -3,14 +3,9 @@
 import json
 
 from diegod.database_tools import system
+from diegod.database_tools.session_options import SUPERUSER_ENV
 from diegod.database_tools.sql import query
 
-#: These override the settings that the owner has stored for its databases.
-_PSQL_OPTIONS = (
-    "PGOPTIONS=-crole=none -csearch_path=pg_catalog -cdefault_transaction_read_only=off "
-    "-cstatement_timeout=0 -ctransaction_timeout=0 -clock_timeout=0 -cidle_session_timeout=0 "
-    "-clocal_preload_libraries="
-)
 #: DROP DATABASE writes this mark, and deletes the files, before it commits.
 _IS_INVALID = "datconnlimit = -2"
 
@@ -33,7 +28,7 @@ def open_databases() -> None:
     read = ("psql", "-XUpostgres", "-c", "select count(*) from pg_class")
     for name in database_names(f"datallowconn and not {_IS_INVALID}"):
         try:
-            system.run("env", _PSQL_OPTIONS, f"PGDATABASE={name}", *read)
+            system.run(*SUPERUSER_ENV, f"PGDATABASE={name}", *read)
         except system.DatabaseToolError as error:
             why = f"cannot open the restored database {name}: {error}"
             raise UnusableDatabaseError(why) from None
@@ -42,4 +37,4 @@ def open_databases() -> None:
 def check_tables() -> None:
     """Read all tables and indexes. Raises DatabaseToolError."""
     check = ("pg_amcheck", "-Upostgres", "--all", "--install-missing")
-    system.run("env", _PSQL_OPTIONS, *check, timeout_s=None)
+    system.run(*SUPERUSER_ENV, *check, timeout_s=None)
