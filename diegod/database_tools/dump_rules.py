@@ -6,8 +6,9 @@ retains its number, so psql's errors refer to the user's file.
 
 import re
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
+from diegod.database_tools.dump_extensions import ExtensionAdapter, InstalledExtension
 from diegod.database_tools.dump_parser import PartKind, ScriptParser, ScriptPart, truncated_error
 from diegod.database_tools.system import DatabaseToolError
 
@@ -44,6 +45,7 @@ _OPTIONAL = _pattern(
     rf" (ONLY )?{_NAME}(\.{_NAME})?"
     r"|SET (?!session_replication_role|client_encoding|standard_conforming|search_path)"
     r"\w+(?=\s*=| TO\b)"
+    rf"|COMMENT ON SCHEMA {_NAME}"
     # Supabase's own objects, and references to them
     r'|CREATE (OR REPLACE )?FUNCTION "?realtime"?\."?list_changes\b"?'
     rf"|ALTER TABLE ONLY \S+ ADD CONSTRAINT {_NAME}"
@@ -55,13 +57,15 @@ _CLEANING = _pattern(
     rf" (ALTER COLUMN {_NAME} )?DROP\b|SELECT pg_catalog\.lo_unlink\("
     r"|CREATE OR REPLACE VIEW \S+ AS SELECT NULL::"
 )
-#: The image lacks these extensions. A dump has rows for their own schemas or tables.
+#: A dump has rows for these extensions' own schemas or tables, which the target can lack.
 _EXTENSION_OBJECTS = {
     "supabase_vault": "vault",
     "pgsodium": "pgsodium",
     "pg_graphql": "graphql",
     "pg_cron": "cron",
-    "postgis": "public.spatial_ref_sys",
+    "postgis": "{schema}.spatial_ref_sys",
+    "postgis_topology": "topology",
+    "postgis_tiger_geocoder": "tiger",
 }
 #: `supabase db dump` has rows for these schemas, but does not create them. pg_dump does.
 _SUPABASE_SCHEMAS = {"auth", "storage", "supabase_functions"}
@@ -78,6 +82,11 @@ _DATABASE_SETTING = _pattern(rf"ALTER DATABASE ({_NAME}) (SET ({_NAME}).*)")
 #: From pg_dump --disable-triggers. It needs a superuser, because it includes the foreign keys.
 _ALL_TRIGGERS = _pattern(rf"ALTER TABLE {_NAME}(?:\.{_NAME})? (?:(DISABLE)|ENABLE) TRIGGER ALL;")
 _TABLE = _pattern(r"CREATE (UNLOGGED )?TABLE\b")
+_SEARCH_PATH = _pattern(r"SET search_path\b|SELECT pg_catalog\.set_config\('search_path', ('')?")
+#: These call the functions of generated columns and constraints, which can omit a schema.
+_CALLS_FUNCTIONS = _pattern(r"COPY\b|INSERT\b|CREATE (UNLOGGED )?TABLE\b.*\sGENERATED ALWAYS AS \(")
+#: With this, the owner could not refresh a view of a table with forced row-level security.
+_NO_ROW_SECURITY = _pattern(r"SET row_security = off;")
 _TRANSACTION = _pattern(r"(BEGIN|START)\b|(?:COMMIT|END|ROLLBACK|ABORT)(?: \w+)?\s*;")
 _ENCODING = _pattern(r"SET client_encoding\b")
 _CONNECT = _pattern(r"""\\c(?:onnect)? (?:-reuse-previous=on "dbname='(.*)'"|("[^"]*"|[^\s;]+))""")
@@ -91,7 +100,15 @@ _BOUNDARY = _pattern(r"-- PostgreSQL database (?:cluster )?dump( complete)?\s*\Z
 class DumpAdapter:
     """Adapts one dump to the database `target`. `only` selects a database of pg_dumpall."""
 
-    def __init__(self, target: str, only: str = "", *, is_utf8: bool = False) -> None:
+    def __init__(
+        self,
+        target: str,
+        only: str = "",
+        installed: Mapping[str, InstalledExtension] | None = None,
+        *,
+        is_utf8: bool = False,
+    ) -> None:
+        self.extensions = ExtensionAdapter(installed or {})
         self.skipped: Counter[str] = Counter()
         self.has_header = False
         self._target, self._only, self._is_utf8 = target.encode(), only, is_utf8
@@ -103,13 +120,18 @@ class DumpAdapter:
         self._settings: list[tuple[str, bytes]] = []
         self._open_dumps = self._transaction_line = 0
         self._has_statements = self._has_created = self._is_supabase = False
+        self._has_empty_path = self._has_replaced_path = False
 
     def adapt(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
         """Adapt the dump. Raises DatabaseToolError; truncation is detected only at the end."""
-        statement = b""
+        statement = after_data = b""
         for part in ScriptParser(chunks):
+            if after_data and part.kind is not PartKind.DATA:
+                yield after_data
+                after_data = b""
             if part.kind is PartKind.STATEMENT:
-                text = statement = self._statement(part)
+                statement, after_data = self.extensions.merging_copy(self._statement(part))
+                text = statement and self._search_path_for(part.text) + statement
             elif part.kind is PartKind.DATA:
                 text = part.text if statement else b""
             elif part.kind is PartKind.COMMAND:
@@ -125,6 +147,7 @@ class DumpAdapter:
         self._check_complete()
         # The settings of pg_dumpall's databases precede the tables, which select the database.
         source = self._only or self._database_with_tables or self._database
+        yield after_data
         yield b"".join(text for database, text in self._settings if source in ("", database))
 
     def _check_complete(self) -> None:
@@ -172,7 +195,18 @@ class DumpAdapter:
             self._check_single_database()
         elif found := _TRANSACTION.match(text):
             self._transaction_line = part.line if found[1] else 0
-        return self._rewritten(text)
+        return self._rewritten(self.extensions.redirected(text))
+
+    def _search_path_for(self, text: bytes) -> bytes:
+        """Return the statement that replaces pg_dump's empty search path, or restores it."""
+        if found := _SEARCH_PATH.match(text):
+            self._has_empty_path, self._has_replaced_path = bool(found[1]), False
+        needs_path = self._has_empty_path and bool(_CALLS_FUNCTIONS.match(text))
+        if needs_path == self._has_replaced_path:
+            return b""
+        self._has_replaced_path = needs_path
+        schemas = ", ".join(("public", *_EXTENSION_SCHEMAS)) if needs_path else "''"
+        return f"SET search_path = {schemas}; ".encode()
 
     def _skip_reason(self, text: bytes) -> str | None:
         for reason, pattern in _SKIPPED.items():
@@ -198,6 +232,8 @@ class DumpAdapter:
             return b"CREATE SCHEMA IF NOT EXISTS %b;" % found[1]
         if found := _ALL_TRIGGERS.match(text):
             return b"SET session_replication_role = %b;" % (b"replica" if found[1] else b"origin")
+        if _NO_ROW_SECURITY.match(text):
+            return b"SET row_security = on;"
         if found := _OPTIONAL.match(text):
             return _optional(text, found[0])
         return text
@@ -221,8 +257,10 @@ class DumpAdapter:
 
     def _extension(self, text: bytes, name: bytes, schema: bytes) -> bytes:
         self._is_supabase |= _unquoted(name) == "supabase_vault"
-        if objects := _EXTENSION_OBJECTS.get(_unquoted(name)):
-            self._skipped_objects.add(objects)
+        self.extensions.request(_unquoted(name), _unquoted(schema))
+        objects = _EXTENSION_OBJECTS.get(_unquoted(name))
+        if objects and _unquoted(name) not in self.extensions.installed:
+            self._skipped_objects.add(objects.format(schema=_unquoted(schema) or "public"))
         if schema and not _unquoted(schema).startswith("pg_"):
             text = b"CREATE SCHEMA IF NOT EXISTS %b; %b" % (schema, text)
         text = _optional(text, b"the extension " + name)

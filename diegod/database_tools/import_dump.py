@@ -7,18 +7,18 @@ at any point therefore changes nothing, even if the dump contains COMMIT.
 import io
 import json
 import os
-import re
 import signal
 import sys
-from collections import deque
 from collections.abc import Iterator
 from contextlib import closing
 from functools import partial
 from pathlib import Path
 
 from diegod.database_tools import system
+from diegod.database_tools.dump_extensions import INSTALLED_QUERY, InstalledExtension
 from diegod.database_tools.dump_formats import sql_of
 from diegod.database_tools.dump_hints import DumpHints
+from diegod.database_tools.dump_repairs import PsqlErrors
 from diegod.database_tools.dump_rules import SKIPPED_MARK, DumpAdapter
 from diegod.database_tools.layout import (
     DATABASE,
@@ -35,29 +35,29 @@ from diegod.database_tools.pipes import (
     pipe_through,
     read_frames,
 )
+from diegod.database_tools.session_options import pg_options
 from diegod.database_tools.system import DatabaseToolError
 
 #: Exit statuses. After both, the database is certainly unchanged.
 HAS_TABLES, LOAD_FAILED = 3, 4
 #: Has the number of tables and the counts of skipped statements. Warnings go to standard output.
 RESULT_FILE = f"{RUNTIME}/import.json"
+#: For the repairs: the command `db update NAME`, and the extensions that it accepts.
+UPDATE_VARIABLE, ACCEPTED_VARIABLE = "UPDATE_COMMAND", "ACCEPTED_EXTENSIONS"
 
 #: The cell stops the task of a lost client after 15 s.
 _LOCK_TIMEOUT_S = 40
 _SWAP_ATTEMPTS = 3
-_ERROR_LINES_MAX = 8
-_OPTIONS = (
-    "client_min_messages=error",
-    "statement_timeout=0",
-    "lock_timeout=0",
-    "transaction_timeout=0",
-    "idle_session_timeout=0",
-    "idle_in_transaction_session_timeout=0",
-    "client_connection_check_interval=1s",
+_OPTIONS = pg_options(
+    *("client_min_messages=error", "client_connection_check_interval=1s"),
+    *("array_nulls=on", "transform_null_equals=off"),  # a dump does not set these
 )
 _TABLE_COUNT = """
 select count(*) from pg_class where relkind in ('r', 'p', 'm') and relpersistence <> 't'
-    and relnamespace not in ('pg_catalog'::regnamespace, 'information_schema'::regnamespace)"""
+    and relnamespace not in ('pg_catalog'::regnamespace, 'information_schema'::regnamespace)
+    and oid not in (select objid from pg_depend where classid = pg_class.tableoid and deptype = 'e')
+"""
+_SUPERUSER_EXTENSIONS = "select extname from pg_extension where extowner = 'postgres'::regrole"
 _OTHER_CLIENTS = """pg_stat_activity where datname = current_database()
     and backend_type = 'client backend' and pid <> pg_backend_pid()"""
 _DISCONNECT_CLIENTS = f"""
@@ -65,7 +65,8 @@ set statement_timeout = '30s';
 do $$ begin
     while not exists (
         select from pg_locks join pg_database d on objid = d.oid and classid = d.tableoid
-        where datname = current_database() and mode = 'AccessExclusiveLock' and granted
+        where datname = current_database() and granted
+            and mode in ('AccessExclusiveLock', 'ShareLock')
     ) loop perform pg_sleep(0.01); end loop;
     loop
         perform pg_terminate_backend(pid) from {_OTHER_CLIENTS};
@@ -80,16 +81,16 @@ _DROP_LEFTOVERS = ";".join(
 
 def main(only: str = "") -> int:
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
-    os.environ["PGOPTIONS"] = " ".join(f"-c{each}" for each in _OPTIONS)
+    os.environ["PGOPTIONS"] = _OPTIONS
     with closing(PsqlSession("postgres")) as control:
         _lock(control)
         control.query(_DROP_LEFTOVERS)
-        if _count_tables(DATABASE):
+        if int(_query(DATABASE, _TABLE_COUNT)):
             return HAS_TABLES
         try:
-            control.query(f"create database {IMPORT_STAGING}")
             hints = DumpHints(int(control.query("show server_version_num")) // 10_000)
             try:
+                _create_staging(control)
                 _fill_staging(only, hints)
             except DatabaseToolError as error:
                 system.log(str(error))
@@ -119,21 +120,46 @@ def _lock(control: PsqlSession) -> None:
     raise DatabaseToolError("another import into this database is in progress. See diegod task ls")
 
 
-def _count_tables(database: str) -> int:
+def _query(database: str, script: str) -> str:
     with closing(PsqlSession(database)) as session:
-        return int(session.query(_TABLE_COUNT))
+        return session.query(script)
+
+
+def _create_staging(control: PsqlSession) -> None:
+    """Copy the database. Without tables, it can still have extensions, functions and settings."""
+    control.query(f"create database {IMPORT_STAGING}")
+    selection: tuple[str, ...] = ()
+    if {*_query(DATABASE, _SUPERUSER_EXTENSIONS).splitlines()} - {*_installed_extensions()}:
+        # The owner cannot create these. It can copy the database's files while that has no clients.
+        control.query(f"drop database {IMPORT_STAGING} with (force)")
+        with closing(PsqlSession(DATABASE)) as inspector:
+            inspector.query("select")
+            control.send(f"create database {IMPORT_STAGING} template {DATABASE}")
+            inspector.query(_DISCONNECT_CLIENTS)
+        control.receive()
+        selection = ("--schema-only", "--exclude-schema=*")  # the settings remain to be copied
+    existing = pipe_through(iter(()), "pg_dump", "--create", *selection, DATABASE)
+    adapter = DumpAdapter(IMPORT_STAGING, "", _installed_extensions())
+    if errors := _load(adapter.adapt(existing), has_line_numbers=False):
+        raise DatabaseToolError("copying the existing objects: " + "\n".join(errors.lines))
+
+
+def _installed_extensions() -> dict[str, InstalledExtension]:
+    found = json.loads(_query(IMPORT_STAGING, INSTALLED_QUERY) or "{}")
+    return {name: InstalledExtension(*fields) for name, fields in found.items()}
 
 
 def _fill_staging(only: str, hints: DumpHints) -> None:
     found, sql = sql_of(read_frames(0), _warn)
-    # A database without tables can still have extensions, functions and settings.
-    existing = pipe_through(iter(()), "pg_dump", "--create", DATABASE)
-    _load(DumpAdapter(IMPORT_STAGING).adapt(existing), "copying the existing objects: ")
-    adapter = DumpAdapter(IMPORT_STAGING, only, is_utf8=found == "utf-16")
-    try:
-        _load(adapter.adapt(hints.observe(sql)), "" if found == "archive" else r"line \1: ")
-    except _StatementError as error:
-        raise DatabaseToolError("\n".join((str(error), *hints.lines()))) from None
+    adapter = DumpAdapter(IMPORT_STAGING, only, _installed_extensions(), is_utf8=found == "utf-16")
+    if errors := _load(adapter.adapt(hints.observe(sql)), has_line_numbers=found != "archive"):
+        repairs = _repairs(errors, {*adapter.extensions.requested})
+        raise DatabaseToolError("\n".join((*errors.lines, *hints.lines(), *repairs)))
+    for name, schema in adapter.extensions.moved().items():
+        _warn(
+            f"the extension {name} is in the schema {schema}, not "
+            f"{adapter.extensions.requested[name]}. Change the queries that name its schema"
+        )
     if not adapter.has_header:
         _warn("the file lacks pg_dump's comments, so its completeness cannot be verified")
     with closing(PsqlSession(IMPORT_STAGING)) as session:
@@ -146,26 +172,36 @@ def _fill_staging(only: str, hints: DumpHints) -> None:
     Path(RESULT_FILE).write_text(json.dumps(result), "utf-8")
 
 
-class _StatementError(DatabaseToolError):
-    """psql has failed, although the dump was readable."""
+def _repairs(errors: PsqlErrors, requested: set[str]) -> list[str]:
+    try:
+        missing = requested - {*_installed_extensions()}
+        locks = int(_query(IMPORT_STAGING, "show max_locks_per_transaction"))
+    except DatabaseToolError:  # the server has failed, which the errors show
+        return []
+    accepted = sorted(missing.intersection(os.environ[ACCEPTED_VARIABLE].split()))
+    return [*errors.repairs(os.environ[UPDATE_VARIABLE], accepted, locks)]
 
 
-def _load(sql: Iterator[bytes], place: str) -> None:
-    """Run a script. `place` starts an error message, with \\1 for the line number."""
+def _load(sql: Iterator[bytes], *, has_line_numbers: bool) -> PsqlErrors | None:
+    """Run a script. Return the errors if psql has failed, although the script was readable."""
     # The commit of the swap flushes all earlier commits. \restrict disables psql's commands.
     setup = ("-cset synchronous_commit = off", f"-c\\restrict {os.urandom(16).hex()}")
-    psql = ("psql", "-Xqw", "-vON_ERROR_STOP=1", "-o/dev/null", *setup, "-f-", IMPORT_STAGING)
-    output = io.BufferedReader(ChunkReader(pipe_through(sql, *psql, merges_errors=True)))
-    errors: deque[str] = deque(maxlen=_ERROR_LINES_MAX)
+    psql = ("psql", "-Xqw", "-vON_ERROR_STOP=1", "-vVERBOSITY=verbose", "-o/dev/null", *setup)
+    chunks = pipe_through(sql, *psql, "-f-", IMPORT_STAGING, merges_errors=True)
+    output = io.BufferedReader(ChunkReader(chunks))
+    errors = PsqlErrors(has_line_numbers=has_line_numbers)
     try:
         for raw in iter(partial(output.readline, CHUNK_BYTES), b""):
             line = raw[:500].decode(errors="replace").rstrip()
             if skipped := line.partition(SKIPPED_MARK)[2]:
                 _warn(f"skipped {skipped}")
             else:
-                errors.append(re.sub(r"^psql:<stdin>:(\d+): ", place, line))
+                errors.add(line)
     except ProcessFailedError as error:
-        raise _StatementError("\n".join(errors) or str(error)) from None
+        if not errors.lines:
+            errors.add(str(error))
+        return errors
+    return None
 
 
 def _swap_with_retries() -> bool:

@@ -2,15 +2,17 @@
 
 import shutil
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from diegod.builders.git_image import RUNNER_PACKAGES
 from diegod.specs.databases.engines import ENGINES
 from tests.push.cache import CACHE, run_once
-from tests.push.image_parts import bootstrap
+from tests.push.image_parts import INDEX_URL, bootstrap
 from tests.push.packages import PACKAGES, write_apt_index
 
 BASE_IMAGE = "debian:13-slim"
 RELEASE = "trixie"
+_POSTGIS_INDEX = f"{RELEASE}-postgis"
 
 
 def debian_13() -> Path:
@@ -20,13 +22,27 @@ def debian_13() -> Path:
     return CACHE / RELEASE
 
 
+def postgis_source() -> str:
+    """Return an apt source with PostGIS. It is large, so only the tests that use it download it."""
+    run_once(_download_postgis, "postgresql-17-postgis-3", "postgresql-17-postgis-3-scripts")
+    return f"deb [trusted=yes] {INDEX_URL}/{_POSTGIS_INDEX} ./\n"
+
+
 def _download(*packages: str) -> None:
-    index = PACKAGES / RELEASE
+    _fill_index(PACKAGES / RELEASE, CACHE / RELEASE, packages)
+
+
+def _download_postgis(*packages: str) -> None:
+    with TemporaryDirectory(dir=CACHE) as scratch:
+        _fill_index(PACKAGES / _POSTGIS_INDEX, Path(scratch, "root"), packages)
+
+
+def _fill_index(index: Path, root: Path, packages: tuple[str, ...]) -> None:
     shutil.rmtree(index, ignore_errors=True)
     (index / "partial").mkdir(parents=True)
     download = (
         "APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get install --yes --download-only "
         f"-o APT::Sandbox::User=root -o Dir::Cache::archives='{index}' {' '.join(packages)}"
     )
-    bootstrap(CACHE / RELEASE, RELEASE, RELEASE, f"--customize-hook={download}")
+    bootstrap(root, RELEASE, RELEASE, f"--customize-hook={download}")
     write_apt_index(index)

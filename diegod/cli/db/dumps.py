@@ -24,7 +24,9 @@ async def import_(
     new_name: Annotated[
         str,
         typer.Option(
-            "--as", metavar="NEW", help="Import into a new database with the sizes of NAME."
+            "--as",
+            metavar="NEW",
+            help="Import into a new database with the sizes, settings and extensions of NAME.",
         ),
     ] = "",
     only: Annotated[

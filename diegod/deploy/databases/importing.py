@@ -9,7 +9,13 @@ from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
-from diegod.database_tools.import_dump import HAS_TABLES, LOAD_FAILED, RESULT_FILE
+from diegod.database_tools.import_dump import (
+    ACCEPTED_VARIABLE,
+    HAS_TABLES,
+    LOAD_FAILED,
+    RESULT_FILE,
+    UPDATE_VARIABLE,
+)
 from diegod.database_tools.layout import CONSOLE_ROLE, REPOSITORY_KEY
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task, image_cells
@@ -64,8 +70,9 @@ async def import_dump(
     new_name: str = "",
     only: str = "",
 ) -> ImportResult:
-    """Import into `name`, or into `new_name`, which is created with the same sizes if necessary.
+    """Import into `name`, or into `new_name`, which is created if necessary.
 
+    That gets the same sizes, settings and extensions.
     `only` selects a database in the output of pg_dumpall.
     """
     original = database = _require_import(await find_database(client, name))
@@ -74,7 +81,13 @@ async def import_dump(
         if new_name:
             database, is_new = await _find_or_create(caller, client, original, new_name)
         run = _ImportRun(caller, client, upload)
-        task = await run.finish(await _import_task(client, database, only))
+        definition = await _import_task(client, database, only)
+        # A new database is removed after a failure, and the next one copies the original again.
+        update = (original if is_new else database).command("db update")
+        definition.environment_variables.update(
+            {UPDATE_VARIABLE: update, ACCEPTED_VARIABLE: " ".join(database.engine.extensions)}
+        )
+        task = await run.finish(definition)
     if not task.failed:
         result = ImportResult(database.name, warnings=(*run.warnings,), **json.loads(task.result))
         if counts := ", ".join(f"{topic} ({n})" for topic, n in result.skipped.items()):
@@ -121,8 +134,12 @@ async def _find_or_create(
         found.require_lrp()  # an import must not start a removed database
     options = DatabaseOptions()
     if not (found and found.lrp):
+        record = original.record
         options = DatabaseOptions(
-            memory_mb=original.record.memory_mb, size_mb=original.record.size_mb
+            memory_mb=record.memory_mb,
+            size_mb=record.size_mb,
+            settings=dict(record.settings),
+            extensions=(*record.extensions,),
         )
     try:
         return await create_database(caller, client, name, options), found is None
