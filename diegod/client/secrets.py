@@ -24,12 +24,15 @@ class Secrets:
         domain: str = "",
         removed_keys: Sequence[str] = (),
         expected_version: int | None = None,
+        copied_from: str = "",
+        copied_keys: Sequence[str] = (),
         cause: str = "",
     ) -> secret_pb2.SetSecretReply:
         """Store a new version of a secret, and return the result.
 
         Keys that appear in neither `values` nor `removed_keys` keep their values. From cluster
         format 6, another version than `expected_version` is a conflict; 0 means a new secret.
+        From format 7, `copied_keys` get their values from the domain's secret `copied_from`.
         """
         request = secret_pb2.SetSecretRequest(
             request_id=self._ids.new_id(),
@@ -38,6 +41,8 @@ class Secrets:
             values=values,
             removed_keys=removed_keys,
             expected_version=expected_version,
+            copied_from=copied_from,
+            copied_keys=copied_keys,
             cause=cause,
         )
         return await SecretApi.SET.call(self._cluster, request, self._timeout_s)

@@ -127,7 +127,7 @@ class SyncProcess(_Blocking[AsyncProcess]):
 
 
 class SyncForward(_Blocking[AsyncForward]):
-    """A local port that is forwarded to a port of a sandbox."""
+    """A local port that is forwarded to a sandbox or a database."""
 
     def __init__(self, inner: AsyncForward) -> None:
         super().__init__(inner)
@@ -197,6 +197,9 @@ class SyncCluster(_Blocking[AsyncCluster]):
     db_list = _blocking(AsyncCluster.db_list)
     db_show = _blocking(AsyncCluster.db_show)
     db_bind = _blocking(AsyncCluster.db_bind)
+    db_move_bindings = _blocking(AsyncCluster.db_move_bindings)
+    db_rotate = _blocking(AsyncCluster.db_rotate)
+    db_connect = _converted(AsyncCluster.db_connect, SyncForward)
     db_unbind = _blocking(AsyncCluster.db_unbind)
     db_shell = _blocking(AsyncCluster.db_shell)
     db_import = _blocking(AsyncCluster.db_import)

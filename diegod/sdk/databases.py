@@ -2,12 +2,18 @@
 
 import asyncio
 import os
+from collections.abc import Collection, Mapping
+from contextlib import AsyncExitStack
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import BinaryIO, TypedDict, Unpack
 
 from diegod.database_tools.layout import CONSOLE_USER
-from diegod.deploy.apps.database_bindings import bind_database, unbind_database
+from diegod.deploy.apps.database_bindings import BindOptions
+from diegod.deploy.bindings.moving import move_bindings
+from diegod.deploy.bindings.rotation import rotate_passwords
+from diegod.deploy.bindings.targets import bind_database, unbind_database
+from diegod.deploy.databases.connections import GuestAccess
 from diegod.deploy.databases.creation import DatabaseOptions, create_database
 from diegod.deploy.databases.exporting import export_dump
 from diegod.deploy.databases.importing import ImportResult, import_dump
@@ -25,6 +31,8 @@ from diegod.sdk.connection import ProgramCaller
 from diegod.sdk.definitions import megabytes
 from diegod.sdk.deployments import File
 from diegod.sdk.errors import CommandFailedError
+from diegod.sdk.forwards import AsyncForward
+from diegod.sdk.opening import opening
 from diegod.sdk.results import CommandResult, OutputCollector
 from diegod.sdk.sandbox import feed_input
 from diegod.v1.backup_pb2 import BackupDestination
@@ -36,6 +44,8 @@ class DatabaseSettings(TypedDict, total=False):
     memory: int | str
     size: int | str  # of the volume
     repository: BackupDestination  # S3 or SFTP, or the address "local"
+    settings: Mapping[str, str | int | float]  # of the server. "" restores a default
+    extensions: Collection[str]  # for the superuser to create
 
 
 class DatabaseMethods:
@@ -67,17 +77,46 @@ class DatabaseMethods:
         return await show_database(self._caller.connected, name)
 
     async def db_bind(
-        self, name: str, app: str, *, variable: str = "", replace: bool = False
+        self,
+        name: str,
+        app: str,
+        *,
+        variable: str = "",
+        replace: bool = False,
+        read_only: bool = False,
     ) -> None:
-        """Give an app a role and a URL, in a new release. `replace` allows a variable in use."""
+        """Give an app, a service or "task:NAME" a role and a URL.
+
+        `replace` allows a variable in use.
+        """
+        options = BindOptions(variable=variable, replace=replace, is_read_only=read_only)
         with self._caller.deploying() as caller:
-            await bind_database(
-                caller, caller.connected, name, app, variable=variable, replace=replace
-            )
+            await bind_database(caller, caller.connected, name, app, options)
+
+    async def db_move_bindings(self, old_name: str, new_name: str) -> list[str]:
+        """Move all bindings to another database. Return the names of their workloads."""
+        with self._caller.deploying() as caller:
+            return await move_bindings(caller, caller.connected, old_name, new_name, BindOptions())
 
     async def db_unbind(self, name: str, app: str) -> None:
-        """Remove the URL from an app, in a new release, and disable its role."""
+        """Remove the URL from an app or another workload, and disable its role."""
         await unbind_database(self._caller, self._caller.connected, name, app)
+
+    async def db_rotate(self, name: str, only: str = "") -> None:
+        """Replace all passwords, or only those of one workload, and end the old sessions."""
+        await rotate_passwords(self._caller, self._caller.connected, name, only)
+
+    @opening
+    async def db_connect(self, name: str, *, read_only: bool = False) -> AsyncForward:
+        """Forward a local port to a database. The `url` has a role that exists until `close`."""
+        caller = self._caller
+        database = await find_database(caller.connected, name)
+        access = GuestAccess(caller, caller.connected, database, is_read_only=read_only)
+        async with AsyncExitStack() as role:
+            await role.enter_async_context(access.opened())
+            forward = AsyncForward(caller, access.forwarder, database.engine.port, 0, role)
+        forward.url = access.url(f"{forward.host}:{forward.port}")
+        return forward
 
     async def db_shell(
         self, name: str, *arguments: str, stdin: bytes | str | BinaryIO = b"", check: bool = False
@@ -124,18 +163,22 @@ class DatabaseMethods:
         *,
         to: datetime | timedelta | None = None,
         cell: str = "",
+        replacement: bool = False,
         **settings: Unpack[DatabaseSettings],
     ) -> DatabaseSummary:
         """Restore to a point in time, as a new database.
 
-        The target is a time, a duration before now, or by default the newest state.
+        The target is a time, a duration before now, or by default the newest state. A `replacement`
+        gets the replicas of the source, and a new archive in its repository.
         """
         caller, options = self._caller, _options("", cell, 0, **settings)
         if isinstance(to, timedelta):
             to = datetime.fromtimestamp(caller.clock.wall(), UTC) - to
         if to is not None and getattr(to, "tzinfo", None) is None:
             raise ValueError("to must be a datetime with a time zone, or a timedelta")
-        await restore_database(caller, caller.connected, name, new_name, to, options)
+        await restore_database(
+            caller, caller.connected, name, new_name, to, options, is_replacement=replacement
+        )
         return await self.db_show(new_name)
 
     async def db_update(
@@ -166,7 +209,11 @@ def _options(
     memory: int | str | None = None,
     size: int | str | None = None,
     repository: BackupDestination | None = None,
+    settings: Mapping[str, str | int | float] | None = None,
+    extensions: Collection[str] = (),
 ) -> DatabaseOptions:
+    if isinstance(extensions, str):
+        raise TypeError(f"extensions must be a list, such as [{extensions!r}]")
     return DatabaseOptions(
         engine=engine,
         cell_id=cell_id,
@@ -174,6 +221,8 @@ def _options(
         memory_mb=0 if memory is None else megabytes("memory", memory),
         size_mb=0 if size is None else megabytes("size", size),
         repository=repository,
+        settings={name: str(value) for name, value in (settings or {}).items()},
+        extensions=(*extensions,),
     )
 
 

@@ -22,6 +22,7 @@ OPERATION_NOUNS = {
     "recover": "recovery",
     "remove": "removal",
     "delete": "deletion",
+    "rotate": "rotation",
 }
 
 
@@ -71,12 +72,15 @@ def finishing_command(database: Database) -> str:
             source = Database(name=operation.source or "SOURCE", domain=database.domain)
             moment = f"{operation.moment.ToDatetime(UTC):%Y-%m-%dT%H:%M:%S.%f}Z"
             target = ("--to", moment) if operation.HasField("moment") else ()
-            return database_command(source, "db restore", *target, "--as", database.name)
+            flags = (*target, "--as", database.name, *["--replacement"] * operation.is_replacement)
+            return database_command(source, "db restore", *flags)
         case _Operation.CONVERT:
             memory = ("-m", str(operation.memory_mb)) if operation.memory_mb else ()
             return database_command(database, "db update", "--replicas", str(MEMBERS), *memory)
         case _Operation.RECOVER:
             return database_command(database, "db recover")
+        case _Operation.ROTATE:
+            return database_command(database, "db rotate")
         case _Operation.REMOVE:
             return database_command(database, "db rm")
         case _Operation.DELETE:

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 import diegod.sdk
+from tests.databases.desktop import query
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
@@ -35,12 +36,22 @@ def test_the_sdk_manages_a_database_from_creation_to_removal(db, sdk, tmp_path):
     sql("shop", "drop table t")
     with pytest.raises(ValueError, match="time zone"):
         sdk.db_restore("shop", "shop-2", to=before.replace(tzinfo=None))
-    sdk.db_restore("shop", "shop-2", to=before)
+    sdk.db_restore("shop", "shop-2", to=before, replacement=True)
     assert sql("shop-2", "select sum(n) from t") == "1000000\n"
-    sdk.db_bind("shop-2", "sdk-site", replace=True)
+    sdk.db_bind("shop", "sdk-site", replace=True, read_only=True)
+    assert sdk.db_move_bindings("shop", "shop-2") == ["sdk-site"]
+    sdk.db_rotate("shop-2", "sdk-site")
+    with sdk.db_connect("shop-2", read_only=True) as forward:
+        assert query(forward.url, "select sum(n) from t") == "1000000"
+    assert (
+        sql("shop-2", "select rolname from pg_roles where rolname like 'read%'")
+        == "read_sdk-site\n"
+    )
     assert {each.name: each.apps for each in sdk.db_list()} == {"shop": (), "shop-2": ("sdk-site",)}
 
-    assert sdk.db_update("shop-2", memory=300).memory_mb == 300
+    changes = {"settings": {"max_connections": 120}, "extensions": ["earthdistance"]}
+    assert sdk.db_update("shop-2", memory=300, **changes).memory_mb == 300
+    assert sql("shop-2", "select current_setting('max_connections'), earth()") == "120|6378168\n"
     with pytest.raises(diegod.sdk.DeployError, match="sdk-site"):
         sdk.db_remove("shop-2")
     sdk.db_unbind("shop-2", "sdk-site")

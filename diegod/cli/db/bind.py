@@ -1,24 +1,34 @@
-"""`diegod db bind` and `diegod db unbind`: add and remove an app's access to a database."""
+"""`diegod db bind` and `diegod db unbind`: add and remove a workload's access to a database."""
 
 from typing import Annotated
 
 import typer
 
 from diegod.cli.apps.config_flags import Allow5xxOption, SkipReleaseOption
-from diegod.cli.apps.group import AppArgument
 from diegod.cli.apps.result import print_result
-from diegod.cli.db.group import NameArgument, app
+from diegod.cli.db.group import NameArgument, ReadOnlyOption, app
+from diegod.cli.db.output import print_result as print_database
+from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.naming import app_name
+
+TargetArgument = Annotated[
+    str,
+    typer.Argument(
+        metavar="[APP]",
+        help="An app, an LRP, a Compose service or a schedule; or lrp:NAME or task:NAME, which "
+        "need not exist yet (default: the app of the current directory).",
+    ),
+]
 
 
 @verb(app, "bind", finds_names=True)
 async def bind(
     session: Session,
     name: NameArgument,
-    target: AppArgument = "",
+    target: TargetArgument = "",
     variable: Annotated[
         str,
         typer.Option(
@@ -31,38 +41,53 @@ async def bind(
         bool,
         typer.Option("--replace", help="Replace the variable's present value, secret or binding."),
     ] = False,
+    read_only: ReadOnlyOption = False,
+    old: Annotated[
+        str, typer.Option("--from", metavar="OLD", help="Move all bindings of the database OLD.")
+    ] = "",
     no_release_command: SkipReleaseOption = False,
     allow_5xx: Allow5xxOption = False,
 ) -> None:
-    """Give an app access to a database.
+    """Give an app, service or task access to a database.
 
-    The app gets its own role, and a release with the database's URL. The release command runs
+    It gets its own role, and is restarted with the database's URL. An app's release command runs
     first. For a new app, use `diegod push --db NAME`.
 
     Examples:
         # Set DATABASE_URL
         diegod db bind shop-db shop
 
-        # Switch to a restored database
-        diegod db bind shop-db-2 shop --replace
+        # Switch all workloads to a restored database
+        diegod db bind shop-db-2 --from shop-db
 
         # Add a second database
         diegod db bind reports shop --as REPORTS_URL
-    """
-    from diegod.deploy.apps.database_bindings import bind_database
 
+        # Let a task read the data
+        diegod db bind shop-db task:report --read-only
+    """
+    from diegod.deploy.apps.database_bindings import BindOptions
+    from diegod.deploy.bindings.moving import move_bindings
+    from diegod.deploy.bindings.targets import bind_database
+
+    if old and (target or variable or read_only):
+        why = "--from moves all bindings as they are, so it accepts no APP, --as or --read-only"
+        raise CliError(f"{why}. To move one: diegod db bind {name} APP --replace", USAGE)
+    options = BindOptions(
+        variable=variable,
+        is_read_only=read_only,
+        replace=replace,
+        with_release_command=not no_release_command,
+        allow_5xx=allow_5xx,
+    )
     async with session.client() as client:
         with cancelled_by_sigterm():
-            result = await bind_database(
-                session,
-                client,
-                name,
-                app_name(target),
-                variable=variable,
-                replace=replace,
-                with_release_command=not no_release_command,
-                allow_5xx=allow_5xx,
-            )
+            if old:
+                moved = ", ".join(await move_bindings(session, client, old, name, options))
+                session.say(f"moved to {name}: {moved}" if moved else f"{old} has no bindings")
+                await print_database(session, client, name)
+                return
+            result = await bind_database(session, client, name, app_name(target), options)
     if result is not None:
         print_result(session, result)
 
@@ -71,16 +96,16 @@ async def bind(
 async def unbind(
     session: Session,
     name: NameArgument,
-    target: AppArgument = "",
+    target: TargetArgument = "",
     allow_5xx: Allow5xxOption = False,
 ) -> None:
-    """Remove an app's access to a database.
+    """Remove a workload's access to a database.
 
-    The app gets a release without the database's variables, and its role is then disabled. The
-    data remains. Also remove the database from `services` in manifest.yml, or the next push binds
-    it again.
+    It is restarted without the database's variables, and its role is then disabled. The data
+    remains. For an app, also remove the database from `services` in manifest.yml, or the next
+    push binds it again.
     """
-    from diegod.deploy.apps.database_bindings import unbind_database
+    from diegod.deploy.bindings.targets import unbind_database
 
     async with session.client() as client:
         with cancelled_by_sigterm():

@@ -13,7 +13,7 @@ from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 
 
-@verb(app, "create", finds_names=True)
+@verb(app, "create", finds_names=True, common="--engine -m --extension --repository --replicas -d")
 async def create(
     session: Session,
     name: NameArgument,

@@ -15,3 +15,6 @@ app = command_group(
 )
 
 NameArgument = Annotated[str, typer.Argument(metavar="NAME", help="Name of the database.")]
+ReadOnlyOption = Annotated[
+    bool, typer.Option("--read-only", help="Give the role only the privileges to read.")
+]

@@ -13,7 +13,7 @@ from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 
 
-@verb(app, "restore", finds_names=True)
+@verb(app, "restore", finds_names=True, common="--as --to --replacement -m --repository --cell -d")
 async def restore(
     session: Session,
     name: NameArgument,
@@ -35,15 +35,24 @@ async def restore(
             "--cell", metavar="CELL", help="Cell of the new database (default: that of NAME)."
         ),
     ] = "",
+    replacement: Annotated[
+        bool,
+        typer.Option(
+            "--replacement",
+            help="Give the new database the replicas of NAME, and a new archive in its repository.",
+        ),
+    ] = False,
 ) -> None:
     """Restore an earlier moment as a new database.
 
     It works for PostgreSQL, and does not change the original. `db show` lists the moments that can
-    be restored. The sizes and --repository apply to the new database.
+    be restored. The sizes and --repository apply to the new database, which gets the settings and
+    extensions of NAME.
 
     Examples:
         # Undo a mistaken DELETE
-        diegod db restore shop-db --to "10 minutes ago" --as shop-db-2
+        diegod db restore shop-db --to "10 minutes ago" --as shop-db-2 --replacement
+        diegod db bind shop-db-2 --from shop-db
 
         # Copy the present state
         diegod db restore shop-db --as shop-db-test
@@ -59,7 +68,9 @@ async def restore(
         repository=repository.repository(session.environ),
     )
     async with session.client() as client:
-        new, restored = await restore_database(session, client, name, new_name, moment, options)
+        new, restored = await restore_database(
+            session, client, name, new_name, moment, options, is_replacement=replacement
+        )
         await print_result(session, client, new_name)
     session.say(f"database {new_name} has the data of {name} as of {moment_text(restored)}")
-    session.say(f"To switch an app to it: {new.command('db bind', 'APP', '--replace')}")
+    session.say(f"To switch all workloads to it: {new.command('db bind', '--from', name)}")

@@ -9,7 +9,9 @@ from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 
 
-@verb(app, "update", finds_names=True)
+@verb(
+    app, "update", finds_names=True, common="-m --size --set --extension --repository --replicas -d"
+)
 async def update(
     session: Session,
     name: NameArgument,

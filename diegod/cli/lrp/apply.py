@@ -22,6 +22,7 @@ from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.checks.grants import grant_obstacles, require_grants
 from diegod.deploy.checks.replacement import lost_settings
 from diegod.deploy.checks.route_warnings import lost_options
+from diegod.deploy.documents.bindings import add_bindings
 from diegod.deploy.documents.files import read_lrps
 from diegod.deploy.documents.kinds import refuse
 from diegod.deploy.documents.lrp_plans import lrp_plan_of
@@ -85,6 +86,7 @@ async def run(
     admitted(definition)
     async with session.client() as client:
         await require_grants(client, [definition], session.cli)
+        await add_bindings(session, client, [definition])
         found = await stored_lrp(client, definition)
         before = found.desired_lrp if found and not found.desired_lrp.removing else DesiredLrp()
         for route in flags.routes.retain_protection(definition, before.definition.routes):
@@ -131,6 +133,7 @@ async def apply(
         raise CliError(f"--at requires exactly one LRP, but found {len(definitions)}", USAGE)
     async with session.client() as client:
         await require_grants(client, definitions, session.cli)
+        await add_bindings(session, client, definitions)
         stored = await store_each(session, client, definitions, at=at)
         await wait_and_print(session, client, stored, detach=detach)
 
@@ -144,6 +147,7 @@ async def plan(
     """Show what `lrp apply` would change (dry run)."""
     definitions = read_lrps(file)
     async with session.client() as client:
+        await add_bindings(session, client, definitions)
         plans = [await lrp_plan_of(client, each) for each in definitions]
         obstacles = await grant_obstacles(client, definitions, session.cli)
     print_plans(session, plans, f"{session.cli} lrp apply {shlex.join(file)}")

@@ -1,5 +1,7 @@
 """Binds a database to an app, or unbinds it. Each is one release of the app."""
 
+from collections.abc import Callable
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.database_roles import roles_for
@@ -9,77 +11,92 @@ from diegod.deploy.apps.releasing import Deployment, copy_of
 from diegod.deploy.apps.result import DeployedApp, finish_deployment
 from diegod.deploy.apps.rollout import remove_lrp
 from diegod.deploy.caller import Caller
-from diegod.deploy.databases.app_roles import has_role, revoke
-from diegod.deploy.databases.records import find_database
+from diegod.deploy.databases.app_roles import revoke, roles_of
+from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.errors import DeployError
-from diegod.deploy.lookup.workloads import or_none
 from diegod.models.errors import Reason
-from diegod.models.hints.printable import one_line
 from diegod.specs.apps import bindings
 from diegod.specs.apps.config import AppConfigError, changed_variables
-from diegod.v1.app_pb2 import Release
+from diegod.v1.app_pb2 import AppConfig, Release
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
 
-async def bind_database(
+@dataclass(frozen=True, kw_only=True)
+class BindOptions:
+    variable: str = ""  # empty: that of the engine
+    is_read_only: bool = False
+    replace: bool = False
+    with_release_command: bool = True
+    allow_5xx: bool = False
+
+
+async def bind_app(
     caller: Caller,
     client: "Client",
-    name: str,
     app: str,
-    *,
-    variable: str = "",
-    replace: bool = False,
-    with_release_command: bool = True,
-    allow_5xx: bool = False,
+    request: bindings.BindingRequest,
+    options: BindOptions,
 ) -> DeployedApp | None:
-    """Bind a database.
+    """Return None if no release is needed."""
 
-    Return None if no release is needed. `variable` defaults to that of the engine.
-    """
-    database = await find_database(client, name)
-    if not await or_none(client.apps.get(app, domain=database.domain)):
-        raise DeployError(
-            Reason.RESOURCE_NOT_FOUND,
-            f'app "{one_line(app)}" not found in domain {database.domain}. See diegod app ls. '
-            f"To bind a new app: {database.command('push --db')}",
-        )
-    request = bindings.BindingRequest(name, variable, engine=database.engine)
-    async with locked_app(caller, client, app, "db bind") as locked:
-        base = _base(locked)
-        release = copy_of(base, f"bind {name}")
+    def change(config: AppConfig) -> None:
         try:
-            bindings.add_binding(release.config, app, request, replace=replace)
+            bindings.add_binding(config, app, request, replace=options.replace)
         except AppConfigError as error:
             raise DeployError(Reason.INVALID_REQUEST, str(error)) from None
+
+    return await _release(caller, client, app, request.database, change, options)
+
+
+async def move_app(
+    caller: Caller, client: "Client", app: str, old: str, new: str, options: BindOptions
+) -> None:
+    """Move all variables that come from one database to another, with the same permissions."""
+
+    def change(config: AppConfig) -> None:
+        for each in bindings.used_bindings(config, app):
+            if each.database == old:
+                references = (*config.secrets, *config.build.secrets)
+                bindings.rename_secret(references, each.secret, each._replace(database=new).secret)
+
+    await _release(caller, client, app, new, change, options)
+
+
+async def _release(
+    caller: Caller,
+    client: "Client",
+    app: str,
+    database: str,
+    change: Callable[[AppConfig], None],
+    options: BindOptions,
+) -> DeployedApp | None:
+    async with locked_app(caller, client, app, "db bind") as locked:
+        base = _base(locked)
+        release = copy_of(base, f"bind {database}")
+        change(release.config)
         for note in bindings.add_framework_variables(release.config, app):
             caller.warn(f"warning: {note}")
         async with roles_for(locked, release.config):
             if not (changed := changed_variables(base.config, release.config)):
-                caller.note(f"{app} is already bound to {name}")
+                caller.note(f"{app} is already bound to {database}")
                 return None
-            locked.step(f"Binding {app} to {name}: {', '.join(changed)}")
+            locked.step(f"Binding {app} to {database}: {', '.join(changed)}")
             if not release.image:
                 await _store_draft(locked, release)
                 return None
-            deployment = Deployment(locked, release, locked.config)
-            await deployment.deploy(with_release_command=with_release_command, allow_5xx=allow_5xx)
+            await Deployment(locked, release, locked.config).deploy(
+                with_release_command=options.with_release_command, allow_5xx=options.allow_5xx
+            )
         return await finish_deployment(locked)
 
 
-async def unbind_database(
-    caller: Caller, client: "Client", name: str, app: str, *, allow_5xx: bool = False
+async def unbind_app(
+    caller: Caller, client: "Client", database: StoredDatabase, app: str, *, allow_5xx: bool = False
 ) -> DeployedApp | None:
-    """Unbind a database.
-
-    Return None if no release is needed. This also disables the role of a removed app.
-    """
-    database = await find_database(client, name)
-    if has_role(database, app) and not await or_none(client.apps.get(app, domain=database.domain)):
-        await revoke(client, database, app)
-        caller.note(f"the role of {app} in database {name} is disabled")
-        return None
+    """Return None if no release is needed."""
+    name = database.name
     async with locked_app(caller, client, app, "db unbind") as locked:
         release, result = copy_of(_base(locked), f"unbind {name}"), None
         if variables := bindings.app_bindings(release.config, app).get(name):
@@ -93,10 +110,11 @@ async def unbind_database(
                 deployment = Deployment(locked, release, locked.config)
                 await deployment.deploy(with_release_command=False, allow_5xx=allow_5xx)
                 result = await finish_deployment(locked)
-        elif not has_role(database, app):
+        elif not roles_of(database, app):
             caller.note(f"{app} is not bound to {name}")
             return None
-        await revoke(locked.client, database, app)
+        for each in roles_of(database, app):
+            await revoke(locked.client, database, each)
         caller.note(f"the role of {app} in database {name} is disabled")
         return result
 

@@ -8,23 +8,23 @@ from diegod.deploy.databases.app_roles import grant_role, revoke_unused
 from diegod.deploy.databases.reachability import tunnel_warning
 from diegod.deploy.databases.records import list_databases
 from diegod.deploy.errors import DeployError
-from diegod.specs.apps.bindings import app_bindings
+from diegod.specs.apps.bindings import used_bindings
 from diegod.v1.app_pb2 import AppConfig
 
 
 @asynccontextmanager
 async def roles_for(app: LockedApp, config: AppConfig) -> AsyncIterator[None]:
     """Create the roles that `config` needs. After the deployment, disable the unused ones."""
-    needed = app_bindings(config, app.name)
+    needed = used_bindings(config, app.name)
     before = app.current or app.lock.draft_release
-    if not needed and not (before and app_bindings(before.config, app.name)):
+    if not needed and not (before and used_bindings(before.config, app.name)):
         yield
         return
     network = await app.client.network()
     try:
         for database in await list_databases(app.client, app.domain):
-            if database.name in needed:
-                await grant_role(app.caller, app.client, database, app.name, app.cause)
+            for binding in sorted(each for each in needed if each.database == database.name):
+                await grant_role(app.caller, app.client, database, binding, app.cause)
                 if why := tunnel_warning(database.name, database.cell_id, network):
                     app.caller.warn(f"warning: {why}")
         yield

@@ -51,6 +51,7 @@ from diegod.deploy.compose.storage.unapplied_files import report_unapplied
 from diegod.deploy.compose.storage.volume_steps import create_volumes, plan_volumes
 from diegod.deploy.compose.unchanged_services import start_unchanged
 from diegod.deploy.documents.apply import store_documents
+from diegod.deploy.documents.bindings import add_bindings
 from diegod.deploy.documents.kinds import ordered, plans_of
 from diegod.deploy.documents.plan_texts import plan_lines
 from diegod.deploy.documents.volumes import store_volume
@@ -68,6 +69,7 @@ from diegod.specs.compose.assembly import assembled
 from diegod.specs.compose.builds import pull_policy
 from diegod.specs.compose.project import ComposeProject
 from diegod.specs.compose.service import ComposeService, ComposeVolume, ImageBuild
+from diegod.specs.compose.valid_names import valid_name
 from diegod.specs.plan import Action, Plan
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import DesiredLrp
@@ -185,6 +187,7 @@ async def prepare_one_off(
         task = as_task(service)
         if service.build in images:
             task.rootfs = f"docker://{images[service.build]}"
+        await add_bindings(caller, client, [task], options.prefix + valid_name(service.name))
         changes = await deployment.check([task])
         differences.report()
         await deployment.store_resources(changes)
@@ -267,6 +270,7 @@ class _Deployment:
         documents = ordered(assembled(project, names, prefix=prefix, scoped_names=scoped_names))
         await keep_exposed(client, with_image_ports(documents))
         await keep_routes(client, documents)
+        await add_bindings(self.caller, client, documents)
         await close_unpublished_ports(client, documents)
         await keep_running_data(client, project, documents, prefix)
         return documents

@@ -32,6 +32,7 @@ def planning_reads(project: ComposeProject, prefix: str, client: "Client") -> Re
     yield client.volumes.list()
     yield client.ingress.get()
     yield client.lrps.list(domain=project.name)
+    yield client.secrets.list(domain=project.name)
     for service in project.services:
         yield client.lrps.get(prefix + valid_name(service.name), in_domain=project.name)
     lrps = [e.definition for e in project.services if isinstance(e.definition, LrpDefinition)]

@@ -4,25 +4,25 @@ A binding's secret is written last and removed first. An interrupted step can th
 repeated, and no app has the password of an incomplete role.
 """
 
-from collections.abc import Collection
+import json
 from typing import TYPE_CHECKING
 
-from diegod.database_tools.layout import ROLE_KEY
 from diegod.deploy.caller import Caller
-from diegod.deploy.databases.bound_apps import apps_with_secret
+from diegod.deploy.databases.bound_apps import stored_bindings
 from diegod.deploy.databases.creation import new_password
-from diegod.deploy.databases.programs import run_in_server, running_server
+from diegod.deploy.databases.programs import require_current_tools, run_in_server, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.apps import usable_release
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models import limits
-from diegod.models.databases.names import binding_secret
 from diegod.models.databases.servers import tool_command
 from diegod.models.errors import DomainError, Reason
-from diegod.specs.apps.bindings import app_bindings
-from diegod.specs.databases.credentials import ROLE_PREFIX, role_name
+from diegod.specs.apps.bindings import used_bindings
+from diegod.specs.databases.credentials import Binding, binding_keys, possible_bindings
+from diegod.specs.databases.named_bindings import bound_variables
+from diegod.v1.secret_pb2 import SetSecretReply
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -31,49 +31,52 @@ _CAUSE = "diegod db unbind"
 
 
 async def grant_role(
-    caller: Caller, client: "Client", database: StoredDatabase, app: str, cause: str
+    caller: Caller, client: "Client", database: StoredDatabase, binding: Binding, cause: str
 ) -> None:
-    """Create an app's role, unless it exists. The caller holds the app's lock."""
-
-    async def store(secret: str, values: dict[str, str]) -> None:
-        encoded = {key: value.encode() for key, value in values.items()}
-        await client.secrets.set(secret, encoded, domain=database.domain, cause=cause)
-
-    role = role_name(app)
-    if has_role(database, app) and app in await apps_with_secret(client, database):
+    """Create a binding's role, unless it exists. For an app, the caller holds its lock."""
+    if binding.key in database.secret.keys and binding in await stored_bindings(client, database):
         return
+    if binding.is_read_only:
+        require_current_tools(database, "read-only bindings")
     await running_server(client, database)
     await _revoke_removed_apps(caller, client, database)
     database = await find_database(client, database.name, database.domain)
-    if len(_app_roles(database) - {role}) >= limits.DATABASE_BINDINGS_MAX:
+    if len(binding_keys(database.secret.keys) - {binding.key}) >= limits.DATABASE_BINDINGS_MAX:
         why = f"database {database.name} already has {limits.DATABASE_BINDINGS_MAX} bindings"
         fix = database.command("db unbind", "APP")
         raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. To remove one: {fix}")
+    role, password = binding.role, new_password()
     caller.report(StepStarted(f"Creating the role {role} in database {database.name}"))
-    password = new_password()
-    await store(database.secret.name, {ROLE_KEY + role: password})
-    command = tool_command("roles", "add", role)
-    await run_in_server(client, database, f"create the role {role}", command, password)
-    values = database.engine.binding_values(database.name, role, password)
-    await store(binding_secret(database.name, app), values)
+    values = {binding.key: password.encode()}
+    await client.secrets.set(database.secret.name, values, domain=database.domain, cause=cause)
+    command, given = tool_command("roles", "add", role), password
+    if binding.is_read_only:  # earlier tools would give it write access, and lack this program
+        command, given = tool_command("passwords", "set"), json.dumps({role: password})
+    await run_in_server(client, database, f"create the role {role}", command, given)
+    await store_binding(client, database, binding, password, cause)
 
 
-def has_role(database: StoredDatabase, app: str) -> bool:
-    return role_name(app) in _app_roles(database)
+async def store_binding(
+    client: "Client", database: StoredDatabase, binding: Binding, password: str, cause: str
+) -> SetSecretReply:
+    values = database.engine.binding_values(database.name, binding.role, password)
+    encoded = {key: value.encode() for key, value in values.items()}
+    return await client.secrets.set(binding.secret, encoded, domain=database.domain, cause=cause)
 
 
-def _app_roles(database: StoredDatabase) -> set[str]:
-    keys = (each for each in database.secret.keys if each.startswith(ROLE_KEY + ROLE_PREFIX))
-    return {each.removeprefix(ROLE_KEY) for each in keys}
+def roles_of(database: StoredDatabase, name: str) -> list[Binding]:
+    """Return the bindings of an app or another workload that have a password."""
+    return [x for x in possible_bindings(database.name, name) if x.key in database.secret.keys]
 
 
 async def _revoke_removed_apps(caller: Caller, client: "Client", database: StoredDatabase) -> None:
     """Disable the roles of removed apps, such as previews that expired without a client."""
-    names = {*await apps_with_secret(client, database)}
-    names -= {each.name for each in await client.apps.list(domain=database.domain)}
-    names -= {each.app for each in await client.lrps.list(domain=database.domain)}
-    for name in sorted(names):
-        await _try_revoke(caller, client, database, name)
+    bindings = await stored_bindings(client, database)
+    apps = {each.name for each in await client.apps.list(domain=database.domain)}
+    apps |= {each.app for each in await client.lrps.list(domain=database.domain)}
+    for each in bindings:
+        if not each.prefix and each.name not in apps:
+            await try_revoke(caller, client, database, each)
 
 
 async def revoke_unused(caller: Caller, client: "Client", domain: str, app: str) -> None:
@@ -81,52 +84,53 @@ async def revoke_unused(caller: Caller, client: "Client", domain: str, app: str)
     try:
         found = await or_none(client.apps.get(app, domain=domain))
         databases = await list_databases(client, domain)
+        secrets = await client.secrets.list(domain=domain) if databases else []
     except DomainError as error:
         caller.warn(f"warning: cannot check the database roles of {app}: {error.message}")
         return
-    used: Collection[str] = app_bindings(usable_release(found).config, app) if found else ()
-    for each in databases:
-        if each.name not in used and has_role(each, app):
-            await _try_revoke(caller, client, each, app)
+    used = {*bound_variables(secrets, app).values()}
+    used.update(used_bindings(usable_release(found).config, app) if found else ())
+    for database in databases:
+        for each in sorted({*roles_of(database, app)} - used):
+            await try_revoke(caller, client, database, each)
 
 
-async def _try_revoke(caller: Caller, client: "Client", database: StoredDatabase, app: str) -> None:
+async def try_revoke(
+    caller: Caller, client: "Client", database: StoredDatabase, binding: Binding
+) -> None:
+    subject = f"the role of {binding.name} in database {database.name}"
     try:
-        await revoke(client, database, app)
+        await revoke(client, database, binding)
     except DomainError as error:
-        caller.warn(
-            f"warning: the role of {app} in database {database.name} remains: {error.message}. "
-            f"To disable it: {database.command('db unbind', app)}"
-        )
+        fix = f"To disable it: {database.command('db unbind', binding.name)}"
+        caller.warn(f"warning: {subject} remains: {error.message}. {fix}")
     else:
-        caller.note(f"the role of {app} in database {database.name} is disabled")
+        caller.note(f"{subject} is disabled")
 
 
-async def revoke(client: "Client", database: StoredDatabase, app: str) -> None:
-    """Disable an app's role.
+async def revoke(client: "Client", database: StoredDatabase, binding: Binding) -> None:
+    """Disable a binding's role.
 
     Raise DomainError on failure, such as while a workload refers to the binding's secret.
     """
-    role, secrets, domain = role_name(app), client.secrets, database.domain
-    await or_none(secrets.remove(binding_secret(database.name, app), domain=domain, cause=_CAUSE))
+    await or_none(client.secrets.remove(binding.secret, domain=database.domain, cause=_CAUSE))
     lrp = database.lrp
     rows = await client.lrps.instances(process_guid=lrp.process_guid) if lrp else []
     # A server that has not started yet will read the remaining roles from its secret.
     if any(each.state in (each.CLAIMED, each.RUNNING) and not each.stopping for each in rows):
-        command = tool_command("roles", "remove", role)
-        await run_in_server(client, database, f"disable the role {role}", command)
-    await _forget(client, database, [role])
+        command = tool_command("roles", "remove", binding.role)
+        await run_in_server(client, database, f"disable the role {binding.role}", command)
+    await _forget(client, database, [binding.key])
 
 
 async def remove_credentials(client: "Client", database: StoredDatabase) -> None:
-    """Remove all binding secrets and passwords of apps, before the server is removed."""
-    for app in await apps_with_secret(client, database):
-        secret = binding_secret(database.name, app)
-        await or_none(client.secrets.remove(secret, domain=database.domain, cause=_CAUSE))
-    if roles := _app_roles(database):
-        await _forget(client, database, roles)
+    """Remove the secrets and passwords of all bindings, before the server is removed."""
+    for each in await stored_bindings(client, database):
+        await or_none(client.secrets.remove(each.secret, domain=database.domain, cause=_CAUSE))
+    if keys := binding_keys(database.secret.keys):
+        await _forget(client, database, sorted(keys))
 
 
-async def _forget(client: "Client", database: StoredDatabase, roles: Collection[str]) -> None:
-    name, domain, keys = database.secret.name, database.domain, [ROLE_KEY + x for x in roles]
+async def _forget(client: "Client", database: StoredDatabase, keys: list[str]) -> None:
+    name, domain = database.secret.name, database.domain
     await or_none(client.secrets.set(name, {}, domain=domain, removed_keys=keys, cause=_CAUSE))

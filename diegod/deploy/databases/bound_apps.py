@@ -1,4 +1,4 @@
-"""Finds the apps that are bound to a database. The role `reader` suffices."""
+"""Finds the bindings of a database. The role `reader` suffices."""
 
 import asyncio
 from typing import TYPE_CHECKING
@@ -7,24 +7,33 @@ from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.lookup.apps import usable_release
 from diegod.deploy.lookup.workloads import or_none
 from diegod.specs.apps.bindings import app_bindings
-from diegod.specs.databases.credentials import binding_of
+from diegod.specs.databases.credentials import Binding, binding_of
+from diegod.specs.databases.named_bindings import variables_of
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
 
-async def apps_with_secret(client: "Client", database: StoredDatabase) -> list[str]:
-    """Return the apps that have a binding secret. They may be unbound or removed."""
-    pairs = (binding_of(each.name) for each in await client.secrets.list(domain=database.domain))
-    return sorted(app for name, app in pairs if name == database.name)
+async def stored_bindings(client: "Client", database: StoredDatabase) -> dict[Binding, list[str]]:
+    """Return each binding that has a secret, with its `variables_of`. Its app can be removed."""
+    secrets = await client.secrets.list(domain=database.domain)
+    found = sorted((binding_of(each.name), variables_of(each)) for each in secrets)
+    return {binding: variables for binding, variables in found if binding.database == database.name}
 
 
 async def bound_apps(client: "Client", database: StoredDatabase) -> list[str]:
     """Return the sorted names of the bound apps."""
-    names = await apps_with_secret(client, database)
+    bindings = await stored_bindings(client, database)
+    names = sorted({each.name for each, variables in bindings.items() if not variables})
     replies = (or_none(client.apps.get(each, domain=database.domain)) for each in names)
     return [
         found.app.name
         for found in await asyncio.gather(*replies)
         if found and database.name in app_bindings(usable_release(found).config, found.app.name)
     ]
+
+
+async def bound_names(client: "Client", database: StoredDatabase) -> list[str]:
+    """Return the bound apps and other workloads, which prevent the database's removal."""
+    others = {each.name for each in await stored_bindings(client, database) if each.prefix}
+    return sorted(others.union(await bound_apps(client, database)))

@@ -71,6 +71,8 @@ class DatabaseOptions:
     replicas: int = 0
     #: S3, SFTP, or the address "local".
     repository: BackupDestination | None = field(default=None, repr=False)
+    #: For a new database: another one, in whose repository it gets a new archive.
+    repository_of: str = ""
     #: They are added to the present ones. An empty value removes a setting.
     settings: Mapping[str, str] = field(default_factory=dict)
     extensions: tuple[str, ...] = ()
@@ -252,15 +254,32 @@ async def _create_secret(
     values = {engine.data_format: b"1", CONSOLE_KEY: new_password().encode()}
     values |= repository_values(name, (), options.repository)
     values |= {RESTORING_KEY: b"1"} if restore else {}
+    source = options.repository_of and secret_name(options.repository_of)
+    values |= archive_values(name, ()) if source else {}
     try:
-        await client.secrets.set(secret, values, domain=domain, expected_version=0, cause=_CAUSE)
+        await client.secrets.set(
+            secret,
+            values,
+            domain=domain,
+            expected_version=0,
+            copied_from=source,
+            copied_keys=[REPOSITORY_KEY] if source else (),
+            cause=_CAUSE,
+        )
     except DomainError as error:
         if error.reason is not Reason.RESOURCE_CONFLICT:
             raise
         return False
-    if REPOSITORY_KEY in values:
+    if source or REPOSITORY_KEY in values:
         note_new_key(caller, secret)
     return True
+
+
+def archive_values(name: str, keys: tuple[()]) -> dict[str, bytes]:
+    return {
+        "repository.cipher": (new_password() + new_password()).encode(),
+        "repository.directory": f"{name}-{new_password()[-12:]}".encode(),
+    }
 
 
 def _chosen_engine(text: str, found: StoredDatabase | None) -> DatabaseEngine:

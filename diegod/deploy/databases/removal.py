@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 from diegod.database_tools.layout import RESTORING_KEY
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.app_roles import remove_credentials
-from diegod.deploy.databases.bound_apps import bound_apps
+from diegod.deploy.databases.bound_apps import bound_names
 from diegod.deploy.databases.records import StoredDatabase, record_operation
 from diegod.deploy.databases.trials import remove_restores
 from diegod.deploy.databases.valkey_repair import save_transactions
@@ -24,11 +24,11 @@ _CAUSE = "diegod db rm"
 
 
 async def check_unbound(client: "Client", database: StoredDatabase) -> None:
-    """Raise DeployError with the names of the bound apps."""
-    if apps := await bound_apps(client, database):
+    """Raise DeployError with the names of the bound workloads."""
+    if apps := await bound_names(client, database):
         raise DeployError(
             Reason.RESOURCE_CONFLICT,
-            f"database {database.name} is bound to {', '.join(apps)}. Remove or unbind each app "
+            f"database {database.name} is bound to {', '.join(apps)}. Unbind each "
             f"first: {database.command('db unbind', apps[0])}",
         )
 

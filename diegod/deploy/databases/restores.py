@@ -4,9 +4,10 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 
-from diegod.database_tools.layout import REPOSITORY_KEY, RESTORING_KEY
+from diegod.database_tools.layout import MEMBERS, REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task, image_cells
+from diegod.deploy.databases.configuration import warn_of_lost_settings
 from diegod.deploy.databases.creation import (
     DatabaseOptions,
     check_new_server,
@@ -15,6 +16,11 @@ from diegod.deploy.databases.creation import (
     with_recorded,
 )
 from diegod.deploy.databases.images import engine_image
+from diegod.deploy.databases.inheritance import (
+    inherited_options,
+    prepare_replacement,
+    warn_of_lost_protection,
+)
 from diegod.deploy.databases.programs import run_in_server, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.databases.removal import delete_volume, remove_database
@@ -22,8 +28,9 @@ from diegod.deploy.databases.repositories import (
     check_repository,
     validate_repository,
 )
-from diegod.deploy.databases.server import server_memory_mb, start_server
+from diegod.deploy.databases.server import start_server
 from diegod.deploy.databases.trials import remove_restores
+from diegod.deploy.databases.updates import update_database
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.workloads import or_none
@@ -61,18 +68,50 @@ async def restore_database(
     new_name: str,
     moment: datetime | None,
     options: DatabaseOptions,
+    *,
+    is_replacement: bool = False,
 ) -> RestoredDatabase:
-    """Restore to a point in time, by default the latest. A failure leaves no new database."""
+    """Restore to a point in time, by default the latest. A failed restore leaves no new database.
+
+    A replacement gets the replicas of the source, and a new archive in its repository.
+    """
     source = await find_database(client, name)
     _check_request(source, moment, caller.clock.wall())
     validate_repository(source.engine, options.repository)
+    operation = DatabaseOperation(kind=DatabaseOperation.RESTORE, source=name)
+    if moment:
+        operation.moment.FromDatetime(moment)
+    if is_replacement:
+        options = await prepare_replacement(client, source, new_name, options, operation)
+    new, restored = await _restore(caller, client, source, new_name, options, operation)
+    await warn_of_lost_settings(caller, client, source, new)
+    if is_replacement and source.has_members:
+        members = DatabaseOptions(replicas=MEMBERS, memory_mb=operation.memory_mb)
+        new = await update_database(caller, client, new_name, members)
+    warn_of_lost_protection(caller, source, new, options)
+    return RestoredDatabase(new, restored)
+
+
+async def _restore(
+    caller: Caller,
+    client: "Client",
+    source: StoredDatabase,
+    new_name: str,
+    options: DatabaseOptions,
+    operation: DatabaseOperation,
+) -> RestoredDatabase:
+    """Restore as a single server."""
+    name, moment = source.name, _target(operation)
     task, earlier = None, await or_none(find_database(client, new_name))
     if earlier:
-        is_repeated = _is_repeated(earlier.record.operation, name, moment)
+        # A replacement gets its repository only with a new secret.
+        is_usable = REPOSITORY_KEY in earlier.secret.keys or not options.repository_of
+        recorded = earlier.record.operation
+        is_repeated = is_usable and (recorded.source, _target(recorded)) == (name, moment)
         if is_repeated:
             cell_id = options.cell_id or _volume(earlier).cell_id
             options = replace(with_recorded(options, earlier.record), cell_id=cell_id)
-        request = _request(name, moment) if moment else None
+        request = _request(name, moment) if moment and is_usable else None
         task = await _earlier_attempt(caller, client, earlier, request, is_repeated=is_repeated)
         if task and RESTORING_KEY not in earlier.secret.keys:
             new = await create_database(caller, client, new_name, replace(options, repository=None))
@@ -80,20 +119,17 @@ async def restore_database(
     mounts_source = _mounts_source(source, options.cell_id)
     cell_id = source.cell_id if mounts_source else options.cell_id
     await check_new_server(client, new_name, cell_id)
-    memory_mb = await _memory_mb(caller, client, source, options.memory_mb, cell_id)
-    if source.lrp and (mounts_source or (source.has_members and not cell_id)):
+    options = await inherited_options(caller, client, source, options, cell_id)
+    engine = source.engine.with_extensions(options.extensions)
+    has_image = mounts_source or (source.has_members and not cell_id)
+    if source.lrp and has_image and engine == source.engine:
         image = source.record.image
     else:
-        image = await engine_image(caller, client, source.domain, source.engine, cell_id)
+        image = await engine_image(caller, client, source.domain, engine, cell_id)
     await check_repository(caller, client, options.repository, image.rootfs, cell_id)
-    if task is None:
-        moment = await _archive_until(caller, client, source, moment)
-    operation = DatabaseOperation(kind=DatabaseOperation.RESTORE, source=name)
-    if moment:
+    if task is None and (moment := await _archive_until(caller, client, source, moment)):
         operation.moment.FromDatetime(moment)
-    size_mb = options.size_mb or source.record.size_mb
-    options = replace(options, memory_mb=memory_mb, size_mb=size_mb)
-    new = await claim_database(caller, client, new_name, source.engine, options, operation)
+    new = await claim_database(caller, client, new_name, engine, options, operation)
     if RESTORING_KEY not in new.secret.keys:
         raise _exists(new)
     if task is None:
@@ -108,14 +144,8 @@ async def restore_database(
     await client.secrets.set(
         new.secret.name, {}, domain=new.domain, removed_keys=[RESTORING_KEY], cause=_CAUSE
     )
-    new = await find_database(client, new_name)
-    if REPOSITORY_KEY in {*source.secret.keys} - {*new.secret.keys} and not options.repository:
-        fix = new.command("db update", "--repository", "ADDRESS")
-        caller.warn(f"unlike {name}, {new_name} has only a local repository. To change that: {fix}")
-    if source.has_members:
-        fix = new.command("db update", "--replicas 3")
-        caller.warn(f"unlike {name}, {new_name} is a single server. To change that: {fix}")
-    new = await start_server(caller, client, new, new.wanted(image, memory_mb))
+    wanted = new.wanted(image, options.memory_mb)
+    new = await start_server(caller, client, await find_database(client, new_name), wanted)
     return RestoredDatabase(new, restored)
 
 
@@ -124,9 +154,8 @@ def _request(source: str, moment: datetime | None) -> str:
     return f"restore of {source} to {moment.astimezone(UTC) if moment else 'its newest state'}"
 
 
-def _is_repeated(operation: DatabaseOperation, source: str, moment: datetime | None) -> bool:
-    recorded = operation.moment.ToDatetime(UTC) if operation.HasField("moment") else None
-    return (operation.source, recorded) == (source, moment)
+def _target(operation: DatabaseOperation) -> datetime | None:
+    return operation.moment.ToDatetime(UTC) if operation.HasField("moment") else None
 
 
 def _check_request(source: StoredDatabase, moment: datetime | None, now: float) -> None:
@@ -208,26 +237,6 @@ def _mounts_source(source: StoredDatabase, cell_id: str) -> bool:
         return False
     why = f"the repository of {source.name} is in its volume, which {obstacle}"
     raise DeployError(Reason.RESOURCE_CONFLICT, why)
-
-
-async def _memory_mb(
-    caller: Caller, client: "Client", source: StoredDatabase, given_mb: int, cell_id: str
-) -> int:
-    """Return the new server's memory. The default is the source's, halved until it fits."""
-    engine = source.engine
-    usual_mb = source.record.memory_mb or engine.memory_mb
-    memory_mb = given_mb or usual_mb
-    while True:
-        try:
-            await server_memory_mb(client, engine, memory_mb, cell_id)
-            break
-        except DeployError:
-            if given_mb or memory_mb == engine.memory_mb_min:
-                raise
-            memory_mb = max(engine.memory_mb_min, memory_mb // 2)
-    if not given_mb and memory_mb < usual_mb:
-        caller.note(f"the new database gets {memory_mb} MB of memory, because more does not fit")
-    return memory_mb
 
 
 async def _archive_until(

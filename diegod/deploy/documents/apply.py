@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.grants import grant_obstacles, require_grants
+from diegod.deploy.documents.bindings import add_bindings
 from diegod.deploy.documents.job_records import record_jobs, without_succeeded
 from diegod.deploy.documents.kinds import apply_one, ordered, plans_of, refuse, refused
 from diegod.deploy.documents.lrps import report_progress
@@ -42,6 +43,7 @@ async def apply_documents(
     """Return the LRPs. Nothing is stored if the cluster would reject any of the documents."""
     documents = ordered(documents)
     async with caller.client() as client:
+        await add_bindings(caller, client, documents)
         documents = await without_succeeded(caller, client, documents)
         plans = await plans_of(caller, client, documents)
         refuse(plans, await volume_obstacles(client, documents))
@@ -61,6 +63,7 @@ async def plan_documents(
     """Return what `apply_documents` would change, and why the cluster would reject it."""
     documents = ordered(documents)
     async with caller.client() as client:
+        await add_bindings(caller, client, documents)
         documents = await without_succeeded(caller, client, documents)
         plans = await plans_of(caller, client, documents)
         obstacles = await grant_obstacles(client, documents, caller.cli)

@@ -9,6 +9,8 @@ from diegod.v1.database_pb2 import Database
 
 PREFIX = "db_"
 TRIAL_PREFIX = "trial_"
+#: Starts the role of a writable binding that is not an app's. It is also in its secret's name.
+WRITER_PREFIX = "write_"
 NAME_RULE = (
     f"use at most {DATABASE_NAME_BYTES_MAX} lowercase letters, digits and hyphens, with a letter "
     "first and no hyphen last"

@@ -29,6 +29,7 @@ from diegod.v1.secret_pb2 import Secret
 MEMORY_KEY = "memory."
 _DATA_FORMAT = re.compile("[a-z0-9]+-[0-9.]+-debian-[0-9]+")
 _Operation = DatabaseOperation
+_STARTS = (_Operation.CREATE, _Operation.RESTORE)
 
 
 class StoredParts(NamedTuple):
@@ -106,11 +107,12 @@ def followed(
     elif not parts.has_volume:  # any tools can start on an empty volume
         new.tools_version = 0
     kind = _unfinished(record.operation.kind, before, parts)
-    member_mb = record.operation.memory_mb if record.operation.kind == _Operation.RESTORE else 0
+    # A restore that a conversion follows has the members' memory, also after it becomes a creation.
+    member_mb = record.operation.memory_mb if record.operation.kind in _STARTS else 0
     if member_mb and parts.server and not parts.has_members:
-        set_operation(new, _Operation(kind=_Operation.CONVERT, memory_mb=member_mb), now, by)
-    elif kind != record.operation.kind:
-        set_operation(new, _Operation(kind=kind), now, by)
+        kind = _Operation.CONVERT
+    if kind != record.operation.kind:
+        set_operation(new, _Operation(kind=kind, memory_mb=member_mb), now, by)
     return new
 
 
@@ -153,7 +155,7 @@ def _unfinished(
     """Return the operation that is unfinished after a command, if `kind` was before it."""
     if (server := parts.server) is None:
         return _without_server(kind, before, parts)
-    if before.server is None or kind in (_Operation.CREATE, _Operation.RESTORE):
+    if before.server is None or kind in _STARTS:
         kind = _Operation.NONE  # the brain does the rest
     elif kind == _Operation.RECOVER and before.server.stopped and not server.stopped:
         kind = _Operation.NONE
@@ -170,7 +172,7 @@ def _without_server(
         return _after_data_removal(parts.secret)
     if kind == _Operation.DELETE and parts.has_volume and not before.has_volume:
         kind = _Operation.CREATE
-    if kind in (_Operation.CREATE, _Operation.RESTORE):  # a finished restore only needs a server
+    if kind in _STARTS:  # a finished restore only needs a server
         return _Operation.RESTORE if RESTORING_KEY in parts.secret.keys else _Operation.CREATE
     return kind if kind == _Operation.DELETE else _Operation.NONE
 

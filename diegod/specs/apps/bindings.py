@@ -3,12 +3,12 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from diegod.models.databases.names import binding_secret
+from diegod.database_tools.layout import READER_PREFIX
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.validation.field_rules import environment_name
 from diegod.specs.apps.config import AppConfigError, merge_environment, secret_target
 from diegod.specs.databases import credentials
-from diegod.specs.databases.credentials import URL_KEY, binding_of
+from diegod.specs.databases.credentials import URL_KEY, Binding, binding_of
 from diegod.specs.databases.engine import DatabaseEngine
 from diegod.specs.databases.engines import DEFAULT_ENGINE, ENGINES
 from diegod.v1.app_pb2 import AppConfig, BuildConfig
@@ -35,12 +35,18 @@ class BindingRequest:
     variable: str = ""  # empty: that of the engine
     place: str = ""  # FILE:LINE for an entry of `services`, which is skipped if it cannot be bound
     engine: DatabaseEngine = DEFAULT_ENGINE  # assumed until the database is found
+    is_read_only: bool = False
 
 
 def bound_database(reference: SecretReference, app: str) -> str:
     """Return "" unless the reference is part of a binding of this app."""
-    database, owner = binding_of(reference.name)
-    return database if owner == app else ""
+    binding = binding_of(reference.name)
+    return binding.database if binding.name == app else ""
+
+
+def used_bindings(config: AppConfig, app: str) -> set[Binding]:
+    found = (binding_of(each.name) for each in (*config.secrets, *config.build.secrets))
+    return {each for each in found if each.name == app}
 
 
 def app_bindings(config: AppConfig, app: str) -> dict[str, list[str]]:
@@ -57,7 +63,8 @@ def is_implied(reference: SecretReference, config: AppConfig, app: str) -> bool:
     variable = reference.environment_variable
     is_added = reference.key == variable and variable in config.database_variables
     is_url = reference.key == URL_KEY and variable
-    return bool(bound_database(reference, app) and (is_url or is_added))
+    is_usual = bound_database(reference, app) and not binding_of(reference.name).prefix
+    return bool(is_usual and (is_url or is_added))
 
 
 def apply_requests(config: AppConfig, app: str, requests: Iterable[BindingRequest]) -> list[str]:
@@ -65,9 +72,19 @@ def apply_requests(config: AppConfig, app: str, requests: Iterable[BindingReques
     notes = []
     bound = {bound_database(each, app) for each in config.secrets if each.key == URL_KEY}
     for each in requests:
+        variable = each.variable or each.engine.variable
+        present = bound_database(_reference(config, variable), app)
+        if present == each.database or (not each.variable and each.database in bound):
+            continue
+        if each.place and present:
+            notes.append(
+                f"{each.place}: {each.database} is not bound, because {variable} comes from "
+                f"database {present}. Edit the manifest: in services, replace {each.database} with "
+                f"{present}. To switch instead, see `diegod db bind --help`"
+            )
+            continue
         try:
-            if each.variable or each.database not in bound:
-                add_binding(config, app, each)
+            add_binding(config, app, each)
         except AppConfigError as error:
             if not each.place:
                 raise
@@ -80,29 +97,41 @@ def add_binding(
 ) -> None:
     """Add a database binding to the configuration. Raises AppConfigError."""
     name, engine = request.database, request.engine
-    variable, secret = request.variable or engine.variable, binding_secret(name, app)
-    for problem in environment_name("variable", variable):
-        raise AppConfigError(f"{name} is not bound: {problem}")
-    if variable in DEFAULT_VARIABLES - {engine.variable}:
-        raise AppConfigError(f"{name} is not bound, because {variable} is not for {engine.title}")
-    old = bound_database(_reference(config, variable), app)
-    if old == name:
+    variable = request.variable or engine.variable
+    secret = Binding(name, app, READER_PREFIX if request.is_read_only else "").secret
+    if why := variable_problem(variable, engine):
+        raise AppConfigError(f"{name} is not bound: {why}")
+    present = _reference(config, variable)
+    old = bound_database(present, app)
+    if present.name == secret:
         return
     if not replace and has_variable(config, variable):
         origin = f"comes from database {old}" if old else "is already set"
+        origin += ", with other permissions" if old == name else ""
+        access = " --read-only" if request.is_read_only else ""
         flag = f" --as {variable}" if request.variable else ""
         raise AppConfigError(
             f"{name} is not bound, because {variable} {origin}. To replace it, run `diegod db bind "
-            f"{name} {app}{flag} --replace`. To use both, run `diegod db bind {name} {app} --as "
-            "OTHER_URL`"
+            f"{name} {app}{access}{flag} --replace`. To use both, run `diegod db bind {name} "
+            f"{app}{access} --as OTHER_URL`"
         )
     if old and variable == engine.variable:
-        for each in (*config.secrets, *config.build.secrets):
-            if bound_database(each, app) == old:
-                each.name = secret
+        rename_secret((*config.secrets, *config.build.secrets), present.name, secret)
     else:
         url = SecretReference(name=secret, key=URL_KEY, environment_variable=variable)
         merge_environment(config, AppConfig(secrets=[url]))
+
+
+def variable_problem(variable: str, engine: DatabaseEngine) -> str:
+    if variable in DEFAULT_VARIABLES - {engine.variable}:
+        return f"{variable} is not for {engine.title}"
+    return next(map(str, environment_name("variable", variable)), "")
+
+
+def rename_secret(references: Iterable[SecretReference], old: str, new: str) -> None:
+    for each in references:
+        if each.name == old:
+            each.name = new
 
 
 def add_framework_variables(config: AppConfig, app: str) -> list[str]:

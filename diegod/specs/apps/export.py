@@ -81,7 +81,7 @@ def export_manifest(app: RunningApp) -> ExportedManifest:
 def _services(environment: AppConfig, app: str) -> Iterator[str | dict[str, str]]:
     for each in environment.secrets:
         name, variable = bound_database(each, app), each.environment_variable
-        if name and variable and each.key == URL_KEY:
+        if variable and each.key == URL_KEY and is_implied(each, environment, app):
             yield name if variable in DEFAULT_VARIABLES else {"name": name, "as": variable}
 
 

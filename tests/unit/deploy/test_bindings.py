@@ -150,6 +150,6 @@ def test_an_invalid_variable_of_a_service_is_rejected_with_its_line():
 
 def test_the_longest_names_fit_and_remain_distinct():
     apps = ["a" * (limits.APP_NAME_BYTES_MAX - 1) + last for last in "bc"]
-    assert [len(role) for role in {*map(credentials.role_name, apps)}] == [63, 63]
+    assert [len(role) for role in {credentials.Binding("db", app).role for app in apps}] == [63, 63]
     secret = binding_secret("d" * limits.DATABASE_NAME_BYTES_MAX, apps[0])
     assert len(secret) <= limits.NAME_BYTES_MAX

@@ -95,6 +95,7 @@ def check_request(limits: AppLimits, method_name: str, request: Any) -> None:
             require(is_plain or limits.state.volume(request.name), "choose a volume driver")
         case SetSecretRequest() | RemoveSecretRequest():
             require(is_preview, "change a secret")
+            require(not getattr(request, "copied_from", ""), "copy a secret")
         case UpdateDatabaseRequest():
             require(is_preview, "change a database")
         case _:

@@ -15,7 +15,13 @@ from diegod.models.network.workload_names import name_of
 from diegod.models.validation import secret_rules as rules
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.field_rules import domain as domain_rule
-from diegod.raftbbs.api.member_handle import ADDITIONAL_WRITE, MemberHandle, invalid, unhurried
+from diegod.raftbbs.api.member_handle import (
+    ADDITIONAL_WRITE,
+    MemberHandle,
+    invalid,
+    request_digest,
+    unhurried,
+)
 from diegod.raftbbs.api.resources.database_secrets import check_secret_change, check_secret_removal
 from diegod.raftbbs.api.resources.route_users import auth_secrets
 from diegod.raftbbs.store.state import StateView
@@ -48,9 +54,13 @@ class SecretService:
         }
 
     async def set(self, request: api.SetSecretRequest, caller: Principal) -> api.SetSecretReply:
+        domain, digest = request.domain or DEFAULT_DOMAIN, request_digest(request)
+        if request.copied_from or request.copied_keys:
+            await self._handle.read(stale=False)
+            with self._handle.state() as state:
+                request.values.update(_copied_values(state, domain, request))
         if problems := list(_problems(request)):
             raise invalid(problems)
-        domain = request.domain or DEFAULT_DOMAIN
         with self._handle.state() as state:
             check_secret_change(state, domain, request)
         await self._check_route_users(domain, request)
@@ -64,7 +74,7 @@ class SecretService:
             save.expected_version = request.expected_version
         restarting = await self._restarting(domain, request.name)
         save.process_guids.extend([*restarting][:_RESTARTED_AT_ONCE])
-        outcome = await self._handle.write(caller, request, c.Command(save_secret=save))
+        outcome = await self._handle.write(caller, request, c.Command(save_secret=save), digest)
         versions = await self._restart_others(caller, request, domain)
         restarting = await self._restarting(domain, request.name)
         return api.SetSecretReply(
@@ -190,6 +200,22 @@ def _versions(state: StateView, domain: str, name: str) -> list[c.StoredSecretVe
     """Return a secret's versions, newest first."""
     stored = state.secret(domain, name)
     return [] if stored is None else [*reversed(stored.versions)]
+
+
+def _copied_values(
+    state: StateView, domain: str, request: api.SetSecretRequest
+) -> dict[str, bytes]:
+    if problems := [
+        *rules.secret_name("copied_from", request.copied_from),
+        *domain_rule("domain", domain),
+    ]:
+        raise invalid(problems)
+    versions = _versions(state, domain, request.copied_from)
+    values = dict(versions[0].values) if versions else {}
+    if not values.keys() >= set(request.copied_keys):
+        why = f'domain {domain} has no secret "{request.copied_from}" with all copied keys'
+        raise DomainError(Reason.RESOURCE_NOT_FOUND, why)
+    return {key: values[key] for key in request.copied_keys}
 
 
 def _lrps(

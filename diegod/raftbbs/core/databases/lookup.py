@@ -2,8 +2,9 @@
 
 from collections.abc import Iterator
 
+from diegod.database_tools.layout import READER_PREFIX
 from diegod.internal.v1.command_pb2 import StoredSecret
-from diegod.models.databases.names import binding_secret, secret_name, volume_name
+from diegod.models.databases.names import WRITER_PREFIX, binding_secret, secret_name, volume_name
 from diegod.models.databases.records import StoredParts, data_format_of, name_in, new_record
 from diegod.models.definitions.built_images import built_reference
 from diegod.models.network.workload_names import name_of
@@ -67,11 +68,18 @@ def with_lrp(
 
 
 def bound_apps(view: View, record: Database) -> list[str]:
-    """Return the apps whose current release, or else whose last attempt, uses the database."""
+    """Return the apps whose current release, or else whose last attempt, uses the database.
+
+    Any other binding applies for as long as it has its secret.
+    """
     found, prefix = [], binding_secret(record.name, "")
     for stored in view.scan(StoredSecret, secret_key(record.domain, prefix)):
         secret = stored.versions[-1].secret.name
-        app = apps.find_app(view, record.domain, secret.removeprefix(prefix))
+        owner = secret.removeprefix(prefix)
+        if owner.startswith((READER_PREFIX, WRITER_PREFIX)):
+            found.append(owner.partition("_")[2])
+            continue
+        app = apps.find_app(view, record.domain, owner)
         if app is None or app.removing:
             continue
         release = apps.release_of(view, app, app.current_release) or apps.draft_of(view, app)

@@ -1,0 +1,42 @@
+"""`diegod db rotate`: replaces a database's passwords."""
+
+from typing import Annotated
+
+import typer
+
+from diegod.cli.db.group import NameArgument, app
+from diegod.cli.db.output import print_result
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.signals import cancelled_by_sigterm
+from diegod.cli.terminal.verbs import verb
+
+
+@verb(app, "rotate", finds_names=True)
+async def rotate(
+    session: Session,
+    name: NameArgument,
+    only: Annotated[
+        str,
+        typer.Argument(metavar="[WORKLOAD]", help="A bound app, service or task (default: all)."),
+    ] = "",
+) -> None:
+    """Replace the passwords, and end the old sessions.
+
+    The old passwords become invalid at once, so a bound app or service cannot open connections
+    until the command has restarted it. Its open connections work until then. Running tasks lose
+    their connections. The archive's encryption key is not replaced.
+
+    Examples:
+        # Replace all passwords
+        diegod db rotate shop-db
+
+        # Replace only the password that one app has leaked
+        diegod db rotate shop-db shop
+    """
+    from diegod.deploy.bindings.rotation import rotate_passwords
+
+    async with session.client() as client:
+        with cancelled_by_sigterm():
+            await rotate_passwords(session, client, name, only)
+        await print_result(session, client, name)
+    session.say(f"the old passwords of {only or name} are invalid")

@@ -1,0 +1,1 @@
+"""Operations on the bindings of a database, whose workloads can be apps or any others."""

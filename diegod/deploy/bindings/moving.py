@@ -1,0 +1,72 @@
+"""Moves all bindings of one database to another. An interrupted call can be repeated."""
+
+from typing import TYPE_CHECKING
+
+from diegod.deploy.apps.database_bindings import BindOptions, move_app
+from diegod.deploy.bindings import workloads
+from diegod.deploy.caller import Caller
+from diegod.deploy.databases.app_roles import grant_role, revoke
+from diegod.deploy.databases.bound_apps import bound_apps, bound_names, stored_bindings
+from diegod.deploy.databases.programs import require_current_tools, running_server
+from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.errors import DeployError, as_deploy_error
+from diegod.models.errors import DomainError, Reason
+from diegod.specs.apps.bindings import rename_secret
+from diegod.specs.databases.credentials import Binding
+from diegod.specs.databases.named_bindings import Bindable, containers_of
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+async def move_bindings(
+    caller: Caller, client: "Client", old_name: str, new_name: str, options: BindOptions
+) -> list[str]:
+    """Return the names of the moved apps and other workloads."""
+    old, new = await find_database(client, old_name), await find_database(client, new_name)
+    if old_name == new_name or old.engine.name != new.engine.name:
+        why = f"--from must name another {new.engine.title} database than {new_name}"
+        raise DeployError(Reason.INVALID_REQUEST, why)
+    await running_server(client, new)
+    bindings, apps = await stored_bindings(client, old), await bound_apps(client, old)
+    if any(each.is_read_only for each in bindings):
+        require_current_tools(new, "read-only bindings")
+    others = {binding: variables for binding, variables in bindings.items() if variables}
+    try:
+        for app in apps:
+            await move_app(caller, client, app, old_name, new_name, options)
+        if others:
+            await _move_others(caller, client, old, new, others)
+    except DomainError as error:
+        rest = ", ".join(await bound_names(client, old))
+        again = f"Remove the cause, and run {new.command('db bind', '--from', old_name)} again"
+        details = [*as_deploy_error(error).details, f"Still bound to {old_name}: {rest}. {again}"]
+        raise DeployError(error.reason, error.message, details) from None
+    if apps:
+        caller.note(f"If a manifest's services list {old_name}, replace it with {new_name}")
+    return sorted({*apps, *(each.name for each in others)})
+
+
+async def _move_others(
+    caller: Caller,
+    client: "Client",
+    old: StoredDatabase,
+    new: StoredDatabase,
+    bindings: dict[Binding, list[str]],
+) -> None:
+    """Update every workload that refers to these secrets, also under another name."""
+    moves = {each: each._replace(database=new.name) for each in bindings}
+
+    def change(definition: Bindable) -> None:
+        for work in containers_of(definition):
+            for before, after in moves.items():
+                rename_secret(work.secrets, before.secret, after.secret)
+
+    for each in moves.values():
+        await grant_role(caller, client, new, each, workloads.CAUSE)
+    stored = await workloads.stored_workloads(client, old.domain)
+    await workloads.change_workloads(caller, client, stored, change)
+    for before, after in moves.items():
+        await workloads.record_variables(client, new.domain, after, bindings[before])
+        await revoke(client, old, before)
+        caller.note(f"{after.name} is bound to {new.name}. Its secret is now {after.secret}")

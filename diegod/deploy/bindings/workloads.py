@@ -1,0 +1,98 @@
+"""Binds a database to an LRP, a Compose service, a task or a schedule."""
+
+from collections.abc import Callable, Sequence
+from copy import deepcopy
+from typing import TYPE_CHECKING
+
+from diegod.deploy.caller import Caller
+from diegod.deploy.databases.app_roles import grant_role, try_revoke
+from diegod.deploy.databases.reachability import tunnel_warning
+from diegod.deploy.databases.records import StoredDatabase, find_database
+from diegod.deploy.documents.kinds import apply_one
+from diegod.deploy.errors import DeployError
+from diegod.deploy.waiting.workloads import wait_for_workloads
+from diegod.models.errors import DomainError, Reason
+from diegod.models.network.workload_names import name_of
+from diegod.specs.databases import named_bindings
+from diegod.specs.databases.credentials import Binding
+from diegod.specs.databases.named_bindings import VARIABLE_KEY, Bindable, bound_variables
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+CAUSE = "diegod db bind"
+
+
+async def stored_workloads(client: "Client", domain: str, name: str = "") -> list[Bindable]:
+    """Return the definitions of the LRPs and schedules with this name, or of all. Omit apps."""
+    found: list[Bindable] = []
+    for lrp in await client.lrps.list(domain=domain):
+        if name in ("", name_of(lrp)) and not (lrp.app or lrp.removing):
+            found.append((await client.lrps.get(lrp.process_guid)).desired_lrp.definition)
+    for schedule in await client.schedules.list(domain=domain):
+        if name in ("", schedule.name):
+            found.append((await client.schedules.get(schedule.name)).definition)
+    return [each for each in found if named_bindings.containers_of(each)]
+
+
+async def change_workloads(
+    caller: Caller,
+    client: "Client",
+    workloads: Sequence[Bindable],
+    change: Callable[[Bindable], None],
+) -> None:
+    """Store the definitions that `change` changes in place, and wait for their rollouts."""
+    lrps = []
+    for each in workloads:
+        change(new := deepcopy(each))
+        if new != each and (lrp := await apply_one(caller, client, new, CAUSE)):
+            lrps.append(lrp)
+    await wait_for_workloads(caller, client, lrps)
+
+
+async def bind_workloads(
+    caller: Caller,
+    client: "Client",
+    database: StoredDatabase,
+    binding: Binding,
+    variable: str,
+    *,
+    replace: bool,
+) -> None:
+    """Bind a name, and update the workloads that have it. After a failure, it is not bound."""
+    name, domain = binding.name, database.domain
+    workloads = await stored_workloads(client, domain, name)
+    bound = bound_variables(await client.secrets.list(domain=domain), name)
+    old = bound.get(variable)
+    is_set = any(named_bindings.has_variable(each, variable) for each in workloads)
+    if old != binding and (old or is_set) and not replace:
+        origin = f"comes from the role {old.role} of database {old.database}" if old else "is set"
+        raise DeployError(
+            Reason.INVALID_REQUEST,
+            f"{database.name} is not bound, because {variable} of {name} {origin}. To replace it, "
+            "add --replace. To use both, add --as OTHER_URL",
+        )
+    await grant_role(caller, client, database, binding, CAUSE)
+    if why := tunnel_warning(database.name, database.cell_id, await client.network()):
+        caller.warn(f"warning: {why}")
+    try:
+        await change_workloads(
+            caller, client, workloads, lambda x: named_bindings.set_variable(x, variable, binding)
+        )
+    except DomainError:
+        if binding not in bound.values():
+            await try_revoke(caller, client, database, binding)
+        raise
+    await record_variables(client, domain, binding, [variable])
+    if old and old != binding:
+        keys = [VARIABLE_KEY + variable]
+        await client.secrets.set(old.secret, {}, domain=domain, removed_keys=keys, cause=CAUSE)
+        if [*bound.values()].count(old) == 1:
+            await try_revoke(caller, client, await find_database(client, old.database), old)
+
+
+async def record_variables(
+    client: "Client", domain: str, binding: Binding, variables: Sequence[str]
+) -> None:
+    values = {VARIABLE_KEY + each: b"1" for each in variables}
+    await client.secrets.set(binding.secret, values, domain=domain, cause=CAUSE)

@@ -1,0 +1,71 @@
+"""The bindings of LRPs, Compose services, tasks and schedules. Pure.
+
+Such a binding belongs to a name, and its secret lists its variables. It therefore applies to a
+workload that is created later, and lasts when a file replaces the definition.
+"""
+
+from collections.abc import Iterable
+
+from diegod.models.definitions.repeated_fields import remove_where
+from diegod.specs.databases.credentials import URL_KEY, Binding, binding_of
+from diegod.v1.definition_pb2 import (
+    LrpDefinition,
+    SecretReference,
+    TaskDefinition,
+    TaskScheduleDefinition,
+)
+from diegod.v1.secret_pb2 import Secret
+
+#: A key of the secret is this prefix and a variable's name.
+VARIABLE_KEY = "as."
+Bindable = LrpDefinition | TaskDefinition | TaskScheduleDefinition
+
+
+def variables_of(secret: Secret) -> list[str]:
+    """Return nothing for the binding of an app, whose release has the variables."""
+    keys = secret.keys if binding_of(secret.name).prefix else ()
+    return [each.removeprefix(VARIABLE_KEY) for each in keys if each.startswith(VARIABLE_KEY)]
+
+
+def bound_variables(secrets: Iterable[Secret], name: str) -> dict[str, Binding]:
+    """Return the binding of each variable. After an interrupted replacement, the newer applies."""
+    own = (each for each in secrets if binding_of(each.name).name == name)
+    ordered = sorted(own, key=lambda each: each.since.ToNanoseconds())
+    return {x: binding_of(each.name) for each in ordered for x in variables_of(each)}
+
+
+def containers_of(definition: Bindable) -> list[LrpDefinition | TaskDefinition]:
+    """Return the parts that can have secrets, except those of an app."""
+    if not isinstance(definition, TaskScheduleDefinition):
+        return [] if definition.app else [definition]
+    tasks = [each.task for each in definition.steps] or [definition.task]
+    return [each for each in tasks if not each.app]
+
+
+def has_variable(definition: Bindable, variable: str) -> bool:
+    return any(
+        variable in (*work.environment_variables, *(x.environment_variable for x in work.secrets))
+        for work in containers_of(definition)
+    )
+
+
+def set_variable(definition: Bindable, variable: str, binding: Binding) -> None:
+    """Give a variable the binding's URL, instead of any other value."""
+    for work in containers_of(definition):
+        if variable in work.environment_variables:
+            del work.environment_variables[variable]
+        present = [each for each in work.secrets if each.environment_variable == variable]
+        reference = present[0] if present else work.secrets.add(environment_variable=variable)
+        reference.name, reference.key = binding.secret, URL_KEY
+        work.secrets.sort(key=_order)
+
+
+def _order(reference: SecretReference) -> str:
+    """Put the URLs last and sort them, so that the order of the commands changes no definition."""
+    return reference.environment_variable if binding_of(reference.name).prefix else ""
+
+
+def remove_references(definition: Bindable, bindings: Iterable[Binding]) -> None:
+    secrets = {each.secret for each in bindings}
+    for work in containers_of(definition):
+        remove_where(work.secrets, lambda each: each.name in secrets)
