@@ -488,6 +488,8 @@ class Agent:
 
     def _handle(self, event: e.Event) -> None:
         self.on_event(event)
+        if isinstance(event, e.Ended):
+            self.directory_users.on_exit(event)
         instructions = self.machine.handle(event, self._clock.monotonic())
         self._log_story(event)
         if isinstance(event, e.Recovered):

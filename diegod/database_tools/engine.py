@@ -22,6 +22,12 @@ class EngineModule(Protocol):
     def measure(self) -> dict[str, Any]:
         """Return fields of a `DatabaseReport`. Raises DatabaseToolError."""
 
+    def measure_activity(self) -> dict[str, Any]:
+        """Return an `ActivityReport`, also at the connection limit. Raises DatabaseToolError."""
+
+    def repair(self) -> bool:
+        """After the server has failed, remove the cause. Return whether it can start again."""
+
 
 def engine_name() -> str:
     return image_format().partition("-")[0]

@@ -13,6 +13,10 @@ SECRETS = "/run/secrets/database"
 #: Has the sockets and the generated configuration.
 RUNTIME = "/run/database"
 READY_FILE = f"{RUNTIME}/ready"
+#: A console that Valkey has rejected writes to this pipe, and can then connect.
+ADMISSION_PIPE = f"{RUNTIME}/admit"
+#: With less free disk space, PostgreSQL cannot rely on its next two WAL segments.
+FULL_DISK_BYTES = 32 << 20
 #: The directory in PYTHONPATH that has this package.
 TOOLS = "/opt/diegod"
 
@@ -36,6 +40,8 @@ READERS_ROLE = "pg_read_all_data"
 DATABASE = "app"
 PGDATA = f"{VOLUME}/postgres"
 VALKEY_DIRECTORY = f"{VOLUME}/valkey"
+#: The variable that accepts the repair of an append-only file, and where the original is retained.
+REPAIR_VARIABLE, DAMAGED_DIRECTORY = "DATABASE_REPAIR", f"{VOLUME}/valkey-damaged"
 #: In the volume. An off-site backup can omit it, and the server then restores it before it starts.
 TABLE_DIRECTORY = "postgres/base"
 #: Has the WAL of such a backup during that restore.

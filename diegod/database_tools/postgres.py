@@ -7,7 +7,15 @@ from pathlib import Path
 from threading import Thread
 from typing import Any
 
-from diegod.database_tools import archiving, pgbackrest, postgres_overrides, system, wal_queue
+from diegod.database_tools import (
+    archiving,
+    disk_reserve,
+    pgbackrest,
+    postgres_activity,
+    postgres_overrides,
+    system,
+    wal_queue,
+)
 from diegod.database_tools.configuration import listed_extensions, listed_settings
 from diegod.database_tools.extensions import create_extensions
 from diegod.database_tools.guests import remove_abandoned_guests
@@ -34,13 +42,16 @@ from diegod.database_tools.sql import query
 
 STOP_SIGNAL: int = signal.SIGINT
 PID_FILE = Path(PGDATA, "postmaster.pid")
+measure_activity, repair = postgres_activity.measure, disk_reserve.release
 
 
 def prepare() -> list[str]:
+    while disk_reserve.release():
+        pass
     leave_members()
     prepare_files()
     postgres_overrides.replace_altered()
-    return server_command(PGDATA, settings(system.memory_limit_mb()))
+    return server_command(PGDATA, settings(system.memory_limit_mb()) | disk_reserve.settings())
 
 
 def leave_members() -> None:
@@ -130,11 +141,14 @@ def _remove_abandoned_import() -> None:
 
 
 def measure() -> dict[str, Any]:
+    if not Path(MEMBER_FILE).exists() and disk_reserve.refill():  # a member hands over instead
+        system.run("pg_ctl", "reload", "--pgdata", PGDATA)
     _remove_abandoned_import()
     remove_abandoned_guests()
     sizes = "select sum(pg_database_size(oid)) from pg_database where datdba <> 'postgres'::regrole"
     return {
         "data_bytes": int(query(sizes) or 0),
+        "disk_needed_bytes": disk_reserve.needed_bytes(),
         "recovery": archiving.measure(),
         "unrecorded_settings": " ".join(sorted(postgres_overrides.unrecorded())),
     }

@@ -29,6 +29,7 @@ def server_settings(memory_mb: int, disk_mb: int) -> dict[str, str]:
     return {
         "listen_addresses": "*",
         "max_connections": "100",
+        "reserved_connections": "4",  # for `db shell`. The superuser has 3 more
         "shared_buffers": f"{memory_mb // 4}MB",
         "effective_cache_size": f"{memory_mb * 3 // 4}MB",
         "work_mem": f"{min(64, max(1, memory_mb // 128))}MB",

@@ -1,12 +1,15 @@
 """The container's main process: runs the server, and writes its report."""
 
 import json
+import os
 import signal
+import sys
 import traceback
+from contextlib import suppress
 from pathlib import Path
-from threading import Thread
+from threading import Event, Thread
 
-from diegod.database_tools import layout, system
+from diegod.database_tools import layout, memory_kills, system
 from diegod.database_tools.data_format import claim_volume
 from diegod.database_tools.engine import EngineModule, load_engine
 from diegod.database_tools.roles import stored_passwords
@@ -16,9 +19,26 @@ _REPORT_EVERY_S = 30
 
 def main() -> int:
     claim_volume()
-    engine = load_engine()
+    engine, stopping = load_engine(), Event()
+    status = _serve(engine, stopping)
+    try:
+        if status > 0 and not stopping.is_set() and engine.repair():
+            # A cell whose disk is full would not start another container.
+            os.execv(sys.executable, sys.orig_argv)  # noqa: S606
+    except system.ReportedError as error:
+        _write_report({"checked_at": system.timestamp(system.now()), **error.fields})
+        raise
+    return status if status >= 0 else 128 - status
+
+
+def _serve(engine: EngineModule, stopping: Event) -> int:
     server = system.start(*engine.prepare())
-    signal.signal(signal.SIGTERM, lambda *_: server.send_signal(engine.STOP_SIGNAL))
+
+    def stop(*_: object) -> None:
+        stopping.set()
+        server.send_signal(engine.STOP_SIGNAL)
+
+    signal.signal(signal.SIGTERM, stop)
     try:
         while server.poll() is None and not engine.accepts_writes():
             system.sleep(0.2)
@@ -27,11 +47,10 @@ def main() -> int:
             _report(engine)
             Thread(target=_keep_reporting, args=(engine,), daemon=True).start()
             Path(layout.READY_FILE).touch()
-        status = server.wait()
+        return server.wait()
     finally:
         server.send_signal(engine.STOP_SIGNAL)
         server.wait()
-    return status if status >= 0 else 128 - status
 
 
 def _keep_reporting(engine: EngineModule) -> None:
@@ -42,10 +61,13 @@ def _keep_reporting(engine: EngineModule) -> None:
 
 def _report(engine: EngineModule) -> None:
     try:
-        report = json.dumps(measure(engine))
-        system.write_file(f"{layout.VOLUME}/{layout.REPORT_NAME}", report)
+        _write_report(measure(engine))
     except Exception:  # the server must continue, and an old report raises an alarm
         system.log(f"cannot write the report: {traceback.format_exc()}")
+
+
+def _write_report(report: dict[str, object]) -> None:
+    system.write_file(f"{layout.VOLUME}/{layout.REPORT_NAME}", json.dumps(report))
 
 
 def measure(engine: EngineModule) -> dict[str, object]:
@@ -53,7 +75,9 @@ def measure(engine: EngineModule) -> dict[str, object]:
         measured = engine.measure()
     except system.DatabaseToolError as error:
         measured = {"server_error": str(error)}
-    return {"checked_at": system.timestamp(system.now()), **measured}
+    with suppress(system.DatabaseToolError):  # a lasting failure is in `server_error`
+        measured["activity"] = engine.measure_activity()
+    return {"checked_at": system.timestamp(system.now()), **measured, **memory_kills.measure()}
 
 
 if __name__ == "__main__":

@@ -17,6 +17,14 @@ class DatabaseToolError(Exception):
     """A failure whose message is for the user."""
 
 
+class ReportedError(DatabaseToolError):
+    """A failure to start, with the fields of a `DatabaseReport` that describe it."""
+
+    def __init__(self, message: str, fields: dict[str, object]) -> None:
+        super().__init__(message)
+        self.fields = fields
+
+
 def run(*argv: str, given: str = "", timeout_s: float | None = 60) -> str:
     """Return a program's output. Raises DatabaseToolError with its error output."""
     try:

@@ -3,17 +3,21 @@
 import signal
 from collections.abc import Mapping
 from pathlib import Path
+from threading import Thread
 from typing import Any
 
-from diegod.database_tools import system, valkey_overrides
+from diegod.database_tools import system, valkey_damage, valkey_overrides
 from diegod.database_tools.configuration import listed_settings
 from diegod.database_tools.guests import remove_abandoned_guests
-from diegod.database_tools.layout import RUNTIME, VALKEY_DIRECTORY, max_memory_mb
+from diegod.database_tools.layout import READY_FILE, RUNTIME, VALKEY_DIRECTORY, max_memory_mb
 from diegod.database_tools.roles import stored_passwords
 from diegod.database_tools.valkey_cli import call
+from diegod.database_tools.valkey_connections import HeldConnection
 from diegod.database_tools.valkey_roles import access_rule
 
 STOP_SIGNAL = signal.SIGTERM
+_HELD = HeldConnection()
+measure_activity = _HELD.measure
 
 
 def prepare() -> list[str]:
@@ -34,6 +38,10 @@ def prepare() -> list[str]:
     return ["valkey-server", f"{RUNTIME}/valkey.conf"]
 
 
+def repair() -> bool:
+    return not Path(READY_FILE).exists() and valkey_damage.repair()
+
+
 def accepts_writes() -> bool:
     try:
         return _info()["loading"] == "0"
@@ -48,6 +56,7 @@ def set_up(passwords: Mapping[str, str]) -> None:
     The next start would discard all later writes as a part of it.
     """
     valkey_overrides.remember_settings()
+    Thread(target=_HELD.keep_admitting, daemon=True).start()
     try:
         call("BGREWRITEAOF")
     except system.DatabaseToolError as error:  # the report has it, and reads must still work

@@ -10,6 +10,7 @@ from diegod.client import ContextError, DomainError, Reason, SecurityError
 from diegod.deploy import events
 from diegod.deploy.apps.result import DeployedApp
 from diegod.deploy.databases.importing import ImportResult
+from diegod.deploy.databases.sessions import DatabaseSession
 from diegod.deploy.databases.summary import (
     DatabaseAlarm,
     DatabaseMember,
@@ -44,6 +45,7 @@ __all__ = [
     "ContextError",
     "DatabaseAlarm",
     "DatabaseMember",
+    "DatabaseSession",
     "DatabaseState",
     "DatabaseSummary",
     "DeployError",

@@ -8,11 +8,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 
+from diegod.database_tools.layout import DAMAGED_DIRECTORY, REPAIR_VARIABLE
 from diegod.models.cluster.disk_reserves import warning_bytes
 from diegod.models.quantities import age, amount
 from diegod.models.timestamps import seconds
 from diegod.v1.cluster_pb2 import Alarm
-from diegod.v1.database_pb2 import DatabaseReport, RecoveryReport
+from diegod.v1.database_pb2 import ActivityReport, DatabaseReport, LogDamage, RecoveryReport
 from diegod.v1.volume_pb2 import DatabaseStatus
 
 #: A server reports every 30 s, and its queries time out after 60 s.
@@ -25,6 +26,12 @@ _MEMBER_STALE_AFTER_S = 20.0
 #: The trial restore runs weekly.
 TRIAL_OVERDUE_S = 9 * 86_400.0
 _MEMORY_PERCENT_MAX = 80
+_MEMORY_KILL_SHOWN_S = 86_400.0
+_CONNECTIONS_PERCENT_MAX = 95
+#: Autovacuum starts at 200 or 400 million, and PostgreSQL rejects writes at 2,144 million.
+_ID_AGE_MAX = 1_000_000_000
+#: A new primary must list the repository again, and a first backup takes some time.
+_FIRST_BACKUP_S = 900.0
 
 
 class DatabaseAlarmKind(StrEnum):
@@ -39,15 +46,24 @@ class DatabaseAlarmKind(StrEnum):
     BACKUP = "database_backup"
     TRIAL = "database_trial"
     FAILOVER = "database_failover"
+    NO_BACKUP = "database_no_backup"
+    CONNECTIONS = "database_connections"
+    MEMORY_KILL = "database_memory_kill"
+    WRAPAROUND = "database_wraparound"
+    READ_ONLY = "database_read_only"
+    DAMAGE = "database_damage"
 
 
 #: New writes could be lost or blocked, so these change the health verdict.
-_PROBLEMS = (DatabaseAlarmKind.ARCHIVE, DatabaseAlarmKind.GAP, DatabaseAlarmKind.FAILOVER)
+_PROBLEMS = (
+    *(DatabaseAlarmKind.ARCHIVE, DatabaseAlarmKind.GAP, DatabaseAlarmKind.FAILOVER),
+    *(DatabaseAlarmKind.NO_BACKUP, DatabaseAlarmKind.READ_ONLY, DatabaseAlarmKind.DAMAGE),
+)
 
 
 @dataclass(frozen=True)
 class DatabaseServer:
-    """A server that is starting or running."""
+    """A server that is starting or running, or has crashed."""
 
     name: str
     domain: str
@@ -56,6 +72,7 @@ class DatabaseServer:
     memory_mb: int
     is_ready: bool
     member: int | None = None  # its index in a replicated database
+    memory_killed_at: float = 0  # the last kill at this memory limit
 
     def command(self, verb: str, *arguments: str) -> str:
         return shlex.join(("diegod", *verb.split(), self.name, "-d", self.domain, *arguments))
@@ -76,6 +93,10 @@ def database_status(
     """
     is_current = server.is_ready and _is_fresh(report, now)
     alarms, logs = [*_of_disk(server, report)], server.command("logs")
+    alarms += _of_memory_kill(server, now)
+    alarms += _of_id_age(server, report.activity)
+    if server.is_ready or _is_fresh(report, now):
+        alarms += _of_connections(server, report.activity)
     if server.is_ready:
         alarms += _of_server(server, report)
         alarms += _of_recovery(server, report.recovery, now) if report.HasField("recovery") else ()
@@ -88,6 +109,8 @@ def database_status(
             fix = "check its logs and its disk, then restart it"
             restart = server.command("lrp restart")
             alarms.append(Alarm(kind=DatabaseAlarmKind.REPORT, what=what, fix=fix, command=restart))
+    elif report.HasField("damage"):
+        alarms.append(_of_damage(server, report.damage))
     elif watched_s > SLOW_START_S:
         what = f"has been starting for {age(watched_s)}"
         fix = "check whether it is still recovering"
@@ -122,6 +145,65 @@ def _of_disk(server: DatabaseServer, report: DatabaseReport) -> Iterator[Alarm]:
             fix="free or add disk space on its cell, or move it with "
             f"`diegod volume move {server.volume} CELL{index}`",
         )
+    if report.disk_needed_bytes:
+        yield Alarm(
+            kind=DatabaseAlarmKind.READ_ONLY,
+            what="has filled its disk, and rejects the writes of apps until "
+            f"{amount(report.disk_needed_bytes)} more are free",
+            fix="free disk space on its cell, or drop or truncate a table; DELETE frees no space",
+            command=server.command("db shell"),
+        )
+
+
+def _of_memory_kill(server: DatabaseServer, now: float) -> Iterator[Alarm]:
+    if server.memory_killed_at and now - server.memory_killed_at < _MEMORY_KILL_SHOWN_S:
+        yield Alarm(
+            kind=DatabaseAlarmKind.MEMORY_KILL,
+            what=f"ran out of memory {age(now - server.memory_killed_at)} ago: a process was "
+            f"killed at its limit of {server.memory_mb} MB",
+            fix="use fewer connections or smaller queries, or give it more memory",
+            command=server.command("db update", "-m", str(2 * server.memory_mb)),
+        )
+
+
+def _of_connections(server: DatabaseServer, activity: ActivityReport) -> Iterator[Alarm]:
+    used, limit, role = activity.connections, activity.connections_max, activity.busiest_role
+    if limit and 100 * used >= _CONNECTIONS_PERCENT_MAX * limit:
+        cause = role and f". The role {role} has {activity.busiest_role_connections}"
+        yield Alarm(
+            kind=DatabaseAlarmKind.CONNECTIONS,
+            what=f"uses {used} of {limit} connections, and rejects apps at that limit{cause}",
+            fix="make the apps' connection pools smaller, or restart an app that leaks connections",
+            command=server.command("db show"),
+        )
+
+
+def _of_id_age(server: DatabaseServer, activity: ActivityReport) -> Iterator[Alarm]:
+    ages = (activity.transaction_id_age, "transaction"), (activity.multixact_age, "multixact")
+    oldest, kind = max(ages)
+    if oldest >= _ID_AGE_MAX:
+        target = server.name if server.member is None else f"{server.name}/{server.member}"
+        vacuum = ("diegod", "exec", "-d", server.domain, target, "--", "vacuumdb", "--all")
+        yield Alarm(
+            kind=DatabaseAlarmKind.WRAPAROUND,
+            what=f"has a {kind} ID age of {oldest // 10**6} million, and rejects writes at 2144",
+            fix="finish its longest transaction, drop unused replication slots, then vacuum it",
+            command=shlex.join(vacuum),
+        )
+
+
+def _of_damage(server: DatabaseServer, damage: LogDamage) -> Alarm:
+    content = "can have acknowledged writes"
+    if damage.is_only_zeros:
+        content = "are zeros. A power cut can leave those in place of an unacknowledged write"
+    return Alarm(
+        kind=DatabaseAlarmKind.DAMAGE,
+        what=f"does not start: the last {amount(damage.unreadable_bytes)} of its append-only file "
+        f"are unreadable, and {content}",
+        fix="restore its volume, or start it without those bytes. The damaged file is then "
+        f"retained in {DAMAGED_DIRECTORY}",
+        command=server.command("lrp update", "-e", f"{REPAIR_VARIABLE}={damage.id}"),
+    )
 
 
 def _of_server(server: DatabaseServer, report: DatabaseReport) -> Iterator[Alarm]:
@@ -157,7 +239,13 @@ def _of_recovery(server: DatabaseServer, recovery: RecoveryReport, now: float) -
     if recovery.backup_error:
         what = f"could not take a base backup: {recovery.backup_error}"
         yield Alarm(kind=DatabaseAlarmKind.BACKUP, what=what, fix=repair)
-    last = max(seconds(recovery.trial_at), seconds(recovery.created_at))
+    created_at = seconds(recovery.created_at)
+    is_overdue = recovery.backup_error or (created_at and now - created_at > _FIRST_BACKUP_S)
+    if is_overdue and not (recovery.last_backup_at.seconds or recovery.archive_error):
+        what = "has no base backup in its repository, so nothing can be restored from it"
+        fix = "resolve its other alarms, or wait for the backup that is in progress"
+        yield Alarm(kind=DatabaseAlarmKind.NO_BACKUP, what=what, fix=fix)
+    last = max(seconds(recovery.trial_at), created_at)
     trial = f"diegod task dispatch {server.trial_schedule} --wait"
     if recovery.trial_error:
         what = f"failed its trial restore: {recovery.trial_error}"

@@ -416,6 +416,10 @@ class DatabaseReport(_message.Message):
     RECOVERY_FIELD_NUMBER: _builtins.int
     REPLICATION_FIELD_NUMBER: _builtins.int
     UNRECORDED_SETTINGS_FIELD_NUMBER: _builtins.int
+    ACTIVITY_FIELD_NUMBER: _builtins.int
+    MEMORY_KILLED_AT_FIELD_NUMBER: _builtins.int
+    DISK_NEEDED_BYTES_FIELD_NUMBER: _builtins.int
+    DAMAGE_FIELD_NUMBER: _builtins.int
     server_error: _builtins.str
     """Why the server does not answer queries, or cannot store writes. Empty: it works"""
     data_bytes: _builtins.int
@@ -428,6 +432,8 @@ class DatabaseReport(_message.Message):
     """For Valkey: the size of its data, relative to the size at which it rejects writes"""
     unrecorded_settings: _builtins.str
     """The names of settings that were changed without `db update --set`, with spaces between them"""
+    disk_needed_bytes: _builtins.int
+    """Not 0: its disk was full, and apps cannot write until this much more is free"""
     @_builtins.property
     def checked_at(self) -> _timestamp_pb2.Timestamp: ...
     @_builtins.property
@@ -437,6 +443,18 @@ class DatabaseReport(_message.Message):
     @_builtins.property
     def replication(self) -> Global___ReplicationReport:
         """Only from the primary of a database with three members"""
+
+    @_builtins.property
+    def activity(self) -> Global___ActivityReport:
+        """Unset: it could not be measured"""
+
+    @_builtins.property
+    def memory_killed_at(self) -> _timestamp_pb2.Timestamp:
+        """When the kernel last killed a process at the container's memory limit"""
+
+    @_builtins.property
+    def damage(self) -> Global___LogDamage:
+        """The server does not start until an operator accepts this loss"""
 
     def __init__(
         self,
@@ -450,14 +468,136 @@ class DatabaseReport(_message.Message):
         recovery: Global___RecoveryReport | None = ...,
         replication: Global___ReplicationReport | None = ...,
         unrecorded_settings: _builtins.str = ...,
+        activity: Global___ActivityReport | None = ...,
+        memory_killed_at: _timestamp_pb2.Timestamp | None = ...,
+        disk_needed_bytes: _builtins.int = ...,
+        damage: Global___LogDamage | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "recovery", b"recovery", "replication", b"replication"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["activity", b"activity", "checked_at", b"checked_at", "damage", b"damage", "memory_killed_at", b"memory_killed_at", "recovery", b"recovery", "replication", b"replication"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "data_bytes", b"data_bytes", "disk_free_bytes", b"disk_free_bytes", "disk_total_bytes", b"disk_total_bytes", "memory_percent", b"memory_percent", "recovery", b"recovery", "replication", b"replication", "server_error", b"server_error", "unrecorded_settings", b"unrecorded_settings"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["activity", b"activity", "checked_at", b"checked_at", "damage", b"damage", "data_bytes", b"data_bytes", "disk_free_bytes", b"disk_free_bytes", "disk_needed_bytes", b"disk_needed_bytes", "disk_total_bytes", b"disk_total_bytes", "memory_killed_at", b"memory_killed_at", "memory_percent", b"memory_percent", "recovery", b"recovery", "replication", b"replication", "server_error", b"server_error", "unrecorded_settings", b"unrecorded_settings"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___DatabaseReport: _TypeAlias = DatabaseReport  # noqa: Y015
+
+@_typing.final
+class ActivityReport(_message.Message):
+    """The connections and transactions of a server. It never has the text of a query."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CONNECTIONS_FIELD_NUMBER: _builtins.int
+    CONNECTIONS_MAX_FIELD_NUMBER: _builtins.int
+    BUSIEST_ROLE_FIELD_NUMBER: _builtins.int
+    BUSIEST_ROLE_CONNECTIONS_FIELD_NUMBER: _builtins.int
+    SESSIONS_FIELD_NUMBER: _builtins.int
+    TRANSACTION_ID_AGE_FIELD_NUMBER: _builtins.int
+    MULTIXACT_AGE_FIELD_NUMBER: _builtins.int
+    connections: _builtins.int
+    connections_max: _builtins.int
+    """Without those that are reserved for `db shell` and the superuser"""
+    busiest_role: _builtins.str
+    """For PostgreSQL: the role with the most connections"""
+    busiest_role_connections: _builtins.int
+    transaction_id_age: _builtins.int
+    """Of the oldest row that is not frozen. PostgreSQL rejects writes near 2^31"""
+    multixact_age: _builtins.int
+    """The same for the IDs of shared row locks"""
+    @_builtins.property
+    def sessions(self) -> _containers.RepeatedCompositeFieldContainer[Global___SessionReport]:
+        """The longest transaction, the longest waits for locks, and their blockers. The oldest transaction is first"""
+
+    def __init__(
+        self,
+        *,
+        connections: _builtins.int = ...,
+        connections_max: _builtins.int = ...,
+        busiest_role: _builtins.str = ...,
+        busiest_role_connections: _builtins.int = ...,
+        sessions: _abc.Iterable[Global___SessionReport] | None = ...,
+        transaction_id_age: _builtins.int = ...,
+        multixact_age: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["busiest_role", b"busiest_role", "busiest_role_connections", b"busiest_role_connections", "connections", b"connections", "connections_max", b"connections_max", "multixact_age", b"multixact_age", "sessions", b"sessions", "transaction_id_age", b"transaction_id_age"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ActivityReport: _TypeAlias = ActivityReport  # noqa: Y015
+
+@_typing.final
+class SessionReport(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PID_FIELD_NUMBER: _builtins.int
+    ROLE_FIELD_NUMBER: _builtins.int
+    APPLICATION_FIELD_NUMBER: _builtins.int
+    STATE_FIELD_NUMBER: _builtins.int
+    TRANSACTION_S_FIELD_NUMBER: _builtins.int
+    WAITING_S_FIELD_NUMBER: _builtins.int
+    BLOCKED_BY_FIELD_NUMBER: _builtins.int
+    pid: _builtins.int
+    role: _builtins.str
+    """Or the type of a background process"""
+    application: _builtins.str
+    state: _builtins.str
+    """Such as active, or idle in transaction"""
+    transaction_s: _builtins.int
+    """The age of its transaction"""
+    waiting_s: _builtins.int
+    """How long it has waited for a lock"""
+    @_builtins.property
+    def blocked_by(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """The sessions that have that lock, or wait for it ahead of this one"""
+
+    def __init__(
+        self,
+        *,
+        pid: _builtins.int = ...,
+        role: _builtins.str = ...,
+        application: _builtins.str = ...,
+        state: _builtins.str = ...,
+        transaction_s: _builtins.int = ...,
+        waiting_s: _builtins.int = ...,
+        blocked_by: _abc.Iterable[_builtins.int] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "blocked_by", b"blocked_by", "pid", b"pid", "role", b"role", "state", b"state", "transaction_s", b"transaction_s", "waiting_s", b"waiting_s"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SessionReport: _TypeAlias = SessionReport  # noqa: Y015
+
+@_typing.final
+class LogDamage(_message.Message):
+    """The unreadable end of Valkey's newest append-only file."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ID_FIELD_NUMBER: _builtins.int
+    UNREADABLE_BYTES_FIELD_NUMBER: _builtins.int
+    IS_ONLY_ZEROS_FIELD_NUMBER: _builtins.int
+    id: _builtins.int
+    """The value of the variable DATABASE_REPAIR that removes it"""
+    unreadable_bytes: _builtins.int
+    is_only_zeros: _builtins.bool
+    def __init__(
+        self,
+        *,
+        id: _builtins.int = ...,
+        unreadable_bytes: _builtins.int = ...,
+        is_only_zeros: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["id", b"id", "is_only_zeros", b"is_only_zeros", "unreadable_bytes", b"unreadable_bytes"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___LogDamage: _TypeAlias = LogDamage  # noqa: Y015
 
 @_typing.final
 class ReplicationReport(_message.Message):

@@ -3,6 +3,12 @@
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 
+from diegod.deploy.databases.sessions import (
+    root_blockers,
+    session_text,
+    termination_arguments,
+    wait_texts,
+)
 from diegod.deploy.databases.summary import DatabaseState, DatabaseSummary
 from diegod.models.cluster.alarms import fix_text
 from diegod.models.quantities import age, amount, amount_mb
@@ -97,6 +103,37 @@ def server_fields(row: DatabaseSummary) -> Iterator[tuple[str, str]]:
     yield "size", amount(row.data_bytes) or _UNKNOWN
     free = amount(row.disk_free_bytes)
     yield "free disk", f"{free} of {amount(row.disk_total_bytes)}" if free else _UNKNOWN
+    if row.connections is not None:
+        yield "connections", f"{row.connections} of {row.connections_max}"
+    yield from _session_fields(row)
+    yield from _configuration_fields(row)
+
+
+def _session_fields(row: DatabaseSummary) -> Iterator[tuple[str, str]]:
+    if row.sessions is None:
+        return
+    longest = next((each for each in row.sessions if each.transaction_s), None)
+    yield "longest transaction", session_text(longest) if longest else "under 1s"
+    for each in root_blockers(row.sessions):
+        command = f"{_command(row, 'db shell')} {termination_arguments(each)}"
+        yield "blocker", f"{session_text(each)}. To terminate it: {command}"
+    for text in wait_texts(row.sessions):
+        yield "blocked", text
+    for each in row.sessions:
+        if each.query:
+            yield f"query of {each.pid}", " ".join(each.query.split())
+
+
+def _configuration_fields(row: DatabaseSummary) -> Iterator[tuple[str, str]]:
+    for name, value in row.settings.items():
+        yield "setting", f"{name}={value}"
+    if row.extensions:
+        yield "extensions", ", ".join(row.extensions)
+    if names := ", ".join(row.unrecorded_settings):
+        event = "restore" if _ENGINES[row.engine].has_archive else "restart"
+        why = f"changed without db update --set, so they would not last through a {event}"
+        fix = f"{_command(row, 'db update')} --set NAME=VALUE"
+        yield "unrecorded settings", f"{names}: {why}. To retain one: {fix}"
 
 
 def recovery_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str]]:
@@ -169,8 +206,12 @@ def _state_line(row: DatabaseSummary, now: float) -> str:
     if row.state not in NEXT_STEPS or row.operation:
         return line
     purpose, verb = NEXT_STEPS[row.state]
+    return f"{line}. To {purpose}: {_command(row, verb)}"
+
+
+def _command(row: DatabaseSummary, verb: str) -> str:
     domain = "" if row.domain == DEFAULT_DOMAIN else f" -d {row.domain}"
-    return f"{line}. To {purpose}: diegod {verb} {row.name}{domain}"
+    return f"diegod {verb} {row.name}{domain}"
 
 
 def restorable_text(row: DatabaseSummary, now: float) -> str:

@@ -31,6 +31,8 @@ class DirectoryUsers:
         self._backend_of = backend_of
         self._pauses = pauses
         self._emit = emit
+        #: Called when a container's process has exited, while it is still listed as running.
+        self.on_exit: Callable[[e.Ended], None] = lambda _: None
 
     @property
     def are_known(self) -> bool:

@@ -24,14 +24,15 @@ async def ls(session: Session, domain: DomainOption = None) -> None:
 async def show(session: Session, name: NameArgument) -> None:
     """Show a database, and what could be restored now.
 
-    It also shows the database's alarms, its bound apps, and what would survive the loss of its
-    machine. The server checks itself every 30 s. A value without a current check is "unknown".
+    It also shows the database's alarms, its bound apps, its connections, its longest transaction,
+    what blocks what, and what would survive the loss of its machine. Only operators see queries.
+    The server checks itself every 30 s. A value without a current check is "unknown".
     """
     from diegod.deploy.databases.inspection import show_database
     from diegod.views.databases import database_fields, database_view
 
     async with session.client() as client:
-        summary = await show_database(client, name)
+        summary = await show_database(client, name, with_queries=True)
     if session.output in (Output.TABLE, Output.WIDE):
         print_fields(database_fields(summary, session.clock.wall()))
     else:

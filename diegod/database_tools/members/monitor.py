@@ -7,7 +7,15 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from diegod.database_tools import archiving, layout, pgbackrest, postgres, system, takeover
+from diegod.database_tools import (
+    archiving,
+    layout,
+    memory_kills,
+    pgbackrest,
+    postgres,
+    system,
+    takeover,
+)
 from diegod.database_tools.archive import SEGMENT_BYTES, TIMELINE_SEGMENTS, segment_of
 from diegod.database_tools.members import etcd, patroni, peers, rules
 from diegod.database_tools.members.primary import PrimaryDuties
@@ -21,8 +29,6 @@ _STANDBYS = """
         from pg_stat_replication where state = 'streaming' and replay_lsn is not null
 """
 _TRIAL_KEY, _TAKEOVER_KEY = "/diegod/trial", "/diegod/taken-over"
-#: With less, PostgreSQL can reject writes without crashing, and Patroni would not fail over.
-_FREE_BYTES_MIN = 32 << 20
 _MEASURE_EVERY_S = 30
 _STALLED_S = 20
 
@@ -150,7 +156,7 @@ class MemberMonitor:
                 "failover_obstacle": f"the primary cannot check the others: {self._problem}",
             }
             report = measured | {"recovery": archiving.measure(), "replication": replication}
-        report["checked_at"] = system.timestamp(system.now())
+        report |= memory_kills.measure() | {"checked_at": system.timestamp(system.now())}
         # It is not synced, because that would delay commits.
         new = Path(layout.VOLUME, f"{layout.REPORT_NAME}.new")
         new.write_text(json.dumps(report), "utf-8")
@@ -158,7 +164,8 @@ class MemberMonitor:
 
 
 def is_disk_full() -> bool:
-    return shutil.disk_usage(layout.VOLUME).free < _FREE_BYTES_MIN
+    """PostgreSQL can then reject writes without crashing, and Patroni would not fail over."""
+    return shutil.disk_usage(layout.VOLUME).free < layout.FULL_DISK_BYTES
 
 
 def _end_single_server() -> None:

@@ -14,11 +14,13 @@ from diegod.deploy.apps.sizing import check_release_task, check_sizes, process_m
 from diegod.deploy.apps.tasks import new_task_guid, run_task
 from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.apps.volumes import check_volumes, create_volumes
+from diegod.deploy.databases.lock_waits import lock_waits_reported
 from diegod.deploy.errors import DeployError, as_deploy_error
 from diegod.deploy.texts import failure_text
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.release_rules import config_problems
+from diegod.specs.apps.bindings import app_bindings
 from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.definitions import has_own_image, lrp_definitions, release_task, runs_release
 from diegod.specs.apps.process_checks import has_default_checks, start_page_request
@@ -195,8 +197,10 @@ async def _run_release_command(app: LockedApp, release: Release, like: LrpDefini
     if cell_id := app.lock.app.staging_cell_id:  # it has already unpacked the image
         definition.placement.preferences.add(constraint=f"cell = {cell_id}")
     app.step(f"Running the release command: {release.config.release_command}")
+    databases = app_bindings(release.config, app.name)
     try:
-        task = await run_task(app, definition)
+        async with lock_waits_reported(app.caller, app.client, app.domain, databases):
+            task = await run_task(app, definition)
     except asyncio.CancelledError:
         app.caller.note(
             "the release command continues, so that a migration is not cut off. "

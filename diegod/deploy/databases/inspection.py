@@ -1,25 +1,61 @@
 """Reads the summaries of databases."""
 
 import asyncio
+import json
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
+
+from google.protobuf.json_format import ParseDict, ParseError
 
 from diegod.database_tools.layout import REPOSITORY_KEY
 from diegod.deploy.databases.bound_apps import bound_apps
+from diegod.deploy.databases.programs import run_in_server
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
+from diegod.deploy.databases.sessions import session_of
 from diegod.deploy.databases.summary import DatabaseSummary, summary_of
 from diegod.deploy.lookup.replica_cells import read_presence
 from diegod.deploy.lookup.workloads import or_none
+from diegod.models.databases.servers import tool_command
+from diegod.models.errors import DomainError
 from diegod.status.quorum import cells_needed_for_quorum, cells_with_store_elsewhere
+from diegod.v1.database_pb2 import SessionReport
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
+_QUERIES_TIMEOUT_S = 5.0
 
-async def show_database(client: "Client", name: str, domain: str = "") -> DatabaseSummary:
-    """Return a database's summary. The default domain is the caller's. Raises DeployError."""
+
+async def show_database(
+    client: "Client", name: str, domain: str = "", *, with_queries: bool = False
+) -> DatabaseSummary:
+    """Return a database's summary. The default domain is the caller's. Raises DeployError.
+
+    `with_queries` adds the text of the sessions' queries, if the caller may exec in the server.
+    """
     database = await find_database(client, name, domain, with_reports=True)
-    return (await summarize(client, [database]))[0]
+    (summary,) = await summarize(client, [database])
+    if with_queries and summary.sessions:
+        return await _with_queries(client, database, summary)
+    return summary
+
+
+async def _with_queries(
+    client: "Client", database: StoredDatabase, summary: DatabaseSummary
+) -> DatabaseSummary:
+    """Read the sessions again, because those of the report can have other queries by now."""
+    reading = run_in_server(client, database, "list sessions", tool_command("postgres_activity"))
+    sessions = []
+    try:
+        activity = json.loads(await asyncio.wait_for(reading, _QUERIES_TIMEOUT_S))
+        for each in activity.get("sessions", ()):
+            query = each.pop("query", "")
+            report = ParseDict(each, SessionReport(), ignore_unknown_fields=True)
+            sessions.append(session_of(report, query))
+    except (DomainError, TimeoutError, ValueError, ParseError):  # a reader, or a server in trouble
+        return summary
+    return replace(summary, sessions=tuple(sessions))
 
 
 async def list_summaries(client: "Client", domain: str = "") -> list[DatabaseSummary]:

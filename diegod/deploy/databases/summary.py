@@ -1,7 +1,7 @@
 """The state of a database, as the CLI, the SDK and the dashboard show it. Pure."""
 
 from collections.abc import Collection, Iterable
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Any
@@ -10,12 +10,18 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from diegod.database_tools.layout import MEMBERS, REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
+from diegod.deploy.databases.sessions import DatabaseSession, session_of
 from diegod.models.replication.directories import is_replicated
 from diegod.specs.databases.valkey_fault import transaction_alarms
 from diegod.status.database_notes import finishing_command, operation_name
 from diegod.status.replicas import IsPresent
 from diegod.status.volume_alarms import ready_replicas
-from diegod.v1.database_pb2 import DatabaseOperation, DatabaseReport, ReplicationReport
+from diegod.v1.database_pb2 import (
+    ActivityReport,
+    DatabaseOperation,
+    DatabaseReport,
+    ReplicationReport,
+)
 from diegod.v1.record_pb2 import DesiredLrp, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
@@ -106,6 +112,14 @@ class DatabaseSummary:
     image_checked_at: datetime | None = None  # when its packages were last known to be the newest
     operation: str = ""  # if unfinished: create, restore, convert, recover, remove or delete
     operation_command: str = ""  # it finishes that operation, if its client was interrupted
+    settings: dict[str, str] = field(default_factory=dict, hash=False)  # of `db update --set`
+    extensions: tuple[str, ...] = ()  # of `db update --extension`
+    unrecorded_settings: tuple[str, ...] = ()  # changed in another way, so they would not last
+    connections: int | None = None
+    connections_max: int | None = None  # without those that are reserved for `db shell`
+    transaction_id_age: int | None = None
+    multixact_age: int | None = None
+    sessions: tuple[DatabaseSession, ...] | None = None  # the oldest transaction is first
 
     def form(self) -> dict[str, Any]:
         """Return the output of `db show -o json`: every field, with times in RFC 3339."""
@@ -157,6 +171,8 @@ def summary_of(
         image_checked_at=_time(record.image.checked_at) if database.lrp else None,
         operation=operation_name(record),
         operation_command=finishing_command(record),
+        settings=dict(sorted(record.settings.items())),
+        extensions=tuple(record.extensions),
     )
     if REPOSITORY_KEY in database.secret.keys:
         is_in_store = database.cell_id in store_elsewhere and not database.has_members
@@ -166,7 +182,9 @@ def summary_of(
         if not summary.primary_cell_id:
             return summary
     if summary.state in (DatabaseState.RUNNING, DatabaseState.FAILING):
-        summary = _with_report(summary, status.database.report)
+        summary = _with_report(summary, report := status.database.report)
+        if report.HasField("activity"):
+            summary = _with_activity(summary, report.activity)
     if summary.repository == "" and is_replicated(status.volume):
         fix = database.command("db update", "--repository", "ADDRESS")
         why = f"a restore cannot read the repository in a replicated volume. Run {fix}"
@@ -180,9 +198,10 @@ def _state(database: StoredDatabase, status: VolumeStatus) -> DatabaseState:
         return DatabaseState.REMOVED if has_data else DatabaseState.INCOMPLETE
     counts, has_report = lrp.counts, status.database.HasField("report")
     is_missing = any(each.cell_id in status.missing_cells for each in status.volume.folders)
+    report = status.database.report
     states = (
         (lrp.stopped or not lrp.instances, DatabaseState.STOPPED),
-        (status.database.report.server_error, DatabaseState.FAILING),
+        (report.server_error or report.disk_needed_bytes, DatabaseState.FAILING),
         (has_report, DatabaseState.RUNNING),
         (is_missing or counts.running or counts.suspect, DatabaseState.UNKNOWN),
         (counts.crashed, DatabaseState.CRASHED),
@@ -247,6 +266,19 @@ def _with_report(summary: DatabaseSummary, report: DatabaseReport) -> DatabaseSu
         base_backup_at=_time(recovery.last_backup_at),
         trial_at=_time(recovery.trial_at),
         trial_error=recovery.trial_error,
+        unrecorded_settings=tuple(report.unrecorded_settings.split()),
+    )
+
+
+def _with_activity(summary: DatabaseSummary, activity: ActivityReport) -> DatabaseSummary:
+    has_transactions = activity.transaction_id_age > 0
+    return replace(
+        summary,
+        connections=activity.connections,
+        connections_max=activity.connections_max,
+        transaction_id_age=activity.transaction_id_age if has_transactions else None,
+        multixact_age=activity.multixact_age if has_transactions else None,
+        sessions=tuple(map(session_of, activity.sessions)) if has_transactions else None,
     )
 
 

@@ -2,6 +2,7 @@
 
 from diegod.database_tools import layout
 from diegod.database_tools.layout import CONSOLE_ROLE, DATABASE
+from diegod.database_tools.session_options import SUPERUSER_ENV
 from diegod.database_tools.setting_rules import postgres_objection
 from diegod.specs.databases.credentials import (
     JDBC,
@@ -43,8 +44,18 @@ _MEMORY_SETTINGS = """
     """
 #: Only the superuser can read all rows of a table with forced row-level security.
 _PG_DUMP = ("pg_dump", "-Upostgres", "-Fc")
+#: After a full disk, the server is read-only until an operator has dropped a table.
+_CAN_WRITE = "PGOPTIONS=-cdefault_transaction_read_only=off"
 _OWN_DATABASES = ("postgres", DATABASE, layout.IMPORT_STAGING, layout.IMPORT_REPLACED)
-_LIST = ("psql", "-XAt", "-Upostgres", "-cselect datname from pg_database where not datistemplate")
+_PSQL = (*SUPERUSER_ENV, "psql", "-XAt", "-Upostgres")
+_LIST = (*_PSQL, "-cselect datname from pg_database where not datistemplate")
+
+#: pg_dump locks all tables. The server has max_locks_per_transaction locks for each connection.
+_NEEDED_LOCKS = """
+select 'max_locks_per_transaction=' || (2 ^ ceil(log(2, needed)))::int from (
+    select 1.25 * count(*) / current_setting('max_connections')::int as needed
+    from pg_class where relkind in ('r', 'p')
+) tables where needed > current_setting('max_locks_per_transaction')::int"""
 
 
 def _url_values(address: str, role: str, password: str) -> dict[str, str]:
@@ -87,8 +98,9 @@ POSTGRES = DatabaseEngine(
     port=5432,
     variable="DATABASE_URL",
     url_values=_url_values,
-    console=("env", f"PGUSER={CONSOLE_ROLE}", f"PGDATABASE={DATABASE}", "psql"),
-    export_command=(*_PG_DUMP, DATABASE),
+    console=("env", f"PGUSER={CONSOLE_ROLE}", f"PGDATABASE={DATABASE}", _CAN_WRITE, "psql"),
+    export_command=(*SUPERUSER_ENV, *_PG_DUMP, DATABASE),
+    export_diagnosis=(*_PSQL, f"-c{_NEEDED_LOCKS}", DATABASE),
     omitted_databases=OmittedDatabases(_LIST, _OWN_DATABASES, _PG_DUMP),
     setting_objection=postgres_objection,
     memory_settings=tuple(_MEMORY_SETTINGS.split()),

@@ -1,11 +1,14 @@
 """The engine Valkey."""
 
-from diegod.database_tools.layout import CONSOLE_ROLE, max_memory_mb
+from diegod.database_tools.layout import ADMISSION_PIPE, CONSOLE_ROLE, max_memory_mb
 from diegod.database_tools.setting_rules import valkey_objection
 from diegod.specs.databases.credentials import URL_KEY
 from diegod.specs.databases.engine import DatabaseEngine
 
-_CONSOLE = ("valkey-cli", "-e", "--user", CONSOLE_ROLE)
+_CLIENT = f"valkey-cli -e --user {CONSOLE_ROLE}"
+#: Older tools have no pipe.
+_ADMIT = f"test ! -p {ADMISSION_PIPE} || {_CLIENT} ping || {{ echo >{ADMISSION_PIPE}; sleep 0.5; }}"
+_CONSOLE = ("sh", "-c", f'({_ADMIT}) </dev/null >/dev/null 2>&1; exec {_CLIENT} "$@"', "sh")
 
 VALKEY = DatabaseEngine(
     name="valkey",

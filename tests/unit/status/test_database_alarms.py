@@ -10,6 +10,7 @@ from diegod.database_tools.layout import REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.summary import summary_of
 from diegod.specs.databases.postgres import POSTGRES
+from diegod.specs.databases.valkey import VALKEY
 from diegod.status.database_alarms import DatabaseServer, database_status, has_complete_archive
 from diegod.status.quorum import cells_with_store_elsewhere
 from diegod.v1.cluster_pb2 import BbsMember
@@ -21,6 +22,8 @@ from diegod.views.databases import database_fields, status_fields
 
 NOW, DAY_S, GB = 1_800_000_000, 86_400, 1 << 30
 SERVER = DatabaseServer("db", "shop", "db_db_shop", "trial", 256, is_ready=True)
+CRASHED = replace(SERVER, is_ready=False)
+FULL = {"connections": 89, "connections_max": 93, "busiest_role": "evil"}
 LOST = "if its machine is lost"
 
 
@@ -31,6 +34,7 @@ def ago(seconds):
 def status_of(server=SERVER, watched_s=600, **fields):
     report = DatabaseReport(checked_at=ago(5), disk_free_bytes=9 * GB, disk_total_bytes=20 * GB)
     report.recovery.windows.add(start=ago(DAY_S), end=ago(20))
+    report.recovery.last_backup_at.seconds = NOW - DAY_S
     report.MergeFrom(DatabaseReport(**fields))
     return database_status(server, report, watched_s, NOW)
 
@@ -67,6 +71,21 @@ def shown(database):
         ({"disk_free_bytes": 50 * GB, "disk_total_bytes": 1000 * GB}, ""),
         ({"memory_percent": 79}, ""),
         ({"memory_percent": 80}, "memory"),
+        ({"disk_needed_bytes": 1}, "read_only"),
+        ({"activity": {"connections": 88, "connections_max": 93}}, ""),
+        ({"activity": FULL}, "connections"),
+        ({"activity": {"transaction_id_age": 999_999_999, "multixact_age": 400_000_000}}, ""),
+        ({"activity": {"transaction_id_age": 10**9}}, "wraparound"),
+        ({"activity": {"multixact_age": 10**9}}, "wraparound"),
+        ({"server": replace(SERVER, memory_killed_at=NOW - 60)}, "memory_kill"),
+        ({"server": replace(SERVER, memory_killed_at=NOW - 2 * DAY_S)}, ""),
+        ({"damage": {"id": 7}}, ""),
+        ({"server": CRASHED, "damage": {"id": 7}}, "damage"),
+        ({"server": CRASHED, "disk_free_bytes": 1}, "disk"),
+        ({"server": CRASHED, "activity": FULL}, "connections"),
+        ({"server": CRASHED, "activity": FULL, "checked_at": ago(200)}, ""),
+        ({"server": CRASHED, "activity": {"multixact_age": 10**9}}, "wraparound"),
+        ({"server": replace(CRASHED, memory_killed_at=NOW)}, "memory_kill"),
         ({"recovery": {"archive_error": "evil", "repository": "evil"}}, "archive"),
         ({"recovery": {"has_open_gap": True}}, "gap"),
         ({"recovery": {"backup_error": "evil"}}, "backup"),
@@ -82,6 +101,57 @@ def test_each_fault_has_one_alarm_with_a_fix(fields, kind):
         assert (each.domain, each.about) == ("shop", "shop/db")
         assert each.fix
         assert "evil" not in each.fix + each.command
+
+
+@pytest.mark.parametrize(
+    ("recovery", "problems"),
+    [
+        ({"created_at": ago(60)}, []),
+        ({"created_at": ago(60), "backup_error": "timeout"}, ["database_no_backup"]),
+        ({"created_at": ago(3600)}, ["database_no_backup"]),
+        ({"created_at": ago(3600), "archive_error": "unreadable"}, ["database_archive"]),
+        ({"created_at": ago(3600), "backup_error": "timeout", "last_backup_at": ago(60)}, []),
+    ],
+)
+def test_a_repository_without_a_base_backup_is_a_problem(recovery, problems):
+    report = DatabaseReport(checked_at=ago(5), recovery=recovery)
+    alarms = database_status(SERVER, report, 600, NOW).alarms
+    assert [each.kind for each in alarms if not each.is_warning] == problems
+
+
+def test_show_names_the_blocker_and_each_wait():
+    sessions = [
+        {"pid": 1, "role": "a\x1b[2J", "state": "idle in transaction", "transaction_s": 300},
+        {"pid": 3, "role": "web", "transaction_s": 70, "waiting_s": 9, "blocked_by": [2]},
+        {"pid": 2, "role": "web", "transaction_s": 60, "waiting_s": 60, "blocked_by": [1]},
+    ]
+    activity = {"connections": 3, "connections_max": 93, "transaction_id_age": 5}
+    summary = summary_of(stored(status_of(activity=activity | {"sessions": sessions})))
+    fields = [*database_fields(summary, NOW)]
+    first = "session 1 (a [2J, idle in transaction, transaction of 5m)"
+    command = "diegod db shell db -d shop -- -c 'select pg_terminate_backend(1)'"
+    assert fields[fields.index(("connections", "3 of 93")) + 1 :][:4] == [
+        ("longest transaction", first),
+        ("blocker", f"{first}. To terminate it: {command}"),
+        ("blocked", "session 2 (web, transaction of 1m) has waited 1m for session 1"),
+        ("blocked", "session 3 (web, transaction of 1m) has waited 9s for session 2"),
+    ]
+    assert {each["query"] for each in summary.form()["sessions"]} == {None}
+
+
+def test_older_tools_report_no_connections_or_sessions():
+    summary = summary_of(stored(status_of()))
+    assert (summary.connections, summary.sessions) == (None, None)
+    assert not {"connections", "longest transaction"} & shown(stored(status_of())).keys()
+
+
+@pytest.mark.parametrize(("engine", "event"), [(POSTGRES, "restore"), (VALKEY, "restart")])
+def test_show_names_the_settings_that_would_not_last(engine, event):
+    database = replace(stored(status_of(unrecorded_settings="a b")), engine=engine)
+    database.record.settings["c"] = "1"
+    assert shown(database)["setting"] == "c=1"
+    assert shown(database)["unrecorded settings"].startswith("a, b: ")
+    assert f"through a {event}" in shown(database)["unrecorded settings"]
 
 
 def test_a_command_quotes_the_domain():
@@ -135,7 +205,8 @@ def test_the_json_form_is_stable():
         "disk_free_bytes disk_total_bytes repository restorable archived_until base_backup_at "
         "trial_at trial_error restore_obstacle members primary_cell_id can_fail_over "
         "failover_obstacle bbs_needs_cell_ids tools_version key_survives image_checked_at "
-        "operation operation_command"
+        "operation operation_command settings extensions unrecorded_settings connections "
+        "connections_max transaction_id_age multixact_age sessions"
     )
     assert form["restorable"] == [{"start": "2027-01-14T08:00:00Z", "end": "2027-01-15T07:59:40Z"}]
     assert list(form["alarms"][0]) == ["kind", "what", "fix", "command"]
