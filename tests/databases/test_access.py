@@ -19,7 +19,9 @@ def workloads(db):
     """Afterwards, remove the LRPs and schedules that refer to bindings, and unbind them."""
     yield
     databases = db.run("ls", "-o", "name").out.split()
-    for name in {*db.cluster.run("lrp", "ls", "-o", "name").out.split()} - {*databases}:
+    for name in {*db.cluster.run("lrp", "ls", "-d", "default", "-o", "name").out.split()} - {
+        *databases
+    }:
         db.cluster.dev.run("lrp", "rm", name)
     db.cluster.dev.run("task", "schedule", "rm", "nightly")
     for secret in db.cluster.run("secret", "ls", "-o", "name").out.split():
@@ -124,8 +126,10 @@ def test_bindings_of_other_workloads_last_rotate_and_move(db, earlier_db, worklo
         *db.client_task("one", "--rm", *flag), "sh", "-c", 'psql "$DATABASE_URL" -c "table orders"'
     )
     assert "(1 row)" in report.out
-    schedule = ("task", "schedule", "nightly", "--cron", "0 0 1 1 *")
-    cluster.run(*schedule, *IMAGE, *flag, "--", "printenv", "DATABASE_URL")
+    action = {"run": {"path": "printenv", "args": ["DATABASE_URL"]}}
+    task = {"rootfs": "docker://debian:13-slim", "action": action}
+    schedule = {"kind": "task_schedule", "name": "nightly", "cron": "0 0 1 1 *", "task": task}
+    cluster.run("apply", "-", given=json.dumps(schedule).encode())
     for name in ("site", "stats"):
         cluster.write(
             name,

@@ -1,6 +1,7 @@
 """The lifecycle of a database with three members. The tests share it, and run in this order."""
 
 import json
+import re
 import shlex
 import shutil
 import time
@@ -61,6 +62,13 @@ def as_app(db, script, **options):
 
 def run_section(db, heading):
     print(*follow(db.site, PAGE, heading, on="operator"))
+
+
+def switch_over(db):
+    old = db.roles()["primary"].name
+    db.run(f"exec {NAME}/0 -- patronictl switchover --force")
+    db.wait_until("it has switched over", lambda shown: shown["primary_cell_id"] not in ("", old))
+    db.roles()
 
 
 def check_changes_that_exclude_members(db):
@@ -156,16 +164,59 @@ def test_a_damaged_store_is_replaced(db):
 
 def test_patronictl_changes_settings_and_repairs_a_standby(db):
     patronictl = f"exec {NAME}/0 -- patronictl"
-    old = db.roles()["primary"].name
     db.run(f"{patronictl} edit-config --force --pg work_mem=7MB")
-    db.run(f"{patronictl} switchover --force")
-    db.wait_until("it has switched over", lambda shown: shown["primary_cell_id"] not in ("", old))
-    db.roles()
+    switch_over(db)
     index, _ = (each["index"] for each in db.show()["members"] if each["role"] != "primary")
     assert "Success" in db.run(f"{patronictl} reinit db member{index} --force --wait").stdout
     db.roles()
     assert db.sql("show work_mem") == "7MB"
     assert db.violations() == []
+
+
+def test_all_members_get_the_settings_and_a_bad_one_is_undone(db):
+    shown = "show max_connections; show work_mem; select earth()"
+    with db.pause_reported("settings"):
+        settings = "--set max_connections=130 --set work_mem=5MB"
+        db.run(f"db update {NAME} {settings} --extension earthdistance")
+    assert db.sql(shown).split() == ["130", "5MB", "6378168"]
+    rejected(db, f"db update {NAME} --set huge_pages=on --set huge_page_size=4GB", 1, "Rolled back")
+    switch_over(db)
+    assert db.sql(shown).split() == ["130", "5MB", "6378168"]
+    db.run(f"db update {NAME} --set max_connections=110")
+    assert db.sql("show max_connections") == "110"
+    assert db.violations() == []
+
+
+def test_a_failover_retains_new_passwords_and_temporary_roles(db):
+    def logs_in(url):
+        return as_app(db, f"psql {url} -c select", check=False).returncode == 0
+
+    connect = f"exec diegod db connect {NAME} --read-only >/root/url"
+    db.operator.run(f"systemd-run --unit connect -E HOME=$HOME sh -c '{connect}'")
+    local = until("the URL", lambda: db.operator.run("cat /root/url", check=False).stdout.strip())
+    guest = re.sub("@.*/", f"@{NAME}/", local)
+    old = as_app(db, "echo $DATABASE_URL").stdout.strip()
+    db.run(f"db rotate {NAME}")
+    switch_over(db)
+    until("the temporary role", lambda: logs_in(guest))
+    db.operator.run("systemctl stop connect")
+    assert [*map(logs_in, (old, guest, "$DATABASE_URL"))] == [False, False, True]
+
+
+def test_two_commands_undo_a_mistake(db):
+    db.sql("create table orders as select 1 as id")
+    before = db.sql("select now()")
+    db.sql("delete from orders")
+    db.run(f"db restore {NAME} --to '{before}' --as undone --replacement")
+    db.run(f"db bind undone --from {NAME}")
+
+    assert as_app(db, 'psql $DATABASE_URL -Atc "table orders"').stdout == "1\n"
+    old, new = db.show(), json.loads(db.run("db show undone -o json").stdout)
+    assert (new["can_fail_over"], new["apps"], new["operation"]) == (True, ["shop"], "")
+    assert new["settings"] == old["settings"]
+    assert new["repository"].startswith(old["repository"].rpartition("/")[0] + "/undone-")
+    assert (bool(new["restorable"]), old["alarms"], new["alarms"]) == (True, [], [])
+    db.run(f"db bind {NAME} --from undone; diegod db rm undone --delete-data")
 
 
 def test_the_timeline_of_a_copy_is_not_restored(db):

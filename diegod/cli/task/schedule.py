@@ -16,6 +16,7 @@ from diegod.cli.terminal.verbs import DomainOption, command_group, verb
 from diegod.deploy.checks.cluster_support import check_format
 from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.checks.grants import require_grants
+from diegod.deploy.documents.bindings import add_bindings
 from diegod.deploy.documents.files import read_schedule
 from diegod.deploy.lookup.refs import by_ref
 from diegod.models.limits import DISPATCH_PAYLOAD_BYTES_MAX
@@ -147,6 +148,7 @@ async def define(
     definition.domain = definition.domain or session.domain(None)
     admitted(definition)
     async with session.client() as client:
+        await add_bindings(session, client, [definition])
         await check_format(client, [definition])
         await require_grants(client, [definition], session.cli)
         reply = await client.schedules.desire(definition, cause="diegod task schedule")

@@ -41,7 +41,7 @@ async def rotate_passwords(caller: Caller, client: "Client", name: str, only: st
     await record_operation(client, database, DatabaseOperation.ROTATE)
     caller.report(StepStarted(f"Replacing the passwords of {only or name}"))
     values, secret = {key: value.encode() for key, value in passwords.items()}, database.secret
-    await client.secrets.set(
+    stored = await client.secrets.set(
         secret.name, values, domain=secret.domain, expected_version=secret.version, cause=_CAUSE
     )
     # Such a server's own tools have the console's password in a variable, until it restarts.
@@ -54,7 +54,7 @@ async def rotate_passwords(caller: Caller, client: "Client", name: str, only: st
         for each in await stored_bindings(client, database)
         if each.key in passwords
     ]
-    failures = await _restart_users(caller, client, replies)
+    failures = await _restart_users(caller, client, name, [stored, *replies])
 
     caller.report(StepStarted("Ending the sessions that have used the old passwords"))
     if restarts:
@@ -85,12 +85,12 @@ def _selected_keys(database: StoredDatabase, only: str) -> list[str]:
 
 
 async def _restart_users(
-    caller: Caller, client: "Client", replies: Iterable[SetSecretReply]
+    caller: Caller, client: "Client", server: str, replies: Iterable[SetSecretReply]
 ) -> list[str]:
     """Restart one workload at a time, and return the failures with their fixes."""
     outdated = {(x.app or x.name, bool(x.app)) for reply in replies for x in reply.outdated}
     failures = []
-    for name, is_app in sorted(outdated):
+    for name, is_app in sorted(outdated - {(server, False)}):
         try:
             if is_app:
                 await restart_app(caller, client, name)

@@ -14,6 +14,7 @@ from diegod.deploy.lookup.workloads import or_none
 from diegod.models.databases.names import WRITER_PREFIX
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
+from diegod.models.limits import NAME_BYTES_MAX
 from diegod.models.validation import field_rules
 from diegod.specs.apps.bindings import BindingRequest, variable_problem
 from diegod.specs.databases.credentials import URL_KEY, Binding
@@ -42,6 +43,9 @@ async def bind_database(
     if why := variable_problem(variable, engine):
         raise DeployError(Reason.INVALID_REQUEST, one_line(f"{name} is not bound: {why}"))
     binding = Binding(name, workload, READER_PREFIX if options.is_read_only else WRITER_PREFIX)
+    if len(binding.secret) > NAME_BYTES_MAX:
+        why = f"the name of the binding's secret, {binding.secret}, has over {NAME_BYTES_MAX} bytes"
+        raise DeployError(Reason.INVALID_REQUEST, f"{why}. Give the workload a shorter name")
     await bind_workloads(caller, client, database, binding, variable, replace=options.replace)
     caller.note(f"{workload} is bound to {name}: {variable}")
     if not exists:

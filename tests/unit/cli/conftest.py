@@ -12,6 +12,7 @@ from diegod.cli.terminal import session
 from diegod.client import Client
 from diegod.client.connect import Connection
 from diegod.config.contexts import ClusterTarget
+from diegod.v1.secret_pb2 import ListSecretsReply
 from diegod.world import SystemClock
 from diegod.world.ids import SeededIds
 from tests.unit.cli.records import NOW
@@ -69,7 +70,7 @@ def run(home: Path, capfdbinary: pytest.CaptureFixture[bytes]) -> Run:
 @pytest.fixture
 def cluster(home: Path, monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
     """The fake cluster that every command of the test uses. The clock is frozen."""
-    fake = FakeCluster()
+    fake = FakeCluster(streams={"SecretService/List": [ListSecretsReply()]})
 
     async def close() -> None:
         return None

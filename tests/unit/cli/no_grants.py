@@ -1,7 +1,6 @@
-"""The replies of a cluster without cells, for the grants and bindings that precede a write."""
+"""The replies of a cluster without cells, for the check of grants that precedes a write."""
 
 from diegod.v1.cell_pb2 import ListCellsReply
-from diegod.v1.secret_pb2 import ListSecretsReply
 from diegod.v1.setting_pb2 import ListSettingsReply
 from diegod.v1.volume_pb2 import ListVolumesReply
 from tests.unit.client.fake_cluster import FakeCluster
@@ -11,4 +10,3 @@ def answer_grant_check(cluster: FakeCluster) -> None:
     cluster.streams["CellService/List"] = [ListCellsReply()]
     cluster.calls["SettingService/List"] = ListSettingsReply()
     cluster.calls["VolumeService/List"] = ListVolumesReply()
-    cluster.calls["SecretService/List"] = ListSecretsReply()

@@ -15,7 +15,15 @@ from diegod.deploy.apps.targets import PushTarget, push_targets
 from diegod.deploy.errors import DeployError
 from diegod.models import limits
 from diegod.models.databases.names import binding_secret
-from diegod.specs.apps.bindings import BindingRequest, add_binding, app_bindings, retain_bindings
+from diegod.specs.apps.bindings import (
+    BindingRequest,
+    add_binding,
+    app_bindings,
+    apply_requests,
+    is_implied,
+    retain_bindings,
+)
+from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.manifest import read_manifest
 from diegod.specs.databases import credentials
 from diegod.specs.databases.postgres import POSTGRES
@@ -153,3 +161,22 @@ def test_the_longest_names_fit_and_remain_distinct():
     assert [len(role) for role in {credentials.Binding("db", app).role for app in apps}] == [63, 63]
     secret = binding_secret("d" * limits.DATABASE_NAME_BYTES_MAX, apps[0])
     assert len(secret) <= limits.NAME_BYTES_MAX
+
+
+def test_only_a_replacement_changes_the_permissions_of_a_binding():
+    config = pushed(LARAVEL, ONE).config
+    read_only = BindingRequest("one", is_read_only=True)
+    with pytest.raises(AppConfigError, match="--read-only --replace"):
+        add_binding(config, "shop", read_only)
+    add_binding(config, "shop", read_only, replace=True)
+    for request in (ONE, BindingRequest("one", "DATABASE_URL", "manifest.yml:2")):
+        assert apply_requests(config, "shop", [request]) == []
+    assert {each.name for each in config.secrets} == {"db_one_binding_read_shop"}
+    assert not any(is_implied(each, config, "shop") for each in config.secrets)
+
+
+def test_a_manifest_that_names_a_replaced_database_gets_advice():
+    config = pushed({}, BindingRequest("two")).config
+    (note,) = apply_requests(config, "shop", [BindingRequest("one", place="manifest.yml:2")])
+    assert "replace one with two" in note
+    assert "db bind one" not in note

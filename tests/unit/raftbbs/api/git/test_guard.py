@@ -193,6 +193,8 @@ async def test_a_preview_owns_only_what_it_has_created(shop):
     await store(task, f"db_{app}")
     assert await is_denied(store(task, f"{app}-of-admin"))
     assert await is_denied(store(task, "unrelated"))
+    copy = {"name": f"db_{app}", "copied_from": f"{app}-of-admin", "copied_keys": ["k"]}
+    assert await is_denied(shop.call(task, "SecretService/Set", domain="previews", **copy))
     assert await is_denied(store(task, f"db_{app}", "shop"))
     assert await is_denied(shop.call(task, "AppService/Get", **SHOP_APP))
 

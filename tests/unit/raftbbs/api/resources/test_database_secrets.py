@@ -10,7 +10,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.git.preview_removal import remove_owned
 from diegod.specs.databases.postgres import POSTGRES
 from diegod.v1.git_pb2 import GitBranch
-from tests.unit.raftbbs.api.teams import SHOP, two_teams
+from tests.unit.raftbbs.api.teams import BLOG, SHOP, two_teams
 from tests.unit.raftbbs.bbs import C1
 
 SECRET = {"domain": "shop", "name": "db_one"}
@@ -65,3 +65,23 @@ async def test_only_the_keys_that_can_be_set_again_can_change(tmp_path):
         await change(values={REPOSITORY_KEY: b"2", DIRECTORY: b"2"})
         await change(name="other", values=VALUES)
         assert (await change(name="other", values={CIPHER: b"2"})).secret.changed_keys == [CIPHER]
+
+
+async def test_a_key_is_copied_only_within_its_domain(tmp_path):
+    copy = {"name": "db_two", "copied_from": "db_one", "copied_keys": [REPOSITORY_KEY]}
+    async with two_teams(tmp_path / "m1") as teams:
+        await create_database(teams)
+        await teams.call(SHOP, "SecretService/Set", **SECRET, values={REPOSITORY_KEY: b"address"})
+        await teams.call(SHOP, "SecretService/Set", domain="shop", **copy)
+        with teams.bbs.handle.state() as state:
+            assert state.secret("shop", "db_two").versions[-1].values == {
+                REPOSITORY_KEY: b"address"
+            }
+        for caller, fields in (
+            (BLOG, {"domain": "blog"}),
+            (BLOG, {"domain": "shop"}),
+            (BLOG, {"domain": "blog", "copied_from": "../shop/db_one"}),
+            (SHOP, {"domain": "shop", "copied_keys": ["missing"]}),
+        ):
+            with pytest.raises(DomainError):
+                await teams.call(caller, "SecretService/Set", **copy | fields)

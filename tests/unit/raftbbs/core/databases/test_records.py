@@ -6,7 +6,9 @@ from diegod.database_tools.layout import REPOSITORY_KEY, RESTORING_KEY
 from diegod.raftbbs.backup.new_epoch import begin_epoch
 from diegod.raftbbs.core.stored_text import RESTORED
 from diegod.raftbbs.store.identity import StoreIdentity, Voter
+from diegod.specs.databases.credentials import Binding
 from diegod.specs.databases.postgres import POSTGRES
+from diegod.status.database_notes import finishing_command
 from diegod.v1.audit_pb2 import AuditEntry
 from diegod.v1.database_pb2 import Database
 from tests.unit.raftbbs.core.databases.stored_shop import (
@@ -280,3 +282,43 @@ def test_a_database_of_0_5_gets_its_record_with_format_7(
         int(has_server),
     )
     assert shop.board.changes_after(revision) == []  # so nothing restarts
+
+
+def test_the_settings_follow_the_server_and_outlast_it(shop):
+    configuration = {
+        "settings": {"search_path": "a=b, c", "work_mem": "8MB"},
+        "extensions": ["cube"],
+    }
+    shop.create(**configuration)
+    shop.update(configuration={"settings": {"late": "1"}})
+    shop.do(**desire(server(settings={"huge_pages": "on"})))
+    assert (shop.record.settings, shop.record.extensions) == ({"huge_pages": "on"}, [])
+    assert not shop.control("ROLLBACK").reason
+    shop.do(**REMOVE)
+    assert {"settings": shop.record.settings, "extensions": shop.record.extensions} == configuration
+
+
+def test_a_replacement_of_three_members_is_unfinished_until_its_conversion(shop):
+    shop.build_image()
+    shop.set_secret(POSTGRES.data_format, RESTORING_KEY)
+    restore = {"kind": "RESTORE", "source": "old", "is_replacement": True, "memory_mb": 400}
+    shop.update(operation=restore)
+    shop.create_volume()
+    shop.fill_volume()
+    assert "--as shop --replacement" in finishing_command(shop.record)
+    shop.set_secret(removed=[RESTORING_KEY])
+    assert shop.operation == "CREATE"
+    shop.do(**desire(server()))
+    assert "--replicas 3 -m 400" in finishing_command(shop.record)
+
+
+def test_a_rotation_is_unfinished_until_its_client_clears_it(shop):
+    shop.create().update(operation={"kind": "ROTATE"})
+    shop.set_secret("role.app_site")
+    assert not shop.control("RESTART").reason
+    assert finishing_command(shop.record) == "diegod db rotate shop -d default"
+
+
+def test_the_binding_of_a_task_prevents_the_removal(shop):
+    shop.create().set_secret("url", name=Binding("shop", "nightly_report", "read_").secret)
+    assert "bound to nightly_report" in shop.attempt(**REMOVE).message
