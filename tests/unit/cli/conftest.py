@@ -12,7 +12,6 @@ from diegod.cli.terminal import session
 from diegod.client import Client
 from diegod.client.connect import Connection
 from diegod.config.contexts import ClusterTarget
-from diegod.v1.secret_pb2 import ListSecretsReply
 from diegod.world import SystemClock
 from diegod.world.ids import SeededIds
 from tests.unit.cli.records import NOW
@@ -70,7 +69,7 @@ def run(home: Path, capfdbinary: pytest.CaptureFixture[bytes]) -> Run:
 @pytest.fixture
 def cluster(home: Path, monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
     """The fake cluster that every command of the test uses. The clock is frozen."""
-    fake = FakeCluster(streams={"SecretService/List": [ListSecretsReply()]})
+    fake = FakeCluster()
 
     async def close() -> None:
         return None

@@ -7,9 +7,12 @@ from typing import Any
 
 from diegod.models.errors import DomainError
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
+from diegod.v1.secret_pb2 import ListSecretsReply
 
 #: A reply, an error to raise, or an action to perform between replies.
 Step = Any
+#: Each command that replaces a definition searches for its database bindings.
+_DEFAULT_REPLIES = {"SecretService/List": ListSecretsReply()}
 
 
 @dataclass
@@ -27,7 +30,7 @@ class FakeCluster:
 
     async def call(self, name: str, request: Any, timeout_s: float | None = None) -> Any:
         self._note(name, request)
-        answer = self.calls[name.removeprefix("diegod.v1.")]
+        answer = (_DEFAULT_REPLIES | self.calls)[name.removeprefix("diegod.v1.")]
         answer = answer(request) if isinstance(answer, Callable) else answer  # type: ignore[arg-type]
         if isinstance(answer, Exception):
             raise answer
