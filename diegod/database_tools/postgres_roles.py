@@ -19,7 +19,8 @@ from diegod.database_tools.system import DatabaseToolError
 
 #: The comment of the roles that follow the secret. Roles that a user has created remain.
 _MANAGED = "'managed by diegod'"
-#: Rails and Prisma create further databases. An operator's timeouts must not interrupt a backup.
+#: Rails and Prisma create further databases. An operator's settings must not affect the backups
+#: and Patroni.
 _BUILT_IN = rf"""
 select 'create role {OWNER_ROLE} createdb in role pg_read_all_stats, pg_signal_backend'
     where not exists (select from pg_roles where rolname = '{OWNER_ROLE}') \gexec
@@ -29,6 +30,7 @@ select 'create database {DATABASE} owner {OWNER_ROLE}'
 select format('alter role postgres set %s_timeout = 0', kind) from unnest(
     '{{statement, lock, transaction, idle_session, idle_in_transaction_session}}'::text[]
 ) kind \gexec
+alter role postgres set default_transaction_isolation = 'read committed';
 """
 
 

@@ -1,12 +1,14 @@
 """Desktop clients, read-only roles, and the bindings of Compose services, LRPs and tasks."""
 
 import json
+import shlex
 import signal
 
 import pytest
 
 from tests.cluster.waiting import until
 from tests.databases.desktop import connected, query
+from tests.databases.recovery import in_volume
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.timeout(900)]
 
@@ -36,6 +38,14 @@ def variable(db, workload, name="DATABASE_URL"):
 
 def logs_in(db, name, url):
     return db.cluster.dev.run("exec", name, "--", "psql", url, "-c", "select").status == 0
+
+
+def follow_fix(db, *arguments):
+    """Run a command that is rejected, then the command that its error ends with, and it again."""
+    rejected = db.attempt(*arguments)
+    assert rejected.status == 4, rejected.shown
+    db.cluster.run(*shlex.split(rejected.err.rpartition(": diegod ")[2]))
+    return db.run(*arguments)
 
 
 def test_a_desktop_client_gets_a_temporary_role(db):
@@ -108,13 +118,15 @@ def test_bindings_of_other_workloads_last_rotate_and_move(db, earlier_db, worklo
     db.run("create", "one", "-m", "128")
     db.sql("one", "create table orders as select 1 as id")
     service = {"image": "debian:13-slim", "command": "sleep 999", "stop_grace_period": "0s"}
-    services = {"web": service | {"environment": {"DATABASE_URL": "postgres://db"}}}
-    file = cluster.write("project", {"compose.yaml": json.dumps({"services": services})})
+    service |= {"environment": {"DATABASE_URL": "postgres://db"}, "networks": ["back"]}
+    project = {"services": {"web": service}, "networks": {"back": {}}}
+    file = cluster.write("project", {"compose.yaml": json.dumps(project)})
     compose = ("compose", "-f", str(file / "compose.yaml"), "-p", "default")
     cluster.run(*compose, "up", "-d")
     assert db.attempt("bind", "one", "wbe").status == 3
     assert "--replace" in db.attempt("bind", "one", "web").err
-    db.run("bind", "one", "web", "--replace")
+    follow_fix(db, "bind", "one", "web", "--replace")
+    cluster.run("exec", "web", "bash", "-c", "</dev/tcp/one/5432")
     web = variable(db, "web")
     version = cluster.run("lrp", "history", "web", "-o", "name").out
     assert "DATABASE_URL is ignored" in cluster.run(*compose, "up", "-d").err
@@ -151,6 +163,9 @@ def test_bindings_of_other_workloads_last_rotate_and_move(db, earlier_db, worklo
     assert "is bound to nightly, site, stats, web" in db.attempt("rm", "one").err
 
     old = [web, stats, variable(db, "site")]
+    cluster.run("lrp", "stop", "one")
+    in_volume(db, "one", "cp -a postgres before-rotation")
+    cluster.run("lrp", "start", "one")
     # An open session can change its own password, also during the rotation.
     change = "alter role session_user password 'mine' \\watch 0.2"
     script = f'echo "set role none; {change}" | psql "$0"'
@@ -160,12 +175,14 @@ def test_bindings_of_other_workloads_last_rotate_and_move(db, earlier_db, worklo
         assert session.wait(30) != 0
     old.append("postgresql://write_web:mine@one/app")
     new = [variable(db, each) for each in ("web", "stats", "site")]
-    for _ in range(2):
-        assert [logs_in(db, "one", each) for each in (*old, *new)] == [False] * 4 + [True] * 3
-        cluster.run("lrp", "restart", "one")
-
+    assert [logs_in(db, "one", each) for each in (*old, *new)] == [False] * 4 + [True] * 3
     db.run("restore", "one", "--as", "two", "--replacement")
-    assert "moved to two: nightly, site, stats, web" in db.run("bind", "two", "--from", "one").err
+    cluster.run("lrp", "stop", "one")
+    in_volume(db, "one", "rm -r postgres repository; mv before-rotation postgres")
+    cluster.run("lrp", "start", "one")
+    assert [logs_in(db, "one", each) for each in (*old, *new)] == [False] * 4 + [True] * 3
+
+    assert "two: nightly, site, stats, web" in follow_fix(db, "bind", "two", "--from", "one").err
     assert "one has no bindings" in db.run("bind", "two", "--from", "one").err
     assert "replace one with two" in cluster.push("site")
     db.run("rm", "one", "--delete-data")

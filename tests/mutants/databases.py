@@ -31,6 +31,14 @@ DATABASES: tuple[Mutant, ...] = (
         BBS,
     ),
     Mutant(
+        "database-ignores-its-settings",
+        "core",
+        "a database's record lacks the settings of its server",
+        around("models.databases.records:set_configuration", nothing),
+        _STORY,
+        BBS,
+    ),
+    Mutant(
         "database-outlives-its-secret",
         "core",
         "a deleted database retains its record",

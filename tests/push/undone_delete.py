@@ -20,8 +20,7 @@ with psycopg.connect(os.environ["DATABASE_URL"]) as db:
 
 def record_commit_times(db):
     """Record commit times, which show independently of the recovery when each row existed."""
-    db.cluster.run("exec", "db", "psql", "-c", "alter system set track_commit_timestamp = on")
-    db.cluster.run("lrp", "restart", "db")
+    db.run("update", "db", "--set", "track_commit_timestamp=on")
 
 
 def delete_under_load(db):
@@ -45,6 +44,16 @@ def delete_under_load(db):
     return second
 
 
+def check_rotation(db):
+    def accepts(url):
+        return db.cluster.dev.run("exec", "db-2", "--", "psql", url, "-c", "select").status == 0
+
+    old = db.cluster.run("exec", "django", "printenv", "DATABASE_URL").out.strip()
+    assert accepts(old)
+    db.run("rotate", "db-2")
+    assert not accepts(old)
+
+
 def check_undone_delete(db):
     tables = db.sql("db", _TABLES)
     assert "Zoë's" in tables
@@ -53,10 +62,12 @@ def check_undone_delete(db):
     assert history not in ("", db.sql("db", _HISTORY))
 
     check_mistaken_commands(db, "db", "django")
-    kill_at(db, "Restoring", "restore", "db", "--to", second, "--as", "db-2")
+    kill_at(db, "Restoring", "restore", "db", "--to", second, "--as", "db-2", "--replacement")
     (finishing,) = warnings(db, "database_unfinished")
     db.run(*finishing)
-    db.run("bind", "db-2", "django", "--replace")
+    db.run("bind", "db-2", "--from", "db")
+    assert db.sql("db-2", "show track_commit_timestamp") == "on"
+    check_rotation(db)
 
     queries = ("python", "-c", _QUERY, _TABLES, _HISTORY, _BALANCE)
     seen = db.cluster.run("app", "run", "django", "--rm", "--", *queries).out

@@ -32,11 +32,12 @@ async def move_bindings(
     if any(each.is_read_only for each in bindings):
         require_current_tools(new, "read-only bindings")
     others = {binding: variables for binding, variables in bindings.items() if variables}
+    users = await _users(client, old.domain, {each.secret for each in others}) if others else []
+    workloads.require_networks(new, users)
     try:
         for app in apps:
             await move_app(caller, client, app, old_name, new_name, options)
-        if others:
-            await _move_others(caller, client, old, new, others)
+        await _move_others(caller, client, old, new, others, users)
     except DomainError as error:
         rest = ", ".join(await bound_names(client, old))
         again = f"Remove the cause, and run {new.command('db bind', '--from', old_name)} again"
@@ -47,14 +48,23 @@ async def move_bindings(
     return sorted({*apps, *(each.name for each in others)})
 
 
+async def _users(client: "Client", domain: str, secrets: set[str]) -> list[Bindable]:
+    """Return the workloads that refer to these secrets, also under another name."""
+    return [
+        each
+        for each in await workloads.stored_workloads(client, domain)
+        if any(x.name in secrets for work in containers_of(each) for x in work.secrets)
+    ]
+
+
 async def _move_others(
     caller: Caller,
     client: "Client",
     old: StoredDatabase,
     new: StoredDatabase,
     bindings: dict[Binding, list[str]],
+    users: list[Bindable],
 ) -> None:
-    """Update every workload that refers to these secrets, also under another name."""
     moves = {each: each._replace(database=new.name) for each in bindings}
 
     def change(definition: Bindable) -> None:
@@ -64,8 +74,7 @@ async def _move_others(
 
     for each in moves.values():
         await grant_role(caller, client, new, each, workloads.CAUSE)
-    stored = await workloads.stored_workloads(client, old.domain)
-    await workloads.change_workloads(caller, client, stored, change)
+    await workloads.change_workloads(caller, client, users, change)
     for before, after in moves.items():
         await workloads.record_variables(client, new.domain, after, bindings[before])
         await revoke(client, old, before)

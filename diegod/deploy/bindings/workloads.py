@@ -35,6 +35,12 @@ async def stored_workloads(client: "Client", domain: str, name: str = "") -> lis
     return [each for each in found if named_bindings.containers_of(each)]
 
 
+def require_networks(database: StoredDatabase, workloads: Sequence[Bindable]) -> None:
+    for each in workloads:
+        if why := named_bindings.network_problem(each, database.require_lrp()):
+            raise DeployError(Reason.RESOURCE_CONFLICT, why)
+
+
 async def change_workloads(
     caller: Caller,
     client: "Client",
@@ -72,6 +78,7 @@ async def bind_workloads(
             f"{database.name} is not bound, because {variable} of {name} {origin}. To replace it, "
             "add --replace. To use both, add --as OTHER_URL",
         )
+    require_networks(database, workloads)
     await grant_role(caller, client, database, binding, CAUSE)
     if why := tunnel_warning(database.name, database.cell_id, await client.network()):
         caller.warn(f"warning: {why}")

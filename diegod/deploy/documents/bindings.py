@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
+from diegod.deploy.lookup.workloads import or_none
 from diegod.models.errors import DomainError, Reason
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs.apply_order import Document, ref_of
@@ -11,6 +12,7 @@ from diegod.specs.databases.named_bindings import (
     Bindable,
     bound_variables,
     containers_of,
+    network_problem,
     set_variable,
 )
 from diegod.v1.secret_pb2 import Secret
@@ -37,6 +39,9 @@ async def add_bindings(
                     f"database {binding.database}. See diegod db unbind"
                 )
             set_variable(each, variable, binding)
+            server = await or_none(client.lrps.get(binding.database, in_domain=domain))
+            if server and (why := network_problem(each, server.desired_lrp)):
+                caller.warn(f"warning: {why}")
 
 
 async def _secrets(client: "Client", domain: str) -> list[Secret]:

@@ -4,9 +4,13 @@ Such a binding belongs to a name, and its secret lists its variables. It therefo
 workload that is created later, and lasts when a file replaces the definition.
 """
 
+import shlex
 from collections.abc import Iterable
 
 from diegod.models.definitions.repeated_fields import remove_where
+from diegod.models.network.reachability import Scope, share_network
+from diegod.models.network.workload_names import name_of
+from diegod.specs.apply_order import ref_of
 from diegod.specs.databases.credentials import URL_KEY, Binding, binding_of
 from diegod.v1.definition_pb2 import (
     LrpDefinition,
@@ -14,6 +18,7 @@ from diegod.v1.definition_pb2 import (
     TaskDefinition,
     TaskScheduleDefinition,
 )
+from diegod.v1.record_pb2 import DesiredLrp
 from diegod.v1.secret_pb2 import Secret
 
 #: A key of the secret is this prefix and a variable's name.
@@ -69,3 +74,16 @@ def remove_references(definition: Bindable, bindings: Iterable[Binding]) -> None
     secrets = {each.secret for each in bindings}
     for work in containers_of(definition):
         remove_where(work.secrets, lambda each: each.name in secrets)
+
+
+def network_problem(definition: Bindable, server: DesiredLrp) -> str:
+    """Return why a workload cannot connect to a server of its domain, with the fix, or ""."""
+    database, own = name_of(server), Scope.of(server.domain, server.networks)
+    for work in containers_of(definition):
+        scope = Scope.of(server.domain, work.networks)
+        if not (work.container.network_mode or share_network(scope, own)):
+            flags = (f"--network={each}" for each in (*own.networks, scope.networks[0]))
+            fix = shlex.join(("diegod", "lrp", "update", database, *flags, "-d", server.domain))
+            name = ref_of(definition)[1]
+            return f"{name} shares no network with database {database}. To add it to one: {fix}"
+    return ""

@@ -123,6 +123,7 @@ def _steps(verb: str, name: str, tools: int, variant: int) -> Iterator[_Step]:
 def _server(name: str, memory_mb: int, tools: int) -> LrpDefinition:
     """Return a real definition, in which a header replaces the large file of the tools."""
     record = Database(name=name, domain=_DOMAIN, memory_mb=memory_mb)
+    record.settings["work_mem"] = f"{memory_mb}kB"
     record.image.rootfs = built_rootfs(_DOMAIN, "postgres", "", _DIGEST)
     server = database_parts(record, DEFAULT_ENGINE).server
     server.volume_mounted_files[0].content = f"{TOOLS_HEADER}{tools}\n" if tools > 1 else "# 0.5\n"
@@ -187,6 +188,8 @@ def violations(before: dict[str, Stored], after: dict[str, Stored]) -> Iterator[
         recorded = (record.memory_mb, record.tools_version) if record.has_server else None
         if recorded != new.server:
             yield f"database {name} has the server {new.server}, but its record has {recorded}"
+        if new.server and record.settings != {"work_mem": f"{new.server[0]}kB"}:
+            yield f"the record of database {name} lacks the settings of its server"
         operation = DatabaseOperation.Kind.Name(record.operation.kind)
         if new.server and operation in ("CREATE", "RESTORE"):
             yield f"database {name} has a server, and the unfinished operation {operation}"
