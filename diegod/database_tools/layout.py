@@ -28,6 +28,8 @@ READER_KEY = "reader."
 READER_PREFIX = "read_"
 #: Only the name of a temporary role of `db connect` contains it.
 GUEST_MARK = "guest."
+#: The same for a role that bound workloads use while `db rotate` replaces their passwords.
+INTERIM_MARK = "interim."
 #: The role of `db shell` and `db import`, which has the permissions of a binding.
 CONSOLE_ROLE = "diegod"
 #: The system user of `db shell`, who can read neither the data files nor the secret.

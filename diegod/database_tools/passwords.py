@@ -1,7 +1,4 @@
-"""`passwords set` applies the roles and passwords on stdin, in JSON, and prints a mark.
-
-`passwords end-sessions MARK` gets the same input, and closes the connections that precede the mark.
-"""
+"""Gives roles the passwords on stdin, in JSON. It first ends the roles' present sessions."""
 
 import json
 import sys
@@ -10,13 +7,11 @@ from diegod.database_tools.roles import load_roles
 from diegod.database_tools.system import run_main
 
 
-def main(verb: str, mark: str = "") -> None:
+def main() -> None:
     roles, passwords = load_roles(), json.load(sys.stdin)
-    if verb == "set":
-        roles.set_roles(passwords)
-        sys.stdout.write(roles.session_mark(passwords))
-    else:
-        roles.end_sessions(passwords, mark)
+    for role in passwords:  # an open session could change its password again
+        roles.remove_role(role)
+    roles.set_roles(passwords)
 
 
 if __name__ == "__main__":

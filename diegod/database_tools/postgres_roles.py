@@ -10,6 +10,7 @@ from diegod.database_tools.layout import (
     CONSOLE_ROLE,
     DATABASE,
     GUEST_MARK,
+    INTERIM_MARK,
     OWNER_ROLE,
     READER_PREFIX,
     READERS_ROLE,
@@ -77,43 +78,16 @@ def _role_script(role: str, password: str) -> str:
 
 
 def remove_role(role: str, session: str = "") -> None:
-    """Disable a role. Only a guest is dropped, because a grant or policy can name any other."""
+    """Disable a role. Drop only a temporary one, because a grant or policy can name others."""
+    sessions = f"pg_stat_activity where usename = {literal(role)}"
+    # It signals all sessions at once, and then waits for them to exit.
     query(rf"""
         {session}
         select format('alter role %I nologin password null', rolname)
             from pg_roles where rolname = {literal(role)} \gexec
-    """)
-    _terminate([role], "infinity")
-    if GUEST_MARK in role:
-        with suppress(DatabaseToolError):  # it owns an object
-            query(f"{session} drop role if exists {identifier(role)}")
-
-
-def session_mark(passwords: Mapping[str, str]) -> str:
-    """Return the time, and a digest of the stored passwords."""
-    return query(f"""
-        select to_json(now()) #>> '{{}}', md5(string_agg(rolpassword, '' order by rolname))
-            from pg_authid where rolname = any ({_array(passwords)})
-    """)
-
-
-def end_sessions(passwords: Mapping[str, str], mark: str) -> None:
-    since, digest = mark.split("|")
-    _terminate(passwords, since)
-    if session_mark(passwords).split("|")[1] != digest:  # an old session can change its password
-        set_roles(passwords)
-        _terminate(passwords, "infinity")
-
-
-def _terminate(roles: Collection[str], started_before: str) -> None:
-    """Signal all sessions at once, and then wait for them to exit."""
-    sessions = f"""pg_stat_activity
-        where usename = any ({_array(roles)}) and backend_start < {literal(started_before)}"""
-    query(f"""
         select pg_terminate_backend(pid) from {sessions};
         select pg_terminate_backend(pid, 2000) from {sessions};
     """)
-
-
-def _array(names: Collection[str]) -> str:
-    return f"array[{', '.join(map(literal, names))}]::name[]"
+    if GUEST_MARK in role or INTERIM_MARK in role:
+        with suppress(DatabaseToolError):  # it owns an object
+            query(f"{session} drop role if exists {identifier(role)}")

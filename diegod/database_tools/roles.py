@@ -19,16 +19,10 @@ class RolesModule(Protocol):
     """The modules `postgres_roles` and `valkey_roles` implement it."""
 
     def set_roles(self, passwords: Mapping[str, str]) -> None:
-        """Create these roles, or change their passwords. Their connections remain open."""
+        """Create these roles, or change their passwords."""
 
     def remove_role(self, role: str) -> None:
         """Remove a role and close its connections. The role need not exist."""
-
-    def session_mark(self, passwords: Mapping[str, str]) -> str:
-        """Return a text that separates the present connections from later ones."""
-
-    def end_sessions(self, passwords: Mapping[str, str], mark: str) -> None:
-        """Close the connections of these roles that precede the mark."""
 
 
 def load_roles() -> RolesModule:

@@ -29,14 +29,3 @@ def set_roles(passwords: Mapping[str, str]) -> None:
 
 def remove_role(role: str) -> None:
     call("ACL", "DELUSER", role)
-
-
-def session_mark(passwords: Mapping[str, str]) -> str:
-    return call("CLIENT", "ID").strip()
-
-
-def end_sessions(passwords: Mapping[str, str], mark: str) -> None:
-    lines = (each.split() for each in call("CLIENT", "LIST").strip().splitlines())
-    for client in (dict(field.partition("=")[::2] for field in each) for each in lines):
-        if client["user"] in passwords and int(client["id"]) < int(mark):
-            call("CLIENT", "KILL", "ID", client["id"])

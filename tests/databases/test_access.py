@@ -8,6 +8,7 @@ import pytest
 
 from tests.cluster.waiting import until
 from tests.databases.desktop import connected, query
+from tests.databases.records import kill_at, warnings
 from tests.databases.recovery import in_volume
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.timeout(900)]
@@ -171,16 +172,21 @@ def test_bindings_of_other_workloads_last_rotate_and_move(db, earlier_db, worklo
     script = f'echo "set role none; {change}" | psql "$0"'
     with cluster.dev.terminal.start("exec", "one", "--", "sh", "-c", script, web) as session:
         assert session.stdout.readline()
-        db.run("rotate", "one")
+        kill_at(db, "Replacing the passwords", "rotate", "one")
+        old.append(variable(db, "site"))
+        (finishing,) = warnings(db, "database_unfinished")
+        db.run(*finishing)
         assert session.wait(30) != 0
+    assert db.sql("one", "select count(*) from pg_roles where rolname like '%interim%'") == "0"
+    assert not warnings(db, "database_unfinished")
     old.append("postgresql://write_web:mine@one/app")
     new = [variable(db, each) for each in ("web", "stats", "site")]
-    assert [logs_in(db, "one", each) for each in (*old, *new)] == [False] * 4 + [True] * 3
+    assert [logs_in(db, "one", each) for each in (*old, *new)] == [False] * 5 + [True] * 3
     db.run("restore", "one", "--as", "two", "--replacement")
     cluster.run("lrp", "stop", "one")
     in_volume(db, "one", "rm -r postgres repository; mv before-rotation postgres")
     cluster.run("lrp", "start", "one")
-    assert [logs_in(db, "one", each) for each in (*old, *new)] == [False] * 4 + [True] * 3
+    assert [logs_in(db, "one", each) for each in (*old, *new)] == [False] * 5 + [True] * 3
 
     assert "two: nightly, site, stats, web" in follow_fix(db, "bind", "two", "--from", "one").err
     assert "one has no bindings" in db.run("bind", "two", "--from", "one").err

@@ -2,6 +2,7 @@
 
 from tests.cluster.waiting import until
 from tests.databases.records import check_mistaken_commands, kill_at, warnings
+from tests.push.request_loop import no_failed_request
 
 _HISTORY = (
     "select count(*) || ' ' || md5(string_agg(h::text, '' order by mtime)) from pgbench_history h"
@@ -50,7 +51,8 @@ def check_rotation(db):
 
     old = db.cluster.run("exec", "django", "printenv", "DATABASE_URL").out.strip()
     assert accepts(old)
-    db.run("rotate", "db-2")
+    with no_failed_request(db.cluster, "django", "/note"):  # Django connects for each request
+        db.run("rotate", "db-2")
     assert not accepts(old)
 
 
@@ -67,7 +69,6 @@ def check_undone_delete(db):
     db.run(*finishing)
     db.run("bind", "db-2", "--from", "db")
     assert db.sql("db-2", "show track_commit_timestamp") == "on"
-    check_rotation(db)
 
     queries = ("python", "-c", _QUERY, _TABLES, _HISTORY, _BALANCE)
     seen = db.cluster.run("app", "run", "django", "--rm", "--", *queries).out
@@ -75,3 +76,4 @@ def check_undone_delete(db):
     note = db.cluster.request("django", "/note").json["id"]
     assert db.sql("db-2", "select max(id) from notes_note") == str(note)
     assert db.sql("db", "select count(*) from notes_note") == "0"
+    check_rotation(db)

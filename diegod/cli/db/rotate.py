@@ -22,9 +22,9 @@ async def rotate(
 ) -> None:
     """Replace the passwords, and end the old sessions.
 
-    The old passwords become invalid at once, so a bound app or service cannot open connections
-    until the command has restarted it. Its open connections work until then. Running tasks lose
-    their connections. The archive's encryption key is not replaced.
+    Bound apps and services restart twice, first with a temporary role, so that they can always
+    connect. The old passwords become invalid after the first restart. Running tasks lose their
+    connections. The archive's encryption key is not replaced.
 
     Examples:
         # Replace all passwords

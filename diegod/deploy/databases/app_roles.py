@@ -51,17 +51,17 @@ async def grant_role(
     await client.secrets.set(database.secret.name, values, domain=database.domain, cause=cause)
     command, given = tool_command("roles", "add", role), password
     if binding.is_read_only:  # earlier tools would give it write access, and lack this program
-        command, given = tool_command("passwords", "set"), json.dumps({role: password})
+        command, given = tool_command("passwords"), json.dumps({role: password})
     await run_in_server(client, database, f"create the role {role}", command, given)
-    await store_binding(client, database, binding, password, cause)
+    await store_binding(client, database, binding.secret, role, password, cause)
 
 
 async def store_binding(
-    client: "Client", database: StoredDatabase, binding: Binding, password: str, cause: str
+    client: "Client", database: StoredDatabase, secret: str, role: str, password: str, cause: str
 ) -> SetSecretReply:
-    values = database.engine.binding_values(database.name, binding.role, password)
+    values = database.engine.binding_values(database.name, role, password)
     encoded = {key: value.encode() for key, value in values.items()}
-    return await client.secrets.set(binding.secret, encoded, domain=database.domain, cause=cause)
+    return await client.secrets.set(secret, encoded, domain=database.domain, cause=cause)
 
 
 def roles_of(database: StoredDatabase, name: str) -> list[Binding]:
@@ -114,13 +114,18 @@ async def revoke(client: "Client", database: StoredDatabase, binding: Binding) -
     Raise DomainError on failure, such as while a workload refers to the binding's secret.
     """
     await or_none(client.secrets.remove(binding.secret, domain=database.domain, cause=_CAUSE))
-    lrp = database.lrp
+    await disable_role(client, database, binding.key)
+
+
+async def disable_role(client: "Client", database: StoredDatabase, key: str) -> None:
+    """Disable the role whose password has this key in the database's secret."""
+    lrp, role = database.lrp, key.partition(".")[2]
     rows = await client.lrps.instances(process_guid=lrp.process_guid) if lrp else []
     # A server that has not started yet will read the remaining roles from its secret.
     if any(each.state in (each.CLAIMED, each.RUNNING) and not each.stopping for each in rows):
-        command = tool_command("roles", "remove", binding.role)
-        await run_in_server(client, database, f"disable the role {binding.role}", command)
-    await _forget(client, database, [binding.key])
+        command = tool_command("roles", "remove", role)
+        await run_in_server(client, database, f"disable the role {role}", command)
+    await _forget(client, database, [key])
 
 
 async def remove_credentials(client: "Client", database: StoredDatabase) -> None:
