@@ -27,7 +27,7 @@ _IN_VOLUME = f"""
 def check(settings: Mapping[str, str], memory_mb: int) -> None:
     memory_mb -= MEMBER_OVERHEAD_MB * Path(MEMBER_FILE).exists()
     complete = server_settings(memory_mb, 0) | dict(settings)
-    shared_mb = int(dry_run(complete, "-C", "shared_memory_size"))
+    shared_mb = int(_dry_run(complete, "-C", "shared_memory_size"))
     if shared_mb > memory_mb * 3 // 4:
         raise system.DatabaseToolError(
             f"PostgreSQL would need {shared_mb} MB of shared memory, which is more than three "
@@ -35,11 +35,25 @@ def check(settings: Mapping[str, str], memory_mb: int) -> None:
         )
 
 
-def dry_run(settings: Mapping[str, str], *mode: str) -> str:
+def require_startable(settings: Mapping[str, str]) -> None:
+    """Raise DatabaseToolError if only an operator's settings would prevent a start."""
+    if not listed_settings():
+        return
+    try:
+        _dry_run({}, "--check")
+    except (system.DatabaseToolError, OSError):  # the data files are missing or damaged
+        return
+    _dry_run(settings, "-C", "shared_memory_size")  # it loads the libraries
+    _dry_run(settings, "--check")  # it allocates the memory
+
+
+def _dry_run(settings: Mapping[str, str], *mode: str) -> str:
     """Run the first steps of a start on a copy of the control file. Raises DatabaseToolError."""
     with TemporaryDirectory(dir=RUNTIME) as directory:
-        Path(directory, "global").mkdir()
-        Path(directory, "postgresql.conf").touch()
+        for name in ("global", "pg_notify", "pg_dynshmem"):
+            Path(directory, name).mkdir()
+        for name in ("postgresql.conf", _ALTERED.name):
+            Path(directory, name).touch()
         for file in ("PG_VERSION", "global/pg_control"):
             shutil.copy(Path(PGDATA, file), Path(directory, file))
         options = (f"--{name}={value}" for name, value in settings.items())

@@ -127,10 +127,8 @@ def _configure_postgres() -> None:
     settings |= dict.fromkeys(("wal_sender_timeout", "wal_receiver_timeout"), "10s")
     settings["wal_retrieve_retry_interval"] = "500ms"
     settings["max_slot_wal_keep_size"] = f"{_retained_wal_mb()}MB"  # for a superuser's slots
-    if listed_settings() and Path(PGDATA, "global/pg_control").exists():
-        # Patroni would retry forever. After an exit, the update is rolled back.
-        postgres_overrides.dry_run(settings, "-C", "shared_memory_size")
-        postgres_overrides.dry_run(settings, "--check")
+    # Patroni would retry forever. After an exit, the update is rolled back.
+    postgres_overrides.require_startable(settings)
     postgres_overrides.replace_altered()
     write_configuration(settings)
     write_access(admits_apps=False)
