@@ -4,7 +4,7 @@ import asyncio
 import os
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
@@ -15,13 +15,16 @@ from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import UploadProgress
 from diegod.deploy.waiting.task_result import last_lines
-from diegod.models.errors import Reason
+from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.quantities import amount
 from diegod.world.atomic_files import sync_directory
 
 if TYPE_CHECKING:
     from diegod.client import Client
+
+#: pg_dump quotes a failed query, which can name thousands of tables.
+_LINE_LENGTH_MAX = 300
 
 
 async def export_dump(caller: Caller, client: "Client", name: str, target: Path | BinaryIO) -> None:
@@ -54,8 +57,25 @@ async def _download(
         caller.report(UploadProgress("", is_over=True))
     if program.end is None or program.end.exit_status:
         lines = last_lines(errors + (program.end.failure.encode() if program.end else b""))
+        lines = [each[:_LINE_LENGTH_MAX] for each in lines]
+        if flags := await _needed_flags(client, database):
+            fix = database.command("db update", *flags)
+            lines.append(f"An export of this many tables needs: {fix}")
         raise DeployError(Reason.FAILED, f"the export of {database.name} failed", lines)
     await asyncio.to_thread(file.flush)
+
+
+async def _needed_flags(client: "Client", database: StoredDatabase) -> list[str]:
+    flags = []
+    if command := database.engine.export_diagnosis:
+        with suppress(DomainError):  # the export's own error is reported
+            needs = await run_in_server(client, database, "count its tables", command)
+            memory_mb, _, setting = needs.strip().partition("|")
+            if setting:
+                flags += ["--set", one_line(setting)]
+            if int(memory_mb) > database.record.memory_mb:
+                flags += ["-m", memory_mb]
+    return flags
 
 
 async def _warn_of_other_databases(

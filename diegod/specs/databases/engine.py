@@ -43,6 +43,8 @@ class DatabaseEngine:
     console: tuple[str, ...]  # the command of `db shell`
     console_password_variable: str = ""  # empty: the console needs no password
     export_command: tuple[str, ...]  # writes a dump to standard output
+    #: After a failed export, it prints what the export needs: MEGABYTES|[SETTING=VALUE]
+    export_diagnosis: tuple[str, ...] = ()
     omitted_databases: OmittedDatabases | None = None
 
     #: Returns why `db update --set` rejects a name with a value, or "".

@@ -50,12 +50,18 @@ _OWN_DATABASES = ("postgres", DATABASE, layout.IMPORT_STAGING, layout.IMPORT_REP
 _PSQL = (*SUPERUSER_ENV, "psql", "-XAt", "-Upostgres")
 _LIST = (*_PSQL, "-cselect datname from pg_database where not datistemplate")
 
-#: pg_dump locks all tables. The server has max_locks_per_transaction locks for each connection.
-_NEEDED_LOCKS = """
-select 'max_locks_per_transaction=' || (2 ^ ceil(log(2, needed)))::int from (
-    select 1.25 * count(*) / current_setting('max_connections')::int as needed
-    from pg_class where relkind in ('r', 'p')
-) tables where needed > current_setting('max_locks_per_transaction')::int"""
+#: pg_dump locks all tables, and the server has max_locks_per_transaction locks for each connection.
+#: Together they need about 10 kB of memory for each table or index.
+_EXPORT_NEEDS = """
+select (2 ^ ceil(log(2, relations / 100.0)))::int,
+    case when locks > current_setting('max_locks_per_transaction')::int
+    then 'max_locks_per_transaction=' || (2 ^ ceil(log(2, locks)))::int end
+from (
+    select count(*) as relations,
+        1.25 * count(*) filter (where relkind <> 'i')
+            / current_setting('max_connections')::int as locks
+    from pg_class where relkind in ('r', 'p', 'i')
+) counts"""
 
 
 def _url_values(address: str, role: str, password: str) -> dict[str, str]:
@@ -100,7 +106,7 @@ POSTGRES = DatabaseEngine(
     url_values=_url_values,
     console=("env", f"PGUSER={CONSOLE_ROLE}", f"PGDATABASE={DATABASE}", _CAN_WRITE, "psql"),
     export_command=(*SUPERUSER_ENV, *_PG_DUMP, DATABASE),
-    export_diagnosis=(*_PSQL, f"-c{_NEEDED_LOCKS}", DATABASE),
+    export_diagnosis=(*_PSQL, f"-c{_EXPORT_NEEDS}", DATABASE),
     omitted_databases=OmittedDatabases(_LIST, _OWN_DATABASES, _PG_DUMP),
     setting_objection=postgres_objection,
     memory_settings=tuple(_MEMORY_SETTINGS.split()),
