@@ -20,7 +20,10 @@ def image_task(
     """Its result is the server's version and a digest of all versions. Raises BuildError."""
     task = build_task("", domain, "", BuildConfig(memory_mb=384), "")
     del task.volume_mounts[:]
-    task.annotation, task.disk_mb, task.result_file = "", 1536, "/diegod/result"
+    task.annotation, task.result_file = "", "/diegod/result"
+    # The build has three copies of the image's files, and PostGIS adds 230 MB to them.
+    is_large = any(package in engine.packages for _, package in engine.extension_packages)
+    task.disk_mb = 2560 if is_large else 1536
     base = BaseImage("debian", f"{engine.debian}-slim")
     task.rootfs = base_rootfs(base, base_images.get(base.name))
     task.action.run.CopyFrom(
