@@ -4,7 +4,9 @@ Apps would use up a released reserve at once, so they cannot write until it is c
 Its files have blocks but no length, so backups and copies of the volume do not grow.
 """
 
+import os
 import shutil
+import signal
 from contextlib import suppress
 from pathlib import Path
 
@@ -31,10 +33,29 @@ def _shortfall_bytes() -> int:
     return max(0, wanted - shutil.disk_usage(VOLUME).free)
 
 
+def _needed_part() -> Path | None:
+    is_full = shutil.disk_usage(VOLUME).free < FULL_DISK_BYTES
+    return next(filter(_is_allocated, _PARTS), None) if is_full else None
+
+
+def stop_after_crash(pid_file: Path) -> None:
+    """Stop a server that restarts its processes on a full disk. Runs forever.
+
+    Its recovery can succeed, but each larger write would crash it again, even DROP TABLE.
+    """
+    known = ""
+    while True:
+        with suppress(OSError, ValueError):  # it has exited
+            pid, *_, shared_memory, _ = pid_file.read_text("utf-8").splitlines()
+            if known and shared_memory != known and _needed_part():  # each crash replaces it
+                os.kill(int(pid), signal.SIGQUIT)
+            known = shared_memory
+        system.sleep(1)
+
+
 def release() -> bool:
     """Release a part if the disk is full, and return whether it did. The server must be stopped."""
-    part = next(filter(_is_allocated, _PARTS), None)
-    if part is None or shutil.disk_usage(VOLUME).free >= FULL_DISK_BYTES:
+    if (part := _needed_part()) is None:
         return False
     part.unlink()
     system.log("the disk is full, so the server uses its reserve, and apps cannot write")

@@ -26,7 +26,7 @@ class EngineModule(Protocol):
         """Return an `ActivityReport`, also at the connection limit. Raises DatabaseToolError."""
 
     def repair(self) -> bool:
-        """After the server has failed, remove the cause. Return whether it can start again."""
+        """After the server has exited, remove the cause. Return whether it can start again."""
 
 
 def engine_name() -> str:

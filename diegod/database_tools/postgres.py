@@ -125,6 +125,7 @@ def set_up(passwords: Mapping[str, str]) -> None:
     create_extensions(listed_extensions())
     admit_apps()
     Thread(target=wal_queue.limit_shutdown, daemon=True).start()
+    Thread(target=disk_reserve.stop_after_crash, args=(PID_FILE,), daemon=True).start()
     archiving.RepositoryJobs().start()
 
 

@@ -22,7 +22,7 @@ def main() -> int:
     engine, stopping = load_engine(), Event()
     status = _serve(engine, stopping)
     try:
-        if status > 0 and not stopping.is_set() and engine.repair():
+        if status >= 0 and not stopping.is_set() and engine.repair():
             # A cell whose disk is full would not start another container.
             os.execv(sys.executable, sys.orig_argv)  # noqa: S606
     except system.ReportedError as error:

@@ -106,12 +106,12 @@ class DatabaseWatch:
 
     def _note_exit(self, event: Ended) -> None:
         """Record a crash. Its container can start and exit between two passes."""
-        if event.handle not in self._users.instances_with_mounts():
+        if self._users.active_row(event.handle) is None:
             return
         self._follow_containers()
         for watched in self._by_instance.values():
             if watched.handle == event.handle:
-                watched.crashed_at = self._clock.monotonic()
+                watched.since = watched.crashed_at = self._clock.monotonic()
                 watched.server = replace(watched.server, is_ready=False)
                 if event.exit and event.exit.oom_killed:
                     watched.note_memory_kill(self._clock.wall())

@@ -78,9 +78,10 @@ class DirectoryUsers:
 
     def active_row(self, handle: str) -> ActualLrp | None:
         """Return the record of an instance, unless it is being stopped."""
-        container = self._machine.containers[handle]
-        is_active = not (container.is_stopping or container.is_away)
-        return container.row if is_active and isinstance(container.row, ActualLrp) else None
+        container = self._machine.containers.get(handle)
+        if container is None or container.is_stopping or container.is_away:
+            return None
+        return container.row if isinstance(container.row, ActualLrp) else None
 
     async def pid_of(self, handle: str) -> int:
         """Raises BackendError if the container has no process."""

@@ -1,0 +1,78 @@
+"""A cell retains the alarms of a database's server while it crashes, but not after a stop."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from diegod.cellruntime.core.container import Container
+from diegod.cellruntime.core.events import Ended
+from diegod.cellruntime.core.keys import InstanceKey
+from diegod.cellruntime.core.lifecycle import State
+from diegod.cellruntime.volumes.database_watch import DatabaseWatch
+from diegod.cellruntime.volumes.users import DirectoryUsers
+from diegod.contracts.backend import Exit
+from diegod.models.databases.servers import VERSION_TAG
+from diegod.specs.databases.definitions import server_definition
+from diegod.specs.databases.postgres import POSTGRES
+from diegod.v1.record_pb2 import ActualLrp
+
+KILLED = ["database_memory_kill"]
+
+
+class Cell:
+    def __init__(self):
+        async def list_volumes():
+            return []
+
+        self.now, self.containers = 1000.0, {}
+        self.users = DirectoryUsers(self, None, None, None)
+        clock = SimpleNamespace(monotonic=lambda: self.now, wall=lambda: self.now)
+        self.watch = DatabaseWatch(self.users, None, SimpleNamespace(list=list_volumes), clock)
+
+    def start(self, handle, memory_mb=256):
+        definition = server_definition("shop", "db", POSTGRES, "docker://image", memory_mb)
+        definition.metric_tags[VERSION_TAG] = "17"
+        row = ActualLrp(domain="shop", state=ActualLrp.RUNNING)
+        key = InstanceKey("db", 0, handle)
+        self.containers[handle] = Container(handle, key, State.RUNNING, row, definition=definition)
+
+    def kill(self, handle):
+        self.users.on_exit(Ended(handle, Exit(137, oom_killed=True)))
+        del self.containers[handle]
+
+    async def alarms(self, after_s=0):
+        self.now += after_s
+        await self.watch.list_statuses(None, None)
+        return [each.kind for each in self.watch.alarms()]
+
+
+@pytest.fixture
+def cell():
+    cell = Cell()
+    cell.start("first")
+    return cell
+
+
+async def test_a_kill_is_reported_until_the_memory_changes(cell):
+    cell.kill("first")  # before any pass
+    assert await cell.alarms(60) == KILLED
+    cell.start("second")
+    assert await cell.alarms() == KILLED
+    del cell.containers["second"]
+    cell.start("third", memory_mb=512)
+    assert await cell.alarms() == []
+
+
+async def test_a_crashed_server_is_forgotten_unless_it_restarts(cell):
+    await cell.alarms()
+    cell.now += 3600
+    cell.kill("first")
+    assert await cell.alarms() == KILLED
+    assert await cell.alarms(120) == []
+
+
+async def test_a_stopped_server_has_no_alarms(cell):
+    await cell.alarms()
+    cell.containers["first"].row.stopping = True
+    cell.kill("first")
+    assert await cell.alarms() == []
