@@ -22,6 +22,7 @@ from diegod.database_tools.archive import (
 )
 from diegod.database_tools.disk_space import require_space, run_guarded
 from diegod.database_tools.layout import VOLUME
+from diegod.database_tools.remote_backup import back_up_remotely
 from diegod.database_tools.sql import query
 from diegod.database_tools.system import timestamp
 
@@ -187,7 +188,7 @@ class RepositoryJobs:
         if kind := self._contents.due_backup(system.now(), self._archived):
             pgbackrest.call("stanza-create")
             if self._address:
-                pgbackrest.call("backup", f"--type={kind}", timeout_s=DAY_S)
+                back_up_remotely(kind)
             else:
                 _back_up_locally(kind)
             self._snapshot = ""  # a mark counts for this backup only on one of its segments

@@ -25,6 +25,7 @@ from diegod.database_tools.system import DatabaseToolError
 LOCAL_NAME = "repository"
 _CONFIGURATION = f"{RUNTIME}/pgbackrest.conf"
 COMMAND = ("pgbackrest", f"--config={_CONFIGURATION}", "--stanza=db")
+LOCK_DIRECTORY = f"{RUNTIME}/pgbackrest"
 _CHECKED = "diegod-databases"
 _MARKS = "marks.json"
 #: The status code of `info` for a repository that it cannot read.
@@ -35,7 +36,7 @@ _DAMAGE |= {"055", "FileMissingError", "095", "CryptoError"}
 #: pgBackRest 2.55 retries neither an SFTP request nor the HTTP status 429.
 RETRY_DELAYS_S = (1, 2, 4, 8, 15)
 _SETTINGS = f"""
-lock-path={RUNTIME}/pgbackrest
+lock-path={LOCK_DIRECTORY}
 spool-path={RUNTIME}/pgbackrest
 log-level-file=off
 log-level-console=off
@@ -43,6 +44,9 @@ log-level-stderr=error
 log-timestamp=n
 neutral-umask=n
 io-timeout=15
+tcp-keep-alive-count=6
+tcp-keep-alive-idle=30
+tcp-keep-alive-interval=10
 archive-timeout=600
 buffer-size=256KiB
 compress-type=zst

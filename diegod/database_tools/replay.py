@@ -17,6 +17,7 @@ from diegod.database_tools.archive import (
 from diegod.database_tools.disk_space import DiskSpaceError, guarded, run_guarded
 from diegod.database_tools.layout import PGDATA, SAVED_WAL
 from diegod.database_tools.postgres_settings import server_command
+from diegod.database_tools.prefetch import prefetch_options
 from diegod.database_tools.sql import query
 
 #: The last record of a segment can continue in the next one.
@@ -26,7 +27,7 @@ _RECORD_BYTES_MAX = 1 << 20
 _RESTORE_COMMAND = f"""
 for delay in 0 {" ".join(map(str, pgbackrest.RETRY_DELAYS_S))}; do
     sleep $delay
-    error=$({" ".join(pgbackrest.COMMAND)} archive-get %f %p 2>&1) && exit
+    error=$({" ".join(pgbackrest.COMMAND)} {{options}} archive-get %f %p 2>&1) && exit
     test $? = 1 || continue
     test -e {SAVED_WAL}/%f || exit 1
     cp {SAVED_WAL}/%f %p && exit
@@ -48,7 +49,6 @@ _SETTINGS = {
     "log_line_prefix": "",
     "recovery_target_action": "promote",
     "recovery_target_timeline": "current",
-    "restore_command": _RESTORE_COMMAND,
 }
 
 
@@ -111,9 +111,15 @@ def replayed(directory: str, through_segment: int, **settings: str) -> Iterator[
         except FileNotFoundError:
             return False
 
-    # Arguments take precedence over the restored `ALTER SYSTEM` settings.
-    arguments = [f"--{name}={value}" for name, value in (_SETTINGS | settings).items()]
-    with guarded(directory, [*server_command(directory, {}), *arguments], is_ready):
+    def command(options: str) -> list[str]:
+        # Arguments take precedence over the restored `ALTER SYSTEM` settings.
+        own = _SETTINGS | settings | {"restore_command": _RESTORE_COMMAND.format(options=options)}
+        return [*server_command(directory, {}), *(f"--{k}={v}" for k, v in own.items())]
+
+    with (
+        prefetch_options(Path(directory).parent) as options,
+        guarded(directory, command(options), is_ready),
+    ):
         position = query("""
             alter system reset restore_command;
             alter system reset recovery_target_timeline;

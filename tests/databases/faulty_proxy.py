@@ -1,9 +1,11 @@
 """Runs in front of MinIO. Each file in /faults fails one download whose path contains its text.
 
 The file's name starts with the fault: 429, or cut for a connection that closes within the body.
+/connections gets a line for each connection that downloads WAL.
 """
 
 import ssl
+from contextlib import suppress
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -12,15 +14,21 @@ from pathlib import Path
 class Proxy(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True  # a restore sends a request for each of 1,000 files
+    has_read_wal = False
 
     def take_fault(self):
         for file in sorted(Path("/faults").iterdir()) if self.command == "GET" else ():
             if file.read_text().strip() in self.path.partition("?")[0]:
-                file.unlink()
-                return file.name[:3]
+                with suppress(FileNotFoundError):  # another connection has taken it
+                    file.unlink()
+                    return file.name[:3]
         return ""
 
     def forward(self):
+        if self.command == "GET" and self.path.endswith(".zst") and not self.has_read_wal:
+            self.has_read_wal = True
+            with Path("/connections").open("a") as file:
+                file.write(f"{self.path}\n")
         if (fault := self.take_fault()) == "429":
             self.send_error(429)
             return

@@ -28,7 +28,18 @@ echo 'sshd:*:900:900::/:/bin/false\ntester:*:901:901::/store:/bin/sh' >>/etc/pas
 mkdir -p /var/empty; chown 901 /store; install -m 600 /keys/host /host
 ulimit -n {SFTP_OPEN_FILES}
 exec {_PREFIX}/bin/sshd -De -f /dev/null -p 9000 -h /host -o AuthorizedKeysFile=/keys/client.pub \
-    -o StrictModes=no -o PerSourcePenalties=no -o PidFile=none -o 'Subsystem=sftp internal-sftp'
+    -o StrictModes=no -o PerSourcePenalties=no -o PidFile=none "$@"
+"""
+_PLAIN_SFTP = "set -- -o 'Subsystem=sftp internal-sftp'"
+SFTP_IDLE_S = 7
+#: It closes idle sessions, and receives at most 3 MB in a second.
+_SLOW_SFTP = f"""
+cat >/slow <<'END'
+perl -e 'while ($n = sysread STDIN, $b, 65536) {{
+    syswrite STDOUT, $b; select $u, $u, $u, $n / 3e6 }}' |
+    {_PREFIX}/libexec/sftp-server
+END
+set -- -o 'Subsystem=sftp /bin/sh /slow' -o 'ChannelTimeout=session*={SFTP_IDLE_S}s'
 """
 
 
@@ -43,7 +54,9 @@ def repository_server(cluster, kind, directory, *, with_faults=False):
     run_once(_install, "minio-server", "openssh")
     script, files, flags, wrong = (_s3 if kind == "s3" else _sftp)(directory)
     image = BASE_IMAGE
-    if with_faults:
+    if kind == "sftp":
+        script = (_SLOW_SFTP if with_faults else _PLAIN_SFTP) + script
+    elif with_faults:
         shutil.copy(_PROXY, directory)
         image, files = "python:3.13", (*files, _PROXY.name)
     volume = f"store-{uuid4().hex}"

@@ -21,7 +21,12 @@ from tests.databases.recovery import (
     run_trial,
     volume_of,
 )
-from tests.databases.repository_servers import S3_SECRET, SFTP_OPEN_FILES, repository_server
+from tests.databases.repository_servers import (
+    S3_SECRET,
+    SFTP_IDLE_S,
+    SFTP_OPEN_FILES,
+    repository_server,
+)
 
 
 @pytest.mark.parametrize("kind", ["s3", "sftp"])
@@ -73,6 +78,44 @@ def test_a_restore_reads_more_files_than_an_sftp_server_lets_it_open(db, tmp_pat
         db.run("update", "shop", *flags)
         await_report(db, "shop", lambda x: x.get("windows"))
         assert restored_rows(db, "shop") == [*range(1, 6501)]
+        db.remove_all()
+
+
+def test_a_backup_outlasts_the_idle_timeout_of_an_sftp_server(db, tmp_path):
+    """Each table takes a second to upload."""
+    table = """
+        create table t{} as select (select string_agg(sha512(random()::text::bytea), '')
+            from generate_series(n, n + 15)) from generate_series(1, 3000) n;"""
+    with repository_server(db.cluster, "sftp", tmp_path, with_faults=True) as (flags, _):
+        db.run("create", "shop", "-m", "128")
+        db.sql("shop", "".join(map(table.format, range(2 * SFTP_IDLE_S))))
+        db.run("update", "shop", *flags)
+        report = await_report(db, "shop", lambda x: x.get("windows") or x["backup_error"])
+        assert not report["backup_error"]
+        assert "closes idle sessions" in db.cluster.run("logs", "shop").shown
+        insert(db, "shop", 1)
+        db.run("restore", "shop", "--as", "copy")
+        assert db.sql("copy", "select n, (select count(*) from t0) from t") == "1|3000"
+        db.remove_all()
+
+
+def test_a_restore_prefetches_wal_and_leaves_none_behind(db, tmp_path):
+    segments, moments = 96, []
+    with repository_server(db.cluster, "s3", tmp_path, with_faults=True) as (flags, _):
+        db.run("create", "shop", "-m", "128", *flags)
+        write = "insert into t values ({}); select pg_switch_wal();"
+        insert(db, "shop", 0)
+        for first in range(1, segments, 16):
+            script = "".join(map(write.format, range(first, first + 16)))
+            db.cluster.run("exec", "-i", "shop", "--", "psql", "app", given=script.encode())
+            archive_now(db, "shop")
+            moments.append(db.sql("shop", "select now()"))
+        assert restored_rows(db, "shop") == [*range(segments + 1)]
+        assert int(in_server(db, "store", "grep -c /archive/ /connections")) < segments // 2
+
+        db.run("restore", "shop", "--as", "copy", "--to", moments[0])
+        assert rows(db, "copy") == [*range(17)]
+        assert "prefetched" not in in_server(db, "copy", "ls /data")
         db.remove_all()
 
 
