@@ -13,12 +13,17 @@ from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.deploy.waiting.task_result import await_task
-from diegod.models.backups.sftp_address import sftp_server
 from diegod.models.databases.servers import tool_command
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.databases.definitions import tool_task
 from diegod.specs.databases.engine import DatabaseEngine
-from diegod.specs.databases.repositories import LOCAL, repository_problems, repository_settings
+from diegod.specs.databases.repositories import (
+    LOCAL,
+    failure_hints,
+    repository_problems,
+    repository_settings,
+    repository_warnings,
+)
 from diegod.v1.backup_pb2 import BackupDestination
 from diegod.world import RandomIds
 
@@ -69,14 +74,13 @@ async def check_repository(
         started = (await client.tasks.desire(task, _CAUSE)).task
         await await_task(caller, client, started, "the check", continues=False)
     except DeployError as error:
-        details = list(error.details or [error.message])
-        if server := sftp_server(repository.address):
-            scan = f"ssh-keyscan -p {server.port} {server.host}"
-            details.append(f"If a host key does not match, compare --known-hosts with: {scan}")
+        details = [*(error.details or [error.message]), *failure_hints(repository)]
         why = f"cannot use the repository {repository.address}. Nothing was changed"
         raise DeployError(error.reason, why, details) from None
     finally:
         await _remove_check(client, domain, name)
+    for warning in repository_warnings(repository):
+        caller.warn(f"warning: {warning}")
 
 
 async def _remove_check(client: "Client", domain: str, name: str) -> None:

@@ -11,8 +11,10 @@ from diegod.v1.backup_pb2 import BackupDestination
 
 #: The address of the repository in the database's volume.
 LOCAL = "local"
-#: AWS, Backblaze, Wasabi and Scaleway have the region in the host name.
-_REGION = re.compile(r"s3[.-](?:dualstack\.)?([a-z]{2}-[a-z0-9-]+)\.")
+#: AWS, Backblaze, Wasabi, Scaleway and OVH have the region in the host name.
+_REGION = re.compile(
+    r"s3[.-](?:dualstack\.)?([a-z]{2}-[a-z0-9-]+|\w+(?=(?:\.\w+)?\.cloud\.ovh\.))\."
+)
 
 
 def address_problem(address: str) -> str:
@@ -21,6 +23,8 @@ def address_problem(address: str) -> str:
         return "must be local, s3:HOST/BUCKET[/PATH] or sftp:USER@HOST:/PATH"
     if address.startswith("s3:http://"):
         return "must use HTTPS. For a private CA, add --cacert FILE"
+    if re.match(r"s3:(https://)?[^/]+/[^/]*\.", address):
+        return "must have a bucket without a dot in its name, because pgBackRest rejects those"
     if sftp_server(address) and not _sftp_path(address).startswith("/"):
         return "needs an absolute path, as in sftp:USER@HOST:/PATH or sftp://USER@HOST:PORT//PATH"
     return ""
@@ -33,6 +37,30 @@ def repository_problems(repository: BackupDestination) -> Iterator[str]:
     yield from map(str, destination_problems(repository))
     if any(each.startswith(("HTTP_PROXY=", "HTTPS_PROXY=")) for each in repository.environment):
         yield "environment: a database cannot reach its repository through a proxy"
+
+
+def repository_warnings(repository: BackupDestination) -> Iterator[str]:
+    """Yield the problems that a check of the repository cannot detect."""
+    if any(each.startswith("AWS_SESSION_TOKEN=") for each in repository.environment):
+        yield (
+            "AWS_SESSION_TOKEN expires, usually within hours, and archiving then stops. "
+            "Repeat --repository with the access key of an IAM user"
+        )
+    if re.match(r"s3:(https://)?[^/]+\.backblazeb2\.com[:/]", repository.address):
+        yield (
+            "by default, B2 retains and bills each deleted or replaced file, so the archive grows "
+            'without limit. Set the bucket\'s lifecycle to "Keep only the last version of the file"'
+        )
+
+
+def failure_hints(repository: BackupDestination) -> Iterator[str]:
+    """Yield what to compare after a failed check."""
+    if server := sftp_server(repository.address):
+        scan = f"ssh-keyscan -p {server.port} {server.host}"
+        yield f"If a host key does not match, compare --known-hosts with: {scan}"
+    else:
+        region = _s3_options(repository)["s3-region"]
+        yield f"If the bucket's region is not {region}, set AWS_DEFAULT_REGION in --env-file"
 
 
 def repository_settings(repository: BackupDestination) -> bytes:
