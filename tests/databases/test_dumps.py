@@ -1,6 +1,8 @@
 """`db import` and `db export` on real servers."""
 
 import gzip
+import re
+import shlex
 import subprocess
 from contextlib import contextmanager
 from pathlib import Path
@@ -40,6 +42,21 @@ def error_of(db, *arguments, given=b""):
     result = db.attempt(*arguments, given=given)
     assert result.status, result.err
     return result.err
+
+
+def run_repair(db, error):
+    db.run(*shlex.split(re.search(r"diegod db (update .*)", error)[1]))
+
+
+def replace_database(db, name):
+    script = "set statement_timeout = 0; drop database app; create database app"
+    db.sql(name, f"\\c postgres\n{script}")
+
+
+def export_and_import(db, name):
+    dump = db.run("export", name).stdout
+    replace_database(db, name)
+    db.run("import", name, "-", given=dump)
 
 
 def test_a_dump_from_heroku_is_imported_exported_and_imported_again(db, tmp_path):
@@ -103,6 +120,57 @@ def test_the_formats_of_pg_dump_pg_dumpall_and_supabase_are_imported(db):
     for text in ("profiles_id_fkey", "content of auth", "cannot be verified"):
         assert text in report
     assert db.sql("shop", "select name, uuid_nil() <> id from profiles") == "original|t"
+
+
+UNUSUAL = """
+    set statement_timeout = 0;
+    create extension unaccent;
+    create function plain(x text) returns text immutable language plpgsql
+        as 'begin return unaccent(x); end';
+    create function inlined(x text) returns text immutable language sql as 'select plain(x)';
+    create table p (n text check (plain(n) <> ''), s text generated always as (inlined(n)) stored);
+    insert into p values ('é');
+    alter table p enable row level security, force row level security;
+    create policy everyone on p using (true);
+    create materialized view counted as select count(*) from p;
+    create table many as select generate_series(1, 500000) n;
+    create index on many (n);
+"""
+#: PostgreSQL 17 builds an index with a fixed search path, but earlier versions do not.
+INDEXED = b"""
+    create function f(x text) returns text immutable language sql as 'select unaccent(x)';
+    create extension unaccent; create table t as select 'a' as x; create index on t (f(x));
+"""
+
+
+def test_an_own_export_is_imported_or_the_repair_is_printed(db):
+    db.run("create", "shop", "-m", "128", "--set", "statement_timeout=100ms")
+    error = error_of(db, "import", "shop", "-", given=b"set check_function_bodies = 0;" + INDEXED)
+    assert "set search_path = public" in error
+    repaired = INDEXED.replace(b"immutable", b"immutable set search_path = public")
+    db.run("import", "shop", "-", given=b"set check_function_bodies = 0;" + repaired)
+
+    replace_database(db, "shop")
+    db.sql("shop", UNUSUAL)
+    export_and_import(db, "shop")
+    assert db.sql("shop", "select s, count from p, counted") == "e|1"
+
+
+def test_too_few_locks_for_all_tables_name_their_setting(db):
+    def tables(count):
+        return "".join(f"create table t{n} ();\n" for n in range(count))
+
+    few_locks = ("--set", "max_locks_per_transaction=10")
+    db.run("create", "shop", "-m", "256", *few_locks)
+    script = f"begin; {tables(4000)} commit;".encode()
+    error = error_of(db, "import", "shop", "-", given=script)
+    assert "diegod db update shop --set max_locks_per_transaction=40" in error
+    db.run("import", "shop", "-", given=tables(4000).encode())
+    error = error_of(db, "export", "shop")
+    assert "diegod db update shop --set max_locks_per_transaction=64" in error
+    run_repair(db, error)
+    export_and_import(db, "shop")
+    assert db.sql("shop", TABLES) == "4000"
 
 
 @contextmanager

@@ -4,6 +4,7 @@ import bz2
 import gzip
 import io
 import lzma
+import re
 import tarfile
 import zipfile
 from contextlib import suppress
@@ -14,9 +15,11 @@ from random import Random
 import pytest
 
 from diegod.database_tools import dump_parser
+from diegod.database_tools.dump_extensions import InstalledExtension
 from diegod.database_tools.dump_formats import sql_of
 from diegod.database_tools.dump_hints import DumpHints
 from diegod.database_tools.dump_parser import PartKind, ScriptParser
+from diegod.database_tools.dump_repairs import PsqlErrors
 from diegod.database_tools.dump_rules import DumpAdapter
 from diegod.database_tools.pipes import frame, read_frames
 from diegod.database_tools.system import DatabaseToolError
@@ -126,6 +129,48 @@ def test_a_foreign_encoding_and_a_newer_version_are_named(data, expected, size):
     hints = DumpHints(17)
     assert b"".join(hints.observe(chunks(data, size))) == data
     assert all(text in line for text, line in zip(expected, hints.lines(), strict=True))
+
+
+def test_only_references_to_an_installed_extension_get_its_schema():
+    script = b"""CREATE EXTENSION postgis WITH SCHEMA heroku_ext;
+        CREATE TABLE heroku_ext.own (a heroku_ext.geometry, b other.geometry);
+        INSERT INTO heroku_ext.spatial_ref_sys VALUES ('heroku_ext.geometry');"""
+    installed = {"postgis": InstalledExtension("public", ["geometry", "spatial_ref_sys"])}
+    text = b"".join(DumpAdapter("staging", "", installed).adapt(chunks(script)))
+    assert b'heroku_ext.own (a "public".geometry, b other.geometry)' in text
+    assert b"""INTO "public".spatial_ref_sys VALUES ('heroku_ext.geometry')""" in text
+    assert b"spatial_ref_sys" not in adapted(script)
+
+
+def test_only_rows_and_generated_columns_get_a_search_path():
+    script = b"""SELECT pg_catalog.set_config('search_path', '', false);
+        CREATE VIEW v AS SELECT 1;
+        INSERT INTO t VALUES (1);
+        INSERT INTO t VALUES (2);
+        CREATE VIEW w AS SELECT 1;
+        SET search_path = own;
+        INSERT INTO t VALUES (3);"""
+    paths = [re.findall(rb"SET search_path = ([\w']+)", x) for x in adapted(script).splitlines()]
+    assert paths == [[], [], [b"public"], [], [b"''"], [b"own"], []]
+
+
+@pytest.mark.parametrize(
+    ("sqlstate", "field", "missing", "expected"),
+    [
+        ("42704", "", ["postgis"], ["UPDATE --extension postgis"]),
+        ("42883", "QUERY:  unaccent(x)", [], ["set search_path"]),
+        ("42883", "", [], []),
+        ("23505", "", ["postgis"], []),
+        ("23514", "", [], ["NOT VALID"]),
+        ("53200", "", [], ["UPDATE --set max_locks_per_transaction=256"]),
+    ],
+)
+def test_the_sqlstate_selects_the_repair(sqlstate, field, missing, expected):
+    errors = PsqlErrors(has_line_numbers=True)
+    for line in (f"psql:<stdin>:7: ERROR:  {sqlstate}: why", "LOCATION:  f, f.c:1", field):
+        errors.add(line)
+    assert [*errors.lines] == ["line 7: ERROR:  why", field]
+    assert all(x in y for x, y in zip(expected, errors.repairs("UPDATE", missing, 64), strict=True))
 
 
 def test_an_upload_needs_its_final_frame(tmp_path):
