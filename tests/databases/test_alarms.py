@@ -11,7 +11,7 @@ import pytest
 from diegod.database_tools.layout import REPORT_NAME
 from diegod.models.databases.names import trial_name
 from tests.cluster.waiting import until
-from tests.small_disk import tmpfs
+from tests.small_disk import ext4
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.timeout(1800)]
 
@@ -63,12 +63,12 @@ def run_fix(db, alarm):
 
 @contextmanager
 def on_small_disk(db, name, copy):
-    """Move the only database to a file system of 400 MB, and yield its directory."""
+    """Move the only database to a file system of about 400 MB, and yield its directory."""
     (report,) = db.cluster.dev.directory.glob(f"parts/*/data/volumes/*/data/{REPORT_NAME}")
     data, owner = report.parent, report.stat()
     db.cluster.run("lrp", "stop", name)
     shutil.move(data, copy)
-    with tmpfs(data, "size=400m"):
+    with ext4(data, 450):  # the files of a tmpfs would use the server's memory
         shutil.copytree(copy, data, symlinks=True, dirs_exist_ok=True)
         for each in (data, *data.rglob("*")):
             shutil.chown(each, owner.st_uid, owner.st_gid)
