@@ -13,8 +13,11 @@ from diegod.deploy.apps.targets import PushTarget, push_targets
 from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.creation import DatabaseOptions, create_database
+from diegod.deploy.databases.records import find_database
+from diegod.deploy.databases.updates import update_database
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
+from diegod.deploy.lookup.workloads import or_none
 from diegod.models.errors import Reason
 from diegod.specs.apps.manifest_preview import adapt_to_branch
 from diegod.v1.app_pb2 import GitCommit
@@ -31,7 +34,8 @@ async def push_checkout(
         flags.environment_variables.update(PREVIEW_BRANCH=job.source.branch, PREVIEW_HOST=hostname)
     for name, engine in sorted(job.new_databases.items()):
         caller.report(StepStarted(f"Starting the database {name}"))
-        await create_database(caller, client, name, DatabaseOptions(engine=engine, is_preview=True))
+        extensions = (*job.database_configurations[name].extensions,)
+        await _start_database(caller, client, name, engine, extensions)
     options = PushOptions(
         flags=flags,
         unset=job.flags.unset,
@@ -43,6 +47,17 @@ async def push_checkout(
         manages_roles=bool(job.preview_of),
     )
     return await push_app(caller, client, target, options)
+
+
+async def _start_database(
+    caller: Caller, client: Client, name: str, engine: str, extensions: tuple[str, ...]
+) -> None:
+    """Create a preview's database, or add the extensions that production has got since then."""
+    found = await or_none(find_database(client, name))
+    if found and found.lrp and {*extensions} - {*found.record.extensions}:
+        await update_database(caller, client, name, DatabaseOptions(extensions=extensions))
+    options = DatabaseOptions(engine=engine, extensions=extensions, is_preview=True)
+    await create_database(caller, client, name, options)
 
 
 def job_target(caller: Caller, job: GitJob, directory: Path) -> PushTarget:

@@ -5,6 +5,7 @@ Deployment from Git: the cluster follows a branch, and pushes each new commit in
 
 from collections import abc as _abc
 from diegod.v1 import app_pb2 as _app_pb2
+from diegod.v1 import database_pb2 as _database_pb2
 from diegod.v1 import definition_pb2 as _definition_pb2
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
@@ -883,6 +884,27 @@ class GitJob(_message.Message):
         def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
         def WhichOneof(self, oneof_group: _Never) -> None: ...
 
+    @_typing.final
+    class DatabaseConfigurationsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        @_builtins.property
+        def value(self) -> _database_pb2.DatabaseConfiguration: ...
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _database_pb2.DatabaseConfiguration | None = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _typing.Literal["value", b"value"]  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     REMOTE_FIELD_NUMBER: _builtins.int
     SOURCE_FIELD_NUMBER: _builtins.int
     FLAGS_FIELD_NUMBER: _builtins.int
@@ -893,6 +915,7 @@ class GitJob(_message.Message):
     PREVIEW_OF_FIELD_NUMBER: _builtins.int
     NEW_DATABASES_FIELD_NUMBER: _builtins.int
     UNCHANGED_TREE_FIELD_NUMBER: _builtins.int
+    DATABASE_CONFIGURATIONS_FIELD_NUMBER: _builtins.int
     commit: _builtins.str
     domain: _builtins.str
     app: _builtins.str
@@ -912,6 +935,10 @@ class GitJob(_message.Message):
     def new_databases(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """For a preview: name -> engine"""
 
+    @_builtins.property
+    def database_configurations(self) -> _containers.MessageMap[_builtins.str, _database_pb2.DatabaseConfiguration]:
+        """For `new_databases`: only production's extensions"""
+
     def __init__(
         self,
         *,
@@ -925,10 +952,11 @@ class GitJob(_message.Message):
         preview_of: _builtins.str = ...,
         new_databases: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
         unchanged_tree: _builtins.str = ...,
+        database_configurations: _abc.Mapping[_builtins.str, _database_pb2.DatabaseConfiguration] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["flags", b"flags", "remote", b"remote", "request", b"request", "source", b"source"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "commit", b"commit", "domain", b"domain", "flags", b"flags", "new_databases", b"new_databases", "preview_of", b"preview_of", "remote", b"remote", "request", b"request", "source", b"source", "unchanged_tree", b"unchanged_tree"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "commit", b"commit", "database_configurations", b"database_configurations", "domain", b"domain", "flags", b"flags", "new_databases", b"new_databases", "preview_of", b"preview_of", "remote", b"remote", "request", b"request", "source", b"source", "unchanged_tree", b"unchanged_tree"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -12,6 +12,9 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
 DOMAIN = "store-previews"
 STAFF = {"Authorization": "Basic YW5uOnB3"}  # ann:pw
 TABLES = ("--", "-Atc", "select count(*) from pg_tables where tablename = 'orders'")
+CONFIGURATION = """
+    select array_agg(extname order by extname), current_setting('work_mem') from pg_extension
+"""
 
 
 def records(cluster, preview):
@@ -57,7 +60,7 @@ def check_protection(cluster, store, preview):
 @pytest.fixture
 def store(cluster, git_app):
     app = git_app("store")
-    cluster.run("db", "create", "store-db")
+    cluster.run("db", "create", "store-db", "--extension", "cube", "--set", "work_mem=9MB")
     cluster.run("db", "shell", "store-db", "--", "-c", "create table orders ()")
     cluster.run("secret", "set", "payments", "key=-", given=b"live key")
     settings = manifest(
@@ -105,9 +108,13 @@ def test_branch_previews_are_created_isolated_updated_and_removed(cluster, forge
     assert connects(cluster, "index", "packages", "store.default.internal", 8080)
     assert not connects(cluster, slash, DOMAIN, "store.default.internal", 8080)
 
+    configuration = ("db", "shell", f"postgres-{slash}", "-d", DOMAIN, "--", "-Atc", CONFIGURATION)
+    assert cluster.run(*configuration).out == "{cube,plpgsql}|1MB\n"
+    cluster.run("db", "update", "store-db", "--extension", "earthdistance")
     store.run("previews", "--unset", "MAIL").succeeded()
     store.commit("second", branch="feature/a")
     store.preview("feature/a")
+    assert cluster.run(*configuration).out == "{cube,earthdistance,plpgsql}|1MB\n"
     inside = cluster.run("exec", "-d", DOMAIN, slash, "--", "sh", "-c", "env; cat /data/*").out
     assert "MAIL" not in inside
     assert inside.endswith("slash\nsecond\n")

@@ -10,6 +10,7 @@ from diegod.specs.apps.declared_settings import mount_path, mounted_paths, unmou
 from diegod.specs.databases.credentials import URL_KEY, binding_of
 from diegod.specs.git.preview_access import CLOSED
 from diegod.v1.app_pb2 import AppConfig
+from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import HttpRoute
 from diegod.v1.git_pb2 import GitBranch, GitJob, GitPreviews, GitPushFlags
 
@@ -39,12 +40,12 @@ def preview_job(
     branch: GitBranch,
     production: AppConfig,
     protection: HttpRoute,
-    engines: Mapping[str, str],
+    databases: Mapping[str, Database],
 ) -> GitJob:
-    """Return the flags and the databases. `engines`: of each database that production uses.
+    """Return the flags and the databases. `databases`: those that production uses.
 
     A preview gets production's build settings and protection, and an empty counterpart of each
-    volume and database.
+    volume and database. That has the same extensions, but no settings, which can need more memory.
     """
     job = GitJob()
     config = job.flags.config
@@ -67,9 +68,11 @@ def preview_job(
             basic_auth_secret=protection.basic_auth_secret, allow_from=protection.allow_from
         )
     for secret in production.secrets:
-        engine = engines.get(binding_of(secret.name)[0])
-        if engine and secret.key == URL_KEY and secret.environment_variable:
-            name = f"{engine}-{branch.app}"
-            job.new_databases[name] = engine
+        database = databases.get(binding_of(secret.name)[0])
+        if database and secret.key == URL_KEY and secret.environment_variable:
+            name = f"{database.engine}-{branch.app}"
+            job.new_databases[name] = database.engine
+            extensions = job.database_configurations[name].extensions
+            extensions[:] = sorted({*extensions, *database.extensions})
             job.flags.databases.append(f"{name}={secret.environment_variable}")
     return job

@@ -40,9 +40,9 @@ def deployment_job(state: StateView, scope: GitScope) -> GitJob:
     domain, name = connection.domain, connection.app
     config = usable_config(state, records.find_app(state, domain, name) or App())
     bound = (stored_database(state, domain, each) for each in app_bindings(config, name))
-    engines = {each.name: each.engine for each in bound if each}
+    databases = {each.name: each for each in bound if each}
     protection = preview_limit(state, connection).http[0]
-    job.MergeFrom(preview_job(connection.previews, branch, config, protection, engines))
+    job.MergeFrom(preview_job(connection.previews, branch, config, protection, databases))
     own = usable_config(state, records.find_app(state, branch.domain, branch.app) or App())
     unset = connection.previews.unset
     known = {*changed_variables(own, AppConfig()), *mounted_paths(own, unset)}

@@ -5,6 +5,7 @@ import pytest
 from diegod.specs.git.attachments import AppAttachments
 from diegod.specs.git.flags import preview_job
 from diegod.v1.app_pb2 import AppConfig
+from diegod.v1.database_pb2 import Database, DatabaseConfiguration
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, Routes
 from diegod.v1.git_pb2 import GitBranch, GitPreviews
 
@@ -35,6 +36,16 @@ def routes(text):
 def test_weakened_route_protection_is_detected(before, after, is_weaker):
     web = LrpDefinition(routes=Routes(http=routes(after)), automatic_hostname=True)
     assert any(AppAttachments(frozenset(), routes(before)).weakened(web)) == is_weaker
+
+
+def test_a_preview_gets_the_extensions_of_a_database_but_no_settings():
+    secret = {"name": "db_shop_binding_web", "key": "url", "environment_variable": "DATABASE_URL"}
+    shop = Database(engine="postgres", extensions=["postgis"], settings={"work_mem": "1GB"})
+    production, branch = AppConfig(secrets=[secret]), GitBranch(app="fix")
+    job = preview_job(GitPreviews(), branch, production, HttpRoute(), {"shop": shop})
+    assert job.new_databases == {"postgres-fix": "postgres"}
+    expected = DatabaseConfiguration(extensions=["postgis"])
+    assert job.database_configurations["postgres-fix"] == expected
 
 
 def test_a_preview_gets_the_protection_and_the_builder_but_no_values():
