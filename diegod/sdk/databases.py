@@ -65,7 +65,7 @@ class DatabaseMethods:
         """Create a database unless it exists. `engine` is "postgres" by default, or "valkey"."""
         options = _options(engine, cell, replicas, **settings)
         await create_database(self._caller, self._caller.connected, name, options)
-        return await self.db_show(name)
+        return await show_database(self._caller.connected, name)
 
     async def db_list(self) -> list[DatabaseSummary]:
         """Return the databases of the connection's domain."""
@@ -73,8 +73,8 @@ class DatabaseMethods:
         return await list_summaries(client, caller_domain(client))
 
     async def db_show(self, name: str) -> DatabaseSummary:
-        """Return a database's state, and what could be restored."""
-        return await show_database(self._caller.connected, name)
+        """Return a database's state, and what could be restored. Operators also get queries."""
+        return await show_database(self._caller.connected, name, with_queries=True)
 
     async def db_bind(
         self,
@@ -179,7 +179,7 @@ class DatabaseMethods:
         await restore_database(
             caller, caller.connected, name, new_name, to, options, is_replacement=replacement
         )
-        return await self.db_show(new_name)
+        return await show_database(caller.connected, new_name)
 
     async def db_update(
         self, name: str, *, replicas: int = 0, **settings: Unpack[DatabaseSettings]
@@ -187,12 +187,12 @@ class DatabaseMethods:
         """Change the settings. Without any, install the newest minor version."""
         options = _options("", "", replicas, **settings)
         await update_database(self._caller, self._caller.connected, name, options)
-        return await self.db_show(name)
+        return await show_database(self._caller.connected, name)
 
     async def db_recover(self, name: str) -> DatabaseSummary:
         """Replace the member of a replicated database whose machine is permanently lost."""
         await recover_database(self._caller, self._caller.connected, name, lambda _: True)
-        return await self.db_show(name)
+        return await show_database(self._caller.connected, name)
 
     async def db_remove(self, name: str, *, delete_data: bool = False) -> None:
         """Remove a database that has no bound apps. Its data remains by default."""

@@ -46,7 +46,7 @@ def database_view(now: float) -> RecordView[DatabaseSummary]:
             Column("STATE", _state_text),
             Column("SIZE", lambda row: amount(row.data_bytes)),
             Column("RESTORABLE", lambda row: restorable_text(row, now)),
-            Column("APPS", lambda row: ",".join(row.apps)),
+            Column("APPS", lambda row: ",".join((*row.apps, *row.workloads))),
             Column("CELL", lambda row: row.cell_id, wide=True),
             Column("MEMORY", _memory_text, wide=True),
             Column("FREE DISK", lambda row: amount(row.disk_free_bytes), wide=True),
@@ -67,6 +67,8 @@ def database_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
     for each in row.alarms:
         yield "alarm", f"{each.what}. {fix_text(each.fix, each.command, '')}"
     yield "apps", ", ".join(row.apps) or "none"
+    yield "other workloads", ", ".join(row.workloads)
+    yield "read-only", ", ".join(row.read_only)
     yield from member_fields(row) if row.members else [("cell", row.cell_id)]
     yield "volume", row.volume
     yield "tools", _tools_text(row)

@@ -161,6 +161,9 @@ def test_bindings_of_other_workloads_last_rotate_and_move(db, earlier_db, worklo
     cluster.write("late", {"index.html": "hello"})
     earlier_db.cluster.push("late", "--db", "one")  # it revokes the bindings of removed apps
     cluster.run("app", "rm", "late")
+    shown = db.run("show", "one", "-o", "json").record
+    bound = shown["apps"], shown["workloads"], shown["read_only"]
+    assert bound == (["site", "stats"], ["nightly", "web"], ["nightly", "stats"])
     assert "is bound to nightly, site, stats, web" in db.attempt("rm", "one").err
 
     old = [web, stats, variable(db, "site")]

@@ -28,7 +28,8 @@ async def move_bindings(
         why = f"--from must name another {new.engine.title} database than {new_name}"
         raise DeployError(Reason.INVALID_REQUEST, why)
     await running_server(client, new)
-    bindings, apps = await stored_bindings(client, old), await bound_apps(client, old)
+    bindings = await stored_bindings(client, old)
+    apps = await bound_apps(client, old, bindings)
     if any(each.is_read_only for each in bindings):
         require_current_tools(new, "read-only bindings")
     others = {binding: variables for binding, variables in bindings.items() if variables}

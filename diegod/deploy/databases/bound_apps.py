@@ -1,6 +1,7 @@
 """Finds the bindings of a database. The role `reader` suffices."""
 
 import asyncio
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from diegod.deploy.databases.records import StoredDatabase
@@ -21,9 +22,10 @@ async def stored_bindings(client: "Client", database: StoredDatabase) -> dict[Bi
     return {binding: variables for binding, variables in found if binding.database == database.name}
 
 
-async def bound_apps(client: "Client", database: StoredDatabase) -> list[str]:
-    """Return the sorted names of the bound apps."""
-    bindings = await stored_bindings(client, database)
+async def bound_apps(
+    client: "Client", database: StoredDatabase, bindings: Mapping[Binding, list[str]]
+) -> list[str]:
+    """Return the sorted names of the apps that use these `stored_bindings`."""
     names = sorted({each.name for each, variables in bindings.items() if not variables})
     replies = (or_none(client.apps.get(each, domain=database.domain)) for each in names)
     return [
@@ -35,5 +37,6 @@ async def bound_apps(client: "Client", database: StoredDatabase) -> list[str]:
 
 async def bound_names(client: "Client", database: StoredDatabase) -> list[str]:
     """Return the bound apps and other workloads, which prevent the database's removal."""
-    others = {each.name for each in await stored_bindings(client, database) if each.prefix}
-    return sorted(others.union(await bound_apps(client, database)))
+    bindings = await stored_bindings(client, database)
+    others = {each.name for each in bindings if each.prefix}
+    return sorted(others.union(await bound_apps(client, database, bindings)))

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 from google.protobuf.json_format import ParseDict, ParseError
 
 from diegod.database_tools.layout import REPOSITORY_KEY
-from diegod.deploy.databases.bound_apps import bound_apps
+from diegod.deploy.databases.bound_apps import bound_apps, stored_bindings
 from diegod.deploy.databases.programs import run_in_server
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
 from diegod.deploy.databases.sessions import session_of
-from diegod.deploy.databases.summary import DatabaseSummary, summary_of
+from diegod.deploy.databases.summary import DatabaseSummary, summary_of, with_bindings
 from diegod.deploy.lookup.replica_cells import read_presence
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models.databases.servers import tool_command
@@ -72,8 +72,13 @@ async def summarize(client: "Client", databases: Sequence[StoredDatabase]) -> li
         needed = cells_needed_for_quorum(bbs.members, (each.cell for each in cells))
         store_elsewhere = cells_with_store_elsewhere(bbs.members, (each.cell for each in cells))
     for each in databases:
-        complete, apps = await with_definition(client, each), await bound_apps(client, each)
-        summaries.append(summary_of(complete, apps, is_present, needed, store_elsewhere))
+        complete, bindings = (
+            await with_definition(client, each),
+            await stored_bindings(client, each),
+        )
+        apps = await bound_apps(client, each, bindings)
+        summary = summary_of(complete, apps, is_present, needed, store_elsewhere)
+        summaries.append(with_bindings(summary, bindings))
     return summaries
 
 

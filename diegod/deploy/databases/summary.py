@@ -12,6 +12,7 @@ from diegod.database_tools.layout import MEMBERS, REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.sessions import DatabaseSession, session_of
 from diegod.models.replication.directories import is_replicated
+from diegod.specs.databases.credentials import Binding
 from diegod.specs.databases.valkey_fault import transaction_alarms
 from diegod.status.database_notes import finishing_command, operation_name
 from diegod.status.replicas import IsPresent
@@ -120,6 +121,8 @@ class DatabaseSummary:
     transaction_id_age: int | None = None
     multixact_age: int | None = None
     sessions: tuple[DatabaseSession, ...] | None = None  # the oldest transaction is first
+    workloads: tuple[str, ...] = ()  # the bound LRPs, tasks and schedules
+    read_only: tuple[str, ...] = ()  # the apps and workloads that have a read-only binding
 
     def form(self) -> dict[str, Any]:
         """Return the output of `db show -o json`: every field, with times in RFC 3339."""
@@ -190,6 +193,12 @@ def summary_of(
         why = f"a restore cannot read the repository in a replicated volume. Run {fix}"
         return replace(summary, restorable=(), restore_obstacle=why)
     return summary
+
+
+def with_bindings(summary: DatabaseSummary, bindings: Collection[Binding]) -> DatabaseSummary:
+    workloads = {each.name for each in bindings if each.prefix} - {*summary.apps}
+    read_only = (each.name for each in bindings if each.is_read_only)
+    return replace(summary, workloads=(*sorted(workloads),), read_only=(*sorted(read_only),))
 
 
 def _state(database: StoredDatabase, status: VolumeStatus) -> DatabaseState:
