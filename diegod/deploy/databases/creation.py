@@ -24,6 +24,7 @@ from diegod.deploy.databases.replication import (
     wants_members,
 )
 from diegod.deploy.databases.repositories import (
+    archive_values,
     check_repository,
     note_new_key,
     repository_values,
@@ -273,13 +274,6 @@ async def _create_secret(
     if source or REPOSITORY_KEY in values:
         note_new_key(caller, secret)
     return True
-
-
-def archive_values(name: str, keys: tuple[()]) -> dict[str, bytes]:
-    return {
-        "repository.cipher": (new_password() + new_password()).encode(),
-        "repository.directory": f"{name}-{new_password()[-12:]}".encode(),
-    }
 
 
 def _chosen_engine(text: str, found: StoredDatabase | None) -> DatabaseEngine:

@@ -19,6 +19,7 @@ from diegod.database_tools.import_dump import (
 from diegod.database_tools.layout import CONSOLE_ROLE, REPOSITORY_KEY
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task, image_cells
+from diegod.deploy.databases.configuration import warn_of_lost_settings
 from diegod.deploy.databases.creation import DatabaseOptions, create_database
 from diegod.deploy.databases.dump_upload import DumpUpload, open_dump
 from diegod.deploy.databases.programs import running_server
@@ -98,7 +99,8 @@ async def import_dump(
                 f"warning: unlike {name}, {new_name} has only a local repository. Run: {fix}"
             )
         if new_name:
-            caller.note(f"To switch an app to {new_name}: {_switch_command(database)}")
+            await warn_of_lost_settings(caller, client, original, database)
+            caller.note(f"To switch all workloads to {new_name}: {_switch_command(database, name)}")
         return result
     if task.exit_status == HAS_TABLES:
         arguments = [str(source) if isinstance(source, Path) else "-"]
@@ -177,8 +179,8 @@ def _named(database: StoredDatabase, name: str) -> StoredDatabase:
     return replace(database, record=Database(name=name, domain=database.domain))
 
 
-def _switch_command(database: StoredDatabase) -> str:
-    return database.command("db bind", "APP", "--replace")
+def _switch_command(database: StoredDatabase, old: str) -> str:
+    return database.command("db bind", "--from", old)
 
 
 async def _has_tables_error(
@@ -190,8 +192,8 @@ async def _has_tables_error(
     return DeployError(
         Reason.RESOURCE_CONFLICT,
         f"database {database.name} already has tables, for example from an app's migrations, so "
-        f"nothing was imported. To import into a new database, and switch the app to it: {again} "
-        f"&& {_switch_command(_named(database, new))}",
+        f"nothing was imported. To import into a new database, and switch to it: {again} "
+        f"&& {_switch_command(_named(database, new), database.name)}",
     )
 
 

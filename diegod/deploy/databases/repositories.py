@@ -116,10 +116,15 @@ async def store_repository(
 def repository_values(
     name: str, keys: Collection[str], repository: BackupDestination | None
 ) -> dict[str, bytes]:
-    """Return the new values of a secret with these keys. The encryption key is never replaced."""
+    """Return the new values of a secret with these keys."""
     if repository is None or repository.address == LOCAL:
         return {}
-    values = {layout.REPOSITORY_KEY: repository_settings(repository)}
+    return {layout.REPOSITORY_KEY: repository_settings(repository)} | archive_values(name, keys)
+
+
+def archive_values(name: str, keys: Collection[str]) -> dict[str, bytes]:
+    """Return the directory of a new archive, and an encryption key unless the secret has one."""
+    values = {}
     if layout.REPOSITORY_CIPHER_KEY not in keys:
         key = RandomIds().new_id() + RandomIds().new_id()
         values[layout.REPOSITORY_CIPHER_KEY] = key.encode()

@@ -20,6 +20,7 @@ from diegod.deploy.lookup.workloads import or_none
 from diegod.models.errors import DomainError, Reason
 from diegod.models.git.remotes import git_server
 from diegod.specs.apps.bindings import BindingRequest
+from diegod.specs.databases.credentials import Binding
 from diegod.v1.git_pb2 import ConnectGitRequest, GitConnection, GitReply
 
 if TYPE_CHECKING:
@@ -69,7 +70,9 @@ async def _prepare_app(
         async with locked_app(caller, client, name, "app connect", create=True) as app:
             for each in bindings:
                 database = await find_database(client, each.database)
-                await grant_role(caller, app.client, database, name, app.cause)
+                await grant_role(
+                    caller, app.client, database, Binding(database.name, name), app.cause
+                )
 
 
 async def await_access(caller: Caller, client: "Client", connection: GitConnection) -> GitReply:
