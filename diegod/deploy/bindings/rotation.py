@@ -53,12 +53,12 @@ async def rotate_passwords(caller: Caller, client: "Client", name: str, only: st
         # A workload that fails to restart must not keep a leaked password valid.
         await _switch(caller, client, database, interim, passwords, [])
 
-    caller.report(
-        StepStarted(f"Replacing the passwords of {only or name}, and ending their sessions")
-    )
-    passwords = {key: new_password() for key in keys}
-    reply = await _apply(caller, client, database, passwords)
-    failures = await _switch(caller, client, database, {x: x for x in bindings}, passwords, [reply])
+    caller.report(StepStarted(f"Replacing the passwords of {only or name}"))
+    present = (await find_database(client, name)).secret.keys  # one can have been unbound by now
+    passwords = {key: new_password() for key in keys if key in present}
+    own = {each: each for each in bindings if each.key in passwords}
+    replies = [await _apply(caller, client, database, passwords)] if passwords else []
+    failures = await _switch(caller, client, database, own, passwords, replies)
 
     await _remove_interim_roles(client, name, mark if only else INTERIM_MARK)
     if not (only and database.record.operation.kind):  # that can be a rotation of all passwords
@@ -87,7 +87,10 @@ def _selected_keys(database: StoredDatabase, only: str) -> list[str]:
 async def _apply(
     caller: Caller, client: "Client", database: StoredDatabase, passwords: Mapping[str, str]
 ) -> SetSecretReply:
-    """Change the secret before the server, so that no later start applies an old password."""
+    """Set these passwords, and end their roles' sessions.
+
+    The secret changes before the server, so that no later start applies an old password.
+    """
     values = {key: value.encode() for key, value in passwords.items()}
     reply = await client.secrets.set(
         database.secret.name, values, domain=database.domain, cause=_CAUSE

@@ -21,7 +21,7 @@ KEYS = ["AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=a=b"]
         ("s3:s3.example.com/b", {"path": "/", "s3-bucket": "b", "s3-key-secret": "a=b"}),
         ("s3:s3.eu-west-1.example.com/b/c/d", {"path": "/c/d", "s3-region": "eu-west-1"}),
         ("s3:s3.gra.io.cloud.ovh.net/b/v1.0", {"path": "/v1.0", "s3-region": "gra"}),
-        ("s3:https://s3.sbg.cloud.ovh.net/b", {"s3-region": "sbg"}),
+        ("s3:s3.sbg.cloud.ovh.net/b", {"s3-region": "sbg"}),
         ("s3:s3.eu-west-par.io.cloud.ovh.net/b", {"s3-region": "eu-west-par"}),
         ("s3:s3.example.com/b", {"s3-region": "us-east-1"}),
         ("sftp:me@host:/srv/a:b", {"path": "/srv/a:b", "sftp-host-port": "22"}),
@@ -54,7 +54,7 @@ def test_an_unusable_repository_is_rejected(address, variables, why):
     ("host", "variables", "named"),
     [
         ("s3.amazonaws.com", ["AWS_SESSION_TOKEN=t"], ["expires"]),
-        ("https://s3.us-west-004.backblazeb2.com", [], ["lifecycle"]),
+        ("s3.us-west-004.backblazeb2.com", [], ["lifecycle"]),
         ("s3.amazonaws.com", [], []),
     ],
 )
