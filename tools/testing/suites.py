@@ -42,7 +42,7 @@ PARTITION = (
     Suite("packages", 190, "the manual on machines with systemd", 2, "tests/packages/", 2400),
     Suite("compose", 17, "Compose projects under Docker and diegod", 2, "tests/compose/"),
     Suite("push", 70, "real builds of apps in each language", 0, "tests/push/", 1800),
-    Suite("databases", 40, "diegod db with real drivers and dumps", 0, "tests/databases/", 1800),
+    Suite("databases", 75, "diegod db with real drivers and dumps", 0, "tests/databases/", 1800),
     Suite("apps", 10, "the examples of etcd, Redis, Inspect and LangChain", 2, "tests/apps/"),
     Suite(
         "ingress",
