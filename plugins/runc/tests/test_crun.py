@@ -85,7 +85,9 @@ async def test_exec_reports_errors_waits_while_paused_and_sizes_the_terminal(
     with open(master, "rb", 0) as screen, open(terminal, "rb", 0):
         termios.tcsetwinsize(terminal, (11, 77))
         streams = StandardStreams(terminal, terminal, terminal, is_terminal=True)
-        process = await agent.start_exec(spec.handle, ["stty", "size"], {}, streams)
+        # crun sets the size while the process starts, so the first attempts can find none.
+        size = "until stty size 2>/dev/null | grep .; do sleep 0.05; done"
+        process = await agent.start_exec(spec.handle, ["sh", "-c", size], {}, streams)
         assert await bench.in_time(process.wait()) == 0
         assert screen.read(100).strip() == b"11 77"
 
