@@ -51,8 +51,8 @@ async def existing_databases(
     known = {x.name: x for x in await list_databases(client, domain)} if requests else {}
     for each in requests:
         if each.place and each.database not in known:
-            why = f"{each.database} is not a database of domain {domain}. If it was replaced or "
-            why += f"removed, edit the manifest. For any other service, {NO_BROKER}"
+            why = f"{each.database} is not a database of domain {domain}. To use another one, "
+            why += f"edit the manifest. For any other service, {NO_BROKER}"
             caller.warn(f"warning: {each.place}: services: {why}")
         else:
             database = known.get(each.database) or await find_database(client, each.database)

@@ -21,7 +21,7 @@ from diegod.deploy.databases.inheritance import (
     prepare_replacement,
     warn_of_lost_protection,
 )
-from diegod.deploy.databases.programs import run_in_server, running_server
+from diegod.deploy.databases.programs import is_running, run_in_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.databases.removal import delete_volume, remove_database
 from diegod.deploy.databases.repositories import (
@@ -243,9 +243,7 @@ async def _archive_until(
     caller: Caller, client: "Client", source: StoredDatabase, moment: datetime | None
 ) -> datetime | None:
     """Let a running source archive its newest commits. Return the moment to restore."""
-    try:
-        await running_server(client, source)
-    except DeployError:
+    if not await is_running(client, source):
         return moment
     if source.has_members:  # the restore would regard the copy's timeline as a failover
         await run_in_server(client, source, "be restored", tool_command("takeover"))
