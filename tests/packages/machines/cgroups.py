@@ -43,9 +43,17 @@ def limit(cgroups: list[Path], memory_mb: int, cpus: int) -> None:
         file.write_text(str(values[file.name]))
 
 
+def freeze(cgroups: list[Path]) -> None:
+    states = {"freezer.state": "FROZEN", "cgroup.freeze": "1"}  # cgroup v1 and v2
+    file = next(each / name for name in states for each in cgroups if (each / name).exists())
+    file.write_text(states[file.name])
+
+
 def thaw(cgroups: list[Path]) -> None:
     """Thaw the cgroups. A process that cgroup v1 has frozen does not exit on SIGKILL."""
     for cgroup in cgroups:
+        with contextlib.suppress(OSError):  # only cgroup v2 has it
+            (cgroup / "cgroup.freeze").write_text("0")
         for directory, _, files in os.walk(cgroup):
             if "freezer.state" in files:
                 with contextlib.suppress(OSError):  # the cgroup was just removed

@@ -32,15 +32,21 @@ def releasing_loop_devices(pid: int) -> Iterator[None]:
 @contextmanager
 def losing_unsynced_writes(pid: int) -> Iterator[None]:
     """Discard the data disk's page cache and uncommitted journal after the block."""
-    assert DATA in _loop_mounts(pid).values(), "the machine has no data disk: boot it with data_mb"
     # The open namespace postpones all unmounts, which would write everything to the disk.
     with open(f"/proc/{pid}/ns/mnt"), ExitStack() as cleanup:
-        disk = os.open(f"/proc/{pid}/root{DATA}", os.O_DIRECTORY)
+        disk = open_data_disk(pid)
         cleanup.callback(os.close, disk)
-        assert os.major(os.fstat(disk).st_dev) == _LOOP_MAJOR
         yield
         flags = struct.pack("I", _EXT4_GOING_FLAGS_NOLOGFLUSH)
         fcntl.ioctl(disk, _EXT4_IOC_SHUTDOWN, flags)
+
+
+def open_data_disk(pid: int) -> int:
+    """Return a descriptor of the machine's own file system, and never of one of the host."""
+    assert DATA in _loop_mounts(pid).values(), "the machine has no data disk: boot it with data_mb"
+    disk = os.open(f"/proc/{pid}/root{DATA}", os.O_DIRECTORY)
+    assert os.major(os.fstat(disk).st_dev) == _LOOP_MAJOR
+    return disk
 
 
 def _loop_mounts(pid: int) -> dict[str, str]:

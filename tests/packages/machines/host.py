@@ -36,8 +36,8 @@ class SystemdHost:
         self.address6 = f"fd00::{number}"
         self._console = disk / "console"
         self._started: list[subprocess.Popen[str]] = []
-        self._cgroups = create_cgroups(f"diegod-machine-{uuid.uuid4().hex[:8]}")
-        enter = "".join(f"echo $$ > '{cgroup}/cgroup.procs'; " for cgroup in self._cgroups)
+        self.cgroups = create_cgroups(f"diegod-machine-{uuid.uuid4().hex[:8]}")
+        enter = "".join(f"echo $$ > '{cgroup}/cgroup.procs'; " for cgroup in self.cgroups)
         boot = [Path(__file__).with_name("boot.sh"), disk, ":".join(map(str, layers)), shared]
         with self._console.open("w") as console:
             self._process = subprocess.Popen(
@@ -57,7 +57,7 @@ class SystemdHost:
 
     def limit(self, memory_mb: int, cpus: int) -> None:
         """Limit all units and SSH sessions, but not `run`. Call it before `start_systemd`."""
-        limit(self._cgroups, memory_mb, cpus)
+        limit(self.cgroups, memory_mb, cpus)
         meminfo = self._console.with_name("meminfo")
         meminfo.unlink(missing_ok=True)
         if memory_mb:
@@ -152,8 +152,8 @@ class SystemdHost:
             with contextlib.suppress(ProcessLookupError, FileNotFoundError):  # it just exited
                 self.network.run("ip link delete eth0 || true")
                 os.kill(self.pid, signal.SIGKILL)
-            thaw(self._cgroups)
+            thaw(self.cgroups)
         for process in (*self._started, self._process):
             with process:
                 process.wait(60)
-        remove_cgroups(self._cgroups)
+        remove_cgroups(self.cgroups)
