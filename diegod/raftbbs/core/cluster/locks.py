@@ -17,10 +17,14 @@ from diegod.v1.record_pb2 import Lock
 ALERTS_MAX = 200
 
 
+def collision(lock: Lock) -> Refused:
+    return Refused(Reason.LOCK_COLLISION, f'lock "{lock.name}" is held by {lock.owner}')
+
+
 def acquire_lock(view: View, command: c.AcquireLock, context: CommandContext) -> Decision:
     lock = view.lock(command.name)
     if lock is not None and lock.owner:
-        return Refused(Reason.LOCK_COLLISION, f'lock "{lock.name}" is held by {lock.owner}')
+        return collision(lock)
     new = Lock(name=command.name, owner=context.by, token=context.revision)
     if command.HasField("brain"):
         new.brain.CopyFrom(command.brain)

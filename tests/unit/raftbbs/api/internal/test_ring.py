@@ -6,7 +6,14 @@ from pathlib import Path
 import pytest
 
 from diegod.internal.v1 import ring_pb2 as api
-from diegod.internal.v1.command_pb2 import AcquireLock, CancelTask, Command, Outcome, RegisterCell
+from diegod.internal.v1.command_pb2 import (
+    AcquireLock,
+    CancelTask,
+    Command,
+    Outcome,
+    RegisterCell,
+    ReleaseLock,
+)
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.internal.ring import RingService
 from diegod.raftbbs.tick import SUBMISSION_BYTES_MAX
@@ -151,3 +158,15 @@ async def test_a_node_cannot_renew_another_nodes_lease(tmp_path: Path) -> None:
         ):
             renewals = _service(bbs).renew(stream_of([request]), caller)
             assert await refusal_of_stream(renewals) is Reason.PERMISSION_DENIED
+
+
+async def test_the_claim_of_a_standby_brain_adds_no_log_entry(tmp_path: Path) -> None:
+    async with running(tmp_path / "m1") as bbs:
+        await bbs.with_brain()
+        claim = api.SubmitRequest(commands=[Command(acquire_lock=AcquireLock(name="brain"))])
+        standby, log_last = Principal(CLUSTER, Role.BRAIN, "b2"), bbs.member.leadership.log_last
+        [outcome] = (await _service(bbs).submit(claim, standby)).outcomes
+        assert (outcome.reason, bbs.member.leadership.log_last) == ("LockCollision", log_last)
+        await bbs.done(BRAIN, release_lock=ReleaseLock(name="brain", token=1))
+        [outcome] = (await _service(bbs).submit(claim, standby)).outcomes
+        assert outcome.lock.owner == "brain/b2"
