@@ -40,6 +40,10 @@ def known_endpoints(configured: Sequence[str], directory: Path) -> list[str]:
     )
 
 
+def endpoints_file(directory: Path) -> Path:
+    return directory / _FILE
+
+
 def forget_endpoints(directory: Path) -> None:
     (directory / _FILE).unlink(missing_ok=True)
 

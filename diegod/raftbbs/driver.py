@@ -107,6 +107,7 @@ class ThreadDriver:
             await asyncio.sleep(CHECK_INTERVAL_S if len(member.members.members) > 1 else 1.0)
             began_s = self._tick_began_s
             step_s = 0.0 if began_s is None else self._clock.monotonic() - began_s
+            member.note_step(step_s)
             if frame := reports.check(member.leadership, step_s):
                 for each in member.members.members:
                     member.send(each.member_id, frame)

@@ -9,10 +9,12 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from typing import TypeVar
 
 from diegod.internal.v1.command_pb2 import Command, Members, Outcome
 from diegod.internal.v1.raft_pb2 import RaftFrame
+from diegod.models.cluster.size import timeout_factor
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.core.cluster.agreement import Comparison
 from diegod.raftbbs.core.cluster.leases import Key
@@ -28,7 +30,7 @@ from diegod.raftbbs.core.cluster.load_limits import (
 from diegod.raftbbs.core.cluster.membership import find
 from diegod.raftbbs.feed import Feed
 from diegod.raftbbs.quota_ledger import QuotaLedger
-from diegod.raftbbs.raft.api import Leadership
+from diegod.raftbbs.raft.api import Leadership, RaftRole
 from diegod.raftbbs.request_batcher import RequestBatcher
 from diegod.raftbbs.store.counters import Counters
 from diegod.raftbbs.store.environment import Environment
@@ -53,6 +55,8 @@ T = TypeVar("T")
 
 #: A member closes its watches after this long without contact with a leader.
 SILENCE_S = 2.0
+#: After a step has run for this long, the others have replaced this member if it was the leader.
+BLOCKED_S = 5.0
 
 
 class Member:
@@ -71,6 +75,7 @@ class Member:
         self.feed = Feed()
         self.quotas = QuotaLedger()
         self.leadership = leadership
+        self.step_s = 0.0  # how long the current step has been running
         self.leased_cells = 0
         self.clock_offset_s = 0.0
         self.clock_offsets_s: Mapping[str, float] = {}  # by responding voter
@@ -339,6 +344,28 @@ class Member:
             _resolve(self._transferring.pop(number, None), failure)
         for number, held in result.renewals:
             _resolve(self._renewing.pop(number, None), held)
+
+    def note_step(self, step_s: float) -> None:
+        """Record how long the current step has run, and reject all requests while it is blocked.
+
+        A blocked member learns of no election. It would accept reports as the leader, and its
+        watches would appear idle, so cells and clients would never move to another member. The
+        step's result restores the leadership.
+        """
+        self.step_s = step_s
+        if step_s < BLOCKED_S * timeout_factor(self.leased_cells) or len(self.members.members) < 2:
+            return
+        self.leadership = replace(
+            self.leadership, role=RaftRole.FOLLOWER, leader_id="", noop_applied=False
+        )
+        why = f"{self.identity.member_id} is waiting for its disk"
+        for write in self._submitted.values():
+            _resolve(write, DomainError(Reason.UNKNOWN_OUTCOME, why))
+        for renewal in self._renewing.values():
+            _resolve(renewal, DomainError(Reason.UNAVAILABLE, why))
+        for readers in (self._readers, *self._reading.values()):
+            while readers:
+                _resolve(readers.pop(), DomainError(Reason.UNAVAILABLE, why))
 
     def deliver_early(self, result: TickResult) -> None:
         """Deliver the frames and outcomes of a tick that is still being flushed."""

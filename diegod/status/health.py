@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from diegod.models.cluster.alarms import fix_text
+from diegod.models.cluster.disk_hang import HANG_KIND
 from diegod.status.peer_findings import NetworkFinding
 from diegod.v1.cluster_pb2 import Alarm, GetNetworkReply, GetStatusReply
 from diegod.v1.ingress_pb2 import GetIngressReply
@@ -79,7 +80,7 @@ def _of_control_plane(status: GetStatusReply) -> Iterator[HealthProblem]:
 
 
 def cell_problems(cells: Iterable[Cell], alarms: Iterable[Alarm]) -> Iterator[HealthProblem]:
-    explained = {each.about for each in alarms if each.kind in ("disk", "start")}
+    explained = {each.about for each in alarms if each.kind in ("disk", "start", HANG_KIND)}
     for cell in cells:
         name = cell.cell_id
         if f"cell/{name}" in explained:

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n%diegod/internal/v1/member_probe.proto\x12\x12\x64iegod.internal.v1\"\x0b\n\tRaftProbe\"\x84\x04\n\x0cMemberReport\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x35\n\x05state\x18\x02 \x01(\x0e\x32&.diegod.internal.v1.MemberReport.State\x12\x0e\n\x06\x64\x65tail\x18\x03 \x01(\t\x12\x10\n\x08store_id\x18\x04 \x01(\t\x12\x12\n\nprocess_id\x18\x05 \x01(\t\x12\r\n\x05\x65poch\x18\x06 \x01(\x04\x12\x15\n\rapplied_index\x18\x07 \x01(\x04\x12\x12\n\nhas_leader\x18\x08 \x01(\x08\x12\x10\n\x08handicap\x18\t \x01(\r\x12\x13\n\x0b\x61\x63tual_host\x18\n \x01(\t\x12\x0f\n\x07reached\x18\x0b \x03(\t\x12\x11\n\tunreached\x18\x0c \x03(\t\x12\x11\n\tconnected\x18\r \x03(\t\x12\x34\n\taddresses\x18\x0e \x03(\x0b\x32!.diegod.internal.v1.MemberAddress\x12\x18\n\x10members_revision\x18\x0f \x01(\x04\x12\x11\n\tis_moving\x18\x10 \x01(\x08\x12\x1a\n\x12\x63\x61ller_is_outdated\x18\x11 \x01(\x08\"]\n\x05State\x12\x0b\n\x07UNKNOWN\x10\x00\x12\x0b\n\x07WAITING\x10\x01\x12\n\n\x06\x41\x43TIVE\x10\x02\x12\x0f\n\x0b\x44ISK_FAILED\x10\x03\x12\x12\n\x0eSTORE_UNUSABLE\x10\x04\x12\t\n\x05\x43LONE\x10\x05\"I\n\rMemberAddress\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x14\n\x0craft_address\x18\x03 \x01(\t2a\n\x12MemberProbeService\x12K\n\x05Probe\x12 .diegod.internal.v1.MemberReport\x1a .diegod.internal.v1.MemberReport2Y\n\x10RaftProbeService\x12\x45\n\x05Probe\x12\x1d.diegod.internal.v1.RaftProbe\x1a\x1d.diegod.internal.v1.RaftProbeB%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n%diegod/internal/v1/member_probe.proto\x12\x12\x64iegod.internal.v1\"\x0b\n\tRaftProbe\"\x98\x04\n\x0cMemberReport\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x35\n\x05state\x18\x02 \x01(\x0e\x32&.diegod.internal.v1.MemberReport.State\x12\x0e\n\x06\x64\x65tail\x18\x03 \x01(\t\x12\x10\n\x08store_id\x18\x04 \x01(\t\x12\x12\n\nprocess_id\x18\x05 \x01(\t\x12\r\n\x05\x65poch\x18\x06 \x01(\x04\x12\x15\n\rapplied_index\x18\x07 \x01(\x04\x12\x12\n\nhas_leader\x18\x08 \x01(\x08\x12\x10\n\x08handicap\x18\t \x01(\r\x12\x13\n\x0b\x61\x63tual_host\x18\n \x01(\t\x12\x0f\n\x07reached\x18\x0b \x03(\t\x12\x11\n\tunreached\x18\x0c \x03(\t\x12\x11\n\tconnected\x18\r \x03(\t\x12\x34\n\taddresses\x18\x0e \x03(\x0b\x32!.diegod.internal.v1.MemberAddress\x12\x18\n\x10members_revision\x18\x0f \x01(\x04\x12\x11\n\tis_moving\x18\x10 \x01(\x08\x12\x1a\n\x12\x63\x61ller_is_outdated\x18\x11 \x01(\x08\x12\x12\n\ndisk_hangs\x18\x12 \x01(\x08\"]\n\x05State\x12\x0b\n\x07UNKNOWN\x10\x00\x12\x0b\n\x07WAITING\x10\x01\x12\n\n\x06\x41\x43TIVE\x10\x02\x12\x0f\n\x0b\x44ISK_FAILED\x10\x03\x12\x12\n\x0eSTORE_UNUSABLE\x10\x04\x12\t\n\x05\x43LONE\x10\x05\"I\n\rMemberAddress\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x14\n\x0craft_address\x18\x03 \x01(\t2a\n\x12MemberProbeService\x12K\n\x05Probe\x12 .diegod.internal.v1.MemberReport\x1a .diegod.internal.v1.MemberReport2Y\n\x10RaftProbeService\x12\x45\n\x05Probe\x12\x1d.diegod.internal.v1.RaftProbe\x1a\x1d.diegod.internal.v1.RaftProbeB%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,13 +35,13 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_RAFTPROBE']._serialized_start=61
   _globals['_RAFTPROBE']._serialized_end=72
   _globals['_MEMBERREPORT']._serialized_start=75
-  _globals['_MEMBERREPORT']._serialized_end=591
-  _globals['_MEMBERREPORT_STATE']._serialized_start=498
-  _globals['_MEMBERREPORT_STATE']._serialized_end=591
-  _globals['_MEMBERADDRESS']._serialized_start=593
-  _globals['_MEMBERADDRESS']._serialized_end=666
-  _globals['_MEMBERPROBESERVICE']._serialized_start=668
-  _globals['_MEMBERPROBESERVICE']._serialized_end=765
-  _globals['_RAFTPROBESERVICE']._serialized_start=767
-  _globals['_RAFTPROBESERVICE']._serialized_end=856
+  _globals['_MEMBERREPORT']._serialized_end=611
+  _globals['_MEMBERREPORT_STATE']._serialized_start=518
+  _globals['_MEMBERREPORT_STATE']._serialized_end=611
+  _globals['_MEMBERADDRESS']._serialized_start=613
+  _globals['_MEMBERADDRESS']._serialized_end=686
+  _globals['_MEMBERPROBESERVICE']._serialized_start=688
+  _globals['_MEMBERPROBESERVICE']._serialized_end=785
+  _globals['_RAFTPROBESERVICE']._serialized_start=787
+  _globals['_RAFTPROBESERVICE']._serialized_end=876
 # @@protoc_insertion_point(module_scope)

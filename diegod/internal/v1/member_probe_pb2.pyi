@@ -80,6 +80,7 @@ class MemberReport(_message.Message):
     MEMBERS_REVISION_FIELD_NUMBER: _builtins.int
     IS_MOVING_FIELD_NUMBER: _builtins.int
     CALLER_IS_OUTDATED_FIELD_NUMBER: _builtins.int
+    DISK_HANGS_FIELD_NUMBER: _builtins.int
     member_id: _builtins.str
     state: Global___MemberReport.State.ValueType
     detail: _builtins.str
@@ -99,6 +100,8 @@ class MemberReport(_message.Message):
     """The operator has changed the sender's address, and the member list lacks the change"""
     caller_is_outdated: _builtins.bool
     """In a reply: another process has applied more entries to the caller's store"""
+    disk_hangs: _builtins.bool
+    """`detail` names the disk. With DISK_FAILED, the member's supervisor is the sender"""
     @_builtins.property
     def reached(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The members whose API responds to the sender"""
@@ -135,10 +138,11 @@ class MemberReport(_message.Message):
         members_revision: _builtins.int = ...,
         is_moving: _builtins.bool = ...,
         caller_is_outdated: _builtins.bool = ...,
+        disk_hangs: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["actual_host", b"actual_host", "addresses", b"addresses", "applied_index", b"applied_index", "caller_is_outdated", b"caller_is_outdated", "connected", b"connected", "detail", b"detail", "epoch", b"epoch", "handicap", b"handicap", "has_leader", b"has_leader", "is_moving", b"is_moving", "member_id", b"member_id", "members_revision", b"members_revision", "process_id", b"process_id", "reached", b"reached", "state", b"state", "store_id", b"store_id", "unreached", b"unreached"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["actual_host", b"actual_host", "addresses", b"addresses", "applied_index", b"applied_index", "caller_is_outdated", b"caller_is_outdated", "connected", b"connected", "detail", b"detail", "disk_hangs", b"disk_hangs", "epoch", b"epoch", "handicap", b"handicap", "has_leader", b"has_leader", "is_moving", b"is_moving", "member_id", b"member_id", "members_revision", b"members_revision", "process_id", b"process_id", "reached", b"reached", "state", b"state", "store_id", b"store_id", "unreached", b"unreached"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -63,8 +63,9 @@ from diegod.node.plugins import load_all_plugins
 from diegod.node.roles import host_faults
 from diegod.node.roles.mesh import make_mesh
 from diegod.process import identity
+from diegod.process.disk_probe import DiskProbe
 from diegod.process.disk_reserve import reserve_for_start
-from diegod.process.endpoints import known_endpoints
+from diegod.process.endpoints import endpoints_file, known_endpoints
 from diegod.process.live_value import LiveValue
 from diegod.process.ports import listening_ports_in
 from diegod.process.statuses import PERMANENT_FAILURE, StartError
@@ -246,15 +247,21 @@ class AssembledCell:
             self.data,
             (self._builds, self._images, self._layers, self._actions, self._directories),
         )
+        probe = DiskProbe(endpoints_file(data), self._check_disk)
         self._cleaner = cleaner = DiskCleaner(
             partial(free_bytes, data),
             self.settings.cell.min_free_disk_mb,
             [each.free_space for each in stores],
             self.agent.row.report_disk_problem,
-            lambda: asyncio.to_thread(self._check_disk),
+            probe.problem,
         )
         self.alarms = alarms = NodeAlarms(self.bbs)
-        alarms.add_source(lambda: host_faults.disk_alarms(data, cleaner.problem, cleaner.is_short))
+        alarms.add_source(
+            lambda: (
+                [*probe.alarms()]
+                or host_faults.disk_alarms(data, cleaner.problem, cleaner.is_short)
+            )
+        )
         if sys.platform == "linux" and os.geteuid() == 0:  # only root can configure the network
             alarms.add_source(self.services.alarms)
         alarms.add_source(_program_watch(self.settings).alarms)

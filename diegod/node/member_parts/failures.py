@@ -12,8 +12,7 @@ import structlog
 from diegod.config.schema import Settings
 from diegod.internal.v1.member_probe_pb2 import MemberReport
 from diegod.models.cluster.alarms import alarm_text
-from diegod.models.errors import DomainError
-from diegod.node.member_parts.host import saved_members
+from diegod.node.member_parts.reports import send_report
 from diegod.node.metrics.health import Ready
 from diegod.process.disk_reserve import reserve_growth
 from diegod.process.identity import RoleIdentity
@@ -22,7 +21,6 @@ from diegod.process.statuses import FAILED, HOST_FAULT, PERMANENT_FAILURE, Start
 from diegod.raftbbs.core.members.alarms import clone_alarm
 from diegod.raftbbs.monitor.probes import PROBE_EVERY_S
 from diegod.raftbbs.store.environment import DATA_FILE, STORE_DIRECTORY, StoreFailed
-from diegod.rpc.methods.internal import MemberProbeApi
 from diegod.security.errors import SecurityError
 from diegod.security.files import PUBLIC, write_over
 from diegod.telemetry.health import Health
@@ -32,7 +30,6 @@ _log = structlog.get_logger("bbs")
 
 _FULL_BYTES = 1 << 20
 _CHECK_DISK_EVERY_S = 5.0
-_TIMEOUT_S = 2.0
 
 
 def _unwritable(data: Path) -> str:
@@ -68,14 +65,16 @@ async def report_failure(settings: Settings, who: RoleIdentity, error: StartErro
     """Return the error to exit with. A disk fault is never final, because it can be repaired."""
     data = Path(settings.node.data_dir)
     if problem := _unwritable(data) or _full(data):
-        await _send(settings, who, MemberReport(state=MemberReport.DISK_FAILED, detail=problem))
+        await send_report(
+            settings, who, MemberReport(state=MemberReport.DISK_FAILED, detail=problem)
+        )
         # Other programs expect status 1. Our supervisor needs HOST_FAULT to stop waiting.
         if error.status == FAILED and not supervisor_pid():
             return error
         return StartError(error.message, HOST_FAULT)
     if error.status == PERMANENT_FAILURE:
         report = MemberReport(state=MemberReport.STORE_UNUSABLE, detail=error.message)
-        await _send(settings, who, report)
+        await send_report(settings, who, report)
     return error
 
 
@@ -106,19 +105,5 @@ async def keep_reporting_clone(settings: Settings, who: RoleIdentity, ready: Rea
     _log.error("bbs.cloned", what=problem)
     ready(lambda: Health(problem))
     while True:
-        await _send(settings, who, MemberReport(state=MemberReport.CLONE, actual_host=host))
+        await send_report(settings, who, MemberReport(state=MemberReport.CLONE, actual_host=host))
         await asyncio.sleep(PROBE_EVERY_S)
-
-
-async def _send(settings: Settings, who: RoleIdentity, report: MemberReport) -> None:
-    report.member_id = settings.node.id
-    dialer = RoleIdentity(who.source).dialer()  # a clone's address is that of its original
-
-    async def send_to(address: str) -> None:
-        with suppress(DomainError):
-            await dialer.call(address, MemberProbeApi.PROBE, report, _TIMEOUT_S)
-
-    try:
-        await asyncio.gather(*map(send_to, saved_members(settings)))
-    finally:
-        await dialer.close()

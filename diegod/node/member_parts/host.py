@@ -8,6 +8,7 @@ from pathlib import Path
 from diegod.config.schema import Settings
 from diegod.internal.v1.member_probe_pb2 import MemberAddress
 from diegod.models.network.host_port import host_of
+from diegod.node.member_parts.reports import members_file, saved_members
 from diegod.process.identity import RoleIdentity
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.monitor.probes import PROBE_EVERY_S, MemberHost, PendingMove
@@ -61,14 +62,6 @@ def _pending_move(settings: Settings) -> PendingMove | None:
     return PendingMove(to, settings.cluster.endpoints, lambda: marker.unlink(missing_ok=True))
 
 
-def saved_members(settings: Settings) -> list[str]:
-    """Return the API addresses of all members, for a member that cannot open its store."""
-    try:
-        return _members_file(settings).read_text("utf-8").split()
-    except (OSError, UnicodeDecodeError):
-        return []
-
-
 async def keep_members_saved(settings: Settings, member: Member) -> None:
     saved = saved_members(settings)
     while True:
@@ -76,10 +69,6 @@ async def keep_members_saved(settings: Settings, member: Member) -> None:
         if addresses != saved:
             content = "\n".join(addresses).encode()
             with suppress(SecurityError):  # a full disk has its own alarm
-                await asyncio.to_thread(write_over, _members_file(settings), content, PUBLIC)
+                await asyncio.to_thread(write_over, members_file(settings), content, PUBLIC)
                 saved = addresses
         await asyncio.sleep(PROBE_EVERY_S)
-
-
-def _members_file(settings: Settings) -> Path:
-    return Path(settings.node.data_dir) / "members"

@@ -26,7 +26,8 @@ from diegod.node.roles.host_faults import ProgramWatch, source_address
 from diegod.node.roles.mesh import feed_of, make_mesh
 from diegod.node.roles.pending_reboot import RebootWatch
 from diegod.process import identity
-from diegod.process.endpoints import known_endpoints
+from diegod.process.disk_probe import DiskProbe
+from diegod.process.endpoints import endpoints_file, known_endpoints
 from diegod.process.host_shutdown import is_shutting_down
 from diegod.process.live_value import LiveValue
 from diegod.process.renewal import exit_on_machine_removal, maintain_cluster_access
@@ -71,6 +72,8 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
     bbs = RingClient(cluster)
     alarms = NodeAlarms(bbs)
     alarms.add_source(RebootWatch("router", settings, clock).alarms)
+    disk = DiskProbe(endpoints_file(data))
+    alarms.add_source(disk.alarms)
     mesh = make_mesh(settings, bbs)
     feed = feed_of(bbs, mesh, own_host=settings.node.advertise)
     router = make_router(settings, feed, bbs, clock)
@@ -93,6 +96,7 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
         keep_registered(bbs, router.registration),
         _keep_reporting(bbs, router, mesh),
         alarms.keep_reporting(),
+        disk.keep_probing(),
     )
     history = RouterHistory(data, router, clock)
     telling = asyncio.gather(

@@ -7,6 +7,7 @@ import signal
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -16,6 +17,7 @@ import structlog
 from diegod.config.errors import ConfigError
 from diegod.config.load import load_own_settings, load_settings
 from diegod.config.schema import Settings
+from diegod.node.member_parts.reports import report_hanging_disk
 from diegod.node.metrics import role_health
 from diegod.node.metrics.health import Ready
 from diegod.node.settings.follower import ProcessSettings, RestartNeeded, RoleMain, SettingsFollower
@@ -44,6 +46,9 @@ _GARBAGE = 2_000
 _HOSTED = "brain"
 #: Long enough for the member to start and report the fault.
 _CHECK_MOUNT_EVERY_S = 15.0
+#: Threads start on demand. A hanging disk blocks five of a cell's threads, which is all of Python's
+#: default pool on one CPU. The cell could then no longer update its network rules.
+_THREADS_MAX = min(32, 12 + (os.cpu_count() or 1))
 
 
 def run_roles(roles: Sequence[str], config: Path | None) -> int:
@@ -100,6 +105,7 @@ def _log_name(roles: Sequence[str]) -> str:
 
 async def _run(roles: Sequence[str], process: ProcessSettings) -> int:
     settings = process.own.settings
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(_THREADS_MAX, "asyncio"))
     reaping = asyncio.create_task(self_restart.reap(self_restart.inherited_children()))
     stop = asyncio.Event()
     on_stop(stop.set)
@@ -203,7 +209,12 @@ async def _run_children(
         ending = asyncio.create_task(_wait_exited(supervisor, hosted))
         stopping = asyncio.create_task(stop.wait())
         read_only = asyncio.create_task(_wait_for_read_only_mount(settings))
+        probing = None
+        if "bbs" in roles:
+            probing = asyncio.create_task(report_hanging_disk(settings, SystemClock()))
         await asyncio.wait([ending, stopping, read_only], return_when=asyncio.FIRST_COMPLETED)
+        if probing is not None:
+            probing.cancel()
         needs_new_mounts = not read_only.cancel()
         announcing.cancel()
         for role in hosted:  # the brain needs the member to release its lock

@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from diegod.internal.v1.member_probe_pb2 import MemberAddress, MemberReport, RaftProbe
+from diegod.models.cluster.disk_hang import HANG_S, hang_text
 from diegod.models.cluster.size import timeout_factor
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.host_port import host_of
@@ -122,7 +123,14 @@ class MemberProbes:
         is_lost = self._actual_host and self._own_api.is_persistent and not is_reached
         if is_lost and self._id in addresses and not self._is_public(addresses[self._id]):
             found.append(alarms.address_alarm(addresses[self._id], self._actual_host))
+        if hang := self._disk_hang():
+            found.append(alarms.disk_hang_alarm(self._id, hang))
         return [each for each in found if each is not None]
+
+    def _disk_hang(self) -> str:
+        if self._member.step_s < HANG_S:
+            return ""
+        return hang_text(str(self._member.environment.path.parent))
 
     def _is_public(self, own: MemberAddress) -> bool:
         """Whether this member's address is a public one.
@@ -132,7 +140,7 @@ class MemberProbes:
         return host_of(own.address) in public_hosts(MemberHandle(self._member)).values()
 
     def report(self) -> MemberReport:
-        member, peers = self._member, self.table.peers
+        member, peers, hang = self._member, self.table.peers, self._disk_hang()
         return MemberReport(
             member_id=self._id,
             state=MemberReport.ACTIVE if self.is_active else MemberReport.WAITING,
@@ -149,6 +157,8 @@ class MemberProbes:
             addresses=self.addresses().values(),
             members_revision=member.members.revision,
             is_moving=self.move is not None,
+            disk_hangs=bool(hang),
+            detail=hang,
         )
 
     async def on_probe(self, request: MemberReport, caller: Principal) -> MemberReport:

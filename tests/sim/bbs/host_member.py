@@ -1,11 +1,11 @@
-"""A simulated member whose machine can change its address, block a port or fill its disk."""
+"""A simulated member whose machine can change its address, block a port, or lose its disk."""
 
 from diegod.internal.v1.member_probe_pb2 import MemberAddress
 from diegod.models.network.host_port import host_of
 from diegod.raftbbs import assembly
 from diegod.raftbbs.loops import until_one_fails
 from diegod.raftbbs.monitor.probes import ClonedStoreError, MemberHost, PendingMove
-from tests.sim.bbs.member import BbsMember
+from tests.sim.bbs.member import BbsMember, PacedDriver
 from tests.sim.roles import voter
 from tests.sim.world.host import Process
 
@@ -21,6 +21,10 @@ class HostedMember(BbsMember):
 
     def member_host(self) -> MemberHost:
         return MemberHost(lambda at: host_of(at) == self.host, lambda at: self.host, self.move)
+
+    def driver(self, ticking) -> PacedDriver:
+        self.paced = super().driver(ticking)
+        return self.paced
 
     def serve(self, process: Process, assembled: assembly.BbsMember) -> None:
         self._assembled = assembled

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
+from diegod.raftbbs.feed import Interest
 from diegod.raftbbs.raft.api import LogLimits
 from tests.sim.bbs.host_member import HostedMember
 from tests.sim.bbs.run import Bbs
@@ -169,6 +170,19 @@ async def _disks_fill(bbs: BbsHosts, member: HostedMember) -> None:
         each.free_disk_bytes = 1 << 40
 
 
+async def _disk_hangs(bbs: BbsHosts, member: HostedMember) -> None:
+    watcher = member.member.feed.subscribe(Interest())
+    member.paced.hang(45)
+    await asyncio.sleep(10)
+    await bbs.expect_never("a blocked member claims to lead", lambda: member.leads, 0.1)
+    await bbs.expect_never("a blocked member serves a watch", lambda: not watcher.ended, 0.1)
+    member.member.feed.unsubscribe(watcher)
+    await bbs.write()
+    await bbs.expect_alarm("disk_hung", member)
+    await bbs.expect("it follows", lambda: member.member.leadership.leader_id)
+    bbs.leave_bare_majority(member)
+
+
 def _clone(bbs: BbsHosts, member: HostedMember) -> HostedMember:
     clone = HostedMember(bbs, member.name, member.folder.with_name("clone"), member.build)
     shutil.copyfile(member.folder / "data.mdb", clone.folder / "data.mdb")
@@ -208,7 +222,7 @@ FAULTS = {
     for each in (
         *(_boots_at_another_address, _moves_while_leading, _all_move, _api_port_blocked),
         *(_only_complete_log_is_unreachable, _raft_port_blocked, _disks_fill),
-        *(_clone_boots_first, _old_copy_replaces_the_original),
+        *(_clone_boots_first, _old_copy_replaces_the_original, _disk_hangs),
     )
 }
 KINDS = tuple(FAULTS)

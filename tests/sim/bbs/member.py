@@ -214,6 +214,18 @@ class PacedDriver:
         self.wake()
         await self._loop.create_future()  # wait until the process is killed
 
+    def hang(self, seconds: float) -> None:
+        """Run no tick for this long, as if the last one waited for the disk."""
+        member, now = self._member, self._loop.time()
+        assert member is not None
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer, self._free_at = None, now + seconds
+        self.wake()
+        for step_s in range(1, int(seconds)):
+            self._loop.call_at(now + step_s, member.note_step, step_s)
+        self._loop.call_at(now + seconds, member.note_step, 0.0)
+
     def _bring_early(self, result: TickResult) -> None:
         """Deliver an early result after the previous tick's result, and before this tick ends."""
         assert self._member is not None

@@ -9,13 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from diegod.internal.v1.command_pb2 import Command, UpsertDomain
+from diegod.internal.v1.command_pb2 import Command, Members, UpsertDomain
+from diegod.models.errors import Reason
 from diegod.raftbbs.driver import LoopDriver, ThreadDriver
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.tick import Inbox, TickResult
 from diegod.world import SystemClock
-from tests.unit.raftbbs.bbs import ANN, Parts, parts
+from tests.unit.raftbbs.bbs import ANN, Parts, parts, refused
 
 
 class Running:
@@ -170,6 +171,28 @@ async def test_a_slow_flush_is_reported_and_the_next_tick_gets_the_waiting_frame
         await run.member.barrier()
         assert frame.busy.leads
         assert inboxes[1].frames == [("m2", frame)]
+
+
+@pytest.mark.integration
+async def test_a_blocked_member_rejects_requests_until_its_flush_returns(tmp_path, monkeypatch):
+    monkeypatch.setattr("diegod.raftbbs.member.BLOCKED_S", 0.2)
+    async with threaded(tmp_path / "m1") as run:
+        member, go_on = run.member, threading.Event()
+        await _wait_until_idle(member)
+        member.note_step(60)
+        assert member.leadership.leads, "the clients of a single member have no alternative"
+        member.members = Members(members=[*member.members.members, {"member_id": "m2"}])
+        run.parts.environment.before_commit = lambda: go_on.wait(20)
+        try:
+            assert (await refused(_write(member, "d"))).reason is Reason.UNKNOWN_OUTCOME
+            for request in (member.barrier(), _write(member, "e")):
+                assert (await refused(request)).reason is Reason.UNAVAILABLE
+        finally:
+            go_on.set()
+        async with asyncio.timeout(5):
+            while not member.leadership.leads:
+                await asyncio.sleep(0.01)
+        await _write(member, "f")
 
 
 async def test_a_failed_tick_is_reported_and_stops_the_driver(

@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from diegod.internal.v1.command_pb2 import Members
 from diegod.internal.v1.raft_pb2 import MemberClock, RaftFrame
 from diegod.models.timestamps import NS_PER_S
-from diegod.raftbbs.core.clocks.clock_alarms import clock_alarms
-from diegod.raftbbs.core.clocks.member_clocks import MemberClocks, agreement
+from diegod.raftbbs.core.clocks.clock_alarms import CLOCK_SKEW_S_MAX, clock_alarms
+from diegod.raftbbs.core.clocks.member_clocks import HEARD_S, MemberClocks, agreement
 from diegod.raftbbs.core.clocks.replicated_time import ReplicatedTime
 
 _LOOK_FOR_ALARMS_S = 1.0
@@ -38,6 +38,8 @@ class ClusterClock:
 
         Each member sends its own reading, and the leader sends those of all members.
         """
+        if self._now_s and now_s - self._now_s > CLOCK_SKEW_S_MAX:
+            self._alarms_at_s = now_s + HEARD_S  # after a stall, queued frames have old readings
         self._now_s, self._wall_ns = now_s, wall_ns
         self._voters = [each.member_id for each in members.members if not each.learner]
         self._clocks.heard(self._member_id, wall_ns, now_s)

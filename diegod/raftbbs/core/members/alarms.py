@@ -3,8 +3,9 @@
 import shlex
 
 from diegod.internal.v1.member_probe_pb2 import MemberAddress, MemberReport
+from diegod.models.cluster.disk_hang import HANG_FIX, HANG_KIND
 from diegod.models.network.host_port import host_of
-from diegod.raftbbs.core.members.peer_table import PeerCondition
+from diegod.raftbbs.core.members.peer_table import FRESH_S, PeerCondition
 from diegod.v1.cluster_pb2 import Alarm
 
 
@@ -15,6 +16,8 @@ def peer_alarm(
 
     A member that is simply down gets no alarm, because `status` shows it as not connected.
     """
+    if now - peer.disk_hang_at <= FRESH_S:
+        return disk_hang_alarm(at.member_id, peer.disk_hang)
     if peer.has_failed:
         return _failure_alarm(peer.report)
     ports = ((at.address, peer.api), (at.raft_address, peer.raft))
@@ -26,8 +29,12 @@ def peer_alarm(
     addresses = " and ".join(silent)
     fix = f"allow TCP to {addresses} from the cluster's machines in each firewall"
     if not peer.is_running(now):
-        fix = f"check that {at.member_id} is running, and {fix}"
+        fix = f"check whether {at.member_id} has stalled, or waits for its disk. If not, {fix}"
     return _alarm("member_unreachable", at.member_id, f"is unreachable at {addresses}", fix)
+
+
+def disk_hang_alarm(member_id: str, detail: str) -> Alarm:
+    return _alarm(HANG_KIND, member_id, f"is blocked: {detail}", HANG_FIX)
 
 
 def address_alarm(at: MemberAddress, actual_host: str) -> Alarm:

@@ -42,6 +42,8 @@ class PeerCondition:
     raft: FailureStreak = field(default_factory=FailureStreak)
     #: Fails while only this side believes that the Raft connection exists.
     link: FailureStreak = field(default_factory=FailureStreak)
+    disk_hang: str = ""  # from the member or its supervisor, whose reports can alternate
+    disk_hang_at: float = -inf
 
     def forget_failures(self) -> None:
         """Reset the failures.
@@ -91,6 +93,10 @@ class PeerTable:
         peer = self.peers.get(report.member_id)
         if peer is None or self.is_outdated(report):
             return
+        if report.disk_hangs:
+            peer.disk_hang, peer.disk_hang_at = report.detail, now
+            if report.state == MemberReport.DISK_FAILED:
+                return
         is_other = report.process_id != peer.report.process_id
         if is_other and report.actual_host and peer.api.has_succeeded and peer.is_running(now):
             return  # the process at the recorded address takes precedence

@@ -88,3 +88,13 @@ def test_members_that_do_not_report_their_clock_are_ignored() -> None:
     cluster.clocks["a"].time.observe(int(NOW * NS_PER_S), 0.0)
     assert abs(cluster.lead("a", tells=False)) < 0.2
     assert cluster.clocks["a"].alarms == ()
+
+
+def test_frames_that_were_queued_during_a_stall_raise_no_alarm() -> None:
+    cluster = Cluster()
+    cluster.lead("a")
+    old = RaftFrame(append_entries=AppendEntries())
+    cluster.clocks["a"].tell([("b", old)], leads=True)
+    cluster.elapsed_s += 60
+    cluster.hear("b", [("a", old)], "a")
+    assert not cluster.clocks["b"].alarms

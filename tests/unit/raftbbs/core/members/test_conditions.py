@@ -75,3 +75,16 @@ def test_a_voter_that_is_far_behind_is_not_chosen_as_successor():
 
 def test_a_reported_host_stays_a_single_argument_of_the_command():
     assert address_alarm(AT, "a; b").command == "diegod machine set-address 'a; b'"
+
+
+def test_a_hanging_disk_replaces_the_advice_about_the_firewall_while_it_is_reported():
+    table = table_with_failures(1, 5, 9)
+    hang = MemberReport(
+        member_id="m2", state=MemberReport.DISK_FAILED, disk_hangs=True, detail="/d"
+    )
+    table.record(hang, 50)
+    assert alarm(table).kind == "member_unreachable"
+    table.record(hang, 58)
+    table.record(report(), 59)  # only the supervisor has noticed the hang
+    assert (alarm(table).kind, alarm(table).about) == ("disk_hung", "bbs/m2")
+    assert alarm(table).what.endswith("/d")
