@@ -196,7 +196,7 @@ def handlers(
         **RegistryService(handle, images).handlers(),
         **ImportedImageService(handle, dialer, wall).handlers(),
         **SecretService(handle).handlers(),
-        **DatabaseService(handle).handlers(),
+        **DatabaseService(handle, wall).handlers(),
         **UserService(handle).handlers(),
         **CredentialService(handle, wall).handlers(),
         **SignInService(handle, wall).handlers(),

@@ -16,6 +16,7 @@ from diegod.deploy.databases.summary import (
     DatabaseMember,
     DatabaseState,
     DatabaseSummary,
+    PrimaryChange,
     RestorablePeriod,
 )
 from diegod.deploy.errors import DeployError
@@ -54,6 +55,7 @@ __all__ = [
     "DomainError",
     "ImportResult",
     "NotStartedError",
+    "PrimaryChange",
     "Reason",
     "RestorablePeriod",
     "SecurityError",

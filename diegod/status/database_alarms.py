@@ -4,8 +4,8 @@ Commands are built only from the cluster's records, because a container writes t
 """
 
 import shlex
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 from diegod.database_tools.layout import DAMAGED_DIRECTORY, REPAIR_VARIABLE
@@ -13,7 +13,13 @@ from diegod.models.cluster.disk_reserves import warning_bytes
 from diegod.models.quantities import age, amount
 from diegod.models.timestamps import seconds
 from diegod.v1.cluster_pb2 import Alarm
-from diegod.v1.database_pb2 import ActivityReport, DatabaseReport, LogDamage, RecoveryReport
+from diegod.v1.database_pb2 import (
+    ActivityReport,
+    DatabaseReport,
+    LogDamage,
+    RecoveryReport,
+    ReplicationReport,
+)
 from diegod.v1.volume_pb2 import DatabaseStatus
 
 #: A server reports every 30 s, and its queries time out after 60 s.
@@ -23,6 +29,10 @@ SLOW_START_S = 900.0
 DEGRADED_S_MAX = 120.0
 #: A member reports every 2 s, and its checks time out after some seconds.
 _MEMBER_STALE_AFTER_S = 20.0
+#: A member that has stalled reports again within this time after it resumes.
+_MEMBER_SILENT_S_MAX = 45.0
+#: Commits wait for up to 12 s when a standby is lost.
+_COMMIT_WAIT_S_MAX = 15
 #: The trial restore runs weekly.
 TRIAL_OVERDUE_S = 9 * 86_400.0
 _MEMORY_PERCENT_MAX = 80
@@ -52,12 +62,15 @@ class DatabaseAlarmKind(StrEnum):
     WRAPAROUND = "database_wraparound"
     READ_ONLY = "database_read_only"
     DAMAGE = "database_damage"
+    COMMITS = "database_commits"
+    SLOW_STANDBY = "database_slow_standby"
 
 
 #: New writes could be lost or blocked, so these change the health verdict.
 _PROBLEMS = (
     *(DatabaseAlarmKind.ARCHIVE, DatabaseAlarmKind.GAP, DatabaseAlarmKind.FAILOVER),
     *(DatabaseAlarmKind.NO_BACKUP, DatabaseAlarmKind.READ_ONLY, DatabaseAlarmKind.DAMAGE),
+    *(DatabaseAlarmKind.COMMITS, DatabaseAlarmKind.SLOW_STANDBY),
 )
 
 
@@ -73,6 +86,7 @@ class DatabaseServer:
     is_ready: bool
     member: int | None = None  # its index in a replicated database
     memory_killed_at: float = 0  # the last kill at this memory limit
+    member_cells: Mapping[int, str] = field(default_factory=dict)  # by index
 
     def command(self, verb: str, *arguments: str) -> str:
         return shlex.join(("diegod", *verb.split(), self.name, "-d", self.domain, *arguments))
@@ -84,27 +98,35 @@ def database_status(
     watched_s: float,
     now: float,
     degraded_s: float = 0,
+    silent_s: float = 0,
 ) -> DatabaseStatus:
     """Return a database's status and alarms.
 
     `watched_s` is how long the cell has known the container, and `degraded_s` is how long its
-    reports have had a `failover_obstacle`. A stale report retains its alarms, because nothing shows
+    reports have had a `failover_obstacle`. `silent_s` is how long the cell has found them stale.
+    A stale report retains its alarms, because nothing shows
     that their causes are gone.
     """
-    is_current = server.is_ready and _is_fresh(report, now)
+    is_current = server.is_ready and is_fresh(report, now)
     alarms, logs = [*_of_disk(server, report)], server.command("logs")
     alarms += _of_memory_kill(server, now)
     alarms += _of_id_age(server, report.activity)
-    if server.is_ready or _is_fresh(report, now):
+    if server.is_ready or is_fresh(report, now):
         alarms += _of_connections(server, report.activity)
     if server.is_ready:
         alarms += _of_server(server, report)
         alarms += _of_recovery(server, report.recovery, now) if report.HasField("recovery") else ()
-        if degraded_s > DEGRADED_S_MAX:
+        if is_current:  # a former primary can be unable to replace its report
+            alarms += _of_commits(server, report.replication)
+        if is_current and degraded_s > DEGRADED_S_MAX:
             what = f"could not fail over now: {report.replication.failover_obstacle}"
             fix = "start or uncordon the machines of its members, and check its logs"
             alarms.append(Alarm(kind=DatabaseAlarmKind.FAILOVER, what=what, fix=fix, command=logs))
-        if not is_current and watched_s > STALE_AFTER_S:
+        if server.member is not None and silent_s > _MEMBER_SILENT_S_MAX:
+            what = "has stopped reporting"
+            fix = "check its disk and its logs. It recovers automatically when its machine does"
+            alarms.append(Alarm(kind=DatabaseAlarmKind.REPORT, what=what, fix=fix, command=logs))
+        if server.member is None and not is_current and watched_s > STALE_AFTER_S:
             what = "has stopped reporting, so its state and its backups are unknown"
             fix = "check its logs and its disk, then restart it"
             restart = server.command("lrp restart")
@@ -127,12 +149,31 @@ def has_complete_archive(report: DatabaseReport, now: float) -> bool:
     """Return whether a base backup, the archive and the server's own WAL contain every commit."""
     recovery = report.recovery
     has_fault = recovery.archive_error or recovery.has_open_gap or recovery.trial_error
-    return _is_fresh(report, now) and bool(recovery.windows) and not has_fault
+    return is_fresh(report, now) and bool(recovery.windows) and not has_fault
 
 
-def _is_fresh(report: DatabaseReport, now: float) -> bool:
+def is_fresh(report: DatabaseReport, now: float) -> bool:
     limit_s = _MEMBER_STALE_AFTER_S if report.HasField("replication") else STALE_AFTER_S
     return abs(now - seconds(report.checked_at)) <= limit_s
+
+
+def _of_commits(server: DatabaseServer, replication: ReplicationReport) -> Iterator[Alarm]:
+    if replication.commit_wait_s >= _COMMIT_WAIT_S_MAX:
+        yield Alarm(
+            kind=DatabaseAlarmKind.COMMITS,
+            what=f"has commits that have waited {age(replication.commit_wait_s)} for its standbys",
+            fix="check that their machines run, and their network, disks and load",
+            command=server.command("db show"),
+        )
+    for each in replication.members:
+        if each.is_slow:
+            cell = server.member_cells.get(each.index) or "an unknown cell"
+            yield Alarm(
+                kind=DatabaseAlarmKind.SLOW_STANDBY,
+                what=f"has excluded member {each.index} on {cell}, which delayed its commits",
+                fix="check that machine's network, disk and load. The member returns automatically "
+                "when it has kept up for a minute",
+            )
 
 
 def _of_disk(server: DatabaseServer, report: DatabaseReport) -> Iterator[Alarm]:

@@ -1,9 +1,11 @@
-"""The warnings that follow from a database's record: an unfinished operation, or old software."""
+"""The alarms that follow from a database's record, and not from the report of its server."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from datetime import UTC
 
 from diegod.database_tools.layout import MEMBERS
+from diegod.models.cluster.alarms import FAILED_OVER_KIND
+from diegod.models.databases.failovers import cause_text
 from diegod.models.databases.names import database_command
 from diegod.models.quantities import age
 from diegod.models.timestamps import seconds
@@ -12,7 +14,13 @@ from diegod.v1.database_pb2 import Database, DatabaseOperation
 
 #: Values of `Alarm.kind`. Scripts depend on them.
 UNFINISHED, OUTDATED = "database_unfinished", "database_outdated"
+NO_PRIMARY = "database_no_primary"
 IMAGE_AGE_DAYS_MAX = 90
+#: The promised time for a failover after the loss of a machine.
+_NO_PRIMARY_S_MAX = 30
+#: The new primary's cell reports a withdrawal within this time.
+_CAUSE_KNOWN_AFTER_S = 15
+_FAILOVER_SHOWN_S, _LAST_FAILOVER_SHOWN_S = 120, 3600
 
 _Operation = DatabaseOperation
 OPERATION_NOUNS = {
@@ -35,6 +43,36 @@ def database_notes(databases: Iterable[Database], tools_version: int, now: float
     found = [_unfinished(each, now) for each in own]
     found += [_outdated(each, tools_version, now) for each in own if each.has_server]
     return [*filter(None, found)]
+
+
+def primary_alarms(database: Database, now: float) -> Iterator[Alarm]:
+    """Yield an alarm if a database that should be running has had no primary for too long."""
+    primary = database.primary
+    if (
+        primary.HasField("lost_at")
+        and (lost_s := now - seconds(primary.lost_at)) > _NO_PRIMARY_S_MAX
+    ):
+        last = f"The last was on {primary.cell_id}"
+        what = f"has had no primary on a present cell for {age(lost_s)}. {last}"
+        fix = "a failover needs two working members. Check their machines and logs"
+        alarm = _warning(database, NO_PRIMARY, what, fix, database_command(database, "logs"))
+        alarm.is_warning = False
+        yield alarm
+
+
+def failover_alarms(database: Database, now: float) -> Iterator[Alarm]:
+    """Yield a warning for the last unplanned failover, and for others until they are notified."""
+    unplanned = [each for each in database.failovers if each.cause != each.PLANNED]
+    for each in unplanned:
+        shown_s = _LAST_FAILOVER_SHOWN_S if each == unplanned[-1] else _FAILOVER_SHOWN_S
+        if _CAUSE_KNOWN_AFTER_S < now - seconds(each.at) < shown_s:
+            at = f" at {each.at.ToDatetime(UTC):%Y-%m-%dT%H:%M:%S}Z"
+            what = f"failed over from {each.from_cell_id} to {each.to_cell_id}{at}"
+            alarm = _warning(
+                database, FAILED_OVER_KIND, f"{what}: {cause_text(each.cause)}", "", ""
+            )
+            alarm.about += at
+            yield alarm
 
 
 def operation_name(database: Database) -> str:

@@ -228,6 +228,8 @@ class Database(_message.Message):
     OPERATION_FIELD_NUMBER: _builtins.int
     CREATED_AT_FIELD_NUMBER: _builtins.int
     HAS_SERVER_FIELD_NUMBER: _builtins.int
+    PRIMARY_FIELD_NUMBER: _builtins.int
+    FAILOVERS_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     engine: _builtins.str
@@ -266,6 +268,14 @@ class Database(_message.Message):
     def created_at(self) -> _timestamp_pb2.Timestamp:
         """When its volume was created"""
 
+    @_builtins.property
+    def primary(self) -> Global___DatabasePrimary:
+        """For members: the current primary, or the last one"""
+
+    @_builtins.property
+    def failovers(self) -> _containers.RepeatedCompositeFieldContainer[Global___DatabaseFailover]:
+        """The last 20 changes of the primary, oldest first"""
+
     def __init__(
         self,
         *,
@@ -284,14 +294,107 @@ class Database(_message.Message):
         operation: Global___DatabaseOperation | None = ...,
         created_at: _timestamp_pb2.Timestamp | None = ...,
         has_server: _builtins.bool = ...,
+        primary: Global___DatabasePrimary | None = ...,
+        failovers: _abc.Iterable[Global___DatabaseFailover] | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "image", b"image", "operation", b"operation"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "image", b"image", "operation", b"operation", "primary", b"primary"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "data_format", b"data_format", "domain", b"domain", "engine", b"engine", "extensions", b"extensions", "has_server", b"has_server", "image", b"image", "is_preview", b"is_preview", "memory_mb", b"memory_mb", "name", b"name", "operation", b"operation", "replicas", b"replicas", "settings", b"settings", "size_mb", b"size_mb", "tools_version", b"tools_version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "data_format", b"data_format", "domain", b"domain", "engine", b"engine", "extensions", b"extensions", "failovers", b"failovers", "has_server", b"has_server", "image", b"image", "is_preview", b"is_preview", "memory_mb", b"memory_mb", "name", b"name", "operation", b"operation", "primary", b"primary", "replicas", b"replicas", "settings", b"settings", "size_mb", b"size_mb", "tools_version", b"tools_version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___Database: _TypeAlias = Database  # noqa: Y015
+
+@_typing.final
+class DatabasePrimary(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    INDEX_FIELD_NUMBER: _builtins.int
+    CELL_ID_FIELD_NUMBER: _builtins.int
+    INSTANCE_GUID_FIELD_NUMBER: _builtins.int
+    LOST_AT_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    index: _builtins.int
+    cell_id: _builtins.str
+    instance_guid: _builtins.str
+    cause: Global___DatabaseFailover.Cause.ValueType
+    """With `lost_at`"""
+    @_builtins.property
+    def lost_at(self) -> _timestamp_pb2.Timestamp:
+        """Set while no present cell reports a primary"""
+
+    def __init__(
+        self,
+        *,
+        index: _builtins.int = ...,
+        cell_id: _builtins.str = ...,
+        instance_guid: _builtins.str = ...,
+        lost_at: _timestamp_pb2.Timestamp | None = ...,
+        cause: Global___DatabaseFailover.Cause.ValueType = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["lost_at", b"lost_at"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "cell_id", b"cell_id", "index", b"index", "instance_guid", b"instance_guid", "lost_at", b"lost_at"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DatabasePrimary: _TypeAlias = DatabasePrimary  # noqa: Y015
+
+@_typing.final
+class DatabaseFailover(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    class _Cause:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _CauseEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[DatabaseFailover._Cause.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        UNKNOWN: DatabaseFailover._Cause.ValueType  # 0
+        PLANNED: DatabaseFailover._Cause.ValueType  # 1
+        CELL_MISSING: DatabaseFailover._Cause.ValueType  # 2
+        EXITED: DatabaseFailover._Cause.ValueType  # 3
+        DISK_HANGS: DatabaseFailover._Cause.ValueType  # 4
+        DISK_FULL: DatabaseFailover._Cause.ValueType  # 5
+        SLOW_LINK: DatabaseFailover._Cause.ValueType  # 6
+
+    class Cause(_Cause, metaclass=_CauseEnumTypeWrapper):
+        """PLANNED: a drain, an update or a restart. UNKNOWN: a manual switchover, or the loss of Patroni's lock"""
+
+    UNKNOWN: DatabaseFailover.Cause.ValueType  # 0
+    PLANNED: DatabaseFailover.Cause.ValueType  # 1
+    CELL_MISSING: DatabaseFailover.Cause.ValueType  # 2
+    EXITED: DatabaseFailover.Cause.ValueType  # 3
+    DISK_HANGS: DatabaseFailover.Cause.ValueType  # 4
+    DISK_FULL: DatabaseFailover.Cause.ValueType  # 5
+    SLOW_LINK: DatabaseFailover.Cause.ValueType  # 6
+
+    AT_FIELD_NUMBER: _builtins.int
+    FROM_CELL_ID_FIELD_NUMBER: _builtins.int
+    TO_CELL_ID_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    from_cell_id: _builtins.str
+    to_cell_id: _builtins.str
+    cause: Global___DatabaseFailover.Cause.ValueType
+    @_builtins.property
+    def at(self) -> _timestamp_pb2.Timestamp:
+        """When the new primary became ready"""
+
+    def __init__(
+        self,
+        *,
+        at: _timestamp_pb2.Timestamp | None = ...,
+        from_cell_id: _builtins.str = ...,
+        to_cell_id: _builtins.str = ...,
+        cause: Global___DatabaseFailover.Cause.ValueType = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["at", b"at"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at", b"at", "cause", b"cause", "from_cell_id", b"from_cell_id", "to_cell_id", b"to_cell_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DatabaseFailover: _TypeAlias = DatabaseFailover  # noqa: Y015
 
 @_typing.final
 class DatabaseImage(_message.Message):
@@ -629,28 +732,38 @@ class ReplicationReport(_message.Message):
         INDEX_FIELD_NUMBER: _builtins.int
         ROLE_FIELD_NUMBER: _builtins.int
         LAG_BYTES_FIELD_NUMBER: _builtins.int
+        IS_SLOW_FIELD_NUMBER: _builtins.int
         index: _builtins.int
         role: Global___ReplicationReport.Member.Role.ValueType
         """SYNCHRONOUS: each commit waits for this standby, so it can be promoted"""
         lag_bytes: _builtins.int
         """The WAL that it has not replayed yet"""
+        is_slow: _builtins.bool
+        """It delayed commits, so they wait only for the other standby"""
         def __init__(
             self,
             *,
             index: _builtins.int = ...,
             role: Global___ReplicationReport.Member.Role.ValueType = ...,
             lag_bytes: _builtins.int = ...,
+            is_slow: _builtins.bool = ...,
         ) -> None: ...
         _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
         def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-        _ClearFieldArgType: _TypeAlias = _typing.Literal["index", b"index", "lag_bytes", b"lag_bytes", "role", b"role"]  # noqa: Y015
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["index", b"index", "is_slow", b"is_slow", "lag_bytes", b"lag_bytes", "role", b"role"]  # noqa: Y015
         def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
         def WhichOneof(self, oneof_group: _Never) -> None: ...
 
     MEMBERS_FIELD_NUMBER: _builtins.int
     FAILOVER_OBSTACLE_FIELD_NUMBER: _builtins.int
+    COMMIT_WAIT_S_FIELD_NUMBER: _builtins.int
+    WITHDRAWAL_FIELD_NUMBER: _builtins.int
     failover_obstacle: _builtins.str
     """Why writes might not continue after the loss of a machine. Empty: they would"""
+    commit_wait_s: _builtins.int
+    """How long the oldest commit has waited for a standby"""
+    withdrawal: Global___DatabaseFailover.Cause.ValueType
+    """Why the previous primary gave up its role, if it did"""
     @_builtins.property
     def members(self) -> _containers.RepeatedCompositeFieldContainer[Global___ReplicationReport.Member]: ...
     def __init__(
@@ -658,10 +771,12 @@ class ReplicationReport(_message.Message):
         *,
         members: _abc.Iterable[Global___ReplicationReport.Member] | None = ...,
         failover_obstacle: _builtins.str = ...,
+        commit_wait_s: _builtins.int = ...,
+        withdrawal: Global___DatabaseFailover.Cause.ValueType = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["failover_obstacle", b"failover_obstacle", "members", b"members"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["commit_wait_s", b"commit_wait_s", "failover_obstacle", b"failover_obstacle", "members", b"members", "withdrawal", b"withdrawal"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -682,6 +797,7 @@ class RecoveryReport(_message.Message):
     TRIAL_AT_FIELD_NUMBER: _builtins.int
     TRIAL_ERROR_FIELD_NUMBER: _builtins.int
     CREATED_AT_FIELD_NUMBER: _builtins.int
+    IS_UNCHECKED_FIELD_NUMBER: _builtins.int
     repository: _builtins.str
     """Its address, without credentials. Empty: it is in the database's volume"""
     backup_error: _builtins.str
@@ -692,6 +808,8 @@ class RecoveryReport(_message.Message):
     """WAL after the newest base backup is missing, so later writes cannot be restored"""
     trial_error: _builtins.str
     """Why it failed, or could not run"""
+    is_unchecked: _builtins.bool
+    """The server has not listed the repository yet, so `windows` is unknown"""
     @_builtins.property
     def windows(self) -> _containers.RepeatedCompositeFieldContainer[Global___RecoveryWindow]:
         """The periods for which it has a base backup and all WAL, oldest first"""
@@ -720,10 +838,11 @@ class RecoveryReport(_message.Message):
         trial_at: _timestamp_pb2.Timestamp | None = ...,
         trial_error: _builtins.str = ...,
         created_at: _timestamp_pb2.Timestamp | None = ...,
+        is_unchecked: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "last_backup_at", b"last_backup_at", "trial_at", b"trial_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["archive_error", b"archive_error", "backup_error", b"backup_error", "created_at", b"created_at", "has_open_gap", b"has_open_gap", "last_backup_at", b"last_backup_at", "repository", b"repository", "trial_at", b"trial_at", "trial_error", b"trial_error", "windows", b"windows"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["archive_error", b"archive_error", "backup_error", b"backup_error", "created_at", b"created_at", "has_open_gap", b"has_open_gap", "is_unchecked", b"is_unchecked", "last_backup_at", b"last_backup_at", "repository", b"repository", "trial_at", b"trial_at", "trial_error", b"trial_error", "windows", b"windows"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -20,8 +20,11 @@ from diegod.views.tables import Column, RecordView
 
 _ENGINES = {each.name: each for each in ENGINES}
 _UNKNOWN = "unknown"
+_FAILOVERS_SHOWN = 5
 _STATE_NOTES = {
-    DatabaseState.UNKNOWN: "its cell is missing, runs an earlier release, or has no current report",
+    DatabaseState.UNKNOWN: (
+        "its cell is missing or unreachable, runs an earlier release, or has no current report"
+    ),
     DatabaseState.REMOVED: "its data is retained",
     DatabaseState.INCOMPLETE: "a command is in progress, or was interrupted and can be repeated",
 }
@@ -70,6 +73,9 @@ def database_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
     yield "other workloads", ", ".join(row.workloads)
     yield "read-only", ", ".join(row.read_only)
     yield from member_fields(row) if row.members else [("cell", row.cell_id)]
+    for change in row.failovers[: -_FAILOVERS_SHOWN - 1 : -1]:
+        moved = f"{_moment(change.at)} from {change.from_cell_id} to {change.to_cell_id}"
+        yield "primary moved", f"{moved}: {change.reason}"
     yield "volume", row.volume
     yield "tools", _tools_text(row)
     if row.image_checked_at:

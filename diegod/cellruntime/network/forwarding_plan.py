@@ -55,6 +55,7 @@ class _PlannedService:
     order: Sequence[str] = ()
     cells: frozenset[str] = frozenset()
     virtual_address: str = ""
+    primary: str = ""  # see `Rotation`
 
 
 @dataclass
@@ -154,7 +155,8 @@ class ForwardingPlan:
     ) -> Callable[[TrackedFlow], FlowAction]:
         """Return the function that decides about an open connection from this cell.
 
-        `lost_cells` are silent and missing. A connection to one would hang for many minutes.
+        `lost_cells` are silent and missing. A connection to one would hang for many minutes,
+        and so would one to the former primary of a database.
         `gateways` are the addresses of this cell's bridges.
         """
         paths = [path for each in lost_cells if (path := self._topology.paths.get(each))]
@@ -167,8 +169,11 @@ class ForwardingPlan:
             is_movable = flow.protocol == UDP or flow.is_unanswered
             if IPv4Address(flow.destination) not in SERVICE_RANGE:
                 is_stale = is_movable and self._has_other_resolver(flow, gateways)
-            elif is_movable:
-                planned = self._services.get(self.service_at(flow.destination))
+                return FlowAction.FORGET if is_stale else FlowAction.KEEP
+            planned = self._services.get(self.service_at(flow.destination))
+            if is_movable or (
+                planned and planned.primary and planned.virtual_address == flow.destination
+            ):
                 targets = planned.targets if planned else frozenset()
                 to = FlowTarget(flow.destination, flow.target)
                 is_stale = to not in targets and to._replace(port=flow.target_port) not in targets
@@ -335,10 +340,12 @@ class ForwardingPlan:
             access = permissions.of_service(self._policy, callers, service, placed)
             elements = rotation.elements.union(access)
             cells = frozenset(each.instance.cell_id for each in placed)
-            planned = _PlannedService(frozenset(rotation.targets), rotation.order, cells, vip)
+            targets = frozenset(rotation.targets)
+            planned = _PlannedService(targets, rotation.order, cells, vip, rotation.primary)
             self._services[guid], self._guids[vip] = planned, guid
         self.elements.replace(("service", guid), elements)
         self.has_lost_targets |= not earlier.targets <= planned.targets
+        self.has_lost_targets |= planned.primary not in ("", earlier.primary)
         self._used_cells.update(planned.cells - earlier.cells)
         for cell_id in earlier.cells - planned.cells:
             self._used_cells[cell_id] -= 1

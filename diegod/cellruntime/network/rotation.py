@@ -66,6 +66,7 @@ class Rotation:
     elements: set[Element] = field(default_factory=set)
     targets: set[FlowTarget] = field(default_factory=set)
     order: Sequence[str] = ()  # the addresses in TARGETS, by their number
+    primary: str = ""  # the guid of the only instance that may have connections
 
 
 def place(
@@ -84,6 +85,9 @@ def rotation_of(
 ) -> Rotation:
     rotation, vip = Rotation(), service.virtual_address
     ready = _in_rotation(placed)
+    rotation.primary = next(
+        (x.instance.instance_guid for x in ready if x.instance.ready_revision), ""
+    )
     rotation.order = _keep_numbers(earlier_order, [each.direct_address for each in ready])
     if rotation.order:
         chain = ruleset.pick_chain(len(rotation.order))
@@ -119,6 +123,10 @@ def _in_rotation(placed: Sequence[PlacedInstance]) -> list[PlacedInstance]:
     Among them, those that listen and pass their status check are preferred.
     """
     ready = [each for each in placed if each.instance.state == ServiceInstance.SERVING]
+    alive = (each for each in ready if _suspicion_level(each) < 3)
+    primary = max(alive, key=lambda each: each.instance.ready_revision, default=None)
+    if primary and primary.instance.ready_revision:  # a former one can be unable to report
+        return [primary]
     least = min(map(_suspicion_level, ready), default=0)
     reachable = [each for each in ready if _suspicion_level(each) == least < 3]
     best = {each.instance_guid for each in most_ready([each.instance for each in reachable])}

@@ -5,7 +5,8 @@ A server that has crashed is followed until its next container, so its alarms ou
 
 import asyncio
 import math
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from itertools import chain, zip_longest
 from pathlib import Path
@@ -17,6 +18,7 @@ from diegod.cellruntime.volumes.users import DirectoryUsers
 from diegod.contracts.backend import BackendError
 from diegod.database_tools.layout import FULL_DISK_BYTES
 from diegod.internal.v1 import database_status_pb2 as api
+from diegod.internal.v1.command_pb2 import Command, ReportWithdrawal
 from diegod.models.databases.members import is_database_member
 from diegod.models.databases.names import trial_name, volume_name
 from diegod.models.databases.servers import PREVIEW_TAG, VERSION_TAG
@@ -26,9 +28,9 @@ from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
-from diegod.status.database_alarms import DatabaseServer, database_status
+from diegod.status.database_alarms import DatabaseServer, database_status, is_fresh
 from diegod.v1.cluster_pb2 import Alarm
-from diegod.v1.database_pb2 import DatabaseReport
+from diegod.v1.database_pb2 import DatabaseFailover, DatabaseReport
 from diegod.v1.record_pb2 import ActualLrp
 from diegod.v1.volume_pb2 import DatabaseStatus
 from diegod.world import Clock
@@ -47,6 +49,8 @@ class _Watched:
     since: float  # monotonic
     crashed_at: float | None = None  # monotonic
     degraded_since: float = math.inf
+    stale_since: float = math.inf
+    withdrawal: int = 0  # the one that the BBS has recorded
     directory: Path | None = None
     report: DatabaseReport = field(default_factory=DatabaseReport)
     #: There is at most one, so a disk that hangs blocks one thread and no other database.
@@ -63,8 +67,14 @@ class _Watched:
 
 class DatabaseWatch:
     def __init__(
-        self, users: DirectoryUsers, volumes: CellVolumes, records: VolumeRecords, clock: Clock
+        self,
+        users: DirectoryUsers,
+        volumes: CellVolumes,
+        records: VolumeRecords,
+        clock: Clock,
+        submit: Callable[[Command], Awaitable[object]],
     ) -> None:
+        self._submit = submit
         self._users, self._volumes, self._records, self._clock = users, volumes, records, clock
         self._by_instance: dict[tuple[str, int], _Watched] = {}  # by volume and index
         users.on_exit = self._note_exit
@@ -99,7 +109,12 @@ class DatabaseWatch:
         now, wall = self._clock.monotonic(), self._clock.wall()
         return {
             each.server.volume: database_status(
-                each.server, each.report, now - each.since, wall, now - each.degraded_since
+                each.server,
+                each.report,
+                now - each.since,
+                wall,
+                now - each.degraded_since,
+                now - each.stale_since,
             )
             for each in sorted(self._by_instance.values(), key=lambda each: each.server.is_ready)
         }
@@ -127,7 +142,8 @@ class DatabaseWatch:
                 watched.report = last.report
                 if last.server.memory_mb == server.memory_mb:
                     killed_at = last.server.memory_killed_at
-            watched.server = replace(server, memory_killed_at=killed_at)
+            cells = watched.server.member_cells
+            watched.server = replace(server, memory_killed_at=killed_at, member_cells=cells)
             self._by_instance[server.volume, index] = watched
 
     async def _refresh(self) -> None:
@@ -137,6 +153,9 @@ class DatabaseWatch:
             if watched.reading is None or watched.reading.done():
                 watched.reading = asyncio.create_task(self._read(watched))
             started.append(watched.reading)
+            since = min(watched.stale_since, self._clock.monotonic())
+            is_current = is_fresh(watched.report, self._clock.wall())
+            watched.stale_since = math.inf if is_current else since
         if started:
             await asyncio.wait(started, timeout=_READ_WAIT_S)
 
@@ -169,6 +188,24 @@ class DatabaseWatch:
             watched.note_memory_kill(seconds(watched.report.memory_killed_at))
         since = min(watched.degraded_since, self._clock.monotonic())
         watched.degraded_since = since if watched.report.replication.failover_obstacle else math.inf
+        with suppress(DomainError):  # the next pass retries
+            await self._follow_members(watched)
+
+    async def _follow_members(self, watched: _Watched) -> None:
+        server, replication = watched.server, watched.report.replication
+        if any(each.is_slow for each in replication.members):
+            volumes = (each for each in await self._records.list() if each.name == server.volume)
+            cells = {x.index: x.cell_id for each in volumes for x in each.folders}
+            watched.server = replace(watched.server, member_cells=cells)
+        cause = (
+            replication.withdrawal
+            if is_fresh(watched.report, self._clock.wall())
+            else DatabaseFailover.UNKNOWN
+        )
+        if cause and cause != watched.withdrawal:
+            report = ReportWithdrawal(domain=server.domain, name=server.name, cause=cause)
+            await self._submit(Command(cause="the primary has withdrawn", report_withdrawal=report))
+        watched.withdrawal = cause
 
     async def _directory(self, server: DatabaseServer) -> Path | None:
         for volume in await self._records.list():

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.errors import DeployError
 from diegod.deploy.waiting.task_result import last_lines
+from diegod.models.databases.failovers import primary_of
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import ActualLrp
 
@@ -43,9 +44,9 @@ async def running_server(client: "Client", database: StoredDatabase) -> ActualLr
     attempts = _FAILOVER_S if database.has_members and not lrp.stopped else 1
     for attempt in range(attempts):
         await asyncio.sleep(min(attempt, 1))
-        for each in await client.lrps.instances(process_guid=lrp.process_guid):
-            is_up = each.state == each.RUNNING and each.presence != each.SUSPECT
-            if is_up and not each.stopping and (each.routable or not database.has_members):
+        rows = await client.lrps.instances(process_guid=lrp.process_guid)
+        for each in filter(None, [primary_of(rows)] if database.has_members else rows):
+            if each.state == each.RUNNING and each.presence != each.SUSPECT and not each.stopping:
                 return each
     fix = database.command("lrp start" if lrp.stopped else "explain")
     raise DeployError(

@@ -11,6 +11,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from diegod.database_tools.layout import MEMBERS, REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.sessions import DatabaseSession, session_of
+from diegod.models.databases.failovers import cause_text
 from diegod.models.replication.directories import is_replicated
 from diegod.specs.databases.credentials import Binding
 from diegod.specs.databases.valkey_fault import transaction_alarms
@@ -19,6 +20,7 @@ from diegod.status.replicas import IsPresent
 from diegod.status.volume_alarms import ready_replicas
 from diegod.v1.database_pb2 import (
     ActivityReport,
+    DatabaseFailover,
     DatabaseOperation,
     DatabaseReport,
     ReplicationReport,
@@ -73,6 +75,17 @@ class DatabaseMember:
     lag_bytes: int | None
 
 
+@dataclass(frozen=True)
+class PrimaryChange:
+    """A failover of a replicated database, or a planned change of its primary."""
+
+    at: datetime
+    from_cell_id: str
+    to_cell_id: str
+    cause: str  # planned, cell_missing, exited, disk_hangs, disk_full, slow_link or unknown
+    reason: str  # the same as a sentence
+
+
 @dataclass(frozen=True, kw_only=True)
 class DatabaseSummary:
     """A database's state. None means that a value is unknown, or does not exist."""
@@ -123,6 +136,7 @@ class DatabaseSummary:
     sessions: tuple[DatabaseSession, ...] | None = None  # the oldest transaction is first
     workloads: tuple[str, ...] = ()  # the bound LRPs, tasks and schedules
     read_only: tuple[str, ...] = ()  # the apps and workloads that have a read-only binding
+    failovers: tuple[PrimaryChange, ...] = ()  # the last 20, oldest first
 
     def form(self) -> dict[str, Any]:
         """Return the output of `db show -o json`: every field, with times in RFC 3339."""
@@ -176,6 +190,7 @@ def summary_of(
         operation_command=finishing_command(record),
         settings=dict(sorted(record.settings.items())),
         extensions=tuple(record.extensions),
+        failovers=tuple(map(_primary_change, record.failovers)),
     )
     if REPOSITORY_KEY in database.secret.keys:
         is_in_store = database.cell_id in store_elsewhere and not database.has_members
@@ -193,6 +208,12 @@ def summary_of(
         why = f"a restore cannot read the repository in a replicated volume. Run {fix}"
         return replace(summary, restorable=(), restore_obstacle=why)
     return summary
+
+
+def _primary_change(each: DatabaseFailover) -> PrimaryChange:
+    names = {value: name.lower() for name, value in DatabaseFailover.Cause.items()}
+    cause, reason = names.get(each.cause, "unknown"), cause_text(each.cause)
+    return PrimaryChange(each.at.ToDatetime(UTC), each.from_cell_id, each.to_cell_id, cause, reason)
 
 
 def with_bindings(summary: DatabaseSummary, bindings: Collection[Binding]) -> DatabaseSummary:
@@ -245,9 +266,13 @@ def _with_members(
         needed and f"the BBS would have no majority without {' or '.join(needed)}",
     )
     obstacle = next((each for each in obstacles if each), "")
+    state, known = summary.state, database.record.primary
+    if is_up and not primary:  # a primary that is ready can still be unable to report
+        is_ready = known.cell_id and not known.HasField("lost_at")
+        state = DatabaseState.UNKNOWN if is_ready else DatabaseState.FAILING
     return replace(
         summary,
-        state=DatabaseState.FAILING if is_up and not primary else summary.state,
+        state=state,
         cell_id=primary,
         members=tuple(members),
         primary_cell_id=primary,
@@ -259,6 +284,7 @@ def _with_members(
 
 def _with_report(summary: DatabaseSummary, report: DatabaseReport) -> DatabaseSummary:
     recovery, has_recovery = report.recovery, report.HasField("recovery")
+    is_known = has_recovery and not (recovery.archive_error or recovery.is_unchecked)
     periods = (
         RestorablePeriod(each.start.ToDatetime(UTC), each.end.ToDatetime(UTC))
         for each in recovery.windows
@@ -270,7 +296,7 @@ def _with_report(summary: DatabaseSummary, report: DatabaseReport) -> DatabaseSu
         disk_free_bytes=report.disk_free_bytes,
         disk_total_bytes=report.disk_total_bytes,
         repository=recovery.repository if has_recovery else None,
-        restorable=tuple(periods) if has_recovery and not recovery.archive_error else None,
+        restorable=tuple(periods) if is_known else None,
         archived_until=_time(recovery.windows[-1].end) if recovery.windows else None,
         base_backup_at=_time(recovery.last_backup_at),
         trial_at=_time(recovery.trial_at),

@@ -52,6 +52,7 @@ class ForwardTarget:
         self._chosen_guid = chosen.instance_guid
         return chosen
 
-    def _rank(self, row: ActualLrp) -> tuple[bool, bool, bool, int]:
+    def _rank(self, row: ActualLrp) -> tuple[bool, bool, int, bool, int]:
         is_leaving = row.presence != ActualLrp.ORDINARY or row.stopping
-        return is_leaving, not row.routable, row.instance_guid != self._chosen_guid, row.index
+        is_chosen = row.instance_guid == self._chosen_guid
+        return is_leaving, not row.routable, -row.ready_revision, not is_chosen, row.index

@@ -1473,6 +1473,7 @@ class ServiceInstance(_message.Message):
     UNPROVEN_FIELD_NUMBER: _builtins.int
     DEFINITION_REVISION_FIELD_NUMBER: _builtins.int
     LISTENING_FIELD_NUMBER: _builtins.int
+    READY_REVISION_FIELD_NUMBER: _builtins.int
     instance_guid: _builtins.str
     state: Global___ServiceInstance.State.ValueType
     process_guid: _builtins.str
@@ -1489,6 +1490,8 @@ class ServiceInstance(_message.Message):
     """Its status check is starting or fails. It receives traffic only if no other instance can"""
     definition_revision: _builtins.int
     """Sent only to routers and earlier cells"""
+    ready_revision: _builtins.int
+    """See ActualLrp. Of the serving instances with one, only the highest receives connections"""
     @_builtins.property
     def ports(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.MappedPort]: ...
     @_builtins.property
@@ -1509,10 +1512,11 @@ class ServiceInstance(_message.Message):
         unproven: _builtins.bool = ...,
         definition_revision: _builtins.int = ...,
         listening: _record_pb2.Listening | None = ...,
+        ready_revision: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["listening", b"listening"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "cell_id", b"cell_id", "container_address", b"container_address", "definition_revision", b"definition_revision", "index", b"index", "instance_guid", b"instance_guid", "listening", b"listening", "ports", b"ports", "process_guid", b"process_guid", "state", b"state", "stopping", b"stopping", "suspect", b"suspect", "unproven", b"unproven"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "cell_id", b"cell_id", "container_address", b"container_address", "definition_revision", b"definition_revision", "index", b"index", "instance_guid", b"instance_guid", "listening", b"listening", "ports", b"ports", "process_guid", b"process_guid", "ready_revision", b"ready_revision", "state", b"state", "stopping", b"stopping", "suspect", b"suspect", "unproven", b"unproven"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

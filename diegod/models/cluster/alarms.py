@@ -6,6 +6,8 @@ from diegod.v1.cluster_pb2 import Alarm
 REBOOT_KIND = "reboot"
 #: The `about` of this alert is "DOMAIN/NAME KIND".
 DATABASE_ALERT = "DiegodDatabaseAtRisk"
+#: The `about` of this alarm and its alert is "DOMAIN/NAME at TIME".
+FAILED_OVER_KIND, FAILED_OVER_ALERT = "database_failed_over", "DiegodDatabaseFailedOver"
 #: The `about` of this alarm and its alert is "DOMAIN/APP SUBJECT".
 DEPLOYMENT_KIND, DEPLOYMENT_ALERT = "deployment", "DiegodCommitNotDeployed"
 

@@ -215,7 +215,9 @@ class AssembledCell:
         self._replication = make_replication(
             settings, self.data, agent, volumes, records, self.dialer, clock, self.ids
         )
-        self._databases = DatabaseWatch(agent.directory_users, volumes, records, clock)
+        self._databases = DatabaseWatch(
+            agent.directory_users, volumes, records, clock, records.submit
+        )
         self._history = CellHistory(
             self.data,
             agent,

@@ -9,7 +9,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from diegod.config.schema import BackupSettings
-from diegod.models.cluster.alarms import DEPLOYMENT_KIND, REBOOT_KIND
+from diegod.models.cluster.alarms import DEPLOYMENT_KIND, FAILED_OVER_KIND, REBOOT_KIND
 from diegod.models.network.certificate_states import alarm_time
 from diegod.security.credentials import IdentitySource
 from diegod.security.expiry import ExpiryTracker
@@ -80,8 +80,16 @@ def of_member(
             ),
             Figure(
                 "database_alarms",
-                sum(bool(x.domain) and x.kind != DEPLOYMENT_KIND for x in member.own_alarms),
+                sum(
+                    bool(x.domain) and x.kind not in (DEPLOYMENT_KIND, FAILED_OVER_KIND)
+                    for x in member.own_alarms
+                ),
                 "alarms about the databases of `diegod db`",
+            ),
+            Figure(
+                "database_failovers",
+                sum(each.kind == FAILED_OVER_KIND for each in member.own_alarms),
+                "recent unplanned failovers of replicated databases, on the leader",
             ),
             Figure(
                 "deployment_alarms",

@@ -42,7 +42,8 @@ differ and one of them is quarantined. So each change to a rule applies only fro
         A prune removes an unused built image or file layer even if it was stored recently.
         A domain can be confined.
     7   A route can have `https_redirect_when_certified`. Each database has a record, and a user's
-        command is rejected if it would replace or break the database's server.
+        command is rejected if it would replace or break the database's server. The record has
+        the primary and the failovers, and a member's row the revision at which it became ready.
 
 A rule checks `view.cluster_format() >= FORMAT_3`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster

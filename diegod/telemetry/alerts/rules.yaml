@@ -144,6 +144,13 @@ groups:
           summary: A database has an alarm; run diegod status to see the fix
           runbook: diegod alerts show DiegodDatabaseAtRisk
 
+      - alert: DiegodDatabaseFailedOver
+        expr: max(diegod_database_failovers) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A replicated database has failed over; run diegod status to see the cause
+          runbook: diegod alerts show DiegodDatabaseFailedOver
+
       - alert: DiegodCommitNotDeployed
         expr: max(diegod_deployment_alarms) > 0
         for: 1m

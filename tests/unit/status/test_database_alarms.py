@@ -206,7 +206,7 @@ def test_the_json_form_is_stable():
         "trial_at trial_error restore_obstacle members primary_cell_id can_fail_over "
         "failover_obstacle bbs_needs_cell_ids tools_version key_survives image_checked_at "
         "operation operation_command settings extensions unrecorded_settings connections "
-        "connections_max transaction_id_age multixact_age sessions workloads read_only"
+        "connections_max transaction_id_age multixact_age sessions workloads read_only failovers"
     )
     assert form["restorable"] == [{"start": "2027-01-14T08:00:00Z", "end": "2027-01-15T07:59:40Z"}]
     assert list(form["alarms"][0]) == ["kind", "what", "fix", "command"]
@@ -256,6 +256,50 @@ def test_a_failover_is_ready_only_with_a_current_primary_all_cells_and_the_bbs()
     assert not summary_of(replicated(checked_at=ago(30))).can_fail_over
     of_standby = summary_of(replicated(replication=None))
     assert (of_standby.state, of_standby.can_fail_over) == ("failing", False)
+
+
+def test_a_ready_primary_without_a_report_is_unknown_and_not_failing():
+    database = replicated(replication=None)
+    database.record.primary.cell_id = "c2"
+    assert summary_of(database).state == "unknown"
+    database.record.primary.lost_at.seconds = NOW
+    assert summary_of(database).state == "failing"
+
+
+def test_a_new_primary_that_has_not_listed_its_repository_claims_nothing_about_it():
+    database = replicated(recovery={"is_unchecked": True})
+    database.volume.database.report.recovery.ClearField("windows")
+    assert shown(database)["restorable"] == "unknown"
+
+
+def test_db_show_has_the_newest_failover_first():
+    database = replicated()
+    database.record.failovers.add(at=ago(900), from_cell_id="c3", to_cell_id="c1", cause="PLANNED")
+    database.record.failovers.add(at=ago(0), from_cell_id="c1", to_cell_id="c2", cause="DISK_HANGS")
+    summary = summary_of(database)
+    assert [text for name, text in database_fields(summary, NOW) if name == "primary moved"] == [
+        "2027-01-15T08:00:00Z from c1 to c2: the primary's disk did not complete writes",
+        "2027-01-15T07:45:00Z from c3 to c1: the primary was stopped for planned work",
+    ]
+    assert json.loads(json.dumps(summary.form()))["failovers"][1]["cause"] == "disk_hangs"
+
+
+def test_waiting_commits_and_a_slow_standby_are_problems_while_the_report_is_current():
+    member = replace(SERVER, member=0, member_cells={2: "c3"})
+    replication = {"commit_wait_s": 20, "members": [{"index": 2, "is_slow": True}]}
+    commits, slow = status_of(member, replication=replication).alarms
+    assert (commits.kind, commits.is_warning, slow.is_warning) == ("database_commits", False, False)
+    assert "has excluded member 2 on c3" in slow.what
+    assert not status_of(member, replication={"commit_wait_s": 12}).alarms
+    assert not status_of(member, replication=replication, checked_at=ago(30)).alarms
+
+
+@pytest.mark.parametrize(("silent_s", "kinds"), [(5, []), (60, ["database_report"])])
+def test_a_member_has_time_to_report_after_a_stall_and_needs_no_restart(silent_s, kinds):
+    report = DatabaseReport(checked_at=ago(900))
+    alarms = database_status(replace(SERVER, member=1), report, 9000, NOW, 0, silent_s).alarms
+    assert [each.kind for each in alarms] == kinds
+    assert "restart" not in str(alarms)
 
 
 @pytest.mark.parametrize(("degraded_s", "kinds"), [(60, []), (200, ["database_failover"])])

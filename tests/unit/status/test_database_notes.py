@@ -5,7 +5,9 @@ import shlex
 import pytest
 
 from diegod.cli.terminal.moments import parse_moment
-from diegod.status.database_notes import database_notes
+from diegod.scheduler.core.alerts.alerting import MemberReport, find_problems
+from diegod.scheduler.core.snapshot import ClusterSnapshot
+from diegod.status.database_notes import database_notes, failover_alarms, primary_alarms
 from diegod.status.health import is_problem
 from diegod.v1.database_pb2 import Database
 
@@ -75,3 +77,26 @@ def test_old_tools_and_an_old_image_are_one_warning(fields, texts):
 def test_operations_come_before_old_software():
     found = notes(database(tools_version=1), database(name="new", operation={"kind": "CREATE"}))
     assert [each.about for each in found] == ["shop/new", "shop/db"]
+
+
+@pytest.mark.parametrize(("lost_s", "count"), [(25, 0), (40, 1)])
+def test_a_database_without_a_primary_is_a_problem_after_the_time_for_a_failover(lost_s, count):
+    record = database(primary={"cell_id": "c1", "lost_at": {"seconds": NOW - lost_s}})
+    assert [is_problem(each) for each in primary_alarms(record, NOW)] == [True] * count
+    assert not [*primary_alarms(database(primary={"cell_id": "c1"}), NOW)]
+
+
+def test_each_unplanned_failover_is_notified_with_its_time_machines_and_cause():
+    record = database()
+    for age_s, cause in (4000, "EXITED"), (90, "CELL_MISSING"), (60, "PLANNED"), (30, "SLOW_LINK"):
+        at = {"seconds": NOW - age_s}
+        record.failovers.add(at=at, from_cell_id="c1", to_cell_id="c2", cause=cause)
+    alarms = [*failover_alarms(record, NOW)]
+    assert not any(map(is_problem, alarms))
+    alerts = find_problems(ClusterSnapshot(), NOW, [MemberReport("m1", alarms)])
+    moved = "database shop/db failed over from c1 to c2 at 2027-01-15T"
+    assert [(key.name, text) for key, text in alerts.items()] == [
+        ("DiegodDatabaseFailedOver", f"{moved}07:58:30Z: the primary's cell was missing"),
+        ("DiegodDatabaseFailedOver", f"{moved}07:59:30Z: the primary's network was too slow"),
+    ]
+    assert [len([*failover_alarms(record, NOW + each)]) for each in (600, 3600)] == [1, 0]

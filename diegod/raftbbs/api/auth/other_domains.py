@@ -12,7 +12,12 @@ from typing import Any
 from google.protobuf.message import Message
 
 from diegod.config.cluster_keys import is_file_key
-from diegod.models.cluster.alarms import DATABASE_ALERT, DEPLOYMENT_ALERT, alarm_text
+from diegod.models.cluster.alarms import (
+    DATABASE_ALERT,
+    DEPLOYMENT_ALERT,
+    FAILED_OVER_ALERT,
+    alarm_text,
+)
 from diegod.models.definitions.image_owners import visible_names
 from diegod.models.definitions.image_reference import registry_image
 from diegod.models.settings.keys import BASE_IMAGE, DASHBOARD_HOST
@@ -183,7 +188,7 @@ def _hide_alarms(reply: cluster_pb2.GetBbsStatusReply, domains: Collection[str])
 
 
 def _is_visible_alert(alert: r.Alert, domains: Collection[str]) -> bool:
-    is_private = alert.name in (DATABASE_ALERT, DEPLOYMENT_ALERT)
+    is_private = alert.name in (DATABASE_ALERT, DEPLOYMENT_ALERT, FAILED_OVER_ALERT)
     return not is_private or alert.about.rpartition("/")[0] in domains
 
 

@@ -1,6 +1,6 @@
 """DatabaseService: lists the records of databases, and stores their operations."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 from diegod.database_tools.layout import MEMBERS
 from diegod.internal.v1.command_pb2 import Command, UpdateDatabase
@@ -10,11 +10,14 @@ from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
 from diegod.raftbbs.core.formats import FORMAT_7
+from diegod.raftbbs.core.resources.scoped_names import lrp_in
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.specs.databases.restores import requested_restore, restore_guid
+from diegod.status.database_notes import failover_alarms, primary_alarms
 from diegod.v1 import database_pb2 as api
+from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.definition_pb2 import TaskDefinition
 
 _SERVICE = "diegod.v1.DatabaseService"
@@ -23,11 +26,20 @@ _MOMENT_S_MAX = 253_402_300_799
 
 
 class DatabaseService:
-    def __init__(self, handle: MemberHandle) -> None:
-        self._handle = handle
+    def __init__(self, handle: MemberHandle, wall: Callable[[], float]) -> None:
+        self._handle, self._wall = handle, wall
+        handle.member.alarm_sources.append(self._alarms)
 
     def handlers(self) -> Handlers:
         return {f"{_SERVICE}/List": self.list, f"{_SERVICE}/Update": self.update}
+
+    def _alarms(self) -> Sequence[Alarm]:
+        if not self._handle.member.leadership.leads:
+            return ()
+        with self._handle.state() as state:
+            now, found = self._wall(), [*state.scan(api.Database)]
+            alarms = [alarm for each in found for alarm in missing_primary(state, each, now)]
+        return alarms + [alarm for each in found for alarm in failover_alarms(each, now)]
 
     async def list(
         self, request: api.ListDatabasesRequest, caller: Principal
@@ -69,6 +81,12 @@ def all_databases(state: StateView) -> Iterator[api.Database]:
             if task.domain == each.domain:
                 operation.MergeFrom(requested_restore(task))
         yield each
+
+
+def missing_primary(state: StateView, record: api.Database, now: float) -> Iterator[Alarm]:
+    for alarm in primary_alarms(record, now):
+        if (lrp := lrp_in(state, record.domain, record.name)) and not lrp.stopped:
+            yield alarm
 
 
 def _problems(request: api.UpdateDatabaseRequest) -> Iterator[Problem]:

@@ -8,8 +8,11 @@ from diegod.internal.v1.database_status_pb2 import ListDatabaseStatusesRequest
 from diegod.models.databases.names import PREFIX
 from diegod.models.errors import DomainError
 from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.api.resources.databases import missing_primary
+from diegod.raftbbs.core.databases.lookup import database_key
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.methods.internal import DatabaseStatusApi
+from diegod.v1.database_pb2 import Database
 from diegod.v1.record_pb2 import Cell
 from diegod.v1.volume_pb2 import DatabaseStatus, VolumeStatus
 
@@ -17,7 +20,7 @@ _TIMEOUT_S = 1.0  # shorter than a client waits for one member
 
 
 async def add_databases(
-    handle: MemberHandle, dialer: Dialer, statuses: Collection[VolumeStatus]
+    handle: MemberHandle, dialer: Dialer, statuses: Collection[VolumeStatus], now: float
 ) -> None:
     """Fill in `database`. A cell that does not respond or runs an earlier release adds nothing."""
     by_cell: dict[str, list[VolumeStatus]] = {}
@@ -27,6 +30,9 @@ async def add_databases(
                 by_cell.setdefault(cell_id, []).append(each)
     with handle.state() as state:
         cells = [state.cell(each) for each in by_cell]
+        for volume, status in ((x.volume, x.database) for x in statuses if x.volume.replicated_by):
+            if record := state.get(Database, database_key(volume.domain, volume.replicated_by)):
+                status.alarms.extend(missing_primary(state, record, now))
 
     async def query(cell: Cell) -> None:
         with suppress(DomainError):

@@ -111,7 +111,7 @@ class VolumeService:
                 add_lag(self._handle, self._dialer, found if request.with_lag else ()),
             )
         if self._dialer is not None and request.with_databases:
-            await add_databases(self._handle, self._dialer, found)
+            await add_databases(self._handle, self._dialer, found, self._wall())
         return api.ListVolumesReply(volumes=found, revision=revision)
 
     async def remove(

@@ -179,7 +179,7 @@ def _leaves_rotation(encoded: bytes | None, new: ServiceInstance) -> bool:
         return False
     old = WatchServicesReply.FromString(encoded).instances[0]
     stops_serving = old.state == ServiceInstance.SERVING != new.state
-    flags = ("suspect", "stopping", "unproven")
+    flags = ("suspect", "stopping", "unproven", "ready_revision")  # a new primary displaces the old
     return stops_serving or any(getattr(new, each) > getattr(old, each) for each in flags)
 
 

@@ -68,7 +68,7 @@ def network_instance(row: ActualLrp) -> ServiceInstance | None:
     if row.state == ActualLrp.CLAIMED:
         instance.state = ServiceInstance.STARTING
     instance.cell_id = row.cell_id
-    instance.stopping = row.stopping
+    instance.stopping, instance.ready_revision = row.stopping, row.ready_revision
     return instance
 
 

@@ -1,17 +1,22 @@
 """EventService/Story: returns the retained history of one row."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
+from diegod.models.databases.failovers import cause_text
 from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.network.workload_names import name_of
+from diegod.models.timestamps import nanoseconds
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
+from diegod.raftbbs.core.databases.lookup import database_key
 from diegod.raftbbs.core.decision import Row
 from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.store.stories import began_at
 from diegod.raftbbs.store.transitions import transition_of
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
+from diegod.v1.database_pb2 import Database
 from diegod.v1.event_pb2 import StoryReply, StoryRequest
-from diegod.v1.record_pb2 import ActualLrp, Cell, Change, DesiredLrp, Task, TaskSchedule
+from diegod.v1.record_pb2 import ActualLrp, Cell, Change, DesiredLrp, Task, TaskSchedule, Transition
 
 
 class StoryService:
@@ -31,7 +36,25 @@ class StoryService:
                 lines = [transition_of(each, Change.CREATED, began_at(each)) for each in rows]
             if not lines:
                 raise DomainError(Reason.RESOURCE_NOT_FOUND, f"{_display_name(row)} not found")
+            if isinstance(row, DesiredLrp):
+                lines = sorted([*lines, *_failovers(state, row)], key=lambda x: nanoseconds(x.at))
             return StoryReply(transitions=lines, revision=state.counters().revision)
+
+
+def _failovers(state: StateView, row: DesiredLrp) -> Iterator[Transition]:
+    """Yield the changes of a database's primary, which are stored in its own record."""
+    lrp = state.desired_lrp(row.process_guid)
+    record = state.get(Database, database_key(lrp.domain, name_of(lrp))) if lrp else None
+    for each in record.failovers if record else ():
+        yield Transition(
+            at=each.at,
+            verb=Change.CHANGED,
+            state="FAILOVER",
+            cell_id=each.to_cell_id,
+            by=f"cell/{each.to_cell_id}",
+            cause=f"the primary moved from {each.from_cell_id} to {each.to_cell_id}",
+            detail=cause_text(each.cause),
+        )
 
 
 def _named(request: StoryRequest) -> Row:

@@ -7,6 +7,8 @@ transaction as its parts.
 from diegod.internal.v1.command_pb2 import StoredSecret
 from diegod.models.databases import names
 from diegod.models.databases.admission import removal_problem, server_problem
+from diegod.models.databases.failovers import follow_primary
+from diegod.models.databases.members import is_database_member
 from diegod.models.databases.records import (
     StoredParts,
     data_format_of,
@@ -36,18 +38,22 @@ from diegod.raftbbs.core.record_kind import USER
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import TaskDefinition
-from diegod.v1.record_pb2 import Change, DesiredLrp, TaskSchedule, Volume
+from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, TaskSchedule, Volume
 
 
 def with_databases(view: View, decision: Decision, context: CommandContext) -> Decision:
     match decision:
         case Changed() | RecordsKept():
             return _with_followed(view, decision, context)
-        case RecordRemoved(record=StoredSecret() as secret) if key := _owner(secret):
+        case RecordRemoved(record=StoredSecret() as secret) if key := _owner(secret, view):
             record = view.get(Database, lookup.database_key(*key))
             return decision._replace(dependents=(record,)) if record else decision
         case FormatRaised(cluster_format=raised) if raised == FORMAT_7:
-            return decision._replace(records=(*lookup.stored_databases(view),))
+            records = (*lookup.stored_databases(view),)
+            for each in records:
+                parts = lookup.parts_of(view, each)
+                _follow_members(view, each, parts, parts, [], context)
+            return decision._replace(records=records)
     return decision
 
 
@@ -56,13 +62,15 @@ def _with_followed(
 ) -> Decision:
     rows = decision.changes if isinstance(decision, Changed) else ()
     written = (*(each.row for each in rows), *decision.records)
-    keys = dict.fromkeys(filter(None, map(_owner, written)))
+    keys = dict.fromkeys(filter(None, (_owner(each, view) for each in written)))
     if not keys or view.cluster_format() < FORMAT_7:
         return decision
     records = []
     for key in keys:
-        changes = [each for each in rows if _owner(each.row) == key]
-        secrets = (x for x in decision.records if isinstance(x, StoredSecret) and _owner(x) == key)
+        changes = [each for each in rows if _owner(each.row, view) == key]
+        secrets = (
+            x for x in decision.records if isinstance(x, StoredSecret) and _owner(x, view) == key
+        )
         secret = next((each.versions[-1].secret for each in secrets), None)
         if (record := lookup.stored_database(view, *key)) is None:
             if secret and data_format_of(secret):
@@ -71,18 +79,46 @@ def _with_followed(
         before = lookup.parts_of(view, record)
         after = before._replace(secret=secret or before.secret)
         for change in changes:
+            if isinstance(change.row, ActualLrp):
+                continue
             if context.role == USER and (other := _objection(view, record, before, change)):
                 return other
             after = _changed(view, after, change)
         new = followed(record, before, after, stamp(context.at_ns), context.by)
+        _follow_members(view, new, before, after, changes, context)
         if new != view.get(Database, lookup.database_key(*key)):
             records.append(new)
     return decision._replace(records=(*records, *decision.records))
 
 
-def _owner(part: Row | Record) -> tuple[str, str] | None:
+def _follow_members(
+    view: View,
+    record: Database,
+    before: StoredParts,
+    after: StoredParts,
+    changes: list[RowChange],
+    context: CommandContext,
+) -> None:
+    if after.server is None or not after.has_members:
+        record.ClearField("primary")
+        return
+    rows = {each.instance_guid: each for each in view.instances(after.server.process_guid)}
+    for change in changes:
+        if isinstance(row := change.row, ActualLrp):
+            rows[row.instance_guid] = row
+            if change.verb == Change.REMOVED:
+                del rows[row.instance_guid]
+    if before.server and before.server.stopped:  # the time without a primary starts again
+        record.primary.ClearField("lost_at")
+    follow_primary(record, rows.values(), stamp(context.at_ns))
+
+
+def _owner(part: Row | Record, view: View) -> tuple[str, str] | None:
     """Return the domain and the name of the database that would have this part."""
     match part:
+        case ActualLrp() if is_database_member(part):
+            lrp = view.desired_lrp(part.process_guid)
+            return _owner(lrp, view) if lrp else None
         case DesiredLrp():
             domain, name = part.domain, name_of(part)
             return (domain, name) if names.is_valid_name(name) else None

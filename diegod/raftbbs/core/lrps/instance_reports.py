@@ -6,6 +6,7 @@ crash if the LRP's policy is FINISH (`models.lifecycle.instance_health`).
 """
 
 from diegod.internal.v1 import command_pb2 as c
+from diegod.models.databases.members import is_database_member
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.retirement import is_wanted
 from diegod.models.timestamps import NS_PER_S, nanoseconds, set_stamp
@@ -20,7 +21,7 @@ from diegod.raftbbs.core.decision import (
     changed,
     removed,
 )
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, supports_health
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_7, supports_health
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.lrps.instance_rows import (
     held_by_caller,
@@ -102,6 +103,9 @@ def start(view: View, command: c.StartInstance, context: CommandContext) -> Deci
         row.state = ActualLrp.RUNNING
         set_stamp(row.since, context.at_ns)
     row.net_info.CopyFrom(command.net_info)
+    is_new_primary = command.routable and not row.routable and is_database_member(row)
+    if is_new_primary and view.cluster_format() >= FORMAT_7:
+        row.ready_revision = context.revision
     row.routable = command.routable
     row.unhealthy_reason = shortened(command.unhealthy_reason)
     row.unready_reason = shortened(command.unready_reason)

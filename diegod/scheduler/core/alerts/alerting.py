@@ -13,6 +13,8 @@ from diegod.models.cluster.alarms import (
     DATABASE_ALERT,
     DEPLOYMENT_ALERT,
     DEPLOYMENT_KIND,
+    FAILED_OVER_ALERT,
+    FAILED_OVER_KIND,
     REBOOT_KIND,
     alarm_text,
 )
@@ -143,6 +145,8 @@ def _short_text(alarm: Alarm) -> str:
 def _key_of(alarm: Alarm, member_id: str) -> AlertKey:
     if alarm.kind == DEPLOYMENT_KIND:
         return AlertKey(DEPLOYMENT_ALERT, alarm.about)
+    if alarm.kind == FAILED_OVER_KIND:
+        return AlertKey(FAILED_OVER_ALERT, alarm.about)
     if alarm.domain:
         return AlertKey(DATABASE_ALERT, f"{alarm.about} {alarm.kind}")
     if alarm.is_host_fault and alarm.kind == "disk":

@@ -130,6 +130,30 @@ def test_only_flows_that_can_move_are_forgotten_when_an_instance_leaves():
     assert plan.flow_classifier(["cell-2"])(flow("tcp", "10.48.3.5")) is FlowAction.KEEP
 
 
+def test_only_the_newest_primary_has_connections_although_the_former_is_still_ready():
+    view = ClusterView()
+    standby = instance(3, 5, index=1, state=DRAINING)
+    view.receive(service(), instance(2, 5, ready_revision=7), standby).has_lost_targets = False
+    plan = view.receive(instance(3, 5, index=1, ready_revision=9))
+    assert plan.has_lost_targets
+    judge = plan.flow_classifier(())
+    for is_new in (True, False):
+        assert judge(flow("tcp", "10.48.2.5", is_unanswered=is_new)) is FlowAction.FORGET
+        assert judge(flow("tcp", "10.48.3.5", is_unanswered=is_new)) is FlowAction.KEEP
+    assert judge(flow("tcp", "10.48.2.5", INSTANCE_0)) is FlowAction.KEEP  # between members
+
+
+def test_a_primary_that_hands_over_retains_its_connections_until_it_has_a_successor():
+    view = ClusterView()
+    view.receive(service(), instance(2, 5, ready_revision=7))
+    plan = view.receive(instance(2, 5, ready_revision=7, state=DRAINING))
+    assert plan.flow_classifier(())(flow("tcp", "10.48.2.5")) is FlowAction.KEEP
+    plan.has_lost_targets = False
+    plan = view.receive(instance(3, 5, index=1, ready_revision=9))
+    assert plan.has_lost_targets
+    assert plan.flow_classifier(())(flow("tcp", "10.48.2.5")) is FlowAction.FORGET
+
+
 @pytest.mark.parametrize(
     ("destination", "target", "target_port", "action"),
     [

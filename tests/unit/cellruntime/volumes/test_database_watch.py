@@ -27,7 +27,8 @@ class Cell:
         self.now, self.containers = 1000.0, {}
         self.users = DirectoryUsers(self, None, None, None)
         clock = SimpleNamespace(monotonic=lambda: self.now, wall=lambda: self.now)
-        self.watch = DatabaseWatch(self.users, None, SimpleNamespace(list=list_volumes), clock)
+        records = SimpleNamespace(list=list_volumes)
+        self.watch = DatabaseWatch(self.users, None, records, clock, submit=None)
 
     def start(self, handle, memory_mb=256):
         definition = server_definition("shop", "db", POSTGRES, "docker://image", memory_mb)

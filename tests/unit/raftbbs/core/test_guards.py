@@ -399,6 +399,7 @@ def test_each_command_has_a_valid_example() -> None:
         *OF_APPS,
         "save_git_connection",  # api/git/test_service.py
         "update_database",  # databases/test_records.py
+        "report_withdrawal",  # databases/test_failovers.py
         *("extend_array", "reconcile_array"),  # tasks/test_arrays.py
     )
     assert sorted([*GOOD, *others, *OF_REFILLS, *OF_REPLICATION]) == sorted(core.RULES)

@@ -61,6 +61,9 @@ CASES = {
     "DiegodDatabaseAtRisk": Case(
         {"diegod_database_alarms": "1x9"}, {"diegod_database_alarms": "0x9"}, 2
     ),
+    "DiegodDatabaseFailedOver": Case(
+        {"diegod_database_failovers": "1x9"}, {"diegod_database_failovers": "0x9"}, 2
+    ),
     "DiegodCommitNotDeployed": Case(
         {"diegod_deployment_alarms": "1x9"}, {"diegod_deployment_alarms": "0x9"}, 2
     ),
