@@ -20,6 +20,7 @@ from diegod.database_tools.archive import (
     ArchiveContents,
     segment_of,
 )
+from diegod.database_tools.configuration import switch_interval_s
 from diegod.database_tools.disk_space import require_space, run_guarded
 from diegod.database_tools.layout import VOLUME
 from diegod.database_tools.remote_backup import back_up_remotely
@@ -42,7 +43,8 @@ def measure() -> dict[str, Any]:
     report = _stored(STATE_FILE) | _stored(TRIAL_FILE)
     report.pop("damaged", None)
     error = wal_queue.push_error() or report.get("archive_error") or wal_queue.lag_error()
-    return report | {"archive_error": error}
+    own = {"repository": pgbackrest.own_address(), "is_unchecked": "windows" not in report}
+    return report | own | {"archive_error": error}
 
 
 def damaged_backups(volume: str = VOLUME) -> set[str]:
@@ -69,6 +71,7 @@ class RepositoryJobs:
         self._scans, self._scanned_at = 0, -math.inf
         self._new_marks: dict[int, float] = {}
         self._snapshot, self._segment = "", 0
+        self._switch_at = -math.inf
         # Without a backup on the current timeline, there is a gap.
         current = wal_queue.last_segment(complete=False)
         self._archived = current - current % TIMELINE_SEGMENTS
@@ -115,7 +118,10 @@ class RepositoryJobs:
         """Queue the new commits. `archive_timeout` would also fill the queue during an outage."""
         moment, snapshot = system.now(), query("select pg_current_snapshot()")
         if snapshot != self._snapshot:
-            complete = not (wal_queue.push_error() and wal_queue.waiting_segments())
+            is_failing = wal_queue.push_error() and wal_queue.waiting_segments()
+            complete = not is_failing and system.monotonic() >= self._switch_at
+            if complete:  # the passes are `_EVERY_S` apart, and no switch may be late
+                self._switch_at = system.monotonic() + switch_interval_s() - _EVERY_S + 1
             self._segment = wal_queue.last_segment(complete=complete)
             self._snapshot = snapshot if complete else ""
         self._new_marks[self._segment] = moment

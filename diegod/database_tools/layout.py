@@ -87,6 +87,11 @@ def member_host(database: str, index: int) -> str:
     return f"{index}.{database}.internal"
 
 
+def check_pipe(file: str) -> str:
+    """Return the FIFO that wakes the check of a marker file. It is not on a disk."""
+    return f"/dev/shm/diegod-{file.rpartition('/')[2]}"  # noqa: S108
+
+
 def max_memory_mb(limit_mb: int) -> int:
     """Return the size at which Valkey rejects writes.
 

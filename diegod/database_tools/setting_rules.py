@@ -1,7 +1,12 @@
 """Decides which settings an operator can give a server. Pure."""
 
+import re
 from fnmatch import fnmatchcase
 
+#: diegod switches the WAL itself, so this setting of PostgreSQL never reaches the server.
+ARCHIVE_INTERVAL = "archive_timeout"
+ARCHIVE_INTERVAL_S_MIN, _ARCHIVE_INTERVAL_S_MAX = 30, 3600
+_UNITS_S = {"": 1, "s": 1, "min": 60, "h": 3600}
 #: Patterns of names, by the reason for their rejection.
 _POSTGRES_REJECTED = {
     "it could lose or damage committed data": """
@@ -38,10 +43,19 @@ _VALKEY_ACCEPTED = """
 
 def postgres_objection(name: str, value: str) -> str:
     """Return why PostgreSQL cannot have this setting, or ""."""
+    if name == ARCHIVE_INTERVAL:
+        return "" if archive_interval_s(value) else "use a time from 30s to 1h, such as 5min"
     name = name.replace("-", "_")  # as PostgreSQL does for its arguments
     if name == "wal_level" and value.lower() not in ("replica", "logical"):
         return "the archive needs replica or logical"
     return next((why for why, names in _POSTGRES_REJECTED.items() if _matches(name, names)), "")
+
+
+def archive_interval_s(value: str) -> int | None:
+    """Return the seconds of a valid `ARCHIVE_INTERVAL`."""
+    found = re.fullmatch(r"([0-9]{1,4}) ?(s|min|h|)", value.strip())
+    seconds = int(found[1]) * _UNITS_S[found[2]] if found else 0
+    return seconds if ARCHIVE_INTERVAL_S_MIN <= seconds <= _ARCHIVE_INTERVAL_S_MAX else None
 
 
 def valkey_objection(name: str, value: str) -> str:

@@ -1,7 +1,13 @@
 """Runs SQL as the superuser of the container's PostgreSQL server."""
 
-from diegod.database_tools.system import run
+from typing import TYPE_CHECKING
 
+from diegod.database_tools.system import run, start_piped
+
+if TYPE_CHECKING:
+    from subprocess import Popen
+
+_PSQL = ("psql", "-XqAt", "-vON_ERROR_STOP=1", "-Upostgres")
 #: An operator can set these, and the owner for its databases.
 #: No log or view may show a password.
 _SESSION = (
@@ -17,8 +23,13 @@ _SESSION = (
 
 def query(script: str, database: str = "postgres", timeout_s: float | None = 60) -> str:
     """Return the rows, with | between their columns. Raises DatabaseToolError."""
-    psql = ("env", f"PGDATABASE={database}", "psql", "-XqAt", "-vON_ERROR_STOP=1", "-Upostgres")
+    psql = ("env", f"PGDATABASE={database}", *_PSQL)
     return run(*psql, given=_SESSION + script, timeout_s=timeout_s).strip()
+
+
+def start_session(script: str) -> "Popen[bytes]":
+    """Start a psql that runs a script, and then reads further statements."""
+    return start_piped(*_PSQL, "-dpostgres", f"-c{_SESSION}{script}", "-f-")
 
 
 def identifier(name: str) -> str:

@@ -47,7 +47,7 @@ def command(joined: Iterable[int] = ()) -> list[str]:
         "peer-client-cert-auth": "true",
         # A member's name resolves to a virtual IP, which is not the source of its connections.
         "experimental-peer-skip-client-san-verification": "true",
-        "heartbeat-interval": "200",
+        "heartbeat-interval": "300",
         "election-timeout": "1500",
         "auto-compaction-mode": "revision",
         "auto-compaction-retention": "1000",
@@ -61,6 +61,10 @@ def command(joined: Iterable[int] = ()) -> list[str]:
 def _call(path: str, member: int | None = None, **body: object) -> Any:
     index = peers.own_index() if member is None else member
     return peers.request(index, PORT, "POST", f"/v3/{path}", body)
+
+
+def _status() -> Any:
+    return peers.request(peers.own_index(), PORT, "POST", "/v3/maintenance/status", {}, reuse=True)
 
 
 def _call_other(path: str, **body: object) -> Any:
@@ -108,7 +112,7 @@ def join() -> list[int]:
 
 def require_vote() -> None:
     """Promote a learner. Raises DatabaseToolError unless this member votes and has a leader."""
-    status = _call("maintenance/status")
+    status = _status()
     if status.get("errors") or not status.get("leader"):
         raise DatabaseToolError(f"etcd: {'; '.join(status.get('errors', ['no leader']))}")
     if status.get("isLearner"):
@@ -117,7 +121,7 @@ def require_vote() -> None:
 
 def hand_over(targets: Iterable[int]) -> None:
     """If this member leads etcd, transfer that role to one of these."""
-    status, names = _call("maintenance/status"), [member_name(each) for each in targets]
+    status, names = _status(), [member_name(each) for each in targets]
     if names and status.get("leader") == status["header"]["member_id"]:
         for each in _call("cluster/member/list")["members"]:
             if each.get("name") == names[0]:

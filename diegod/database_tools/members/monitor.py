@@ -17,28 +17,30 @@ from diegod.database_tools import (
     takeover,
 )
 from diegod.database_tools.archive import SEGMENT_BYTES, TIMELINE_SEGMENTS, segment_of
-from diegod.database_tools.members import etcd, patroni, peers, rules
+from diegod.database_tools.members import etcd, guard, patroni, peers, rules
+from diegod.database_tools.members.markers import set_marker
 from diegod.database_tools.members.primary import PrimaryDuties
 from diegod.database_tools.members.rules import MemberState
 from diegod.database_tools.serve import measure
-from diegod.database_tools.sql import query
 from diegod.database_tools.system import DatabaseToolError
 
-_STANDBYS = """
-    select application_name, sync_state, greatest(0, pg_current_wal_flush_lsn() - replay_lsn)
-        from pg_stat_replication where state = 'streaming' and replay_lsn is not null
-"""
 _TRIAL_KEY, _TAKEOVER_KEY = "/diegod/trial", "/diegod/taken-over"
 _MEASURE_EVERY_S = 30
 _STALLED_S = 20
+#: An unchanged report is written this often, which is well before its cell considers it stale.
+_PRIMARY_REPORT_S, _STANDBY_REPORT_S = 8, 30
+#: A standby on a lost machine is excluded too, but disconnects within this time.
+_SLOW_REPORTED_AFTER_S = 10
 
 
 class MemberMonitor:
-    def __init__(self, duties: PrimaryDuties) -> None:
+    def __init__(self, duties: PrimaryDuties, primary_guard: guard.PrimaryGuard) -> None:
         self.have_all_caught_up = False
         self.can_fail_over = False  # only for the primary
         self.needs_copy = False
-        self._duties = duties
+        self._duties, self._guard = duties, primary_guard
+        self._withdrawal: str | None = None  # of the previous primary. None: not read yet
+        self._published: tuple[str | None, dict[str, Any], float] = None, {}, 0
         self._problem = "it is starting"
         self._measured: dict[str, Any] = {}
         self._replication: dict[str, Any] | None = None
@@ -85,23 +87,28 @@ class MemberMonitor:
         """Raises DatabaseToolError unless this member is current."""
         if not Path(layout.PGDATA).exists():
             raise DatabaseToolError("it has no copy of the database yet")
-        members = {each["name"]: each for each in patroni.call("/cluster")["members"]}
+        cluster = patroni.call("/cluster")
+        members = {each["name"]: each for each in cluster["members"]}
+        config = patroni.configuration() | {"pause": cluster.get("pause")}
         self.have_all_caught_up = sum(map(rules.has_caught_up, members.values())) == layout.MEMBERS
         candidates = [name for name, each in members.items() if each["role"] == "sync_standby"]
         if members.keys() - {rules.member_name(peers.own_index())}:
             _end_single_server()
         if is_primary := self._duties.are_active:
-            self._check_primary(members, candidates)
+            self._check_primary(members, candidates, config)
         else:
-            self.can_fail_over, self._replication = False, None
+            self.can_fail_over, self._replication, self._withdrawal = False, None, None
             self._check_standby(members)
         if not etcd.has_data():
             raise DatabaseToolError("it joins etcd when all members have caught up")
         etcd.require_vote()
-        if is_primary or candidates or not patroni.call("/config").get("synchronous_mode"):
+        is_ready = is_primary or candidates or not config.get("synchronous_mode")
+        if is_ready and not Path(layout.READY_FILE).exists():
             Path(layout.READY_FILE).touch()
 
-    def _check_primary(self, members: dict[str, Any], candidates: list[str]) -> None:
+    def _check_primary(
+        self, members: dict[str, Any], candidates: list[str], config: dict[str, Any]
+    ) -> None:
         """Check the primary's replication state.
 
         Only existing members are queried, because the names of others can take long to resolve.
@@ -112,11 +119,14 @@ class MemberMonitor:
             else MemberState.UNREACHABLE
             for each in peers.other_indexes()
         }
-        rows = (each.split("|") for each in query(_STANDBYS, timeout_s=5).splitlines())
-        streaming = {x: rules.StreamingStandby(mode == "sync", int(lag)) for x, mode, lag in rows}
-        config = patroni.call("/config")
-        report = rules.replication_report(peers.own_index(), others, streaming, candidates, config)
+        commits, now = self._guard.commits, system.monotonic()
+        slow = commits.excluded if now > commits.excluded_at + _SLOW_REPORTED_AFTER_S else ""
+        report = rules.replication_report(
+            peers.own_index(), others, commits.standbys(now), candidates, config, slow
+        )
         self._replication, self.can_fail_over = report, not report["failover_obstacle"]
+        if self._withdrawal is None:
+            self._withdrawal = guard.take_announcement()
         if {*others.values()} == {MemberState.CURRENT}:
             if config.get(patroni.CONVERTING):
                 patroni.call("/config", {"synchronous_mode_strict": True, patroni.CONVERTING: None})
@@ -144,23 +154,36 @@ class MemberMonitor:
             raise DatabaseToolError("its disk is full")
 
     def _publish(self) -> None:
-        if self._problem:
-            Path(layout.CURRENT_FILE).unlink(missing_ok=True)
-        else:
-            Path(layout.CURRENT_FILE).touch()
-        Path(layout.PROBLEM_FILE).write_text(self._problem, "utf-8")
-        report: dict[str, Any] = {}
-        if self._duties.are_active and (measured := self._measured):
-            replication = self._replication or {
-                "members": [{"index": peers.own_index(), "role": "PRIMARY"}],
-                "failover_obstacle": f"the primary cannot check the others: {self._problem}",
-            }
-            report = measured | {"recovery": archiving.measure(), "replication": replication}
-        report |= memory_kills.measure() | {"checked_at": system.timestamp(system.now())}
-        # It is not synced, because that would delay commits.
-        new = Path(layout.VOLUME, f"{layout.REPORT_NAME}.new")
-        new.write_text(json.dumps(report), "utf-8")
-        new.replace(new.with_suffix(""))
+        """Write what has changed. Each write costs the file system a commit of its journal."""
+        problem, last, due_at = self._published
+        if problem != self._problem:
+            with suppress(OSError):
+                Path(layout.PROBLEM_FILE).write_text(self._problem, "utf-8")
+            set_marker(layout.CURRENT_FILE, exists=not self._problem)
+        report, now = self._report(), system.monotonic()
+        if report != last or now >= due_at:
+            # It is not synced, because that would delay commits.
+            new = Path(layout.VOLUME, f"{layout.REPORT_NAME}.new")
+            new.write_text(
+                json.dumps(report | {"checked_at": system.timestamp(system.now())}), "utf-8"
+            )
+            new.replace(new.with_suffix(""))
+            due_at = now + (_PRIMARY_REPORT_S if self._duties.are_active else _STANDBY_REPORT_S)
+        self._published = self._problem, report, due_at
+
+    def _report(self) -> dict[str, Any]:
+        if not (self._duties.are_active and (measured := self._measured)):
+            return {**memory_kills.measure()}
+        replication = self._replication or {
+            "members": [{"index": peers.own_index(), "role": "PRIMARY"}],
+            "failover_obstacle": f"the primary cannot check the others: {self._problem}",
+        }
+        replication = replication | {
+            "commit_wait_s": int(self._guard.commits.commit_wait_s()),
+            "withdrawal": self._withdrawal or None,
+        }
+        own = {"recovery": archiving.measure(), "replication": replication}
+        return measured | own | memory_kills.measure()
 
 
 def is_disk_full() -> bool:

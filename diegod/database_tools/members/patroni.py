@@ -2,6 +2,7 @@
 
 import json
 import shutil
+from collections.abc import Collection
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -17,7 +18,7 @@ from diegod.database_tools.layout import (
     VOLUME,
 )
 from diegod.database_tools.members import etcd, peers, shared_settings
-from diegod.database_tools.members.rules import member_name
+from diegod.database_tools.members.rules import has_candidate, member_name
 from diegod.database_tools.postgres_settings import (
     ACCESS_FILES,
     APP_ACCESS,
@@ -31,6 +32,8 @@ COMMAND = ("patroni", PATRONI_CONFIG)
 ROLE = "diegod_replication"
 #: In Patroni's configuration: commits do not wait for the first copy of a converted database.
 CONVERTING = "diegod_converting"
+#: In Patroni's configuration: the slow standby for which only one is synchronous.
+_EXCLUDED = "diegod_excluded"
 _PORT = 8008
 _ACCESS = f"""\
 local replication {ROLE} scram-sha-256
@@ -45,6 +48,27 @@ _COPYING = "python3 -SP -m diegod.database_tools.members.copying"
 
 def call(path: str, change: object = None) -> Any:
     return peers.request(peers.own_index(), _PORT, "PATCH" if change else "GET", path, change)
+
+
+def configuration() -> dict[str, Any]:
+    """Return Patroni's copy of the shared configuration, which it updates in each cycle."""
+    found: dict[str, Any] = json.loads(Path(PGDATA, "patroni.dynamic.json").read_bytes())
+    return found
+
+
+def exclude(standby: str) -> None:
+    """Make Patroni choose one synchronous standby, or both again if `standby` is "".
+
+    Of two synchronous standbys, Patroni retains the one with more WAL.
+    """
+    if configuration().get(_EXCLUDED, "") != standby:
+        call("/config", {"synchronous_node_count": 1 if standby else 2, _EXCLUDED: standby or None})
+
+
+def can_promote(standbys: Collection[int]) -> bool:
+    """Whether each of these members sees a synchronous standby. Raises DatabaseToolError."""
+    clusters = (peers.request(each, _PORT, "GET", "/cluster") for each in standbys)
+    return all(map(has_candidate, clusters))
 
 
 def password() -> str:

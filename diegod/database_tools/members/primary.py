@@ -15,6 +15,7 @@ from diegod.database_tools.extensions import create_extensions
 from diegod.database_tools.guests import held_guests
 from diegod.database_tools.layout import OWNER_ROLE, PGDATA, PRIMARY_FILE, READERS_ROLE
 from diegod.database_tools.members import patroni
+from diegod.database_tools.members.markers import set_marker
 from diegod.database_tools.roles import stored_passwords
 from diegod.database_tools.sql import query
 
@@ -67,7 +68,7 @@ class PrimaryDuties:
             system.log(f"cannot create the extensions: {error}")
         patroni.write_access(admits_apps=True)
         query("select pg_reload_conf()")
-        Path(PRIMARY_FILE).touch()
+        set_marker(PRIMARY_FILE, exists=True)
         Path(archiving.STATE_FILE).unlink(missing_ok=True)
         self._start_jobs()
         system.log("this member is the primary")
@@ -90,7 +91,7 @@ class PrimaryDuties:
         """
         if self._jobs is None:
             return
-        Path(PRIMARY_FILE).unlink()
+        set_marker(PRIMARY_FILE, exists=False)
         self._stop_jobs()
         self._jobs = None
         system.log("this member is no longer the primary")

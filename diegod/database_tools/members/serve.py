@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 from diegod.database_tools import layout, pgbackrest, postgres, system, wal_queue
 from diegod.database_tools.data_format import claim_volume
 from diegod.database_tools.layout import PGDATA
-from diegod.database_tools.members import copying, etcd, patroni, peers, rules
+from diegod.database_tools.members import copying, etcd, guard, patroni, peers, rules
+from diegod.database_tools.members.commits import Fault
 from diegod.database_tools.members.monitor import MemberMonitor, is_disk_full
 from diegod.database_tools.members.primary import PrimaryDuties
 from diegod.database_tools.sql import query
@@ -18,17 +19,20 @@ from diegod.database_tools.system import DatabaseToolError
 if TYPE_CHECKING:
     from subprocess import Popen
 
+_FAULTS = {Fault.DISK_HANGS: "the disk hangs", Fault.SLOW_LINK: "the network is too slow"}
+
 
 class MemberSupervisor:
     def __init__(self) -> None:
         self._duties = PrimaryDuties()
-        self._monitor = MemberMonitor(self._duties)
+        self._guard = guard.PrimaryGuard()
+        self._monitor = MemberMonitor(self._duties, self._guard)
         self._store: Popen[bytes] | None = None
         self._is_stopping = False
 
     def run(self) -> None:
         signal.signal(signal.SIGTERM, signal.default_int_handler)
-        Thread(target=peers.serve_state, args=(self._monitor.state,), daemon=True).start()
+        peers.serve_state(self._monitor.state)
         copying.remove_invalid()
         pgbackrest.configure(PGDATA)
         wal_queue.update_limit()
@@ -43,10 +47,11 @@ class MemberSupervisor:
         monitor = self._monitor
         for job in (monitor.keep_checking, monitor.keep_measuring, wal_queue.limit_shutdown):
             Thread(target=job, daemon=True).start()
+        Thread(target=self._guard.keep_guarding, args=(server,), daemon=True).start()
         try:
             while not self._is_stopping:
                 self._step(server)
-                system.sleep(0.1)
+                system.sleep(0.25)
         finally:
             self._stop(server)
 
@@ -62,6 +67,8 @@ class MemberSupervisor:
             system.sleep(0.2)
 
     def _step(self, server: "Popen[bytes]") -> None:
+        if fault := self._guard.fault:
+            raise DatabaseToolError(f"{_FAULTS[fault]}, so another member takes over")
         _require_running("Patroni", server)
         _require_running("etcd", self._store)
         if copying.is_invalid() and postgres.is_ready():
@@ -71,6 +78,7 @@ class MemberSupervisor:
             copying.invalidate()
             raise DatabaseToolError("this member is too far behind, and restarts with a new copy")
         if self._monitor.can_fail_over and is_disk_full():
+            guard.announce(Fault.DISK_FULL)
             raise DatabaseToolError("the disk is full, so another member takes over")
         # Without these votes, no standby can take over. That protects the data of a conversion.
         if self._store is None and self._monitor.have_all_caught_up:

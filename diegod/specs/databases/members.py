@@ -7,15 +7,19 @@ from diegod.models.limits import DAY_MS, HOUR_MS
 from diegod.models.network.workload_names import name_of
 from diegod.v1 import definition_pb2 as d
 
-#: This check exits when the role changes, or after 5 s. Frequent probes would use a tenth of a
-#: core.
-_IS_PRIMARY = f"""
-role() {{ test -e {layout.PRIMARY_FILE} && now=primary || now=standby; }}
-read last 2>/dev/null <{layout.RUNTIME}/probed
-for _ in $(seq 25); do role; test $now = "$last" || break; sleep 0.2; done
-test $now = "$last" || echo $now >{layout.RUNTIME}/probed
-test $now = primary || ! echo it is a standby
+#: Each run of a check costs about 30 ms of CPU time, so it waits until its file changes. The wait
+#: grows to 30 s, because the cell can have lost the first result after a change.
+_WAITING_CHECK = """
+test -p {pipe} || mkfifo {pipe}; exec 3<>{pipe}
+look() {{ test -e {file} && now=yes || now=no; }}
+read last wait 2>/dev/null <{pipe}.last
+look; test $now = "$last" && read -t $wait -N 1 -u 3
+look; test $now = "$last" && wait=$((wait < 15 ? 2 * wait + 1 : 30)) || wait=0
+echo $now $wait >{pipe}.last
+test $now = yes || {{ {explanation}; exit 1; }}
 """
+_CHECK_TIMEOUT_MS = 45_000
+_PRINT_PROBLEM = f"cat {layout.PROBLEM_FILE} 2>/dev/null"
 
 
 def make_member(lrp: d.LrpDefinition) -> None:
@@ -38,19 +42,21 @@ def make_member(lrp: d.LrpDefinition) -> None:
     )
     checks = lrp.check_definition
     checks.Clear()
-    has_started = d.CommandCheck(path="sh", args=_requiring(layout.READY_FILE))
+    script = f"test -e {layout.READY_FILE} || {{ {_PRINT_PROBLEM}; exit 1; }}"
+    has_started = d.CommandCheck(path="sh", args=["-c", script])
     checks.startup_checks.add(command_check=has_started, interval_ms=1000, timeout_ms=10_000)
+    is_primary = waiting_check(layout.PRIMARY_FILE, "echo it is a standby")
     checks.readiness_checks.add(
-        command_check=d.CommandCheck(path="sh", args=["-c", _IS_PRIMARY]),
+        command_check=d.CommandCheck(path="bash", args=["-c", is_primary]),
         interval_ms=100,
-        timeout_ms=15_000,
+        timeout_ms=_CHECK_TIMEOUT_MS,
         failure_threshold=1,
     )
-    command = ["sh", *_requiring(layout.CURRENT_FILE)]
     checks.status_check.CopyFrom(
         d.StatusCheck(
-            command=command,
+            command=["bash", "-c", waiting_check(layout.CURRENT_FILE, _PRINT_PROBLEM)],
             interval_ms=3000,
+            timeout_ms=_CHECK_TIMEOUT_MS,
             retries=2,
             start_period_ms=DAY_MS,
             start_interval_ms=2000,
@@ -58,5 +64,6 @@ def make_member(lrp: d.LrpDefinition) -> None:
     )
 
 
-def _requiring(file: str) -> list[str]:
-    return ["-c", f"test -e {file} || {{ cat {layout.PROBLEM_FILE} 2>/dev/null; exit 1; }}"]
+def waiting_check(file: str, explanation: str) -> str:
+    """Return a script for bash that succeeds if the file exists, and else runs `explanation`."""
+    return _WAITING_CHECK.format(file=file, pipe=layout.check_pipe(file), explanation=explanation)

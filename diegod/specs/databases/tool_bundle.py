@@ -12,7 +12,7 @@ from diegod.models.definitions.repeated_fields import remove_where
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 
 #: Raise it with each change of the tools, or `db update` does not install that change.
-TOOLS_VERSION = 3
+TOOLS_VERSION = 4
 
 
 def mount_tools(work: LrpDefinition | TaskDefinition) -> None:

@@ -5,7 +5,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from diegod.cli.db.configuration_flags import DatabaseConfigurationFlags
-from diegod.database_tools.configuration_variables import parse_settings, settings_text
+from diegod.database_tools.configuration import listed_settings, switch_interval_s
+from diegod.database_tools.configuration_variables import (
+    SETTINGS_VARIABLE,
+    parse_settings,
+    settings_text,
+)
 from diegod.specs.databases.configuration import configuration_problems, merged_configuration
 from diegod.specs.databases.engines import engine_of
 from diegod.specs.databases.postgres import POSTGRES
@@ -74,3 +79,19 @@ def test_the_server_gets_exactly_the_accepted_settings(settings):
     if not [*configuration_problems(POSTGRES, Database(), settings, ())]:
         merged = merged_configuration(Database(), settings, ()).settings
         assert parse_settings(settings_text(merged)) == merged
+
+
+@pytest.mark.parametrize(
+    ("value", "seconds"),
+    [
+        *(("30", 30), ("90s", 90), ("5min", 300), ("'5 min'", 300), ("1h", 3600)),
+        *((each, None) for each in ("0", "29s", "2h", "5m", "-60", "1.5min", "٣٠", "9" * 5000)),
+    ],
+    ids=lambda each: str(each)[:9],
+)
+def test_the_archive_interval_is_for_the_tools_and_not_for_the_server(value, seconds, monkeypatch):
+    assignments = [f"archive_timeout={value}", "work_mem=1MB"]
+    assert ("from 30s to 1h" in str(problems(POSTGRES, *assignments))) == (seconds is None)
+    settings = DatabaseConfigurationFlags(assignments).settings
+    monkeypatch.setenv(SETTINGS_VARIABLE, settings_text(settings))
+    assert (switch_interval_s(), listed_settings()) == (seconds or 30, {"work_mem": "1MB"})
