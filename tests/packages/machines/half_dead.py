@@ -46,3 +46,13 @@ def stalled(host: SystemdHost) -> Iterator[None]:
         yield
     finally:
         thaw(host.cgroups)
+
+
+@contextmanager
+def slow_uplink(host: SystemdHost, rate: str = "1mbit") -> Iterator[None]:
+    """Limit the traffic from the machine."""
+    host.network.run(f"tc qdisc add dev eth0 root tbf rate {rate} burst 16k latency 200ms")
+    try:
+        yield
+    finally:
+        host.network.run("tc qdisc delete dev eth0 root")

@@ -14,7 +14,8 @@ from tests import needs
 from tests.repo import tree
 from tests.stress.failover.cluster import DatabaseCluster, installed_site
 from tests.stress.postgres.database import NAME, ReplicatedDatabase
-from tests.stress.postgres.faults import FAULTS, MemberFaults, run_fault
+from tests.stress.postgres.faults import FAULTS, run_fault
+from tests.stress.postgres.member_faults import MemberFaults
 
 
 def main():

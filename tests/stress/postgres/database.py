@@ -24,6 +24,8 @@ NAME = "shop-db"
 REPOSITORY = "--repository sftp:archive@10.0.0.9:/srv/archive --ssh-key archive-key"
 #: The documented maximum pause of writes after the loss of a machine.
 FAILOVER_S = 30
+#: The same for a machine that is slow, stalled or unable to write.
+HALF_DEAD_S = 60
 _THROUGH_PSQL = replace(POSTGRES, name=NAME, port=7001, connection=PsqlConnection)
 #: Like most apps, it sets no timeouts.
 PSQL = "psql -XqAt -vON_ERROR_STOP=1"
@@ -98,12 +100,12 @@ class ReplicatedDatabase:
     def show(self):
         return json.loads(self.run(f"db show {NAME} -o json", check=False).stdout or "{}")
 
-    def wait_until(self, what, holds):
+    def wait_until(self, what, holds, timeout_s=300):
         def read():
             time.sleep(1)
             return (shown := self.show()) and holds(shown) and shown
 
-        return until(what, read, 300)
+        return until(what, read, timeout_s)
 
     def roles(self):
         """Return the machine of each role, as soon as a failover would work."""
