@@ -65,10 +65,12 @@ class BrainLock:
         while True:
             if claim is None or self._clock.boottime() - claim.sent_at > TTL_S:
                 claim = _Claim(self._ids.new_id(), self._clock.boottime())
+            retry_at = self._clock.monotonic() + self._ids.uniform(0.5, 1.0) * RETRY_S
             lease, claim = await self._try(claim)
             if lease is not None and self.is_held(lease):
                 return lease
-            await asyncio.sleep(self._ids.uniform(0.5, 1.0) * RETRY_S)
+            # The BBS delays a rejection until the lock changes, so that time counts as the pause.
+            await asyncio.sleep(max(0.0, retry_at - self._clock.monotonic()))
 
     async def keep(self, lease: LockLease) -> str:
         """Renew the lease until it is lost, and return the reason."""

@@ -720,6 +720,19 @@ class TestLock:
 
         play(scenario)
 
+    def test_standby_claims_again_at_once_after_a_delayed_rejection(self) -> None:
+        async def scenario(cluster: Cluster) -> None:
+            first = cluster.start("brain-1")
+            await cluster.until(lambda: first.status().active, 1.0)
+            bbs = BrainTestClient(cluster.board, "brain/brain-2", lag_s=1.0)
+            lock = BrainLock(bbs, LoopClock(cluster.loop), SeededIds(1))
+            acquiring = asyncio.create_task(lock.acquire())
+            await asyncio.sleep(10)
+            acquiring.cancel()
+            assert len(bbs.calls) == 5
+
+        play(scenario)
+
     def test_brain_acts_only_after_its_watch_has_caught_up(self) -> None:
         async def scenario(cluster: Cluster) -> None:
             cluster.actors.lrp("web", 1)

@@ -11,6 +11,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.git.credentials import issue_credential
 from diegod.raftbbs.api.internal.clones import CloneGuard
 from diegod.raftbbs.api.internal.renewal_replies import RenewalReplies
+from diegod.raftbbs.api.internal.standby_claims import lock_of_other, standby_rejection
 from diegod.raftbbs.api.member_handle import MemberHandle, check_metadata_size
 from diegod.raftbbs.api.resources.secret_references import (
     LATEST,
@@ -19,7 +20,6 @@ from diegod.raftbbs.api.resources.secret_references import (
     unresolved,
 )
 from diegod.raftbbs.api.workloads.app_tasks import add_app_task
-from diegod.raftbbs.core.cluster import locks
 from diegod.raftbbs.core.cluster.leases import Key
 from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.tick import SUBMISSION_BYTES_MAX
@@ -27,7 +27,7 @@ from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role
 from diegod.v1.definition_pb2 import LrpDefinition, SecretReference, TaskDefinition
-from diegod.v1.record_pb2 import ActualLrp, Lock, Task
+from diegod.v1.record_pb2 import ActualLrp, Task
 
 _SERVICE = "diegod.internal.v1.RingService"
 
@@ -103,7 +103,7 @@ class RingService:
                 await self._clones.admit(caller.id, command.register_cell.cell.machine_id)
             elif command.HasField("fire_schedule") and caller.role is Role.BRAIN:
                 await add_app_task(self._handle, command)
-        if len(commands) == 1 and (collision := await self._lock_collision(commands[0], caller)):
+        if len(commands) == 1 and (collision := await standby_rejection(self._handle, commands[0], caller)):
             return api.SubmitReply(outcomes=[collision])
         rejected = await self._over_quota(commands) | self._without_space(commands, caller)
         commands = [each for number, each in enumerate(commands) if number not in rejected]
@@ -127,21 +127,6 @@ class RingService:
     ) -> AsyncIterator[api.SubmitReply]:
         async for request in requests:
             yield await self.submit(request, caller)
-
-    async def _lock_collision(self, command: Command, caller: Principal) -> Outcome | None:
-        """Reject a standby brain's claim after a linearizable read, which needs no log entry.
-
-        Each standby claims the lock every second, and each entry costs every member a flush.
-        """
-        is_claim = caller.role is Role.BRAIN and command.HasField("acquire_lock")
-        name, member = command.acquire_lock.name, self._handle.member
-        if not (is_claim and member.leadership.leads and self._lock_of_other(name, caller)):
-            return None
-        await member.barrier()
-        if (lock := self._lock_of_other(name, caller)) is None:
-            return None
-        rejection = locks.collision(lock)
-        return Outcome(reason=rejection.reason.value, message=rejection.message)
 
     def _without_space(self, commands: Sequence[Command], caller: Principal) -> dict[int, Outcome]:
         """Reject a brain's new workloads individually, so that the removals in its batch apply."""
@@ -180,16 +165,10 @@ class RingService:
                     self._clones.note_renewal(request.cell_id)
                 reply = self._replies.for_cell(request.cell_id)
             else:
-                is_own = not self._lock_of_other(key[1], caller)
+                is_own = not lock_of_other(self._handle, key[1], caller)
                 held, reply = is_own and await member.renew(key, request.sequence), api.RenewReply()
             reply.nonce, reply.held, reply.ttl_ms = request.nonce, held, int(ttl_s * 1000)
             yield reply
-
-    def _lock_of_other(self, name: str, caller: Principal) -> Lock | None:
-        """Return the lock if it is held by a brain other than the caller."""
-        with self._handle.state() as state:
-            lock = state.lock(name)
-        return lock if lock is not None and lock.owner not in ("", str(caller)) else None
 
 
 def _definition_on(

@@ -1,5 +1,6 @@
 """RingService: batches of commands with individual outcomes, and leases."""
 
+import asyncio
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from diegod.internal.v1.command_pb2 import (
     ReleaseLock,
 )
 from diegod.models.errors import DomainError, Reason
+from diegod.raftbbs.api.internal import standby_claims
 from diegod.raftbbs.api.internal.ring import RingService
 from diegod.raftbbs.tick import SUBMISSION_BYTES_MAX
 from diegod.security.identity import Principal, Role
@@ -160,13 +162,19 @@ async def test_a_node_cannot_renew_another_nodes_lease(tmp_path: Path) -> None:
             assert await refusal_of_stream(renewals) is Reason.PERMISSION_DENIED
 
 
-async def test_the_claim_of_a_standby_brain_adds_no_log_entry(tmp_path: Path) -> None:
-    async with running(tmp_path / "m1") as bbs:
+@pytest.mark.parametrize("delay_s", [0.0, 3600.0])
+async def test_a_standby_adds_no_log_entry_and_is_rejected_as_soon_as_the_lock_is_free(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, delay_s: float
+) -> None:
+    monkeypatch.setattr(standby_claims, "DELAY_S", delay_s)
+    async with running(tmp_path / "m1") as bbs, asyncio.timeout(20):
         await bbs.with_brain()
         claim = api.SubmitRequest(commands=[Command(acquire_lock=AcquireLock(name="brain"))])
         standby, log_last = Principal(CLUSTER, Role.BRAIN, "b2"), bbs.member.leadership.log_last
-        [outcome] = (await _service(bbs).submit(claim, standby)).outcomes
-        assert (outcome.reason, bbs.member.leadership.log_last) == ("LockCollision", log_last)
+        claiming = asyncio.create_task(_service(bbs).submit(claim, standby))
+        await asyncio.wait([claiming], timeout=0.1 if delay_s else None)
+        assert (claiming.done(), bbs.member.leadership.log_last) == (not delay_s, log_last)
         await bbs.done(BRAIN, release_lock=ReleaseLock(name="brain", token=1))
+        assert (await claiming).outcomes[0].reason == "LockCollision"
         [outcome] = (await _service(bbs).submit(claim, standby)).outcomes
         assert outcome.lock.owner == "brain/b2"
