@@ -13,7 +13,7 @@ from functools import partial
 from diegod.raftbbs import failpoints
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.raft.api import Leadership
-from diegod.raftbbs.raft.stalls import CHECK_INTERVAL_S, STALL_S, StallReports
+from diegod.raftbbs.raft.stalls import STALL_S, StallReports
 from diegod.raftbbs.tick import Inbox, Ticking, TickResult
 from diegod.world import Clock
 
@@ -102,9 +102,9 @@ class ThreadDriver:
             await asyncio.to_thread(thread.join)
 
     async def _report_stalls(self, member: Member) -> None:
-        reports = StallReports()
+        reports, step_s = StallReports(), 0.0
         while True:
-            await asyncio.sleep(CHECK_INTERVAL_S if len(member.members.members) > 1 else 1.0)
+            await asyncio.sleep(reports.pause_s(step_s) if len(member.members.members) > 1 else 1.0)
             began_s = self._tick_began_s
             step_s = 0.0 if began_s is None else self._clock.monotonic() - began_s
             member.note_step(step_s)

@@ -111,7 +111,9 @@ class Links:
     async def _keep(self, peer: str) -> None:
         """Redial a peer whenever it is disconnected, until it is no longer a peer."""
         while peer in self._addresses:
-            if await self._should_dial(peer):
+            if peer in self._wires and peer < self._member_id:
+                await self._wires[peer].ended.wait()
+            elif await self._should_dial(peer):
                 wire = _Wire(peer)
                 try:
                     await self._run_connection(wire)
@@ -182,6 +184,7 @@ class _Wire:
     def __init__(self, peer: str) -> None:
         self.peer = peer
         self.closed = False
+        self.ended = asyncio.Event()
         self._frames: deque[RaftFrame] = deque()
         self._bytes = 0
         self._filled = asyncio.Event()
@@ -196,6 +199,7 @@ class _Wire:
     def close(self) -> None:
         """Discard unsent frames. The consumer of `frames` may stay blocked until the peer reads."""
         self.closed = True
+        self.ended.set()
         self._frames.clear()
         self._filled.set()
 

@@ -33,6 +33,7 @@ from diegod.raftbbs.raft.api import (
 from diegod.raftbbs.raft.confirmations import Confirmations, LeadershipView
 from diegod.raftbbs.raft.elections import Elections
 from diegod.raftbbs.raft.handshake import Handshake
+from diegod.raftbbs.raft.idle import IdleLog
 from diegod.raftbbs.raft.journal import REGULAR, Journal
 from diegod.raftbbs.raft.leadership_transfer import LeadershipTransfer
 from diegod.raftbbs.raft.membership import Membership
@@ -84,6 +85,7 @@ class Engine:
         require_tested_version()
         self._timing, self._limits = timing or Timing(), limits or LogLimits()
         self._initial_timing = self._timing
+        self._idle = IdleLog()
         self.before_flush: BeforeFlush | None = None
         self._identity = identity
         self._apply_entry, self._read_members = apply_entry, read_members
@@ -264,7 +266,9 @@ class Engine:
         if self._is_due or self._has_work():
             return self._now
         acts_at = library.heartbeat_at if library.leads else library.election_deadline
-        if library.leads and not self._peers.all and acts_at != DUE:
+        if library.leads and self._peers.all:
+            acts_at += self._idle.heartbeat_delay_s(self._timing)
+        elif library.leads:
             acts_at += _SOLO_HEARTBEAT_DELAY_S
         oldest = next(iter(self._proposal_deadlines.values()), float("inf"))
         others = self._confirmations.next_deadline(), self.rekeying.due_at()
@@ -401,6 +405,8 @@ class Engine:
         notices = self._upload.notices + self._download.notices + self.rekeying.notices
         notices += self._shrinking_notices
         self._leadership = self._build_leadership()
+        self._idle.observe(self._leadership, self._now)
+        self._library.set_election_timeouts(self._timing, self._idle.election_delay_s(self._timing))
         result = StepResult(
             self._leadership,
             self._outbox.take(),

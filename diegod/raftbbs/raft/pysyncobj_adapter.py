@@ -177,10 +177,10 @@ class PySyncObjAdapter:
     def heartbeat_at(self, at: float) -> None:
         self._core._SyncObj__newAppendEntriesTime = at
 
-    def set_election_timeouts(self, timing: Timing) -> None:
+    def set_election_timeouts(self, timing: Timing, min_delay_s: float = 0.0) -> None:
         """Update the election timeouts. The library rereads its settings on each use."""
         conf = self._core.conf
-        conf.raftMinTimeout = timing.election_min_s
+        conf.raftMinTimeout = timing.election_min_s + min_delay_s
         conf.raftMaxTimeout = conf.leaderFallbackTimeout = timing.election_max_s
 
     def note_response(self, peer: str) -> None:

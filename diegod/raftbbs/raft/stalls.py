@@ -20,6 +20,12 @@ _REFILL_RATE = 0.25
 class StallReports:
     def __init__(self) -> None:
         self._credit_s = CREDIT_MAX_S
+        self._pause_s = CHECK_INTERVAL_S
+
+    def pause_s(self, step_s: float) -> float:
+        """Return the time until the next check: no step can become a stall any sooner."""
+        self._pause_s = max(STALL_S - step_s, CHECK_INTERVAL_S)
+        return self._pause_s
 
     def check(self, leadership: Leadership, step_s: float) -> RaftFrame | None:
         """Return a Busy frame to send to all peers, or None if no report is due.
@@ -27,7 +33,7 @@ class StallReports:
         `step_s` is how long the current step has been running.
         """
         if step_s < STALL_S:
-            self._credit_s = min(CREDIT_MAX_S, self._credit_s + _REFILL_RATE * CHECK_INTERVAL_S)
+            self._credit_s = min(CREDIT_MAX_S, self._credit_s + _REFILL_RATE * self._pause_s)
             return None
         if self._credit_s < CHECK_INTERVAL_S or leadership.cluster_format < FORMAT_5:
             return None

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from diegod.internal.v1.raft_pb2 import Busy, RaftFrame
-from diegod.raftbbs.raft.stalls import CHECK_INTERVAL_S, CREDIT_MAX_S, StallReports
+from diegod.raftbbs.raft.stalls import CHECK_INTERVAL_S, CREDIT_MAX_S, STALL_S, StallReports
 from tests.unit.raftbbs.raft.lab import lab
 
 
@@ -81,3 +81,16 @@ def test_busy_report_delays_an_election_only_if_the_current_leader_sent_it(
         cluster.members["B"].inbox.append((peer, RaftFrame(busy=busy)))
         cluster.step("B", seconds=0.1)
     assert "pre_vote_request" in cluster.kinds("B", "C")
+
+
+@pytest.mark.parametrize("began_s", [0.0, 0.05, 0.1, 0.19])
+def test_a_stall_is_reported_in_time_although_an_idle_member_is_checked_less_often(
+    cluster, began_s
+):
+    reports, leadership = StallReports(), replace(cluster.leadership("A"), cluster_format=5)
+    now = step_s = 0.0
+    assert reports.pause_s(step_s) == STALL_S
+    while not reports.check(leadership, step_s):
+        now += reports.pause_s(step_s)
+        step_s = now - began_s
+    assert step_s <= STALL_S + CHECK_INTERVAL_S
