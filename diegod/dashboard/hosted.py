@@ -1,6 +1,7 @@
 """The process in which a member runs the dashboard (`node.member_parts.dashboard`).
 
-It reads its parameters from stdin, prints a line when it is ready, and exits when stdin is closed.
+It reads its parameters from the first line of stdin. It prints its number of sessions when it is
+ready and after each further line, and exits when stdin is closed.
 """
 
 import asyncio
@@ -52,9 +53,12 @@ def _reduce_privileges() -> None:
 async def _serve(launch: DashboardLaunch) -> None:
     gate = ClusterGate(launch, SystemClock(), RandomIds())
     async with serving(gate, socket.socket(fileno=launch.socket_fd)):
-        print("ready", flush=True)
-        os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # the member reads no further line
-        await asyncio.to_thread(sys.stdin.read)
+        replies = os.dup(sys.stdout.fileno())
+        os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # other output must not reach the member
+        while True:
+            os.write(replies, b"%d\n" % gate.sessions.count())
+            if not await asyncio.to_thread(sys.stdin.readline):
+                return
 
 
 if __name__ == "__main__":

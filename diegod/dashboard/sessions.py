@@ -80,6 +80,10 @@ class Sessions:
         self._open: dict[SessionKey, _Session] = {}
         self._running: set[asyncio.Task[None]] = set()
 
+    def count(self) -> int:
+        """Count the sessions, including closed ones whose actions are still running."""
+        return len(self._running)
+
     @asynccontextmanager
     async def viewer(self, key: SessionKey) -> AsyncIterator[Viewer]:
         """Yield the session's viewer.

@@ -550,6 +550,9 @@ def test_the_dashboard_runs_without_root_and_only_while_it_is_enabled(team):
         files = (each for pid in members for each in Path(f"/proc/{pid}/task").glob("*/children"))
         return [int(pid) for each in files for pid in each.read_text().split()]
 
+    team.site.run("config", "unset", "dashboard.host")  # unused processes have been stopped
+    until("they exit", lambda: not children())
+    team.site.run("config", "set", "dashboard.host", HOST)
     until("each member has one", lambda: len(children()) == 3, WAIT_S)
     team.await_dashboard()
     first = children()

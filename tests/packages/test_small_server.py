@@ -82,7 +82,7 @@ def test_a_build_that_runs_out_of_memory_harms_only_itself(module_site, server, 
         "echo 'data = [b\"x\" * 2**20 for _ in range(2000)]' > backend.py; cat > pyproject.toml",
         input='[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-path = ["."]\n',
     )
-    pids = "pgrep -f 'role[=]|dashboard[.]hosted|gunicor[n]|ngin[x]:|checkpointe[r]'"
+    pids = "pgrep -f 'role[=]|gunicor[n]|ngin[x]:|checkpointe[r]'"
     before = server.run(pids).stdout
     with serving(module_site, server, "hello"), serving(module_site, server, "visits"):
         done = server.run(f"diegod push greedy {flags}", check=False, timeout_s=600)

@@ -53,7 +53,7 @@ class ClusterGate:
         own = to_der_parts(*map(str.encode, (launch.key, launch.certificate, launch.authority)))
         self._authorities = own[2:]
         self._connection = self._connect(own[:2]).connection
-        self._sessions = Sessions(self._connect, clock)
+        self.sessions = Sessions(self._connect, clock)
         self._host = re.compile(
             rf"{re.escape(launch.host)}(:[0-9]{{1,5}})?", re.IGNORECASE | re.ASCII
         )
@@ -79,7 +79,7 @@ class ClusterGate:
             return as_json({"error": error.message, "provider": provider}, status=401)
 
     def viewer(self, request: web.Request) -> AbstractAsyncContextManager[Viewer]:
-        return self._sessions.viewer(self._session_key(request))
+        return self.sessions.viewer(self._session_key(request))
 
     def _session_key(self, request: web.Request) -> SessionKey:
         """Return the session key from the request's cookie.

@@ -1,6 +1,8 @@
 """Runs the dashboard in a child process of the member, while `dashboard.host` is set.
 
-A separate process cannot delay Raft, and needs no root.
+A separate process cannot delay Raft, and needs no root. It starts once to show that it works, and
+is stopped while it is unused. The member retains its socket, where a connection waits for the next
+process.
 """
 
 import asyncio
@@ -8,6 +10,7 @@ import json
 import os
 import socket
 import sys
+from asyncio.subprocess import Process
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
@@ -33,6 +36,7 @@ from diegod.world import Clock
 _CHECK_S = 1.0
 _BACKOFF_S_MAX = 30.0
 _START_S = 120.0
+UNUSED_S = 60.0
 #: The process is restarted with a new certificate after half of this time.
 _CERTIFICATE_DAYS = 60
 _FAILURES_BEFORE_ALARM = 2
@@ -98,39 +102,57 @@ class DashboardProcess:
         return _Wanted(host, provider, trusted, current.certificate, current.key)
 
     async def _run(self, wanted: _Wanted) -> None:
-        """Return when the process needs other parameters. It exits when its stdin is closed."""
+        """Return when the dashboard needs other parameters."""
         with socket.socket(socket.AF_UNIX) as listener:
             listener.bind("")  # Linux chooses an abstract name
             listener.listen(socket.SOMAXCONN)
-            launch = self._launch(wanted, listener.fileno())
-            process = await asyncio.create_subprocess_exec(
-                *(sys.executable, "-P", "-m", "diegod.dashboard.hosted"),
-                stdin=asyncio.subprocess.PIPE,
-                stdout=asyncio.subprocess.PIPE,
-                pass_fds=[listener.fileno()],
-                start_new_session=True,  # Ctrl-C is for the member
-            )
-            assert process.stdin is not None
-            assert process.stdout is not None
             try:
-                process.stdin.write(json.dumps(asdict(launch)).encode() + b"\n")
-                if await asyncio.wait_for(process.stdout.readline(), _START_S):
-                    self._relay.socket_name = os.fsdecode(listener.getsockname())
-                    self._failures = 0
-                    _log.info("dashboard.started", host=wanted.host, pid=process.pid)
-                await self._wait_for_change(wanted, process)
+                await self._run_process(wanted, listener)
+                while self._wanted() == wanted:
+                    with suppress(TimeoutError):
+                        await asyncio.wait_for(self._relay.requested.wait(), _CHECK_S)
+                    if self._relay.requested.is_set():
+                        await self._run_process(wanted, listener)
             finally:
                 self._relay.socket_name = ""
-                with suppress(ProcessLookupError):
-                    process.kill()
-                await process.wait()
 
-    async def _wait_for_change(self, wanted: _Wanted, process: asyncio.subprocess.Process) -> None:
+    async def _run_process(self, wanted: _Wanted, listener: socket.socket) -> None:
+        """Return when the process is no longer needed. It exits when its stdin is closed."""
+        launch = self._launch(wanted, listener.fileno())
+        process = await asyncio.create_subprocess_exec(
+            *(sys.executable, "-P", "-m", "diegod.dashboard.hosted"),
+            stdin=asyncio.subprocess.PIPE,
+            stdout=asyncio.subprocess.PIPE,
+            pass_fds=[listener.fileno()],
+            start_new_session=True,  # Ctrl-C is for the member
+        )
+        try:
+            if await _exchange_lines(process, json.dumps(asdict(launch))):
+                self._relay.socket_name = os.fsdecode(listener.getsockname())
+                self._failures = 0
+                _log.info("dashboard.started", host=wanted.host, pid=process.pid)
+            await self._wait_until_unneeded(wanted, process)
+        finally:
+            with suppress(ProcessLookupError):
+                process.kill()
+            await process.wait()
+
+    async def _wait_until_unneeded(self, wanted: _Wanted, process: Process) -> None:
+        """Wait until the process is unused, or needs other parameters or a new certificate."""
+        relay, used_at = self._relay, self._clock.monotonic()
         renew_at = self._clock.wall() + _CERTIFICATE_DAYS * DAY_S / 2
         while self._wanted() == wanted and self._clock.wall() < renew_at:
             with suppress(TimeoutError):
                 status = await asyncio.wait_for(process.wait(), _CHECK_S)
                 raise ChildProcessError(f"its process exited with status {status}")
+            is_due = self._clock.monotonic() > used_at + UNUSED_S
+            has_sessions = is_due and await _exchange_lines(process, "") != b"0\n"
+            if has_sessions or relay.connections or relay.requested.is_set():
+                relay.requested.clear()
+                used_at = self._clock.monotonic()
+            elif is_due:
+                _log.info("dashboard.stopped", why="it is unused")
+                return
 
     def _launch(self, wanted: _Wanted, socket_fd: int) -> DashboardLaunch:
         from diegod.security.cookies import cookie_key  # only a member with a dashboard needs it
@@ -150,3 +172,11 @@ class DashboardProcess:
             key.decode(),
             cookie_key(authority),
         )
+
+
+async def _exchange_lines(process: Process, line: str) -> bytes:
+    """Send a line to the process and return its reply, which is empty if it has exited."""
+    assert process.stdin is not None
+    assert process.stdout is not None
+    process.stdin.write(f"{line}\n".encode())
+    return await asyncio.wait_for(process.stdout.readline(), _START_S)

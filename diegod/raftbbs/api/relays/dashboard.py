@@ -19,8 +19,11 @@ _READ_BYTES = 64 * 1024
 class DashboardRelay:
     def __init__(self, member: Member) -> None:
         self._member = member
-        #: The dashboard's unix socket. Empty while it is not running.
+        #: The dashboard's unix socket. Empty while the dashboard is off or does not start.
         self.socket_name = ""
+        self.connections = 0
+        #: Set by each new connection.
+        self.requested = asyncio.Event()
 
     def handlers(self) -> Handlers:
         return {"diegod.internal.v1.DashboardService/Connect": self.connect}
@@ -35,17 +38,20 @@ class DashboardRelay:
             raise DomainError(
                 Reason.INVALID_STATE_TRANSITION, "this member's dashboard is not running"
             )
+        self.requested.set()
         try:
             reader, writer = await asyncio.open_unix_connection(self.socket_name)
         except OSError as error:
             raise DomainError(Reason.UNAVAILABLE, f"cannot reach the dashboard: {error}") from None
         sending = asyncio.create_task(_forward(requests, writer))
+        self.connections += 1
         try:
             yield DashboardData()
             with suppress(ConnectionError):
                 while data := await reader.read(_READ_BYTES):
                     yield DashboardData(data=data)
         finally:
+            self.connections -= 1
             sending.cancel()
             writer.transport.abort()
 
