@@ -12,14 +12,19 @@ from pathlib import Path
 
 from diegod.cellruntime.core.sockets import SocketTable, TcpConnection, TcpListener
 from diegod.contracts.backend import ContainerStatus
-from diegod.process.listeners import LISTENING, dump, open_sock_diag
+from diegod.process.listeners import (
+    INFO_EXTENSION,
+    LISTENING,
+    dump,
+    open_sock_diag,
+    tcp_info,
+    unpack_address,
+)
 
 _CLONE_NEWNET = 0x40000000
 _ESTABLISHED, _FIN_WAIT1, _LISTEN = 1, 4, 10
 #: struct inet_diag_msg: family, state, local port, local and remote address, and the send queue.
 _MESSAGE = struct.Struct("=BB2x2s2x16s16s20xI8x")
-_ATTRIBUTE = struct.Struct("=HH")  # length, type
-_INET_DIAG_INFO = 2
 #: struct tcp_info: last_data_sent, last_data_recv, last_ack_recv, data_segs_in and data_segs_out.
 _TCP_INFO = struct.Struct("=44xI4xII92xII")
 
@@ -43,14 +48,14 @@ class KernelSockets:
         states = LISTENING | (1 << _ESTABLISHED | 1 << _FIN_WAIT1 if with_connections else 0)
         listeners, connections = [], []
         with open_sock_diag() if is_host_network else _open_in(namespace) as kernel:
-            for message in dump(kernel, states, 1 << _INET_DIAG_INFO - 1):
+            for message in dump(kernel, states, INFO_EXTENSION):
                 family, state, port, local, remote, unsent = _MESSAGE.unpack_from(message)
-                number, own = int.from_bytes(port), _address(family, local)
+                number, own = int.from_bytes(port), unpack_address(family, local)
                 if state == _LISTEN:
                     listeners.append(TcpListener(number, own.is_loopback))
                 elif state == _ESTABLISHED or unsent > 1:  # the FIN counts as one byte
-                    peer = _address(family, remote)
-                    connections.append(self._connection(number, peer, unsent, _tcp_info(message)))
+                    peer = unpack_address(family, remote)
+                    connections.append(self._connection(number, peer, unsent, tcp_info(message)))
         return SocketTable(tuple(listeners), tuple(connections), is_host_network)
 
     def _connection(
@@ -83,21 +88,3 @@ def _open_in(namespace: Path) -> socket.socket:
 
     with ThreadPoolExecutor(1) as thread:
         return thread.submit(enter_and_open).result()
-
-
-def _address(family: int, packed: bytes) -> IPv4Address | IPv6Address:
-    if family == socket.AF_INET:
-        return IPv4Address(packed[:4])
-    address = IPv6Address(packed)
-    return address.ipv4_mapped or address
-
-
-def _tcp_info(message: bytes) -> bytes:
-    """Return the socket's TCP info, or zeros if it has none, as with an orphaned socket."""
-    at = _MESSAGE.size
-    while at + _ATTRIBUTE.size <= len(message):
-        size, kind = _ATTRIBUTE.unpack_from(message, at)
-        if kind == _INET_DIAG_INFO:
-            return message[at + _ATTRIBUTE.size : at + size].ljust(_TCP_INFO.size, b"\0")
-        at += max(_ATTRIBUTE.size, size + -size % 4)
-    return bytes(_TCP_INFO.size)

@@ -35,6 +35,7 @@ from diegod.raftbbs.driver import ThreadDriver
 from diegod.raftbbs.loops import until_one_fails
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.monitor.probes import ClonedStoreError
+from diegod.raftbbs.monitor.slow_links import watch_links
 from diegod.raftbbs.raft.api import Diverged, Fatal, Quarantined, Replaced
 from diegod.raftbbs.services import ServiceOptions
 from diegod.raftbbs.store import opening, quarantine
@@ -201,7 +202,8 @@ async def _serve(
         dashboard = DashboardProcess(
             MemberHandle(member), assembled.dashboard, clock, who.local
         ).keep_running()
-        await until_one_fails(*assembled.loops(), *on_host, cells, alarms, renewing, dashboard)
+        checks = cells, watch_links(MemberHandle(member), settings.bbs.port)
+        await until_one_fails(*assembled.loops(), *on_host, *checks, alarms, renewing, dashboard)
     finally:
         await asyncio.gather(api.stop(0.5), raft.stop(0.0))
         await dialer.close()
