@@ -27,6 +27,7 @@ from diegod.cellruntime.network.elements import Element
 from diegod.cellruntime.network.flow_review import FlowReview
 from diegod.cellruntime.network.forwarding_plan import ForwardingPlan, Topology
 from diegod.cellruntime.network.host_firewall import HostFirewall
+from diegod.cellruntime.network.kernel_changes import KernelChanges
 from diegod.cellruntime.network.liveness import Reach
 from diegod.cellruntime.network.local_containers import LocalContainer
 from diegod.cellruntime.network.membership import NetworkMembership
@@ -56,6 +57,7 @@ from diegod.rpc.service_feed import ServiceFeed
 from diegod.rpc.traffic import Counts
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.record_pb2 import PeerProblem
+from diegod.wireguard.link import path_mtu
 from diegod.world.time_slices import run_in_slices
 
 #: One in this many checks also compares the host's routes and firewall.
@@ -108,6 +110,8 @@ class CellNetwork:
         self._has_written = False
         self._has_started_empty = False
         self._checks = 0
+        self._changes = KernelChanges(settings.tunnels.vxlan)
+        self._host_version: object = None
         self._firewall_notice = ""  # from the last full check
         self.problem = ""  # a problem with the host's firewall
         self.port_policy: Callable[[], HostPortPolicy] = HostPortPolicy
@@ -200,6 +204,7 @@ class CellNetwork:
     def loops(self, report: Callable[[str], None]) -> Iterator[Coroutine[Any, Any, None]]:
         yield self.membership.keep_joined(report)
         if self.is_active:
+            yield self._changes.keep_subscribed()
             yield self._probes.keep_probing()
             yield self._path_checks.keep_checking(self._path_targets)
             yield self._reports.keep_reporting()
@@ -289,8 +294,7 @@ class CellNetwork:
             self._bridge_inputs = None
             self._feed.news.set()
         elif self.is_active and self._checks % _CHECKS_PER_FULL_CHECK == 0:
-            self.membership.host = await self._read_host([b.bridge for b in self.bridges()])
-            self._bridge_inputs = self._tunnel_inputs = None
+            await self._check_host()
             self._feed.news.set()
             earlier, self._firewall_notice = self._firewall_notice, await self._firewall.repair()
             notice = "" if self._firewall_notice == earlier else self._firewall_notice
@@ -300,6 +304,22 @@ class CellNetwork:
         ]
         await self.membership.check(listed.node if listed else None, unreachable)
         return notice
+
+    async def _check_host(self) -> None:
+        """Read the host, and let `apply` compare the bridges and tunnels, if they may differ.
+
+        The kernel sends no notification for a path's MTU or for `route_localnet`.
+        """
+        bridges = [each.bridge for each in self.bridges()]
+        peers = [(p.ip, p.node.vxlan_port) for p in self._peers.paths.values() if p.accepts_vxlan]
+        version = await asyncio.to_thread(lambda: (self._changes.count(), path_mtu(peers)))
+        if version == self._host_version and self._routes_bridges and not self._tunnel_problem:
+            for each in bridges:
+                host_view.route_loopback(each)
+            return
+        self.membership.host = await self._read_host(bridges)
+        self._bridge_inputs = self._tunnel_inputs = None
+        self._host_version = version
 
     async def requests(self) -> Counts:
         is_used = self._has_written and bool(self._probes.used)

@@ -6,6 +6,7 @@ import pytest
 from tests.namespaces import new_namespace
 
 from diegod_runc.network import guard
+from diegod_runc.network.netlink import nftables_generation
 
 pytestmark = pytest.mark.root
 
@@ -59,3 +60,16 @@ async def test_changes_of_other_tables_do_not_postpone_the_poll(host, checked, m
         while not checked.is_set():
             host.run("nft 'add table inet other; delete table inet other'")
             await asyncio.sleep(0.02)
+
+
+@pytest.mark.parametrize(
+    "change", ["flush ruleset", "flush chain inet own c", "delete element inet own s '{ 80 }'"]
+)
+def test_the_generation_changes_only_with_the_rules(host, change):
+    host.run("nft 'add set inet own s { type inet_service; elements = { 80 } }'")
+    with host.entered():
+        before = nftables_generation()
+        host.run("nft list ruleset")
+        assert nftables_generation() == before
+        host.run(f"nft {change}")
+        assert nftables_generation() != before

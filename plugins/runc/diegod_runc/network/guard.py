@@ -12,7 +12,8 @@ from contextlib import contextmanager, suppress
 
 from diegod.contracts.backend import BackendError
 
-_NETLINK_NETFILTER = 12
+from diegod_runc.network.netlink import NETFILTER
+
 _NFTABLES_EVENTS = 1 << (7 - 1)  # the multicast group NFNLGRP_NFTABLES
 _POLL_INTERVAL_S = 10.0
 #: A reload consists of many changes, so wait for it to finish.
@@ -73,7 +74,7 @@ def _drain(events: socket.socket, name: bytes) -> bool:
 def _filter_events() -> Iterator[socket.socket | None]:
     """Yield a socket that is readable when nftables changes, or None if the kernel lacks it."""
     try:
-        events = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER)
+        events = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETFILTER)
     except OSError:
         yield None
         return

@@ -27,6 +27,7 @@ from diegod.models.network.floating import ROUTER_MARK
 
 from diegod_runc import processes
 from diegod_runc.network.ipv6_rules import Ipv6Rules
+from diegod_runc.network.netlink import nftables_generation
 
 Target = tuple[str, int]  # address and port of a container
 #: The only external destinations of each container with egress rules, keyed by its address.
@@ -394,6 +395,7 @@ class MappedPorts:
         self._limits_applied: dict[str, Sequence[Destination]] = {}
         self._applying = asyncio.Lock()
         self._rules_count = 0  # the number that the kernel listed after the last rebuild
+        self._intact_version: object = None
 
     async def open(self, ports: Mapping[int, Target], limits: Limits) -> None:
         """Recreate the table with these ports and limits. Open connections are not affected."""
@@ -438,8 +440,11 @@ class MappedPorts:
     async def restore(self) -> bool:
         """Rebuild the table if it was changed or removed. Return True if it was rebuilt."""
         async with self._applying:
-            listed = await self._listed()
-            if listed == (self._rules_count, self._applied):
+            version = nftables_generation(), self._rules_count
+            if version == self._intact_version:
+                return False
+            if await self._listed() == (self._rules_count, self._applied):
+                self._intact_version = version
                 return False
             await self._rebuild()
             return True

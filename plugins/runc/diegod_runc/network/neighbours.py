@@ -15,6 +15,7 @@ from diegod.models.network.container_ipv6 import ipv6_of
 from diegod_runc import processes
 from diegod_runc.names import Names
 from diegod_runc.network.addresses import Subnet
+from diegod_runc.network.netlink import nftables_generation
 
 
 def table(names: Names, subnet: Subnet) -> str:
@@ -69,6 +70,7 @@ class SpoofingFilter:
         self._name = names.table
         self._text = table(names, subnet)
         self._rules_count = 0
+        self._intact_generation: object = None
 
     async def open(self) -> None:
         result = await processes.run([self._nft, "-f", "-"], self._text)
@@ -76,7 +78,11 @@ class SpoofingFilter:
 
     async def restore(self) -> bool:
         """Rebuild the table if it was changed or removed. Return True if it was rebuilt."""
-        if not self._rules_count or await self._count_rules() == self._rules_count:
+        generation = nftables_generation()
+        if not self._rules_count or generation == self._intact_generation:
+            return False
+        if await self._count_rules() == self._rules_count:
+            self._intact_generation = generation
             return False
         await self.open()
         return True

@@ -8,6 +8,7 @@ import os
 import socket
 import struct
 from collections.abc import Iterator
+from contextlib import suppress
 from ipaddress import IPv4Network
 from typing import NamedTuple
 
@@ -25,6 +26,10 @@ _ADDRESS = struct.Struct("=BB2xI")  # family, prefix length, index
 _ROUTE = struct.Struct("=BB2xBBxB4x")  # family, prefix length, table, protocol, type
 _NEIGHBOUR = struct.Struct("=B3xiH2x")  # family, index, state
 _NUMBER = struct.Struct("=I")
+
+NETFILTER = 12  # the netlink protocol
+_NEW_GENERATION, _GET_GENERATION = 10 << 8 | 15, 10 << 8 | 16  # in NFNL_SUBSYS_NFTABLES
+_GENERATION = struct.Struct("!24xI")  # the first attribute, NFTA_GEN_ID
 
 # Types of attributes, named as in the kernel's headers.
 _IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_MTU, _IFLA_MASTER = 1, 3, 4, 10
@@ -68,6 +73,17 @@ def has_link(name: str) -> bool:
     """
     with Netlink() as kernel:
         return kernel.mtu(name) > 0
+
+
+def nftables_generation() -> object:
+    """Return a value that changes with each change of the rules in this network namespace."""
+    request = NetlinkRequest(_GET_GENERATION, 0, bytes(4)).packed()
+    with suppress(OSError), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETFILTER) as kernel:
+        kernel.send(request)
+        reply = kernel.recv(_GENERATION.size)
+        if len(reply) == _GENERATION.size and _HEADER.unpack_from(reply)[1] == _NEW_GENERATION:
+            return _GENERATION.unpack(reply)
+    return object()
 
 
 def up(index: int) -> NetlinkRequest:

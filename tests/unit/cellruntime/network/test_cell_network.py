@@ -7,6 +7,7 @@ from ipaddress import IPv4Network
 
 import pytest
 
+from diegod.cellruntime.network import host_view
 from diegod.cellruntime.network.cell_network import CellNetwork, CellNetworkSettings
 from diegod.cellruntime.network.membership import NetworkMembership
 from diegod.cellruntime.network.peer_reports import PeerReports
@@ -136,3 +137,46 @@ def test_a_lasting_firewall_error_is_reported_once(machines, tmp_path, monkeypat
     with machines[0].entered():
         [notice] = asyncio.run(check())
     assert "table filter is incompatible" in notice
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [
+        "ip link delete {tunnel}",
+        "ip link set {tunnel} down",
+        "ip route flush proto 173",
+        "ip neigh flush dev {tunnel} nud permanent",
+        "bridge fdb del $(bridge fdb show dev {tunnel} | cut -d' ' -f1) dev {tunnel} self",
+        "echo 1 > /proc/sys/net/ipv4/conf/{tunnel}/rp_filter",
+        "echo 0 > /proc/sys/net/ipv4/conf/dg1/route_localnet",
+    ],
+)
+def test_the_host_is_read_only_after_a_change_and_is_then_repaired(machines, monkeypatch, damage):
+    one, two = machines
+    one.run("echo 1 > /proc/sys/net/ipv6/conf/all/disable_ipv6")  # its addresses settle late
+    network = start_agent(one, node(1), node(2))
+    start_agent(two, node(2), node(1))
+    tunnel, reads, read_host = network._settings.tunnels.vxlan, [], host_view.read_host
+    monkeypatch.setattr(host_view, "read_host", lambda own: reads.append(own) or read_host(own))
+
+    async def full_check():
+        for _ in range(5):
+            await network.check()
+        await network.apply([], {}, ("", 0))
+
+    async def run():
+        subscribed = asyncio.create_task(network._changes.keep_subscribed())
+        await asyncio.sleep(1.1)  # the kernel reports a new link's carrier within a second
+        await full_check()
+        assert has_tunnel(one)
+        await full_check()
+        assert len(reads) == 1
+        one.run(damage.format(tunnel=tunnel))
+        await full_check()
+        subscribed.cancel()
+
+    with one.entered():
+        asyncio.run(run())
+    assert has_tunnel(one)
+    settings = f"cd /proc/sys/net/ipv4/conf; cat {tunnel}/rp_filter dg1/route_localnet"
+    assert one.run(settings).split() == ["2", "1"]
