@@ -2,8 +2,11 @@
 
 import fcntl
 import os
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 
 from tests.packages.machines.cgroups import freeze, thaw
 from tests.packages.machines.disks import open_data_disk
@@ -22,6 +25,38 @@ def slow_link(site: SystemdSite, host: SystemdHost, rate: str = "1mbit") -> Iter
         yield
     finally:
         site.switch.run(f"tc qdisc delete dev {port} root")
+
+
+@contextmanager
+def saturated_link(site: SystemdSite, host: SystemdHost) -> Iterator[None]:
+    """Limit the traffic to the machine, and fill the link with two downloads."""
+    stop = threading.Event()
+
+    def repeat(transfer: Callable[[], object]) -> None:
+        while not stop.is_set():
+            with suppress(TimeoutError):
+                transfer()
+
+    with slow_link(site, host), ExitStack() as cleanup:
+        listener = cleanup.enter_context(host.network.socket(socket.SOCK_STREAM))
+        listener.settimeout(10)
+        listener.bind((host.address, 0))
+        listener.listen()
+        transfers = []
+        for _ in range(2):
+            sender = cleanup.enter_context(site.switch.socket(socket.SOCK_STREAM))
+            sender.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, b"cubic")  # fills queues
+            sender.settimeout(3)
+            sender.connect(listener.getsockname())
+            receiver = cleanup.enter_context(listener.accept()[0])
+            receiver.settimeout(1)
+            transfers += partial(sender.send, bytes(65536)), partial(receiver.recv, 65536)
+        for transfer in transfers:
+            thread = threading.Thread(target=repeat, args=(transfer,))
+            thread.start()
+            cleanup.callback(thread.join)
+            cleanup.callback(stop.set)
+        yield
 
 
 @contextmanager
