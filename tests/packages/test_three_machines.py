@@ -13,7 +13,7 @@ from tests.stress.failover.cluster import MACHINES, DatabaseCluster
 from tests.stress.failover.databases import SQLITE
 from tests.stress.failover.faults import FAULTS
 from tests.stress.failover.trials import TrialRunner
-from tests.stress.postgres.database import ReplicatedDatabase
+from tests.stress.postgres.database import NAME, ReplicatedDatabase
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
@@ -93,3 +93,7 @@ def test_the_service_and_the_databases_continue_on_the_other_machines(site, stac
     postgres.roles()
     assert trial.violations + postgres.violations() == []
     assert all(each.failover for each in trial.measurements.values())
+    last = postgres.show()["failovers"][-1]
+    assert last["cause"] == "cell_missing"
+    moved = f"the primary moved from {last['from_cell_id']} to {last['to_cell_id']}"
+    assert moved in postgres.run(f"story {NAME}").stdout

@@ -88,35 +88,36 @@ class PrimaryGuard:
                 self.commits = CommitWatch(system.monotonic())
                 continue
             with suppress(DatabaseToolError, OSError, ValueError, KeyError):  # it is repeated
-                self._exclude_slow_standby()
+                if self._sample():
+                    patroni.exclude(self.commits.excluded)
             with suppress(DatabaseToolError, OSError, ValueError, KeyError):
                 if fault := self._find_fault():
                     self._withdraw(fault, server)
 
-    def _exclude_slow_standby(self) -> None:
+    def _sample(self) -> bool:
         if sample := self._sampler.take():
             self.commits.add(sample, system.monotonic())
-            patroni.exclude(self.commits.excluded)
+        return sample is not None
 
     def _find_fault(self) -> Fault | None:
         """Return this member's fault, if a standby could take over and would do better."""
         now, report = system.monotonic(), Path(layout.VOLUME, layout.REPORT_NAME)
         if self.commits.suspects_disk(now) or system.now() > report.stat().st_mtime + STALLED_S:
             self._disk.start()
-        if now < self._examined_at + STALLED_S or not (
-            self._hangs() or self.commits.is_stalled(now)
-        ):
+        if now < self._examined_at + STALLED_S or not self._is_stalled():
             return None
         others = peers.other_indexes()
         with ThreadPoolExecutor() as pool:
             standbys = [*pool.map(examination.examine, others)]
-        self._exclude_slow_standby()  # the stall can have ended meanwhile
-        is_stalled = self._hangs() or self.commits.is_stalled(system.monotonic())
+        self._sample()  # the stall can have ended meanwhile
         fault = own_fault(standbys, disk_hangs=self._hangs())
-        if fault and is_stalled and patroni.can_promote(others):
+        if fault and self._is_stalled() and patroni.can_promote(others):
             return fault
         self._examined_at = now
         return None
+
+    def _is_stalled(self) -> bool:
+        return self._hangs() or self.commits.is_stalled(system.monotonic())
 
     def _hangs(self) -> bool:
         return self._disk.hangs() and system.monotonic() >= self.commits.flushed_at + STALLED_S

@@ -62,6 +62,13 @@ class HalfDeadFaults(MemberFaults):
         self.db.wait_until("it fails over", lambda shown: shown["failovers"] != self.failovers)
         self._expect_failover(host, time.time(), "slow_link", "cell_missing", "unknown")
 
+    def slow_link_to_primary(self):
+        """Only the acknowledgements are slow, so it may or may not fail over."""
+        host = self.roles["primary"]
+        self.repairs.enter_context(half_dead.slow_link(self.db.site, host))
+        time.sleep(_DECIDED_S)
+        self._expect_writes_without(host, time.time())
+
     def hanging_disk(self, role="primary"):
         self._maybe_elect(host := self.roles[role])
         self.repairs.enter_context(half_dead.hanging_disk(host))
