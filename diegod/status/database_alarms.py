@@ -29,8 +29,6 @@ SLOW_START_S = 900.0
 DEGRADED_S_MAX = 120.0
 #: A member reports every 2 s, and its checks time out after some seconds.
 _MEMBER_STALE_AFTER_S = 20.0
-#: A member that has stalled reports again within this time after it resumes.
-_MEMBER_SILENT_S_MAX = 45.0
 #: Commits wait for up to 12 s when a standby is lost.
 _COMMIT_WAIT_S_MAX = 15
 #: The trial restore runs weekly.
@@ -98,13 +96,11 @@ def database_status(
     watched_s: float,
     now: float,
     degraded_s: float = 0,
-    silent_s: float = 0,
 ) -> DatabaseStatus:
     """Return a database's status and alarms.
 
     `watched_s` is how long the cell has known the container, and `degraded_s` is how long its
-    reports have had a `failover_obstacle`. `silent_s` is how long the cell has found them stale.
-    A stale report retains its alarms, because nothing shows
+    reports have had a `failover_obstacle`. A stale report retains its alarms, because nothing shows
     that their causes are gone.
     """
     is_current = server.is_ready and is_fresh(report, now)
@@ -118,19 +114,12 @@ def database_status(
         alarms += _of_recovery(server, report.recovery, now) if report.HasField("recovery") else ()
         if is_current:  # a former primary can be unable to replace its report
             alarms += _of_commits(server, report.replication)
-        if is_current and degraded_s > DEGRADED_S_MAX:
+        if degraded_s > DEGRADED_S_MAX:
             what = f"could not fail over now: {report.replication.failover_obstacle}"
             fix = "start or uncordon the machines of its members, and check its logs"
             alarms.append(Alarm(kind=DatabaseAlarmKind.FAILOVER, what=what, fix=fix, command=logs))
-        if server.member is not None and silent_s > _MEMBER_SILENT_S_MAX:
-            what = "has stopped reporting"
-            fix = "check its disk and its logs. It recovers automatically when its machine does"
-            alarms.append(Alarm(kind=DatabaseAlarmKind.REPORT, what=what, fix=fix, command=logs))
-        if server.member is None and not is_current and watched_s > STALE_AFTER_S:
-            what = "has stopped reporting, so its state and its backups are unknown"
-            fix = "check its logs and its disk, then restart it"
-            restart = server.command("lrp restart")
-            alarms.append(Alarm(kind=DatabaseAlarmKind.REPORT, what=what, fix=fix, command=restart))
+        if not is_current and watched_s > STALE_AFTER_S:
+            alarms.append(_of_silence(server))
     elif report.HasField("damage"):
         alarms.append(_of_damage(server, report.damage))
     elif watched_s > SLOW_START_S:
@@ -155,6 +144,15 @@ def has_complete_archive(report: DatabaseReport, now: float) -> bool:
 def is_fresh(report: DatabaseReport, now: float) -> bool:
     limit_s = _MEMBER_STALE_AFTER_S if report.HasField("replication") else STALE_AFTER_S
     return abs(now - seconds(report.checked_at)) <= limit_s
+
+
+def _of_silence(server: DatabaseServer) -> Alarm:
+    what = "has stopped reporting, so its state and its backups are unknown"
+    fix, verb = "check its logs and its disk, then restart it", "lrp restart"
+    if server.member is not None:
+        what, verb = "has stopped reporting", "logs"
+        fix = "check its logs and its disk. It recovers automatically when its machine does"
+    return Alarm(kind=DatabaseAlarmKind.REPORT, what=what, fix=fix, command=server.command(verb))
 
 
 def _of_commits(server: DatabaseServer, replication: ReplicationReport) -> Iterator[Alarm]:

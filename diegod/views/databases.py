@@ -73,9 +73,6 @@ def database_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
     yield "other workloads", ", ".join(row.workloads)
     yield "read-only", ", ".join(row.read_only)
     yield from member_fields(row) if row.members else [("cell", row.cell_id)]
-    for change in row.failovers[: -_FAILOVERS_SHOWN - 1 : -1]:
-        moved = f"{_moment(change.at)} from {change.from_cell_id} to {change.to_cell_id}"
-        yield "primary moved", f"{moved}: {change.reason}"
     yield "volume", row.volume
     yield "tools", _tools_text(row)
     if row.image_checked_at:
@@ -92,6 +89,9 @@ def member_fields(row: DatabaseSummary) -> Iterator[tuple[str, str]]:
         has_lag = each.role != "primary" and each.lag_bytes is not None
         lag = f", lag {amount(each.lag_bytes)}" if has_lag else ""
         yield f"member {each.index}", f"{each.cell_id or 'no cell'}: {role}{lag}"
+    for change in reversed(row.failovers[-_FAILOVERS_SHOWN:]):
+        moved = f"{_moment(change.at)} from {change.from_cell_id} to {change.to_cell_id}"
+        yield "primary moved", f"{moved}: {change.reason}"
 
 
 def _failover_text(row: DatabaseSummary) -> str:

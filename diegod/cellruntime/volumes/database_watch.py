@@ -30,7 +30,7 @@ from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.status.database_alarms import DatabaseServer, database_status, is_fresh
 from diegod.v1.cluster_pb2 import Alarm
-from diegod.v1.database_pb2 import DatabaseFailover, DatabaseReport
+from diegod.v1.database_pb2 import DatabaseReport
 from diegod.v1.record_pb2 import ActualLrp
 from diegod.v1.volume_pb2 import DatabaseStatus
 from diegod.world import Clock
@@ -40,6 +40,8 @@ _READ_EVERY_S = 5.0
 _READ_WAIT_S = 0.5
 #: A server restarts within a minute. Without a new container by then, it was stopped or moved.
 _RESTART_WAIT_S = 90.0
+#: The BBS rejects a withdrawal until it has the new primary, and always before format 7.
+_WITHDRAWAL_ATTEMPTS = 30
 
 
 @dataclass
@@ -49,8 +51,8 @@ class _Watched:
     since: float  # monotonic
     crashed_at: float | None = None  # monotonic
     degraded_since: float = math.inf
-    stale_since: float = math.inf
-    withdrawal: int = 0  # the one that the BBS has recorded
+    withdrawal: int = 0  # the last one in a report
+    attempts_left: int = 0  # to report that to the BBS
     directory: Path | None = None
     report: DatabaseReport = field(default_factory=DatabaseReport)
     #: There is at most one, so a disk that hangs blocks one thread and no other database.
@@ -109,12 +111,7 @@ class DatabaseWatch:
         now, wall = self._clock.monotonic(), self._clock.wall()
         return {
             each.server.volume: database_status(
-                each.server,
-                each.report,
-                now - each.since,
-                wall,
-                now - each.degraded_since,
-                now - each.stale_since,
+                each.server, each.report, now - each.since, wall, now - each.degraded_since
             )
             for each in sorted(self._by_instance.values(), key=lambda each: each.server.is_ready)
         }
@@ -153,9 +150,6 @@ class DatabaseWatch:
             if watched.reading is None or watched.reading.done():
                 watched.reading = asyncio.create_task(self._read(watched))
             started.append(watched.reading)
-            since = min(watched.stale_since, self._clock.monotonic())
-            is_current = is_fresh(watched.report, self._clock.wall())
-            watched.stale_since = math.inf if is_current else since
         if started:
             await asyncio.wait(started, timeout=_READ_WAIT_S)
 
@@ -197,15 +191,13 @@ class DatabaseWatch:
             volumes = (each for each in await self._records.list() if each.name == server.volume)
             cells = {x.index: x.cell_id for each in volumes for x in each.folders}
             watched.server = replace(watched.server, member_cells=cells)
-        cause = (
-            replication.withdrawal
-            if is_fresh(watched.report, self._clock.wall())
-            else DatabaseFailover.UNKNOWN
-        )
-        if cause and cause != watched.withdrawal:
+        if (cause := replication.withdrawal) != watched.withdrawal:
+            watched.withdrawal, watched.attempts_left = cause, _WITHDRAWAL_ATTEMPTS
+        if cause and watched.attempts_left and is_fresh(watched.report, self._clock.wall()):
+            watched.attempts_left -= 1
             report = ReportWithdrawal(domain=server.domain, name=server.name, cause=cause)
             await self._submit(Command(cause="the primary has withdrawn", report_withdrawal=report))
-        watched.withdrawal = cause
+            watched.attempts_left = 0
 
     async def _directory(self, server: DatabaseServer) -> Path | None:
         for volume in await self._records.list():

@@ -137,11 +137,12 @@ class PrimaryGuard:
 def announce(fault: Fault) -> None:
     """Leave the cause of a withdrawal for the next primary."""
     with suppress(DatabaseToolError):
-        etcd.write(_WITHDRAWAL_KEY, fault, peers.other_indexes()[0])
+        etcd.write(_WITHDRAWAL_KEY, f"{peers.own_index()} {fault}", peers.other_indexes()[0])
 
 
 def take_announcement() -> str:
-    """Return why the previous primary has withdrawn, or "". Raises DatabaseToolError."""
-    if fault := etcd.read(_WITHDRAWAL_KEY):
+    """Return why another member has just withdrawn, or "". Raises DatabaseToolError."""
+    index, _, fault = etcd.read(_WITHDRAWAL_KEY).partition(" ")
+    if fault:
         etcd.write(_WITHDRAWAL_KEY, "")
-    return fault
+    return "" if index == str(peers.own_index()) else fault

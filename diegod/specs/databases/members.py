@@ -8,17 +8,17 @@ from diegod.models.network.workload_names import name_of
 from diegod.v1 import definition_pb2 as d
 
 #: Each run of a check costs about 30 ms of CPU time, so it waits until its file changes. The wait
-#: grows to 30 s, because the cell can have lost the first result after a change.
+#: grows to 20 s, because the cell can have lost the first result after a change.
 _WAITING_CHECK = """
 test -p {pipe} || mkfifo {pipe}; exec 3<>{pipe}
 look() {{ test -e {file} && now=yes || now=no; }}
 read last wait 2>/dev/null <{pipe}.last
 look; test $now = "$last" && read -t $wait -N 1 -u 3
-look; test $now = "$last" && wait=$((wait < 15 ? 2 * wait + 1 : 30)) || wait=0
+look; test $now = "$last" && wait=$((wait < 15 ? 2 * wait + 1 : 20)) || wait=0
 echo $now $wait >{pipe}.last
 test $now = yes || {{ {explanation}; exit 1; }}
 """
-_CHECK_TIMEOUT_MS = 45_000
+_CHECK_TIMEOUT_MS = 30_000
 _PRINT_PROBLEM = f"cat {layout.PROBLEM_FILE} 2>/dev/null"
 
 

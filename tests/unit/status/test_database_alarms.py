@@ -291,15 +291,14 @@ def test_waiting_commits_and_a_slow_standby_are_problems_while_the_report_is_cur
     assert (commits.kind, commits.is_warning, slow.is_warning) == ("database_commits", False, False)
     assert "has excluded member 2 on c3" in slow.what
     assert not status_of(member, replication={"commit_wait_s": 12}).alarms
-    assert not status_of(member, replication=replication, checked_at=ago(30)).alarms
+    [stale] = status_of(member, replication=replication, checked_at=ago(30)).alarms
+    assert stale.kind == "database_report"
 
 
-@pytest.mark.parametrize(("silent_s", "kinds"), [(5, []), (60, ["database_report"])])
-def test_a_member_has_time_to_report_after_a_stall_and_needs_no_restart(silent_s, kinds):
-    report = DatabaseReport(checked_at=ago(900))
-    alarms = database_status(replace(SERVER, member=1), report, 9000, NOW, 0, silent_s).alarms
-    assert [each.kind for each in alarms] == kinds
-    assert "restart" not in str(alarms)
+def test_a_member_that_has_stalled_needs_no_restart():
+    [alarm] = status_of(replace(SERVER, member=1), checked_at=ago(900)).alarms
+    assert (alarm.kind, alarm.is_warning) == ("database_report", True)
+    assert "restart" not in str(alarm)
 
 
 @pytest.mark.parametrize(("degraded_s", "kinds"), [(60, []), (200, ["database_failover"])])

@@ -12,8 +12,10 @@ from diegod.cellruntime.volumes.database_watch import DatabaseWatch
 from diegod.cellruntime.volumes.users import DirectoryUsers
 from diegod.contracts.backend import Exit
 from diegod.models.databases.servers import VERSION_TAG
+from diegod.models.errors import DomainError, Reason
 from diegod.specs.databases.definitions import server_definition
 from diegod.specs.databases.postgres import POSTGRES
+from diegod.v1.database_pb2 import DatabaseReport
 from diegod.v1.record_pb2 import ActualLrp
 
 KILLED = ["database_memory_kill"]
@@ -28,7 +30,13 @@ class Cell:
         self.users = DirectoryUsers(self, None, None, None)
         clock = SimpleNamespace(monotonic=lambda: self.now, wall=lambda: self.now)
         records = SimpleNamespace(list=list_volumes)
-        self.watch = DatabaseWatch(self.users, None, records, clock, submit=None)
+        self.watch = DatabaseWatch(self.users, None, records, clock, self.submit)
+        self.submitted, self.is_accepted = [], False
+
+    async def submit(self, command):
+        self.submitted.append(command.report_withdrawal)
+        if not self.is_accepted:
+            raise DomainError(Reason.RESOURCE_NOT_FOUND, "no failover")
 
     def start(self, handle, memory_mb=256):
         definition = server_definition("shop", "db", POSTGRES, "docker://image", memory_mb)
@@ -77,3 +85,15 @@ async def test_a_stopped_server_has_no_alarms(cell):
     cell.containers["first"].row.stopping = True
     cell.kill("first")
     assert await cell.alarms() == []
+
+
+@pytest.mark.parametrize(("accepted_at", "attempts"), [(2, 3), (99, 30)])
+async def test_a_withdrawal_is_submitted_until_the_bbs_accepts_it(cell, accepted_at, attempts):
+    await cell.alarms()
+    [watched] = cell.watch._by_instance.values()
+    fields = {"checked_at": {"seconds": int(cell.now)}, "replication": {"withdrawal": "SLOW_LINK"}}
+    watched.report = DatabaseReport(**fields)
+    for number in range(40):
+        cell.is_accepted = number >= accepted_at
+        await cell.alarms()
+    assert [(each.domain, each.name) for each in cell.submitted] == [("shop", "db")] * attempts

@@ -37,7 +37,7 @@ def test_the_first_results_after_a_change_do_not_wait(marker):
 def test_a_change_wakes_each_waiting_check(marker):
     markers.set_marker(marker, exists=True)
     assert result(start(marker)) == ("", 0)
-    Path(f"{marker}.pipe.last").write_text("yes 30\n")
+    Path(f"{marker}.pipe.last").write_text("yes 60\n")
     with start(marker) as first, start(marker) as second:
         for each in (first, second):
             until("it has opened the pipe", Path(f"/proc/{each.pid}/fd/3").exists)
