@@ -126,3 +126,14 @@ async def test_a_cell_withdraws_only_its_own_router(bbs):
     await service.register(RegisterRouter(withdraw=True), C1)
     with bbs.handle.state() as state:
         assert [each.node_id for each in state.routers()] == ["c2"]
+
+
+async def test_a_hanging_disk_is_one_problem_and_is_not_reported_as_full(bbs):
+    service = NodeAlarmService(bbs.handle, lambda: 0.0)
+    await service.report(ReportAlarmsRequest(alarms=[Alarm(kind="disk_hung", what="hangs")]), C1)
+    health, snapshot = await health_of(bbs), ClusterSnapshot()
+    cell = Cell(cell_id="c1", state=Cell.PRESENT, unhealthy_reason="hangs", short_of_disk=True)
+    health.cells, snapshot.cells["c1"] = [cell], cell
+    assert [(each.kind, each.about) for each in health.problems] == [("disk_hung", "cell/c1")]
+    members = [MemberReport("m1", health.status.bbs.known_alarms)]
+    assert [each.name for each in find_problems(snapshot, 0, members)] == ["DiegodHostFault"]
