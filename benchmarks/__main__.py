@@ -13,7 +13,7 @@ _SECTIONS = (
     *("writes", "tasks", "sandbox", "first_container", "instances", "docker", "at_rest"),
     *("convergence", "dashboard", "lost", "machine", "ring", "scheduler", "slices", "images"),
     *("nginx", "push", "builds", "router", "services", "many_services", "rotation", "failover"),
-    *("database", "replicated_database", "history", "git", "round_trips", "scale"),
+    *("database", "replicated_database", "history", "git", "round_trips", "idle", "scale"),
 )
 #: The sections with another function. Except for `scale`, they run only when they are named.
 _FUNCTIONS = {
@@ -37,6 +37,8 @@ _MINUTES = {
     "pgbench": 9,
     "database": 5,
     "replicated_database": 12,
+    "idle": 18,
+    "machine": 3,
     "history": 9,
     "git": 6,
     "round_trips": 4,

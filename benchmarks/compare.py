@@ -8,7 +8,8 @@ import subprocess
 import sys
 import tempfile
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from statistics import median
 
@@ -16,7 +17,7 @@ from benchmarks.report import RESULT
 from tests.packages.releases import PREVIOUS_RELEASE
 
 SECTIONS = ("ring", "tasks", "instances", "router_alone")
-_ROOT = Path(__file__).parents[1]
+ROOT = Path(__file__).parents[1]
 _ROUNDS = 3
 #: Smaller differences occur between two runs of the same code.
 _NOISE = 0.15
@@ -24,18 +25,11 @@ _NOISE = 0.15
 
 def main(arguments: Sequence[str]) -> int:
     commit, sections = (*arguments, PREVIOUS_RELEASE)[0], arguments[1:] or SECTIONS
-    archive = subprocess.run(
-        ["git", "archive", commit, "diegod", "plugins"], cwd=_ROOT, capture_output=True
-    )
-    if archive.returncode:
+    if subprocess.run(["git", "cat-file", "-e", commit], cwd=ROOT, capture_output=True).returncode:
         print(f'There is no commit "{commit}". Try: git fetch --unshallow', file=sys.stderr)
         return 2
-    with tempfile.TemporaryDirectory(prefix="diegod-bench-") as directory:
-        subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
-        trees = Path(directory), _ROOT
-        for tree in trees:
-            compile_all = [sys.executable, "-m", "compileall", "-q", "diegod", "plugins"]
-            subprocess.run(compile_all, cwd=tree, check=True)
+    with unpacked(commit) as earlier:
+        trees = earlier, ROOT
         print(f"{'medians of ' + str(_ROUNDS):<58} {commit:>10.10} {'now':>10}")
         for section in sections:
             results: defaultdict[tuple[str, str], tuple[list[float], ...]]
@@ -46,6 +40,24 @@ def main(arguments: Sequence[str]) -> int:
             lines = (comparison(*key, *values) for key, values in results.items())
             print("", *lines, sep="\n", flush=True)
     return 0
+
+
+@contextmanager
+def unpacked(commit: str) -> Iterator[Path]:
+    """Yield a directory with a commit's packages. They and the working tree's are compiled."""
+    command = ["git", "archive", commit, "diegod", "plugins"]
+    archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=True)
+    with tempfile.TemporaryDirectory(prefix="diegod-bench-") as directory:
+        subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
+        for tree in (directory, ROOT):
+            compile_all = [sys.executable, "-m", "compileall", "-q", "diegod", "plugins"]
+            subprocess.run(compile_all, cwd=tree, check=True)
+        yield Path(directory)
+
+
+def python_path(tree: Path) -> str:
+    """Return the PYTHONPATH with which a process uses the packages of `tree`."""
+    return os.pathsep.join(map(str, (tree, *tree.glob("plugins/*"), ROOT)))
 
 
 def comparison(name: str, unit: str, before: Sequence[float], now: Sequence[float]) -> str:
@@ -64,11 +76,10 @@ def comparison(name: str, unit: str, before: Sequence[float], now: Sequence[floa
 
 def _run(section: str, tree: Path) -> list[tuple[str, ...]]:
     """Run the working tree's benchmarks with the packages of `tree`."""
-    path = os.pathsep.join(map(str, (tree, *tree.glob("plugins/*"), _ROOT)))
     output = subprocess.run(
         [sys.executable, "-m", "benchmarks", section],
         cwd=tree,
-        env=os.environ | {"PYTHONPATH": path},
+        env=os.environ | {"PYTHONPATH": python_path(tree)},
         stdout=subprocess.PIPE,
         text=True,
     )

@@ -1,4 +1,4 @@
-"""The memory and CPU time of each process of an idle server, with the router and the dashboard.
+"""The memory and CPU time of an idle server's processes, with the router and an unused dashboard.
 
 `diegod init` creates it in its own network namespace. Each resident page is counted once, which is
 the sum of PSS on a server where no other process shares the libraries. The PSS on this host is
@@ -11,28 +11,51 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from benchmarks.bbs.processes import PAGES_A_MB, cpu_s, pages_of, pss_mb
+from benchmarks.compare import ROOT, python_path
 from tests.cluster.machines import Machine, machines
 from tests.cluster.terminal import PROGRAM
 
-_SETTLES_S = 30.0
+_SETTLES_S = 90.0
 _MEASURED_S = 60.0
 _READY_S = 60.0
-MEMORY_MB, CORE_PERCENT = 250, 2.0
+MEMORY_MB, CORE_PERCENT = 240, 2.0
 
 
 async def run() -> Iterator[str]:
-    with machines(1) as [machine], TemporaryDirectory(prefix="diegod-bench-") as folder:
-        return iter(await _measured(machine, Path(folder)))
+    with machines(1) as [machine]:
+        async with _idle_server(machine, ROOT):
+            return iter(await _report(machine))
 
 
-async def _measured(machine: Machine, home: Path) -> list[str]:
+async def memory_mb(tree: Path) -> float:
+    """Return the memory of a server with the packages of `tree`."""
+    with machines(1) as [machine]:
+        async with _idle_server(machine, tree):
+            return len(set[int]().union(*map(pages_of, _processes(machine)))) / PAGES_A_MB
+
+
+@asynccontextmanager
+async def _idle_server(machine: Machine, tree: Path) -> AsyncIterator[None]:
+    with TemporaryDirectory(prefix="diegod-bench-") as directory:
+        async with _running(machine, Path(directory), tree):
+            await asyncio.sleep(_SETTLES_S)
+            assert "dashboard.started" in Path(directory, "log").read_text()
+            assert any("haproxy" in _name(pid) for pid in _processes(machine))
+            yield
+
+
+@asynccontextmanager
+async def _running(machine: Machine, home: Path, tree: Path) -> AsyncIterator[None]:
     settings = home / "etc" / "diegod.toml"
     environment = {**os.environ, "HOME": str(home), "XDG_CONFIG_HOME": str(home / "config")}
+    # Without the second variable, `python -m` prefers the packages of the working directory.
+    environment |= {"PYTHONPATH": python_path(tree), "PYTHONSAFEPATH": "1"}
     begin = ["init", "prod", "--host", machine.address, "--config", str(settings)]
     data = ["--data-dir", str(home / "data"), "--wait-s", "0"]
     begin += ["--role", "bbs", "--role", "cell", "--role", "router"]
@@ -52,8 +75,7 @@ async def _measured(machine: Machine, home: Path) -> list[str]:
     try:
         await _takes_work(command, environment)
         await _serve_dashboard(machine, environment)
-        await asyncio.sleep(_SETTLES_S)
-        return await _report(machine)
+        yield
     finally:
         process.send_signal(signal.SIGTERM)
         await asyncio.to_thread(process.wait)
@@ -84,8 +106,6 @@ async def _serve_dashboard(machine: Machine, environment: dict[str, str]) -> Non
 
 async def _report(machine: Machine) -> list[str]:
     before = {pid: cpu_s(pid) for pid in _processes(machine)}
-    for part in ("haproxy", "dashboard"):
-        assert any(part in _name(pid) for pid in before), f"{part} is not running"
     await asyncio.sleep(_MEASURED_S)
     lines, pages, share = [], set[int](), 0.0
     for pid, spent_s in before.items():

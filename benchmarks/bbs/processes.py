@@ -9,7 +9,7 @@ from pathlib import Path
 
 from benchmarks.bbs.side import Side
 
-_TICKS_A_SECOND = os.sysconf("SC_CLK_TCK")
+TICKS_A_SECOND = os.sysconf("SC_CLK_TCK")
 _MIB_IN_KIB = 1024.0
 #: See Documentation/admin-guide/mm/pagemap.rst.
 _PAGE_BYTES, _ENTRY_BYTES = os.sysconf("SC_PAGE_SIZE"), 8
@@ -20,7 +20,7 @@ PAGES_A_MB = 1024 * 1024 / _PAGE_BYTES
 def cpu_s(pid: int) -> float:
     """Return the total user and system CPU time of all threads of the process."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / _TICKS_A_SECOND
+    return (int(fields[11]) + int(fields[12])) / TICKS_A_SECOND
 
 
 def pss_mb(pid: int) -> float:
