@@ -56,7 +56,7 @@ WITHOUT_GUARD = {
     "port_forward",
     "hold_image",
     "control_schedule",
-    "update_database",
+    *("update_database", "report_withdrawal"),
 }
 #: The fields in which a command specifies the state that its sender expects.
 COMPARED = {
