@@ -103,7 +103,7 @@ class RingService:
                 await self._clones.admit(caller.id, command.register_cell.cell.machine_id)
             elif command.HasField("fire_schedule") and caller.role is Role.BRAIN:
                 await add_app_task(self._handle, command)
-        if len(commands) == 1 and (collision := await standby_rejection(self._handle, commands[0], caller)):
+        if collision := await standby_rejection(self._handle, commands, caller):
             return api.SubmitReply(outcomes=[collision])
         rejected = await self._over_quota(commands) | self._without_space(commands, caller)
         commands = [each for number, each in enumerate(commands) if number not in rejected]

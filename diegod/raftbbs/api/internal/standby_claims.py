@@ -25,11 +25,13 @@ def lock_of_other(handle: MemberHandle, name: str, caller: Principal) -> Lock | 
 
 
 async def standby_rejection(
-    handle: MemberHandle, command: Command, caller: Principal
+    handle: MemberHandle, commands: Sequence[Command], caller: Principal
 ) -> Outcome | None:
-    """Return the rejection of a claim, or None if the command must go to the log."""
-    is_claim = caller.role is Role.BRAIN and command.HasField("acquire_lock")
-    name, member = command.acquire_lock.name, handle.member
+    """Return the rejection of a claim, or None if the commands must go to the log."""
+    if caller.role is not Role.BRAIN or len(commands) != 1:
+        return None
+    is_claim = commands[0].HasField("acquire_lock")
+    name, member = commands[0].acquire_lock.name, handle.member
     if not (is_claim and member.leadership.leads and lock_of_other(handle, name, caller)):
         return None
     await member.barrier()  # a former leader must not reject a claim that its successor would grant
