@@ -37,7 +37,7 @@ _MINUTES = {
     "pgbench": 9,
     "database": 5,
     "replicated_database": 12,
-    "idle": 18,
+    "idle": 19,
     "machine": 3,
     "history": 9,
     "git": 6,
