@@ -243,6 +243,9 @@ class Agent:
         """Return the boot time before which the BBS cannot declare this cell missing."""
         return self._registration.held_until()
 
+    def release_lease_while(self, is_disk_lost: Callable[[], bool]) -> None:
+        self._registration.is_disk_lost = is_disk_lost
+
     def status(self) -> AgentStatus:
         return AgentStatus(
             cell_id=self._cell.cell_id,

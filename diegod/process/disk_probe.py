@@ -45,6 +45,7 @@ class DiskProbe:
         self._write_error = write_error
         self._hang_s = hang_s
         self._running: asyncio.Future[str] | None = None
+        self._started_at = 0.0
         self.hangs = False
 
     async def problem(self) -> str:
@@ -55,6 +56,7 @@ class DiskProbe:
             # In a pool, the probe would wait behind other calls, and block the process's exit.
             threading.Thread(target=self._probe, args=(result,), name="disk", daemon=True).start()
             self._running = asyncio.wrap_future(result)
+            self._started_at = self._running.get_loop().time()
         running = self._running
         done, _ = await asyncio.wait([running], timeout=0 if self.hangs else self._hang_s)
         self._running = None if done else running
@@ -62,6 +64,12 @@ class DiskProbe:
             self.hangs = not done
             _log.warning("disk.hangs" if self.hangs else "disk.responds", at=str(self._file.parent))
         return running.result() if done else hang_text(str(self._file.parent))
+
+    def is_lost(self) -> bool:
+        """Whether the disk has hung for longer than a snapshot usually freezes it."""
+        if not self.hangs or self._running is None or self._running.done():
+            return False
+        return self._running.get_loop().time() > self._started_at + 2 * self._hang_s
 
     async def keep_probing(self) -> None:
         while True:

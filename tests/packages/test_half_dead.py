@@ -143,3 +143,19 @@ def test_an_alarm_names_the_machine_and_the_others_continue(site, role, fault):
     wait_until_healthy(operator)
     host_name = f"{fault}-{role}.example.com"
     until(f"{victim} has the route", lambda: is_served(site, victim, host_name), ALARM_S)
+
+
+def test_the_instances_of_a_cell_whose_disk_hangs_are_replaced(site):
+    def cells_of_web():
+        lines = operator.run("diegod lrp ps web -o json").stdout.splitlines()
+        return [row["cell_id"] for row in map(json.loads, lines) if row["state"] == "RUNNING"]
+
+    operator = site.hosts["operator"]
+    victim = cells_of_web()[0]
+    with hanging_disk(site.hosts[victim]):
+        operator.run("diegod lrp update web --detach -e VERSION=2")
+        until("web has moved", lambda: sum(x != victim for x in cells_of_web()) >= 4, 180)
+        operator.run("timeout 120 diegod lrp update web -e VERSION=3")
+        assert ("disk_hung", victim) in alarms(site)
+    wait_until_healthy(operator)
+    operator.run(f"timeout {ALARM_S} diegod task run --on {victim} -- true")

@@ -65,6 +65,8 @@ class Registration:
         #: the BBS reports otherwise, because the BBS can be unreachable when the agent starts.
         self.has_users = True
         self.port_policy = HostPortPolicy()
+        #: While it is true, the cell lets its lease expire, so that its workloads are replaced.
+        self.is_disk_lost: Callable[[], bool] = lambda: False
 
     def held(self) -> bool:
         return self._clock.boottime() < self._lease_until
@@ -97,7 +99,7 @@ class Registration:
             register_cell=RegisterCell(cell=self._cell),
         )
         while True:
-            if await self._try_register(command):
+            if not self.is_disk_lost() and await self._try_register(command):
                 return
             await asyncio.sleep(self._retry_s())
 
@@ -123,7 +125,7 @@ class Registration:
         nonce = 0
         while not self._renounced.is_set():
             nonce += 1
-            if await self._renew(nonce):
+            if not self.is_disk_lost() and await self._renew(nonce):
                 await self._pause(self._renew_after_s)
             else:
                 await self._pause(self._retry_s())

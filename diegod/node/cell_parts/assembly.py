@@ -250,6 +250,7 @@ class AssembledCell:
             (self._builds, self._images, self._layers, self._actions, self._directories),
         )
         probe = DiskProbe(endpoints_file(data), self._check_disk)
+        self.agent.release_lease_while(probe.is_lost)
         self._cleaner = cleaner = DiskCleaner(
             partial(free_bytes, data),
             self.settings.cell.min_free_disk_mb,

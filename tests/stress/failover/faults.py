@@ -12,6 +12,7 @@ from diegod.models.replication.directories import replica_on
 from diegod.models.replication.timing import WRITE_LEASE_S
 from diegod.v1.record_pb2 import Volume
 from tests.packages import members
+from tests.packages.machines import half_dead
 from tests.packages.machines.disks import DATA
 from tests.packages.machines.host import SystemdHost
 from tests.stress.failover.cluster import DatabaseCluster
@@ -114,6 +115,16 @@ def killed_agent(scene: Scene) -> None:
     )
     scene.injected_at = time.time()
     scene.expect_writes_on_primary()
+
+
+def hanging_disk(scene: Scene) -> None:
+    """The failover waits, because the replica's last snapshot is older than the allowed loss."""
+    with half_dead.hanging_disk(scene.primary):
+        scene.cluster.volumes(
+            "a failover has started",
+            lambda volume: volume.folders[0].replication.HasField("failover"),
+        )
+        scene.outlast_lease()
 
 
 def short_power_cut(scene: Scene) -> None:
@@ -318,6 +329,7 @@ FAULTS = {
         Fault(leader_partition, Outcome.FAILOVER),
         Fault(frozen_agent, Outcome.FAILOVER, 2),
         Fault(killed_agent, Outcome.FAILOVER, 2),
+        Fault(hanging_disk, Outcome.RESTART),
         Fault(sender_cut, Outcome.FAILOVER, 2),
         Fault(rolled_back_primary, Outcome.FAILOVER),
         Fault(cordoned_replica, Outcome.FAILOVER),

@@ -31,12 +31,14 @@ async def test_a_hang_raises_an_alarm_and_blocks_one_thread_until_the_disk_respo
         assert str(tmp_path) in await probe.problem()
         assert await probe.problem()
         assert [each.kind for each in probe.alarms()] == ["disk_hung"]
+        await asyncio.sleep(0.2)
+        assert probe.is_lost()
     finally:
         responds.set()
     async with asyncio.timeout(5):
         while await probe.problem():
             await asyncio.sleep(0.01)
-    assert (len(calls), [*probe.alarms()]) == (1, [])
+    assert (len(calls), [*probe.alarms()], probe.is_lost()) == (1, [], False)
 
 
 async def test_an_error_of_the_disk_is_no_hang(tmp_path):

@@ -60,3 +60,25 @@ async def test_a_cell_accepts_no_workload_before_its_first_lease() -> None:
     keeping.cancel()
     with suppress(asyncio.CancelledError):
         await keeping
+
+
+async def test_a_cell_neither_renews_nor_registers_while_its_disk_is_lost() -> None:
+    bbs: Any = Bbs(has_users=False)
+    registration = Registration(
+        Cell(cell_id="c1"), bbs, SystemClock(), RandomIds(), lambda event: None
+    )
+    is_lost = True
+    registration.is_disk_lost = lambda: is_lost
+    registration._retry_s = lambda: 0.01
+    keeping = asyncio.create_task(registration.keep())
+    await asyncio.sleep(0.05)
+    assert not registration.registered.is_set()
+    registration._emit = lambda _: setattr(registration, "is_disk_lost", lambda: True)
+    is_lost = False
+    async with asyncio.timeout(5):
+        await registration.registered.wait()
+        await asyncio.sleep(0.05)
+        assert not registration.held()
+        registration.is_disk_lost = lambda: False
+        await registration.leased.wait()
+    keeping.cancel()
