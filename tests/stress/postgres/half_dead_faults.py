@@ -2,6 +2,7 @@
 
 import time
 
+from tests.cluster.waiting import until
 from tests.packages.machines import half_dead
 from tests.stress.failover.cluster import MACHINES
 from tests.stress.postgres.database import HALF_DEAD_S
@@ -35,8 +36,12 @@ class HalfDeadFaults(MemberFaults):
         def has_alarm(shown):
             return any(x["kind"] == kind and text in x["what"] for x in shown["alarms"])
 
+        def fails_check():
+            done = self.db.run("status --check -o json", check=False)
+            return done.returncode and kind in done.stdout
+
         self.db.wait_until(f"it has the alarm {kind}", has_alarm, 120)
-        assert self.db.run("status --check", check=False).returncode, "the cluster is healthy"
+        until("the cell has sent it to the leader", fails_check, 20)
 
     def slow_standby(self):
         host = self.roles["standby"]
