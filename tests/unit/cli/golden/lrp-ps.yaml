@@ -48,6 +48,7 @@ domain_memory_mb: 0
 grants: []
 listening:
 may_finish_requests: false
+ready_revision: 0
 ---
 process_guid: web
 index: 1
@@ -92,6 +93,7 @@ domain_memory_mb: 0
 grants: []
 listening:
 may_finish_requests: false
+ready_revision: 0
 ---
 process_guid: web
 index: 2
@@ -142,3 +144,4 @@ domain_memory_mb: 0
 grants: []
 listening:
 may_finish_requests: false
+ready_revision: 0

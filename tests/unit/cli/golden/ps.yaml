@@ -50,6 +50,7 @@ domain_memory_mb: 0
 grants: []
 listening:
 may_finish_requests: false
+ready_revision: 0
 ---
 kind: instance
 name: web/1
@@ -96,6 +97,7 @@ domain_memory_mb: 0
 grants: []
 listening:
 may_finish_requests: false
+ready_revision: 0
 ---
 kind: instance
 name: web/2
@@ -148,6 +150,7 @@ domain_memory_mb: 0
 grants: []
 listening:
 may_finish_requests: false
+ready_revision: 0
 ---
 kind: task
 name: failed-one
