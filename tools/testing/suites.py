@@ -39,7 +39,7 @@ VM = Suite("vm", 85, "reboots and power cuts in an emulated Debian", 0, "tests/v
 
 #: Every test belongs to exactly one of these: the first that matches.
 PARTITION = (
-    Suite("packages", 190, "the manual on machines with systemd", 2, "tests/packages/", 2400),
+    Suite("packages", 215, "the manual on machines with systemd", 2, "tests/packages/", 2400),
     Suite("compose", 17, "Compose projects under Docker and diegod", 2, "tests/compose/"),
     Suite("push", 70, "real builds of apps in each language", 0, "tests/push/", 1800),
     Suite("databases", 75, "diegod db with real drivers and dumps", 0, "tests/databases/", 1800),

@@ -72,9 +72,8 @@ class CommitWatch:
         standbys = self.sample.standbys
         if len(standbys) != 2:
             return ""
-        (best_s, best), (worst_s, worst) = sorted(
-            (self._lag_s(x, now), n) for n, x in standbys.items()
-        )
+        lags = sorted((self._lag_s(each, now), name) for name, each in standbys.items())
+        (best_s, best), (worst_s, worst) = lags
         if best_s > _CURRENT_S:
             self._both_lagged_at = now
         if worst_s >= _SLOW_S:

@@ -89,11 +89,11 @@ class MemberMonitor:
             raise DatabaseToolError("it has no copy of the database yet")
         cluster = patroni.call("/cluster")
         members = {each["name"]: each for each in cluster["members"]}
-        config = patroni.configuration() | {"pause": cluster.get("pause")}
         self.have_all_caught_up = sum(map(rules.has_caught_up, members.values())) == layout.MEMBERS
         candidates = [name for name, each in members.items() if each["role"] == "sync_standby"]
         if members.keys() - {rules.member_name(peers.own_index())}:
             _end_single_server()
+        config = patroni.configuration() | {"pause": cluster.get("pause")}
         if is_primary := self._duties.are_active:
             self._check_primary(members, candidates, config)
         else:
@@ -164,9 +164,8 @@ class MemberMonitor:
         if report != last or now >= due_at:
             # It is not synced, because that would delay commits.
             new = Path(layout.VOLUME, f"{layout.REPORT_NAME}.new")
-            new.write_text(
-                json.dumps(report | {"checked_at": system.timestamp(system.now())}), "utf-8"
-            )
+            checked = {"checked_at": system.timestamp(system.now())}
+            new.write_text(json.dumps(report | checked), "utf-8")
             new.replace(new.with_suffix(""))
             due_at = now + (_PRIMARY_REPORT_S if self._duties.are_active else _STANDBY_REPORT_S)
         self._published = self._problem, report, due_at
