@@ -11,7 +11,7 @@ pytestmark = pytest.mark.long
 
 
 def test_deployments_never_interleave():
-    report = simulate(2, tell=deployments_never_interleave)
+    report = simulate(5, tell=deployments_never_interleave)
     assert report.violations == []
     assert report.counts["takeovers"] >= 1
     assert report.counts["late rollouts rejected"] == 1
