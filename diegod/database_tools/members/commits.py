@@ -41,7 +41,7 @@ class Sample(NamedTuple):
 class Examination(NamedTuple):
     """A standby's measurements, with its times to download from the two other members."""
 
-    disk_works: bool
+    is_fit: bool  # its disk works, and its Patroni sees a standby that it could promote
     primary_s: float
     standby_s: float
 
@@ -102,7 +102,7 @@ class CommitWatch:
 
 def own_fault(standbys: Collection[Examination], *, disk_hangs: bool) -> Fault | None:
     """Return the primary's fault, unless the standbys have it too, as under a common load."""
-    if not all(each.disk_works for each in standbys):
+    if not all(each.is_fit for each in standbys):
         return None
     if disk_hangs:
         return Fault.DISK_HANGS

@@ -137,5 +137,11 @@ def write(key: str, value: str, member: int | None = None) -> None:
     _call("kv/put", member, key=_encoded(key), value=_encoded(value))
 
 
+def delete_if(key: str, value: str, member: int) -> None:
+    has_value = {"key": _encoded(key), "target": "VALUE", "value": _encoded(value)}
+    delete = {"request_delete_range": {"key": _encoded(key)}}
+    _call("kv/txn", member, compare=[has_value], success=[delete])
+
+
 def _encoded(text: str) -> str:
     return b64encode(text.encode()).decode()

@@ -9,7 +9,7 @@ from threading import Lock, Thread
 
 from diegod.database_tools import system
 from diegod.database_tools.layout import VOLUME
-from diegod.database_tools.members import peers
+from diegod.database_tools.members import patroni, peers
 from diegod.database_tools.members.commits import STALLED_S, Examination
 
 _DOWNLOAD_PORT, _EXAMINATION_PORT = 2382, 2383
@@ -64,7 +64,7 @@ def serve(disk: DiskProbe) -> None:
 
     def measure() -> bytes:
         downloads = {str(each): _download_s(each) for each in peers.other_indexes()}
-        return json.dumps({"disk": disk.works(), **downloads}).encode()
+        return json.dumps({"is_fit": disk.works() and patroni.can_promote(), **downloads}).encode()
 
     peers.start_server(_DOWNLOAD_PORT, lambda: bytes(_DOWNLOAD_BYTES))
     peers.start_server(_EXAMINATION_PORT, measure)
@@ -83,8 +83,11 @@ def _download_s(index: int) -> float:
 
 
 def examine(index: int) -> Examination:
-    """Request a standby's measurements. Raises OSError or ValueError."""
+    """Request a standby's measurements. Raises OSError or ValueError.
+
+    The request has no data and no TLS, because this member's link can be saturated.
+    """
     [third] = {*peers.other_indexes()} - {index}
     with socket.create_connection((peers.host(index), _EXAMINATION_PORT), 4 * _TIMEOUT_S) as link:
         found = json.loads(link.recv(1024))
-    return Examination(found["disk"], found[str(peers.own_index())], found[str(third)])
+    return Examination(found["is_fit"], found[str(peers.own_index())], found[str(third)])

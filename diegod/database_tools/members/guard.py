@@ -33,7 +33,7 @@ prepare sample as select jsonb_build_array(
     bool_or(wait_event_type = 'IO' or wait_event = 'WALWrite')
 ) from pg_stat_activity;
 """
-_EVERY_S = 2
+_EVERY_S, _EXAMINE_EVERY_S = 2, 6
 _WITHDRAWAL_KEY = "/diegod/withdrawal"
 
 
@@ -104,17 +104,13 @@ class PrimaryGuard:
         now, report = system.monotonic(), Path(layout.VOLUME, layout.REPORT_NAME)
         if self.commits.suspects_disk(now) or system.now() > report.stat().st_mtime + STALLED_S:
             self._disk.start()
-        if now < self._examined_at + STALLED_S or not self._is_stalled():
+        if now < self._examined_at + _EXAMINE_EVERY_S or not self._is_stalled():
             return None
-        others = peers.other_indexes()
         with ThreadPoolExecutor() as pool:
-            standbys = [*pool.map(examination.examine, others)]
-        self._sample()  # the stall can have ended meanwhile
-        fault = own_fault(standbys, disk_hangs=self._hangs())
-        if fault and self._is_stalled() and patroni.can_promote(others):
-            return fault
+            standbys = [*pool.map(examination.examine, peers.other_indexes())]
         self._examined_at = now
-        return None
+        self._sample()  # the stall can have ended meanwhile
+        return own_fault(standbys, disk_hangs=self._hangs()) if self._is_stalled() else None
 
     def _is_stalled(self) -> bool:
         return self._hangs() or self.commits.is_stalled(system.monotonic())
@@ -128,10 +124,12 @@ class PrimaryGuard:
         No standby is promoted for as long as this member's Patroni claims to be the primary.
         """
         postmaster = int(postgres.PID_FILE.read_text("utf-8").partition("\n")[0])
-        announce(fault)
         self.fault = fault
         server.kill()
-        os.kill(postmaster, signal.SIGKILL)
+        with suppress(ProcessLookupError):
+            os.kill(postmaster, signal.SIGKILL)
+        announce(fault)
+        patroni.release_lock(peers.other_indexes()[0])
 
 
 def announce(fault: Fault) -> None:

@@ -2,7 +2,7 @@
 
 import json
 import shutil
-from collections.abc import Collection
+from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -34,6 +34,7 @@ ROLE = "diegod_replication"
 CONVERTING = "diegod_converting"
 #: In Patroni's configuration: the slow standby for which only one is synchronous.
 _EXCLUDED = "diegod_excluded"
+_LOCK_KEY = "/service/db/leader"
 _PORT = 8008
 _ACCESS = f"""\
 local replication {ROLE} scram-sha-256
@@ -65,10 +66,15 @@ def exclude(standby: str) -> None:
         call("/config", {"synchronous_node_count": 1 if standby else 2, _EXCLUDED: standby or None})
 
 
-def can_promote(standbys: Collection[int]) -> bool:
-    """Whether each of these members sees a synchronous standby. Raises DatabaseToolError."""
-    clusters = (peers.request(each, _PORT, "GET", "/cluster") for each in standbys)
-    return all(map(has_candidate, clusters))
+def can_promote() -> bool:
+    with suppress(system.DatabaseToolError):
+        return has_candidate(call("/cluster"))
+    return False
+
+
+def release_lock(store: int) -> None:
+    """Do what a killed Patroni cannot, so that the standbys need not wait for the lock's expiry."""
+    etcd.delete_if(_LOCK_KEY, member_name(peers.own_index()), store)
 
 
 def password() -> str:
