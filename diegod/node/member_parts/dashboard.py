@@ -117,7 +117,7 @@ class DashboardProcess:
                 self._relay.socket_name = ""
 
     async def _run_process(self, wanted: _Wanted, listener: socket.socket) -> None:
-        """Return when the process is no longer needed. It exits when its stdin is closed."""
+        """Return when the process is unneeded. It exits when its stdin is closed."""
         launch = self._launch(wanted, listener.fileno())
         process = await asyncio.create_subprocess_exec(
             *(sys.executable, "-P", "-m", "diegod.dashboard.hosted"),

@@ -47,7 +47,7 @@ _HOSTED = "brain"
 #: Long enough for the member to start and report the fault.
 _CHECK_MOUNT_EVERY_S = 15.0
 #: Threads start on demand. A hanging disk blocks five of a cell's threads, which is all of Python's
-#: default pool on one CPU. The cell could then no longer update its network rules.
+#: default pool on one CPU. The cell needs another to update its network rules.
 _THREADS_MAX = min(32, 12 + (os.cpu_count() or 1))
 
 
