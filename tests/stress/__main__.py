@@ -14,7 +14,7 @@ KINDS = {
     "failovers": (("tests.stress.failover",), "50 min for 50 --faults", "faults under databases"),
     "postgres": (
         ("tests.stress.postgres",),
-        "40 min for 30 --faults",
+        "30 min for 30 --faults",
         "faults under db --replicas",
     ),
     "steady": (("tests.stress.steady",), "10 min for 50,000 --requests", "updates under load"),
