@@ -51,6 +51,7 @@ def hold(path: Path) -> LockedDirectory:
     try:
         descriptor = _open_lock(path)
         file_lock.hold(descriptor)
+        (path / _CLEAN_FILE).unlink(missing_ok=True)
         # The file retains its block, which a full disk could not allocate again.
         os.ftruncate(descriptor, os.write(descriptor, f"{os.getpid()}\n".encode()))
     except OSError as error:
@@ -72,7 +73,8 @@ def mark_clean(path: Path) -> None:
 def is_clean(path: Path) -> bool:
     """Return whether no process has locked the directory since `mark_clean`.
 
-    Each holder writes to the lock file, which updates its modification time.
+    Each holder removes the mark. One of release 0.5 only writes to the lock file, whose time is
+    too coarse to order two events within a few milliseconds.
     """
     try:
         return (path / _CLEAN_FILE).stat().st_mtime_ns >= (path / LOCK_FILE).stat().st_mtime_ns
