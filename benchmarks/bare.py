@@ -10,9 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import TracebackType
 
-from diegod_runc.seccomp import Kernel, resolve
-from diegod_runc.seccomp_profile import DEFAULT, profile
-
+from diegod.oci.seccomp import Kernel, resolve
+from diegod.oci.seccomp_profile import DEFAULT, profile
 from diegod.rootfs.busybox import build_busybox
 
 AT_ONCE = 8

@@ -9,8 +9,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from diegod_runc import syscalls
 from diegod_runc.runtime_choice import hybrid_controllers
+
+from diegod.oci import syscalls
 
 _CLONE_FS, _CLONE_NEWNS = 0x200, 0x20000
 _UNIFIED = Path("/sys/fs/cgroup/unified")

@@ -22,4 +22,6 @@ INTERFACE_VERSION = 1
 #: Version 1.9 added `BuildPlan.tool_images`, $DIEGOD_JOBS and $DIEGOD_MEMORY_MB.
 #: Version 1.10 added `Mount.chown_if_empty` and `Mount.image_volumes`.
 #: It also added `ExecOverrides.keep_background`, and `oom_killed` of an `ExecProcess`.
-INTERFACE_MINOR = 10
+#: Version 1.11 added `Owner.host`, `HasOwnSockets`, `diegod.backends.oci`, and a backend's network
+#: modes and memory overhead. It also gave strategies and filters parameters and measurements.
+INTERFACE_MINOR = 11

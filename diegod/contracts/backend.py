@@ -60,11 +60,23 @@ class ProgramNotExecutable(BackendError):  # noqa: N818
 
 
 @dataclass(frozen=True)
+class HostFacts:
+    """The settings of the machine that concern every backend."""
+
+    backend_name: str  # the backend's name in `[cell] backends`
+    run_dir: Path  # for state that must not survive a reboot; other cells and backends share it
+    address: str  # the address at which other machines reach this host
+    container_subnet: str = ""  # `[cell] container_subnet`; only one backend of a cell can use it
+
+
+@dataclass(frozen=True)
 class Owner:
     """The cell that owns a set of containers. Cells on one host never touch each other's."""
 
     cluster_id: str
     cell_id: str
+    #: A cell sets it in the owner that it passes to a backend's factory.
+    host: HostFacts | None = field(default=None, compare=False, repr=False)
 
 
 @dataclass(frozen=True)
@@ -329,6 +341,16 @@ class Capabilities:
     #: The capabilities that a container may have without a grant, or ALL. If it is empty, the
     #: cluster places workloads without checking their capabilities.
     allowed_capabilities: frozenset[str] = frozenset()
+    #: With "network_mode" in `options`: the supported modes.
+    network_modes: frozenset[NetworkMode] = frozenset(NetworkMode)
+    #: The memory that the backend's own processes take from each container's limit. The brain
+    #: places a workload on the backend only if its limit is higher.
+    memory_overhead_mb: int = 0
+    #: Whether a cell can have this backend twice, under two names, as with a subclass.
+    shares_cell: bool = False
+    #: The host's directories and sockets that control its containers, outside the cell's own. No
+    #: workload may mount them. The cell reads this before `open`.
+    own_paths: Sequence[str] = ()
 
 
 @dataclass(frozen=True)

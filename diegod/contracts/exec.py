@@ -7,6 +7,7 @@ container's main process.
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
+from socket import socket
 from typing import Protocol, runtime_checkable
 
 
@@ -176,4 +177,21 @@ class SupportsFileAccess(Protocol):
         """Return access to the file system of a running container, including its mounts.
 
         Raise BackendError if the container is not running.
+        """
+
+
+@runtime_checkable
+class HasOwnSockets(Protocol):
+    """Optional: for containers whose sockets are not the host kernel's, as under another kernel.
+
+    Without it, the cell finds a container's sockets through `ContainerStatus.pid`.
+    """
+
+    async def listeners(self, handle: str) -> Sequence[tuple[str, int]]:
+        """Return the address and the port of each TCP socket that listens in the container."""
+
+    async def connect(self, handle: str, port: int) -> socket:
+        """Connect to a TCP port at the container's loopback address. Return a non-blocking socket.
+
+        Raise ConnectionRefusedError if nothing listens there.
         """

@@ -21,7 +21,8 @@ def backend_settings(name: str, settings: Settings) -> dict[str, object]:
     given: dict[str, object] = dict(settings.backends.get(name, {}))
     if settings.cell.images.preloaded:
         given.setdefault("preloaded", dict(settings.cell.images.preloaded))
-    if name == "runc":
+    record = load_all_plugins().backends.get(name)
+    if name == "runc" and record and str(record.interface_version) == "1":  # before `Owner.host`
         given.setdefault("run_dir", settings.node.run_dir)
         given.setdefault("address", settings.node.advertise or settings.node.bind)
         if settings.cell.container_subnet:

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from diegod_runc.host_programs import make_restic_rootfs, restic_rootfs_path
 
+from diegod.oci.host_programs import make_restic_rootfs, restic_rootfs_path
 from tests.backups.restic_files import create_repository
 from tests.backups.site import PASSWORD, Site
 

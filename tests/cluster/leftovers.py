@@ -52,7 +52,7 @@ def _mounts(directory: Path) -> list[str]:
 
 def _runc_names(dev: Dev) -> list[str]:
     """Return the short ids in the cells' resource names. A cell that never ran has none."""
-    from diegod_runc.names import Names  # type: ignore[import-untyped,unused-ignore]
+    from diegod.oci.names import Names  # type: ignore[import-untyped,unused-ignore]
 
     names = []
     for cell in sorted((dev.directory / "parts").glob("cell-*")):

@@ -188,6 +188,9 @@ def _asked(check: str, name: str) -> Iterator[Row]:
 
     settings = _settings()
     given = {name: backend_settings(name, settings)} if settings else {}
+    properties = load_all_plugins().backends[name].settings_schema.get("properties")
+    if settings and isinstance(properties, dict) and "address" in properties:
+        given[name].setdefault("address", settings.node.advertise or settings.node.bind)
     backend = load_all_plugins().backends[name].configured(given)
     findings = backend.problems() if backend.problems is not None else ()
     versions = [*_versions(backend.programs)]

@@ -15,7 +15,7 @@ from diegod.plugins import hookspecs, load_plugins
 _UNUSED_LIBRARIES = (
     "aiohttp apprise authlib diegod joserfc lmdb numpy prometheus-client pysyncobj requests typer"
 )
-_UNUSED_PACKAGES = "cellruntime cli dashboard dev node raftbbs router scheduler testing"
+_UNUSED_PACKAGES = "cellruntime cli dashboard dev node oci raftbbs router scheduler testing"
 
 
 def builder_plugins() -> list[metadata.Distribution]:

@@ -1,14 +1,14 @@
 """Derives a cell's directory, identity, backends and capacity from its settings and its host."""
 
 import platform
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 
 from diegod.cellruntime.disk.capacity import usable_disk_mb
 from diegod.cellruntime.network.host_view import machine_id
 from diegod.cellruntime.process_backend.processes import boot_id
 from diegod.config.schema import Settings
-from diegod.contracts.backend import ContainerBackend, Owner
+from diegod.contracts.backend import ContainerBackend, HostFacts, Owner
 from diegod.models.network.host_port import join_host_port
 from diegod.node.plugins import backend_settings, load_all_plugins
 from diegod.process.host_memory import host_memory_mb
@@ -67,9 +67,12 @@ def _make_backend(name: str, settings: Settings, owner: Owner) -> ContainerBacke
     record = plugins.backends.get(name)
     if record is None:
         raise StartError(plugins.why_not("backend", name), PERMANENT_FAILURE)
-    return record.factory(
-        owner, cell_data_directory(settings) / name, backend_settings(name, settings)
+    node = settings.node
+    facts = HostFacts(
+        name, Path(node.run_dir), node.advertise or node.bind, settings.cell.container_subnet or ""
     )
+    state_dir = cell_data_directory(settings) / name
+    return record.factory(replace(owner, host=facts), state_dir, backend_settings(name, settings))
 
 
 def described_cell(settings: Settings) -> Cell:

@@ -42,7 +42,7 @@ def diegod_backends() -> Iterator[BackendPlugin]:
 
     yield BackendPlugin(
         name="runc",
-        interface_version=1,
+        interface_version="1.11",
         factory=_create_backend,
         description="runs containers with runc: namespaces, cgroups, one IP address each",
         settings_schema=SCHEMA,

@@ -1,140 +1,108 @@
-"""The runc backend: implements `ContainerBackend`.
-
-The next agent can find everything that a method creates, because a container is registered before
-any of its resources are created, and unregistered only after all of them are gone.
-"""
+"""The runc backend: adds runc or crun, and their `exec`, to `OciBackend`."""
 
 import asyncio
-import json
-import shutil
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 
-from diegod.backends.parent_cgroup import limit_memory
-from diegod.contracts.backend import (
-    DEFAULT_CAPABILITIES,
-    BackendError,
-    Capabilities,
-    Destination,
-    PublishedRange,
-    ServicePorts,
-    UdpPort,
-)
-from diegod.contracts.exec import StandardStreams
-from diegod.models.network.container_ipv6 import ipv6_of
+from diegod.backends.oci import OciBackend
+from diegod.contracts.backend import Capabilities, ExecResult, Owner, ServicePorts, UdpPort
+from diegod.contracts.exec import ExecOverrides, StandardStreams
+from diegod.oci import apparmor
+from diegod.oci.state import POLL_S
 
-from diegod_runc import etc, host, opening
-from diegod_runc.access import exec_process, standard_input
-from diegod_runc.access.container_access import RuncAccess
-from diegod_runc.lifecycle import RuncLifecycle
-from diegod_runc.network import nat
-from diegod_runc.network.networking import RuncNetworking
-from diegod_runc.oci import userns
-from diegod_runc.preparation import RuncPreparation
-from diegod_runc.record import bundle_of
+from diegod_runc.access import exec_process, execution
+from diegod_runc.runc import ContainerPausedError, Runc
+from diegod_runc.runtime_choice import packages_of
+from diegod_runc.runtimes import Runtimes
+from diegod_runc.settings import runtime_setting
 
 
-class RuncBackend(RuncPreparation, RuncLifecycle, RuncAccess, RuncNetworking):
-    """The runc backend. Each base class implements one part of `ContainerBackend`.
+class RuncBackend(OciBackend):
+    name = "runc"
+    own_settings = ("runtime",)
+    keeps_background = True
 
-    This class sets up the host (`open`) and removes the cell's resources from it (`sweep`).
-    """
+    _runtimes: Runtimes
+
+    def __init__(self, owner: Owner, state_dir: Path, settings: Mapping[str, object]) -> None:
+        super().__init__(owner, state_dir, settings)
+        self._runtime_setting = runtime_setting(settings)
 
     @property
     def capabilities(self) -> Capabilities:
-        has_init = self._opened is None or self._opened.host.init
-        supported = opening.CAPABILITIES if has_init else opening.WITHOUT_INIT
-        allowed = frozenset({*DEFAULT_CAPABILITIES, *self._settings.allow_capabilities})
-        return replace(supported, allowed_capabilities=allowed)
+        base = super().capabilities
+        return replace(base, isolation=f"{base.isolation} (runc)")
+
+    def required_programs(self) -> Mapping[str, str]:
+        return packages_of(self._runtime_setting)
+
+    def create_runtime(self, root: Path) -> Runc:
+        self._runtimes = Runtimes(self._names, self._runtime_setting)
+        return self._runtimes.selected
 
     async def open(self) -> None:
-        found = host.tools(self._settings.runtime)
-        resolv_conf = self._host_resolv_conf = host.resolver(self._settings.name_servers)
-        ready = opening.ready(found, self._names, self._settings, resolv_conf)
-        self._create_directories()
-        given = self._settings.preloaded
-        directories = await asyncio.to_thread(opening.preloaded, given, self._state_dir)
-        self._settings = replace(self._settings, preloaded=directories)
-        await self._network.open(found.nft, etc.name_servers(resolv_conf), self._published_ports())
-        try:
-            await self._network.firewall.reopen(self._mapped_ports(), self._limits())
-        except BackendError:
-            # no container needs the bridge, and the agent may never restart
-            if not self._records.handles():
-                await self._network.sweep()
-                if not ready.runtimes.handles():
-                    ready.runtimes.unmount()
-            raise
-        ready.cgroups.hold(self._names.cgroup)
-        await exec_process.kill_orphans(ready.cgroups, self._names.cgroup)
-        self._kill_containers_with_truncated_input(ready.boot_id)
-        self._opened = ready
-        self._update_resolver()
+        await super().open()
+        await exec_process.kill_orphans(self._ready.cgroups, self._names.cgroup)
 
-    async def limit_total_memory(self, memory_mb: int) -> None:
-        await asyncio.to_thread(limit_memory, self._names.cgroup, memory_mb)
+    def _runtime_of(self, handle: str) -> Runc:
+        return self._runtimes.of(handle)
 
-    def _create_directories(self) -> None:
-        self._records.open()
-        for path in (self._names.run_dir, self._names.runc_root, self._names.sockets):
-            path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        identity = {"cluster_id": self._owner.cluster_id, "cell_id": self._owner.cell_id}
-        (self._names.run_dir / "owner.json").write_text(json.dumps(identity))
+    def _runtime_handles(self) -> list[str]:
+        return self._runtimes.handles()
 
-    def _kill_containers_with_truncated_input(self, boot_id: str) -> None:
-        for handle in self._records.handles():
-            directory, record = self._records.directory(handle), self._records.load(handle)
-            if directory is not None and record is not None:
-                standard_input.kill_if_truncated(bundle_of(directory), record.process(boot_id))
+    def _release_runtime(self) -> None:
+        if not self._runtimes.handles():
+            self._runtimes.unmount()
 
-    def _mapped_ports(self) -> dict[int, tuple[str, int]]:
-        records = (self._records.load(handle) for handle in self._records.handles())
-        return {
-            int(host_port): (record.address, port)
-            for record in records
-            if record is not None
-            for host_port, port in record.ports.items()
-        }
+    async def exec(
+        self, handle: str, argv: Sequence[str], env: Mapping[str, str], timeout_s: float
+    ) -> ExecResult:
+        bundle_dir = (await self.running(handle)).bundle
+        await apparmor.reload_if_removed(self._ready.host.apparmor)
+        runtime, loop = self._runtime_of(handle), asyncio.get_running_loop()
+        deadline = loop.time() + timeout_s
+        while True:
+            with suppress(ContainerPausedError):
+                return await execution.execute(
+                    runtime, handle, bundle_dir, argv, env, deadline - loop.time()
+                )
+            async with asyncio.timeout_at(deadline):
+                await self._wait_while_paused(handle)
 
-    def _published_ports(self) -> dict[str, list[PublishedRange]]:
-        records = (self._records.load(handle) for handle in self._records.handles())
-        return {
-            record.address: [PublishedRange(*each) for each in record.published]
-            for record in records
-            if record is not None and record.published
-        }
+    async def _wait_while_paused(self, handle: str) -> None:
+        """Wait while the container is paused, because crun rejects commands during that time.
 
-    def _limits(self) -> nat.Limits:
-        records = (self._records.load(handle) for handle in self._records.handles())
-        return {
-            address: [Destination._make(each) for each in destinations]
-            for record in records
-            if record is not None and record.egress is not None and record.address
-            for address, destinations in (
-                (record.address, record.egress),
-                (ipv6_of(record.address), record.egress_ipv6 or ()),
-            )
-        }
+        A backup pauses a container, and resumes it within a time limit.
+        """
+        cgroup = self._names.container_cgroup(handle)
+        while self._ready.cgroups.is_frozen(cgroup):  # noqa: ASYNC110 (cgroup v1 has no event)
+            await asyncio.sleep(POLL_S)
 
-    async def rootfs_providers(self) -> Sequence[str]:
-        return [*(f"preloaded:{name}" for name in sorted(self._settings.preloaded)), "dir"]
+    async def start_exec(
+        self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
+    ) -> exec_process.RuncExecProcess:
+        return await self.start_exec_as(handle, argv, env, streams, ExecOverrides())
 
-    async def sweep(self) -> None:
-        removals = (self.destroy(handle) for handle in await self.handles())
-        for outcome in await asyncio.gather(*removals, return_exceptions=True):
-            if outcome is not None:  # keep the shared resources, so that a retry works
-                raise outcome
-        await self._network.sweep()
-        await self._ready.cgroups.remove(self._names.cgroup)
-        await self._ready.cgroups.remove(self._names.conmon_cgroup)
-        self._ready.cgroups.remove_if_empty(self._names.cgroup_root)
-        self._ready.runtimes.unmount()
-        shutil.rmtree(self._names.run_dir, ignore_errors=True)
-        shutil.rmtree(self._state_dir / "containers", ignore_errors=True)
-        userns.remove_all(self._names.own_ids(), self._state_dir / "owners")
-
-    async def close(self) -> None:
-        await self._network.close()
+    async def start_exec_as(
+        self,
+        handle: str,
+        argv: Sequence[str],
+        env: Mapping[str, str],
+        streams: StandardStreams,
+        overrides: ExecOverrides,
+    ) -> exec_process.RuncExecProcess:
+        ready, bundle_dir = self._ready, (await self.running(handle)).bundle
+        cgroup = self._names.container_cgroup(handle)
+        await apparmor.reload_if_removed(ready.host.apparmor)
+        runtime = self._runtime_of(handle)
+        target = exec_process.ExecTarget(runtime, ready.cgroups, handle, bundle_dir, cgroup)
+        while True:
+            await self._wait_while_paused(handle)
+            with suppress(ContainerPausedError):
+                async with self._tools_at_once:
+                    return await exec_process.start_process(target, argv, env, streams, overrides)
 
     # Former method names.
 

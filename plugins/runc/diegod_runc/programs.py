@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from diegod.contracts.programs import OutsideProgram
+from diegod.oci.programs import HOST_PROGRAMS
 
 from diegod_runc.settings import RUNTIMES
 
@@ -13,14 +14,7 @@ PROGRAMS = (
                    "1.1", "1.4", "runc version "),
     OutsideProgram("crun", "running containers, if `runtime` selects it", "crun",
                    "1.8", "1.28", "crun version "),
-    OutsideProgram("conmon", "container output and exit statuses", "conmon",
-                   "2.0.25", "2.2", "conmon version "),
-    OutsideProgram("nft", "container networking", "nftables",
-                   "0.9.8", "1.1", "nftables v"),
-    OutsideProgram("conntrack", "moving UDP flows to other instances", "conntrack",
-                   "1.4.6", "1.4", "conntrack v"),
-    OutsideProgram("tini-static", "the init process (PID 1) of containers", "tini",
-                   "0.19", "0.19", "tini version "),
+    *HOST_PROGRAMS,
 )
 # fmt: on
 

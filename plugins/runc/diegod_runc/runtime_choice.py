@@ -4,15 +4,20 @@ from contextlib import suppress
 from pathlib import Path
 
 from diegod.contracts.backend import Finding
+from diegod.oci import host
+from diegod.oci.processes import TOOL_ENVIRONMENT
 from diegod.world.programs import run_program
 
-from diegod_runc import host
-from diegod_runc.processes import TOOL_ENVIRONMENT
 from diegod_runc.settings import RUNTIMES
 
 _UNIFIED_CONTROLLERS = Path("/sys/fs/cgroup/unified/cgroup.controllers")
 _TIMEOUT_S = 10.0
 _FIX = 'set runtime under [backends.runc] to "runc", "crun" or the path of either'
+
+
+def packages_of(runtime: str) -> dict[str, str]:
+    """Return the runtime with its Debian package, unless it is a path, which `problem` checks."""
+    return {runtime: runtime} if runtime in RUNTIMES else {}
 
 
 def kind_of(runtime: str) -> str:

@@ -13,11 +13,11 @@ from typing import Any
 import pytest
 import pytest_asyncio
 from diegod.contracts.backend import ContainerSpec, Limits, Owner, PortSpec
+from diegod.oci.rootfs import build_busybox
 from diegod.testing.backend_bench import Bench
 from tests.crun_host import host_for_crun
 
 from diegod_runc.backend import RuncBackend
-from diegod_runc.rootfs import build_busybox
 
 MakeBackend = Callable[..., RuncBackend]
 
@@ -95,7 +95,8 @@ def make_backend(tmp_path: Path, busybox: Path, run_dir: Path, runtime: str) -> 
         settings = {"preloaded": {"busybox": str(busybox)}, "run_dir": str(run_dir), **more}
         settings.setdefault("spare_networks", 1)  # most tests create one container
         settings.setdefault("runtime", runtime)
-        return RuncBackend(owner, tmp_path / "state" / owner.cell_id, settings)
+        name = owner.host.backend_name if owner.host else ""
+        return RuncBackend(owner, tmp_path / "state" / owner.cell_id / name, settings)
 
     return make
 

@@ -10,12 +10,12 @@ import subprocess
 import sys
 from pathlib import Path
 
+from diegod.oci import host
+from diegod.oci.names import Names
+from diegod.oci.network import bridge
 from diegod.testing.backend_bench import OWNER, Bench, output
 
-from diegod_runc import host
 from diegod_runc.backend import RuncBackend
-from diegod_runc.names import Names
-from diegod_runc.network import bridge
 
 _UPLINK = """
 link set lo up

@@ -4,8 +4,7 @@ from ipaddress import IPv4Network
 
 import pytest
 from diegod.contracts.backend import BackendError
-
-from diegod_runc.network.addresses import Subnet, choose, host_network
+from diegod.oci.network.addresses import Subnet, choose, host_network
 
 SMALL = Subnet(IPv4Network("10.1.2.0/29"))
 
@@ -47,7 +46,7 @@ def test_search_for_a_subnet_wraps_around() -> None:
 
 def test_error_names_the_setting_when_no_subnet_is_free() -> None:
     everything = [IPv4Network("10.0.0.0/8"), IPv4Network("172.16.0.0/12")]
-    with pytest.raises(BackendError, match=r"backends\.runc\.subnet"):
+    with pytest.raises(BackendError, match="Set subnet under"):
         choose("12345678", everything)
 
 

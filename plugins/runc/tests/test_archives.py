@@ -5,8 +5,7 @@ from pathlib import Path
 
 import pytest
 from diegod.contracts.backend import BackendError
-
-from diegod_runc.archives import unpack_all
+from diegod.oci.archives import unpack_all
 
 
 def pack(archive: Path, text: str) -> Path:

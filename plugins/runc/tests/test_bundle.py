@@ -7,9 +7,7 @@ from pathlib import Path
 
 import pytest
 from diegod.contracts.backend import ContainerOptions, ContainerSpec, Limits
-from diegod.rootfs.identity import ProcessUser
-
-from diegod_runc.oci.bundle import (
+from diegod.oci.bundle import (
     Host,
     Place,
     config,
@@ -19,9 +17,10 @@ from diegod_runc.oci.bundle import (
     resources,
     with_environment,
 )
-from diegod_runc.oci.capabilities import Allowed
-from diegod_runc.seccomp import Kernel
-from diegod_runc.seccomp_profile import profile
+from diegod.oci.capabilities import Allowed
+from diegod.oci.seccomp import Kernel
+from diegod.oci.seccomp_profile import profile
+from diegod.rootfs.identity import ProcessUser
 
 MakeSpec = Callable[..., ContainerSpec]
 

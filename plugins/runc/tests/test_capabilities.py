@@ -2,8 +2,7 @@
 
 import pytest
 from diegod.contracts.backend import DEFAULT_CAPABILITIES, BackendError, ContainerOptions
-
-from diegod_runc.oci.capabilities import Allowed, capabilities, rlimits
+from diegod.oci.capabilities import Allowed, capabilities, rlimits
 
 DOCKERS_DEFAULT = {
     *("CHOWN", "DAC_OVERRIDE", "FSETID", "FOWNER", "MKNOD", "NET_RAW", "SETGID", "SETUID"),

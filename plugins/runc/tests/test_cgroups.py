@@ -4,9 +4,8 @@ import os
 from pathlib import Path
 
 import pytest
-
-from diegod_runc.access.usage import read_usage
-from diegod_runc.cgroups import Cgroups
+from diegod.oci.cgroups import Cgroups
+from diegod.oci.usage import read_usage
 
 
 @pytest.fixture

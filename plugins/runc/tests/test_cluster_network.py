@@ -27,12 +27,12 @@ from diegod.contracts.backend import (
 )
 from diegod.contracts.network import DOCKER_RESOLVER, ClusterNetwork, SupportsClusterNetwork
 from diegod.models.network.container_ipv6 import ipv6_of
+from diegod.oci.names import Names
+from diegod.oci.network import netlink
 from diegod.testing.backend_bench import OWNER, Bench, killer, output
 from tests.namespaces import Namespace, new_namespace, source_seen
 
 from diegod_runc.backend import RuncBackend
-from diegod_runc.names import Names
-from diegod_runc.network import netlink
 
 pytestmark = [pytest.mark.long, pytest.mark.root]
 
@@ -465,9 +465,9 @@ async def test_dns_server_change_is_reported_only_if_the_hosts_resolv_conf_chang
 ) -> None:
     resolv_conf = tmp_path / "resolv.conf"
     resolv_conf.write_text("nameserver 192.0.2.1\n")
-    monkeypatch.setattr("diegod_runc.host._RESOLV_CONF", resolv_conf)
-    monkeypatch.setattr("diegod_runc.network.guard._POLL_INTERVAL_S", 0.001)
-    monkeypatch.setattr("diegod_runc.network.guard._SETTLE_S", 0)
+    monkeypatch.setattr("diegod.oci.host._RESOLV_CONF", resolv_conf)
+    monkeypatch.setattr("diegod.oci.network.guard._POLL_INTERVAL_S", 0.001)
+    monkeypatch.setattr("diegod.oci.network.guard._SETTLE_S", 0)
     backend = await cell.open()
     reports: asyncio.Queue[str] = asyncio.Queue()
     repairing = asyncio.create_task(backend.repair_host(reports.put_nowait))

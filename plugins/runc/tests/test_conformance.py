@@ -20,3 +20,7 @@ class TestRunc(
     @pytest_asyncio.fixture
     async def backend_factory(self, make_backend: BackendFactory) -> BackendFactory:
         return make_backend
+
+    @pytest.fixture
+    def named_factory(self, make_backend: BackendFactory) -> BackendFactory:
+        return make_backend

@@ -19,7 +19,7 @@ from diegod.node.roles.host_faults import ProgramWatch
 from diegod.testing.backend_bench import OWNER, WITNESS, Bench
 
 from diegod_runc import diegod_backends, runtime_choice
-from diegod_runc.settings import RuncSettings
+from diegod_runc.settings import runtime_setting
 
 
 @pytest.fixture
@@ -95,7 +95,7 @@ async def test_exec_reports_errors_waits_while_paused_and_sizes_the_terminal(
 @pytest.mark.parametrize("value", ["", "curn", "bin/crun", 1, ["crun"]])
 def test_an_invalid_setting_is_rejected(value: object) -> None:
     with pytest.raises(BackendError, match="invalid setting runtime"):
-        RuncSettings.parse({"runtime": value})
+        runtime_setting({"runtime": value})
 
 
 @pytest.mark.parametrize(("path", "text"), [("/nope", "is missing"), ("/bin/true", "is neither")])

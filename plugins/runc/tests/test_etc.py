@@ -1,8 +1,7 @@
 """A container's /etc/hosts and /etc/resolv.conf."""
 
 import pytest
-
-from diegod_runc.etc import hosts, name_servers, resolv_conf, with_search, with_servers
+from diegod.oci.etc import hosts, name_servers, resolv_conf, with_search, with_servers
 
 STUB = "nameserver 127.0.0.53\noptions edns0\nsearch example.com\n"
 REAL = "nameserver 10.0.0.53\nsearch example.com\n"

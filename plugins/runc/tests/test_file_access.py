@@ -9,10 +9,9 @@ import pytest
 from diegod.cellruntime.container_access.files import start_archiver
 from diegod.contracts.backend import ContainerOptions, Mount
 from diegod.contracts.exec import StandardStreams
+from diegod.oci.file_access import capability_mask
 from diegod.testing.backend_bench import WITNESS, Bench
 from diegod.v1.container_pb2 import FileTransfer
-
-from diegod_runc.access.file_access import capability_mask
 
 pytestmark = pytest.mark.root
 

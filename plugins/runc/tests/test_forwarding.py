@@ -4,8 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-
-from diegod_runc.network.forwarding import Forwarding
+from diegod.oci.network.forwarding import Forwarding
 
 
 def always_exists(_: str) -> bool:

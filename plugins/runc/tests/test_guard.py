@@ -3,10 +3,9 @@
 import asyncio
 
 import pytest
+from diegod.oci.network import guard
+from diegod.oci.network.netlink import nftables_generation
 from tests.namespaces import new_namespace
-
-from diegod_runc.network import guard
-from diegod_runc.network.netlink import nftables_generation
 
 pytestmark = pytest.mark.root
 

@@ -7,9 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-
-from diegod_runc import host
-from diegod_runc.host_programs import make_restic_rootfs, restic_rootfs_path
+from diegod.oci import host
+from diegod.oci.host_programs import make_restic_rootfs, restic_rootfs_path
 
 pytestmark = [
     pytest.mark.root,

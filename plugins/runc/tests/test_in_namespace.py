@@ -6,8 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
-
-from diegod_runc.network import netlink
+from diegod.oci.network import netlink
 
 pytestmark = pytest.mark.root
 

@@ -11,13 +11,12 @@ from typing import Any
 
 import pytest
 from diegod.contracts.backend import DEFAULT_CAPABILITIES, BackendError, Limits
+from diegod.oci.bundle import MASKED_PATHS
+from diegod.oci.capabilities import CAPABILITIES
+from diegod.oci.cgroups import Cgroups
+from diegod.oci.host import find
+from diegod.oci.names import Names
 from diegod.testing.backend_bench import WITNESS, Bench, output
-
-from diegod_runc.cgroups import Cgroups
-from diegod_runc.host import find
-from diegod_runc.names import Names
-from diegod_runc.oci.bundle import MASKED_PATHS
-from diegod_runc.oci.capabilities import CAPABILITIES
 
 pytestmark = pytest.mark.root
 

@@ -3,10 +3,9 @@
 import tempfile
 from pathlib import Path
 
+from diegod.oci.network.leases import Leases
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
-
-from diegod_runc.network.leases import Leases
 
 SLOTS = st.integers(2, 5)
 HANDLES = st.sampled_from(["t-a-1", "t-b-2", "l-c", "..", "x" * 128])

@@ -4,10 +4,9 @@ from pathlib import Path
 
 import pytest
 from diegod.contracts.backend import Owner
+from diegod.oci.names import Names, short_id
 from hypothesis import given
 from hypothesis import strategies as st
-
-from diegod_runc.names import Names, short_id
 
 RUN = Path("/run/diegod")
 OWNERS = st.builds(Owner, st.text(max_size=20), st.text(max_size=20))

@@ -5,8 +5,7 @@ from dataclasses import replace
 from ipaddress import IPv4Network
 
 from diegod.contracts.backend import Destination, ServicePorts
-
-from diegod_runc.network.nat import Rules, changes, limit_changes, listed
+from diegod.oci.network.nat import Rules, changes, limit_changes, listed
 
 RULES = Rules("diegod_ab", "dgab", IPv4Network("10.1.0.0/23"), (), host_access=False)
 WEB = {61001: ("10.1.0.2", 8080)}

@@ -4,13 +4,12 @@ import socket
 import struct
 from ipaddress import IPv4Network
 
+from diegod.oci.network import netlink
 from hypothesis import given
 from hypothesis import strategies as st
 from pyroute2.netlink.rtnl.ifaddrmsg import ifaddrmsg
 from pyroute2.netlink.rtnl.ifinfmsg import ifinfmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
-
-from diegod_runc.network import netlink
 
 MAC = "02:00:0a:ff:00:07"
 names = st.text("abcdef012", min_size=1, max_size=15)  # all lengths, to test the padding

@@ -19,14 +19,14 @@ from diegod.contracts.backend import (
     Destination,
     PortSpec,
 )
+from diegod.oci.names import Names
+from diegod.oci.network import netlink, uplinks
+from diegod.oci.network.bridge import links
 from diegod.testing.backend_bench import NEIGHBOUR, OWNER, WITNESS, Bench, free_port, output
 from tests.dns_flood import check_one_container_is_limited
 from tests.elsewhere import machine_elsewhere, run_apart
 
 from diegod_runc.backend import RuncBackend
-from diegod_runc.names import Names
-from diegod_runc.network import netlink, uplinks
-from diegod_runc.network.bridge import links
 
 pytestmark = pytest.mark.root
 

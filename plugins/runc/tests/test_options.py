@@ -6,11 +6,10 @@ from pathlib import Path
 
 import pytest
 from diegod.contracts.backend import BackendError, ContainerOptions, Exit, Mount
+from diegod.oci import host, syscalls
+from diegod.oci.rootfs import tear_down
+from diegod.oci.volumes import attach
 from diegod.testing.backend_bench import Bench, output
-
-from diegod_runc import host, syscalls
-from diegod_runc.rootfs import tear_down
-from diegod_runc.volumes import attach
 
 pytestmark = pytest.mark.root
 
@@ -77,7 +76,7 @@ async def test_agent_that_uses_an_init_adopts_a_container_started_without_one(
     if not host.init():
         pytest.skip("needs tini")
     with monkeypatch.context() as patched:
-        patched.setattr("diegod_runc.host.init", lambda: "")
+        patched.setattr("diegod.oci.host.init", lambda: "")
         agent = await bench.agent()
         assert "init" not in agent.capabilities.options
         script = "trap 'exit 7' TERM; echo $$; while :; do sleep 0.05; done"

@@ -11,8 +11,7 @@ from pathlib import Path
 from subprocess import PIPE
 
 import pytest
-
-from diegod_runc.procfs import Process, descendants, find, start_time, using_directory
+from diegod.oci.procfs import Process, descendants, find, start_time, using_directory
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="there is no /proc")
 

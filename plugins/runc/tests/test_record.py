@@ -4,9 +4,8 @@ from pathlib import Path
 
 import pytest
 from diegod.contracts.backend import BackendError
-
-from diegod_runc.procfs import Process
-from diegod_runc.record import Record, Records, bundle_of
+from diegod.oci.procfs import Process
+from diegod.oci.record import Record, Records, bundle_of
 
 RECORD = Record("l-web-0", "preloaded:busybox", "boot-1", "10.1.0.2", {"61001": 8080})
 

@@ -10,12 +10,11 @@ from pathlib import Path
 
 import pytest
 from diegod.contracts.backend import BackendError, ContainerSpec, ContainerState, Exit
+from diegod.oci import procfs
+from diegod.oci.names import Names
+from diegod.oci.record import bundle_of
+from diegod.oci.runtime import last_error
 from diegod.testing.backend_bench import OWNER, WITNESS, Bench, killer
-
-from diegod_runc import procfs
-from diegod_runc.names import Names
-from diegod_runc.oci.runc import last_error
-from diegod_runc.record import bundle_of
 
 pytestmark = pytest.mark.root
 

@@ -4,8 +4,9 @@ from pathlib import Path
 
 import pytest
 from diegod.contracts.backend import BackendError, ProgramNotExecutable, ProgramNotFound
+from diegod.oci.runtime import last_error
 
-from diegod_runc.oci.runc import last_error, parse_error, readable_message
+from diegod_runc.runc import parse_error, readable_message
 
 
 @pytest.mark.parametrize(

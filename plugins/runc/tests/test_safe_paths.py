@@ -4,8 +4,7 @@ import os
 from pathlib import Path
 
 import pytest
-
-from diegod_runc.safe_paths import read_text, replace_text
+from diegod.oci.safe_paths import read_text, replace_text
 
 
 @pytest.fixture

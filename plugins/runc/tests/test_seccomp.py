@@ -6,9 +6,8 @@ from typing import Any
 
 import pytest
 from diegod.contracts.backend import DEFAULT_CAPABILITIES, BackendError
-
-from diegod_runc.seccomp import Kernel, resolve, without_call
-from diegod_runc.seccomp_profile import profile
+from diegod.oci.seccomp import Kernel, resolve, without_call
+from diegod.oci.seccomp_profile import profile
 
 PC = Kernel("x86_64", "6.1.0-18-amd64")
 DEFAULT = [f"CAP_{name}" for name in DEFAULT_CAPABILITIES]

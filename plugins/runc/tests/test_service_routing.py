@@ -4,9 +4,8 @@ import asyncio
 
 import pytest
 from diegod.contracts.backend import UdpPort
+from diegod.oci.network.service_routing import StoredRouting
 from tests.namespaces import new_namespace
-
-from diegod_runc.network.service_routing import StoredRouting
 
 pytestmark = pytest.mark.root
 

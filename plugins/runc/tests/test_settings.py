@@ -6,12 +6,17 @@ from pathlib import Path
 
 import pytest
 from diegod.contracts.backend import BackendError
+from diegod.oci.settings import OciSettings
 
-from diegod_runc.settings import SCHEMA, RuncSettings
+from diegod_runc.settings import SCHEMA
+
+
+def parse(given):
+    return OciSettings.parse(given, "runc")
 
 
 def test_empty_settings_give_the_defaults() -> None:
-    assert RuncSettings.parse({}) == RuncSettings()
+    assert parse({}) == OciSettings()
 
 
 def test_given_settings_are_parsed() -> None:
@@ -30,7 +35,7 @@ def test_given_settings_are_parsed() -> None:
         "uplinks": ["eth0"],
         "address": "10.0.0.1",
     }
-    assert RuncSettings.parse(given) == RuncSettings(
+    assert parse(given) == OciSettings(
         {"busybox": Path("/srv/busybox")},
         Path("/run/other"),
         IPv4Network("10.9.0.0/24"),
@@ -49,7 +54,7 @@ def test_given_settings_are_parsed() -> None:
 
 @pytest.mark.parametrize("auto", ["auto", "", None])
 def test_auto_or_empty_subnet_parses_as_none(auto: object) -> None:
-    assert RuncSettings.parse({"subnet": auto}).subnet is None
+    assert parse({"subnet": auto}).subnet is None
 
 
 @pytest.mark.parametrize(
@@ -77,15 +82,15 @@ def test_auto_or_empty_subnet_parses_as_none(auto: object) -> None:
 )
 def test_error_for_an_invalid_value_names_the_setting(key: str, value: object) -> None:
     with pytest.raises(BackendError, match=key):
-        RuncSettings.parse({key: value})
+        parse({key: value})
 
 
 def test_error_for_an_unknown_setting_suggests_a_similar_name() -> None:
     with pytest.raises(BackendError, match="did you mean subnet"):
-        RuncSettings.parse({"subnets": "auto"})
+        parse({"subnets": "auto"})
 
 
 def test_schema_describes_every_setting() -> None:
     properties = SCHEMA["properties"]
     assert isinstance(properties, dict)
-    assert list(properties) == [field.name for field in fields(RuncSettings)]
+    assert {*properties} == {field.name for field in fields(OciSettings)} - {"table"} | {"runtime"}

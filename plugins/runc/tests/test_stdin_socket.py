@@ -2,7 +2,7 @@
 
 import socket
 
-from diegod_runc.access.standard_input import connect_to_path
+from diegod.oci.standard_input import connect_to_path
 
 
 async def test_socket_path_can_exceed_the_length_limit_of_a_socket_address(tmp_path, monkeypatch):

@@ -3,9 +3,8 @@
 from pathlib import Path
 
 from diegod.contracts.exec import Usage
-
-from diegod_runc.access.usage import read_usage
-from diegod_runc.cgroups import Cgroups
+from diegod.oci.cgroups import Cgroups
+from diegod.oci.usage import read_usage
 
 
 def write(directory: Path, **files: str) -> None:

@@ -5,11 +5,9 @@ from pathlib import Path
 
 import pytest
 from diegod.contracts.backend import BackendError, ContainerOptions, Exit, Mount, SecretFile
+from diegod.oci import rootfs, userns
+from diegod.oci.userns import FIRST_ID, OwnIds
 from diegod.testing.backend_bench import Bench, output
-
-from diegod_runc import rootfs
-from diegod_runc.oci import userns
-from diegod_runc.oci.userns import FIRST_ID, OwnIds
 
 OPTIONS = ContainerOptions(user_namespace=True)
 

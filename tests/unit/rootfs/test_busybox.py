@@ -6,9 +6,9 @@ import stat
 from pathlib import Path
 
 import pytest
-from diegod_runc.rootfs import build_busybox
 
 from diegod.contracts.backend import BackendError
+from diegod.oci.rootfs import build_busybox
 
 BUSYBOX = Path("/bin/busybox")
 needs_busybox = pytest.mark.skipif(not BUSYBOX.exists(), reason="needs busybox")

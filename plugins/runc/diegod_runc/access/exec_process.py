@@ -17,21 +17,19 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from diegod.contracts.backend import BackendError
 from diegod.contracts.exec import ExecOverrides, StandardStreams
-from diegod.rootfs.identity import identify
+from diegod.oci import processes, procfs
+from diegod.oci.cgroups import Cgroups
+from diegod.oci.running import RunningContainer
+from diegod.oci.runtime import last_error
+from diegod.oci.signalling import signal_number
+from diegod.oci.termination import destroy_cgroup
 
-from diegod_runc import processes, procfs, safe_paths
 from diegod_runc.access.execution import kill_exec
 from diegod_runc.access.terminal_relay import TerminalRelay
-from diegod_runc.cgroups import Cgroups
-from diegod_runc.oci import bundle, config_file
-from diegod_runc.oci.runc import Runc, last_error
-from diegod_runc.rootfs import rootfs_of
-from diegod_runc.signalling import signal_number
-from diegod_runc.termination import destroy_cgroup
+from diegod_runc.runc import Runc
 
 #: The name prefix of an exec's cgroup, and of its directory in the bundle.
 _PREFIX = "beside-"
@@ -183,11 +181,12 @@ async def start_process(
     overrides: ExecOverrides,
 ) -> RuncExecProcess:
     """Start an exec process with the main process's settings, except for `overrides`."""
-    main = await asyncio.to_thread(_process_with_overrides, target.bundle_dir, overrides)
+    container = RunningContainer(target.handle, target.bundle_dir)
+    process_spec = await asyncio.to_thread(container.exec_process, argv, env, overrides)
     exec_dir = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=target.bundle_dir))
     relay = None
     try:
-        process_spec = bundle.exec_process(main, argv, env) | {"terminal": streams.is_terminal}
+        process_spec["terminal"] = streams.is_terminal
         if streams.is_terminal and not target.runc.relays_terminal:
             relay = TerminalRelay(exec_dir, streams.stdin)
             size = os.get_terminal_size(streams.stdin)
@@ -219,26 +218,6 @@ def _parent_command(target: ExecTarget, exec_dir: Path) -> Sequence[str]:
     program = Path(__file__).with_name("exec_parent.py")
     cgroups = (f"{root}/{target.cgroup}/{exec_dir.name}" for root in target.cgroups.roots)
     return (sys.executable, "-I", "-S", str(program), str(exec_dir / "pid"), *cgroups, "--")
-
-
-def _process_with_overrides(bundle_dir: Path, overrides: ExecOverrides) -> dict[str, Any]:
-    """Return `process` of config.json with overrides. Raise BackendError for an unknown user."""
-    process = dict(config_file.process(bundle_dir))
-    if overrides.working_dir:
-        process["cwd"] = overrides.working_dir
-    if not overrides.user:
-        return process
-    root, main = rootfs_of(bundle_dir), process["user"]
-    passwd, group = (safe_paths.read_text(root, name) for name in ("etc/passwd", "etc/group"))
-    before = identify(str(main["uid"]), passwd, group)
-    # As in Docker, the groups that the definition adds apply to every user.
-    added = [str(gid) for gid in main.get("additionalGids", ()) if gid not in before.groups]
-    user = identify(overrides.user, passwd, group, added)
-    process["user"] = {"uid": user.uid, "gid": user.gid, "additionalGids": list(user.groups)}
-    # a HOME that the definition sets is unchanged
-    homes = {f"HOME={before.home}": f"HOME={user.home}"}
-    process["env"] = [homes.get(entry, entry) for entry in process["env"]]
-    return process
 
 
 async def kill_orphans(cgroups: Cgroups, owner: str) -> None:

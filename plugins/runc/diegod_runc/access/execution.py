@@ -12,10 +12,10 @@ from contextlib import suppress
 from pathlib import Path
 
 from diegod.contracts.backend import ExecResult
+from diegod.oci import bundle, config_file, processes, procfs
+from diegod.oci.runtime import last_error
 
-from diegod_runc import processes, procfs
-from diegod_runc.oci import bundle, config_file
-from diegod_runc.oci.runc import Runc, last_error
+from diegod_runc.runc import Runc
 
 OUTPUT_MAX = 64 * 1024
 _REAP_TIMEOUT_S = 2.0

@@ -10,8 +10,9 @@ import termios
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from diegod_runc.oci.runc import CONSOLE_SOCKET
-from diegod_runc.procfs import readable
+from diegod.oci.procfs import readable
+
+from diegod_runc.runc import CONSOLE_SOCKET
 
 _CHUNK_BYTES = 65536
 

@@ -1,0 +1,72 @@
+"""Attaches to containers, and reads their files, logs and usage."""
+
+import asyncio
+from collections.abc import Collection, Mapping, Sequence
+
+from diegod.contracts.backend import (
+    BackendError,
+    SecretFile,
+)
+from diegod.contracts.exec import FileAccess, StandardStreams, Usage
+from diegod.contracts.log_format import LOG_FILE
+from diegod.oci import private, rootfs, standard_input, usage
+from diegod.oci.conmon import Files
+from diegod.oci.record import bundle_of
+from diegod.oci.state import OciState
+from diegod.rootfs import within
+
+
+class OciAccess(OciState):
+    async def attach(self, handle: str, streams: StandardStreams) -> standard_input.Attached:
+        container, process = await self.running(handle), self._process(handle)
+        if process is None:
+            raise BackendError(f"container {handle} has just exited")
+        address = self._names.sockets / self._names.socket(handle) / "attach"
+        return await standard_input.attach(
+            self._ready.conmon, container.bundle, process, address, streams
+        )
+
+    async def awaits_input(self, handle: str) -> bool:
+        directory = self._records.directory(handle)
+        return directory is not None and standard_input.is_waiting(bundle_of(directory))
+
+    async def open_files(self, handle: str) -> FileAccess:
+        container, process = await self.running(handle), self._process(handle)
+        access = container.open_files(process) if process is not None else None
+        if access is None:
+            raise BackendError(f"container {handle} has just exited")
+        return access
+
+    async def read_file(self, handle: str, path: str, bytes_max: int) -> bytes | None:
+        """Read a file from the root file system, which excludes mounts such as /dev and /proc."""
+        directory = self._records.directory(handle)
+        root = rootfs.rootfs_of(bundle_of(directory)) if directory else None
+        if root is None or not root.is_mount():
+            raise BackendError(
+                f"cannot read {path}: container {handle} has no root file system on this cell"
+            )
+        try:
+            return await asyncio.to_thread(within.read_beginning, root, path, bytes_max)
+        except OSError as error:
+            raise BackendError(f"cannot read {path}: {error.strerror}") from None
+
+    async def renew_secrets(self, handle: str, files: Sequence[SecretFile]) -> bool:
+        directory = self._records.directory(handle)
+        return directory is not None and private.renew(bundle_of(directory), files)
+
+    async def reopen_log(self, handle: str) -> None:
+        directory = self._records.directory(handle)
+        if directory is not None:
+            await self._ready.conmon.reopen_log(Files(bundle_of(directory)), directory / LOG_FILE)
+
+    async def usage(self, handles: Collection[str]) -> Mapping[str, Usage]:
+        found = {}
+        for handle in handles:
+            cgroup = self._names.container_cgroup(handle)
+            if measured := usage.read_usage(self._ready.cgroups, cgroup):
+                found[handle] = measured
+        return found
+
+    async def written_mb(self, handle: str) -> int:
+        directory = self._records.directory(handle)
+        return await usage.written_mb(bundle_of(directory)) if directory is not None else 0

@@ -1,1 +1,0 @@
-"""Writes a container's OCI configuration, and runs the runtime and conmon."""
