@@ -67,10 +67,16 @@ class TestBackend(
         given = pytest_plugin.settings(request.config)
 
         def make(owner: Owner) -> ContainerBackend:
-            backend: ContainerBackend = record.factory(owner, tmp_path / owner.cell_id, given)
+            state_dir = tmp_path / owner.cell_id / (owner.host.backend_name if owner.host else "")
+            backend: ContainerBackend = record.factory(owner, state_dir, given)
             return backend
 
         return make
+
+    @pytest.fixture
+    def named_factory(self, backend_factory: BackendFactory) -> BackendFactory:
+        """Return the same factory, which has a state directory for each name."""
+        return backend_factory
 
 
 class TestCheck(CheckSuite):

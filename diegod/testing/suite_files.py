@@ -1,12 +1,15 @@
-"""Backend suite: `read_file` is safe, whatever the container has put at the path."""
+"""Backend suite: `read_file` is safe, and `open_files` has the container's view of its files."""
 
 import asyncio
+import os
 from pathlib import Path
 
 import pytest
 
 from diegod.contracts.backend import BackendError, ContainerBackend, ContainerSpec
+from diegod.contracts.exec import SupportsFileAccess
 from diegod.testing.backend_bench import Bench
+from diegod.testing.capability_skips import declared
 from diegod.testing.suite_fixtures import SuiteFixtures
 
 BYTES_MAX = 10 * 1024
@@ -14,7 +17,7 @@ _SECRET = b"of the host"
 
 
 class FileSuite(SuiteFixtures):
-    """Tests of `ContainerBackend.read_file`."""
+    """Tests of `ContainerBackend.read_file` and `open_files`."""
 
     def file_of(self, spec: ContainerSpec) -> str:
         """Return a path that is unique to this container, even if containers share a file
@@ -117,6 +120,35 @@ class FileSuite(SuiteFixtures):
         for handle in (spec.handle, "t-never-was-1"):
             with pytest.raises(BackendError):
                 await asyncio.wait_for(backend.read_file(handle, "/etc/hosts", 10), 5)
+
+    @pytest.mark.parametrize("directory", ["tmp", "etc", "dev/shm", "dev"])
+    async def test_the_container_sees_what_the_cell_writes(
+        self, bench: Bench, backend: ContainerBackend, directory: str
+    ) -> None:
+        """`open_files` includes the container's mounts. Only in /dev may it reject a write."""
+        declared(isinstance(backend, SupportsFileAccess), "open_files")
+        declared(backend.capabilities.rootfs, "separate root file systems")
+        assert isinstance(backend, SupportsFileAccess)
+        spec, path = bench.spec("sleep", "600"), f"{directory}/diegod-test"
+        await bench.start(backend, spec)
+        access = await backend.open_files(spec.handle)
+        declared(access.root is not None, "a root directory in open_files")
+        file = Path(f"/proc/self/fd/{access.root}", path)
+        try:
+            try:
+                file.write_text("from the cell")
+            except OSError:
+                if directory == "dev":
+                    return
+                raise
+            script = f"cat /{path} && echo from the container > /{path}"
+            seen = await backend.exec(spec.handle, ("/bin/sh", "-c", script), {}, self.patience_s)
+            assert seen.output == b"from the cell"
+            assert file.read_text() == "from the container\n"
+        finally:
+            for each in (access.root, access.user_namespace):
+                if each is not None:
+                    os.close(each)
 
 
 def _remove(path: str, backend: ContainerBackend) -> None:

@@ -141,6 +141,22 @@ class InteractiveExecSuite(SuiteFixtures):
                 assert await bench.in_time(program.wait()) == 4
                 assert await bench.in_time(_read_until(output, b"\n")) == b"said\n"
 
+    @pytest.mark.parametrize("last", ["exit 0", "sleep 600"])
+    async def test_an_orphaned_background_process_is_stopped_too(
+        self, bench: Bench, backend: ContainerBackend, last: str
+    ) -> None:
+        """A descendant whose parent has exited stops when the process exits or is killed."""
+        script = f"( (while :; do echo on; sleep 0.05; done) & ); read line; {last}"
+        with _pipes() as (streams, stdin, output):
+            async with self._exec_process(bench, backend, ("sh", "-c", script), streams) as program:
+                await bench.in_time(_read_until(output, b"on\n"))
+                os.write(stdin, b"\n")
+                await bench.in_time(program.wait() if last == "exit 0" else program.kill())
+                await asyncio.sleep(0.2)  # for output that a backend is still relaying
+                _read_available(output)
+                await asyncio.sleep(0.3)
+                assert _read_available(output) == b"", "a background process is still running"
+
     async def test_it_does_not_outlive_the_agent(
         self, bench: Bench, backend: ContainerBackend
     ) -> None:
@@ -207,7 +223,8 @@ class ExecOverridesSuite(SuiteFixtures):
         declared(isinstance(backend, SupportsInteractiveExec), "start_exec")
         declared(backend.capabilities.limits, "resource limits")
         assert isinstance(backend, SupportsInteractiveExec)
-        limits = Limits(memory_mb=32, cpu_weight=50, max_pids=64, disk_mb=64)
+        memory_mb = 32 + backend.capabilities.memory_overhead_mb
+        limits = Limits(memory_mb=memory_mb, cpu_weight=50, max_pids=64, disk_mb=64)
         spec = bench.spec(*WITNESS, limits=limits)
         await bench.start(backend, spec)
         for line, expected in (

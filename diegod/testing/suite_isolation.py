@@ -65,7 +65,8 @@ class IsolationSuite(SuiteFixtures):
     ) -> None:
         """Exceeding the memory limit kills the process and sets `oom_killed`."""
         declared(backend.capabilities.limits, "resource limits")
-        limits = Limits(memory_mb=32, cpu_weight=50, max_pids=64, disk_mb=64)
+        memory_mb = 32 + backend.capabilities.memory_overhead_mb
+        limits = Limits(memory_mb=memory_mb, cpu_weight=50, max_pids=64, disk_mb=64)
         spec = bench.spec("tail", "/dev/zero", limits=limits)
         ended = await bench.run(backend, spec)
         assert ended.exit == Exit(128 + 9, oom_killed=True)

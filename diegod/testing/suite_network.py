@@ -3,6 +3,7 @@
 Each test is skipped unless the backend lists its options in `Capabilities.options`.
 """
 
+import asyncio
 import os
 import socket
 from pathlib import Path
@@ -16,11 +17,12 @@ from diegod.contracts.backend import (
     NetworkMode,
     PublishedRange,
 )
+from diegod.contracts.exec import HasOwnSockets
 from diegod.testing.backend_bench import Bench, connected, free_port, output
 from diegod.testing.capability_skips import declared
 from diegod.testing.suite_fixtures import SuiteFixtures
 
-_INTERFACES = ("/bin/sh", "-c", "cd /sys/class/net && for each in */; do echo ${each%/}; done")
+_INTERFACES = ("/bin/sh", "-c", "tr : ' ' < /proc/net/dev")
 
 
 class NetworkSuite(SuiteFixtures):
@@ -57,17 +59,35 @@ class NetworkSuite(SuiteFixtures):
     async def test_without_a_network_there_is_only_loopback(
         self, bench: Bench, backend: ContainerBackend
     ) -> None:
-        declared("network_mode" in backend.capabilities.options, "network_mode")
+        _needs_mode(backend, NetworkMode.NONE)
         spec = bench.spec(*_INTERFACES, options=ContainerOptions(network_mode=NetworkMode.NONE))
         assert (await bench.run(backend, spec)).address == ""
         interfaces = output(spec).split()
         assert b"lo" in interfaces
         assert b"eth0" not in interfaces
 
+    @pytest.mark.parametrize("mode", [NetworkMode.BRIDGE, NetworkMode.NONE])
+    async def test_a_backend_with_its_own_sockets_lists_and_connects_to_them(
+        self, bench: Bench, backend: ContainerBackend, mode: NetworkMode
+    ) -> None:
+        declared(isinstance(backend, HasOwnSockets), "listeners and connect")
+        assert isinstance(backend, HasOwnSockets)
+        if mode is not NetworkMode.BRIDGE:
+            _needs_mode(backend, mode)
+        spec = bench.spec(*self.server_argv(8080), options=ContainerOptions(network_mode=mode))
+        await bench.start(backend, spec)
+        async with asyncio.timeout(self.patience_s):
+            while not (found := await backend.listeners(spec.handle)):  # noqa: ASYNC110 (no event)
+                await asyncio.sleep(0.05)
+        assert {port for _, port in found} == {8080}
+        (await backend.connect(spec.handle, 8080)).close()
+        with pytest.raises(ConnectionRefusedError):
+            await backend.connect(spec.handle, 8081)
+
     async def test_the_host_network_is_the_agents(
         self, bench: Bench, backend: ContainerBackend
     ) -> None:
-        declared("network_mode" in backend.capabilities.options, "network_mode")
+        _needs_mode(backend, NetworkMode.HOST)
         options = ContainerOptions(network_mode=NetworkMode.HOST)
         spec = bench.spec("sleep", "1000", hostname="", options=options)
         started = await bench.start(backend, spec)
@@ -95,6 +115,11 @@ class NetworkSuite(SuiteFixtures):
         assert "eth0" not in Path(f"/proc/{of_guest.pid}/net/dev").read_text()
         with pytest.raises(BackendError):
             await bench.start(backend, bench.spec("sleep", "1000", hostname="", options=options))
+
+
+def _needs_mode(backend: ContainerBackend, mode: NetworkMode) -> None:
+    declared("network_mode" in backend.capabilities.options, "network_mode")
+    declared(mode in backend.capabilities.network_modes, f"the network mode {mode.name}")
 
 
 def _namespace(process: int | str) -> str:
