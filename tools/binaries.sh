@@ -114,6 +114,23 @@ unpack_sshd() {
     sh tools/apt.sh libwrap0 && unpack openssh-server usr/sbin/sshd
 }
 
+# Debian 12's runsc is too old. Debian 13's is a static program, so it runs on any release.
+unpack_runsc() (
+    state=$(mktemp -d)
+    trap 'rm -rf "$state"' EXIT
+    # shellcheck disable=SC2016 # apt expands it
+    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1)
+    keys=/usr/share/keyrings/debian-archive-keyring.gpg
+    mkdir -p "$state/lists/partial"
+    echo "deb [signed-by=$keys] $mirror trixie main" >"$state/sources.list"
+    cat >"$state/apt.conf" <<END
+Dir::Etc::sourcelist "$state/sources.list"; Dir::Etc::sourceparts "-";
+Dir::State::lists "$state/lists"; Dir::Cache "$state"; APT::Sandbox::User "root";
+END
+    export APT_CONFIG="$state/apt.conf"
+    [ "${DIEGOD_NO_APT:-}" != 1 ] && apt-get update -qq && unpack runsc usr/bin/runsc
+)
+
 provide() { # PROGRAM CONSEQUENCE COMMAND…: run the command if the program is missing
     program=$1 consequence=$2
     shift 2
@@ -145,6 +162,7 @@ if includes tests; then
     provide docker-registry "image tests are skipped" unpack docker-registry usr/bin/docker-registry
     provide dockerd "tests of the docker backend are skipped" unpack_docker
     provide iptables "tests of the docker backend are skipped" unpack_iptables
+    provide runsc "tests of the gvisor backend are skipped" unpack_runsc
     provide pebble "ACME tests are skipped" unpack pebble 'usr/bin/pebble*'
     provide promtool "alert tests are skipped" unpack prometheus usr/bin/promtool
     provide sshd "the test of diegod machine add is skipped" unpack_sshd

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from ipaddress import ip_address
 
 import structlog
 
@@ -10,12 +11,13 @@ from diegod.cellruntime.containers.pauses import ContainerPauses
 from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.checks import port_of
-from diegod.cellruntime.core.sockets import SocketTable
+from diegod.cellruntime.core.sockets import SocketTable, TcpListener
 from diegod.cellruntime.core.states import CellFacts
 from diegod.cellruntime.failures import one_line
 from diegod.cellruntime.interfaces import ContainerSockets
 from diegod.contracts.backend import ExecResult
 from diegod.contracts.check import HealthCheck, Target
+from diegod.contracts.exec import HasOwnSockets
 from diegod.models.lifecycle.listening import loopback_problem
 from diegod.plugins.registry import name_of_check
 from diegod.plugins.types import CheckFactory
@@ -54,7 +56,10 @@ class Prober:
             return None
         try:
             async with asyncio.timeout(_READ_SOCKETS_S):
-                status = await self._backends.of(handle).inspect(handle)
+                backend = self._backends.of(handle)
+                if isinstance(backend, HasOwnSockets):
+                    return None if with_connections else _table_of(await backend.listeners(handle))
+                status = await backend.inspect(handle)
                 if status is None:
                     return None
                 return await self._sockets.read(status, with_connections=with_connections)
@@ -106,3 +111,7 @@ class Prober:
         if instruction.index not in known:
             known[instruction.index] = make(check)
         return known[instruction.index]
+
+
+def _table_of(listeners: Sequence[tuple[str, int]]) -> SocketTable:
+    return SocketTable(tuple(TcpListener(n, ip_address(x).is_loopback) for x, n in listeners))

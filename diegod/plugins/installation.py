@@ -17,7 +17,10 @@ from diegod.plugins import hookspecs
 #: A wheel has the backends, the packaging files and the lock file as data, in this directory.
 INSTALLED_SOURCE = "share/diegod/source"
 #: The backends of this project that are separate packages, in `plugins/NAME`.
-SEPARATE_BACKENDS = ("runc", "docker", "windows_hcs")
+SEPARATE_BACKENDS = ("runc", "docker", "gvisor", "windows_hcs")
+#: Those that the Debian package lacks. `diegod plugin install NAME` adds one.
+OPTIONAL_BACKENDS = ("gvisor",)
+_PACKAGE_PREFIX = Path("/opt/diegod")
 
 
 def source_root() -> Path | None:
@@ -46,6 +49,8 @@ def install_command(requirement: str) -> str:
 def backend_fix(name: str) -> str:
     """Return the sentence that adds a separate backend. It ends in a command, without a period."""
     root = source_root()
+    if name in OPTIONAL_BACKENDS and Path(sys.prefix) == _PACKAGE_PREFIX:
+        return f"To add the plugin, run: diegod plugin install {name}"
     if root and (directory := root / "plugins" / name).is_dir():
         return f"To add the plugin, run: {install_command(str(directory))}"
     return f"To add the plugin, run in a checkout: {install_command(f'./plugins/{name}')}"

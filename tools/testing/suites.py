@@ -57,6 +57,7 @@ PARTITION = (
     CGROUP_2,
     Suite("docker", 8, "the docker backend with a private Docker Engine"),
     Suite("crun", 3, "the runc backend with crun as its runtime"),
+    Suite("gvisor", 4, "the gvisor backend"),
     Suite(
         "long", 30, "clusters under faults, simulations, the manual's examples", needs_browser=True
     ),
@@ -74,6 +75,7 @@ RELEASE_SUITES = tuple(suite for suite in SUITES.values() if suite not in (VM, C
 #: The directories of the unit tests. The suite `quick` collects only these and `SMOKE_TEST`.
 UNIT_TESTS = (
     "plugins/docker/tests/",
+    "plugins/gvisor/tests/",
     "plugins/runc/tests/",
     "plugins/windows_hcs/tests/",
     "tests/unit/",

@@ -4,6 +4,7 @@ If the container has a network namespace, the socket is created in it, so it als
 on the container's loopback address. In the host's network, only a listener that belongs to the
 container's processes is eligible. A cell that cannot inspect the container's sockets (not Linux, or
 not root) connects to the container's address, and in the host's network only to a declared port.
+A backend whose containers have their own kernel connects itself.
 """
 
 import asyncio
@@ -17,6 +18,7 @@ from ipaddress import ip_address
 from diegod.cellruntime.container_access.listeners import listeners_on, socket_inodes
 from diegod.cellruntime.container_access.running import ReachableContainer
 from diegod.contracts.backend import ContainerState, ContainerStatus
+from diegod.contracts.exec import HasOwnSockets
 from diegod.world import linux
 
 _CONNECT_TIMEOUT_S = 10.0
@@ -40,6 +42,10 @@ async def find_endpoint(container: ReachableContainer, port: int) -> Endpoint:
     status = await container.backend.inspect(container.handle)
     if status is None or status.state is not ContainerState.RUNNING:
         raise PortError("the container is not running")
+    if isinstance(container.backend, HasOwnSockets):
+        if all(port != each for _, each in await container.backend.listeners(container.handle)):
+            raise _not_listening(container, port)
+        return Endpoint((), port)
     if sys.platform != "linux" or not status.pid:
         return _without_inspection(container, status, port)
     try:
@@ -52,6 +58,11 @@ async def find_endpoint(container: ReachableContainer, port: int) -> Endpoint:
 
 async def connect(container: ReachableContainer, port: int) -> socket.socket:
     """Return a non-blocking socket. Raises PortError or BackendError."""
+    if isinstance(container.backend, HasOwnSockets):
+        try:
+            return await container.backend.connect(container.handle, port)
+        except ConnectionRefusedError:
+            raise _not_listening(container, port) from None
     endpoint = await find_endpoint(container, port)
     errors = []
     for address in endpoint.addresses:

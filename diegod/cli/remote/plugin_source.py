@@ -18,6 +18,7 @@ from pathlib import Path
 from urllib.parse import parse_qs
 
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
+from diegod.plugins.installation import OPTIONAL_BACKENDS, source_root
 from diegod.world.programs import run_program
 
 _SOURCE_MB_MAX = 100
@@ -32,13 +33,16 @@ _GIT_URL = re.compile(
 
 
 def pack_plugin(source: str, archive: Path) -> None:
-    """Raise CliError if `source` is not a wheel, a Python project or a Git URL."""
+    """Raise CliError if `source` is no wheel, Python project, Git URL or optional backend."""
     if url := _GIT_URL.fullmatch(source):
         _pack_commit(url["url"], url["ref"] or "HEAD", url["fragment"] or "", archive)
     elif source and (path := Path(source).resolve()).is_dir():
         _pack_project(path, path, path.name, archive)
     elif _WHEEL_NAME.fullmatch(name := Path(source).name) and zipfile.is_zipfile(source):
         _write(archive, {"origin": name}, [(name, Path(source))])
+    elif source in OPTIONAL_BACKENDS and (root := source_root()):
+        path = (root / "plugins" / source).resolve()
+        _pack_project(path, path, source, archive)
     else:
         raise CliError(
             f'"{_without_credentials(source)}" is not a wheel, a directory or a Git URL. For a '
