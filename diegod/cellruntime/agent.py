@@ -337,6 +337,7 @@ class Agent:
         self.row.offer(
             providers, self._backends.isolation, self._backends.capabilities_by_provider()
         )
+        self.row.list_backends(self._backends.describe(fetched))
         self.row.allow_capabilities(self._backends.allowed_capabilities())
         if self._parts.builds is None or not self._backends.support_mounts:
             self.row.withdraw((OUTPUT_IMAGES, CACHE_MOUNTS))

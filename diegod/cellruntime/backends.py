@@ -1,14 +1,17 @@
 """Holds a cell's container backends in order of preference, and tracks each container's backend.
 
-A container is assigned to the first backend that provides its root file system, and stays there.
-Its record names the backend, so the next agent finds it. Does not belong here: what a backend does.
+A container is assigned to the backend that its workload has chosen, or else to the first one that
+provides its root file system, and stays there. Its record names the backend, so the next agent
+finds it. Does not belong here: what a backend does.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
-from diegod.contracts.backend import BackendError, Capabilities, ContainerBackend
+from diegod.contracts.backend import BackendError, Capabilities, ContainerBackend, NetworkMode
+from diegod.models.definitions.backend_choice import OPTIONS, mode_option
 from diegod.models.definitions.image_reference import is_image
 from diegod.models.definitions.rows import rootfs_provider
+from diegod.v1.record_pb2 import CellBackend
 
 #: The rootfs provider of backends that can run an unpacked image directory.
 _FOLDER = "dir"
@@ -81,13 +84,39 @@ class Backends:
             if _FOLDER in offered and self._backends[name].capabilities.rootfs:
                 yield name
 
-    def choose(self, handle: str, rootfs: str) -> str:
-        """Assign a backend to a new container, or return the backend that it already has."""
-        wanted = rootfs_provider(rootfs)
-        able = [name for name, offered in self._providers.items() if wanted in offered]
-        if is_image(rootfs):
-            able += self._directory_backends()
-        return self._holders.setdefault(handle, next(iter(able), self._first))
+    def choose(self, handle: str, rootfs: str, wanted: str = "") -> str:
+        """Assign a backend to a new container, or return the backend that it already has.
+
+        Raises BackendError if the workload has chosen a backend that cannot run it.
+        """
+        able = self._able(rootfs_provider(rootfs), is_image(rootfs))
+        if wanted and wanted not in able:
+            raise BackendError(f"this cell has no backend {wanted} that can run {rootfs}")
+        return self._holders.setdefault(handle, wanted or next(iter(able), self._first))
+
+    def _able(self, provider: str, is_pulled: bool) -> list[str]:
+        able = [name for name, offered in self._providers.items() if provider in offered]
+        return [*able, *self._directory_backends()] if is_pulled else able
+
+    def describe(self, image_schemes: Collection[str]) -> Iterator[CellBackend]:
+        """Describe each backend for the cell's record. The cell pulls `image_schemes` itself."""
+        providers = dict.fromkeys([*self.rootfs_providers(), *image_schemes])
+        able = {each: self._able(each, each in image_schemes) for each in providers}
+        for name, backend in self._backends.items():
+            can = backend.capabilities
+            modes = can.network_modes if "network_mode" in can.options else {NetworkMode.BRIDGE}
+            yield CellBackend(
+                name=name,
+                rootfs_providers=[each for each in providers if name in able[each]],
+                default_rootfs_providers=[each for each in providers if able[each][:1] == [name]],
+                unsupported_options=[
+                    *(each for each in OPTIONS if each not in can.options | can.secrets),
+                    *(mode_option(each.name) for each in NetworkMode if each not in modes),
+                ],
+                memory_overhead_mb=can.memory_overhead_mb,
+                runs_on_host=not can.rootfs,
+                is_unlimited=not can.limits,
+            )
 
     def fetches(self, handle: str, rootfs: str) -> bool:
         """Whether the container's backend provides this root file system itself."""

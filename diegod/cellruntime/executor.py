@@ -155,7 +155,8 @@ class Executor:
     async def _prepare(self, instruction: i.Prepare) -> e.Event:
         handle, work = instruction.handle, instruction.work
         self._agent.check_host_access(work)
-        name = self._backends.choose(handle, work.definition.rootfs)
+        definition = work.definition
+        name = self._backends.choose(handle, definition.rootfs, definition.container.backend)
         image = await self._image(work)  # outside the concurrency limit: it can take minutes
         work = replace(work, image=image.config) if image else work
         await self._directory(handle)  # before the concurrency limit, to allow batching

@@ -94,8 +94,8 @@ def dev(
         str | None,
         typer.Option(
             "--backend",
-            help="Container backend, such as runc, docker or exec (default: auto, which is runc "
-            "if this host supports it, otherwise exec).",
+            help="Container backend, such as runc, docker or exec, or several, such as "
+            "runc,gvisor (default: auto, which is runc if this host supports it, otherwise exec).",
         ),
     ] = None,
     fresh: Annotated[

@@ -57,6 +57,33 @@ class Work:
     host_access: HostAccess | None = None  # None: an admin submitted it, or there are no users
     published_ports: tuple[PortClaim, ...] = ()  # the ranges of host ports that it publishes
     grants: NeededGrants | None = None  # what it uses of the host; None: nothing
+    backend: str = ""  # the container backend that it has chosen; "" means none
+    backend_options: tuple[str, ...] = ()  # with `backend`: what that must support
+    may_exceed_memory: bool = False  # its memory limit is above `memory_mb`, or it has none
+    domain: str = ""
+    image: str = ""  # its rootfs, if that is an image
+    parameters: tuple[tuple[str, str], ...] = ()  # `placement.parameters`, sorted by name
+
+    def parameter(self, name: str, default: str = "") -> str:
+        """Return the value of one of the workload's placement parameters."""
+        return dict(self.parameters).get(name, default)
+
+
+@dataclass(frozen=True)
+class CellMeasurements:
+    """The measured usage of each cell's machine, including processes outside containers.
+
+    A cell without a measurement has an infinite age, one CPU, its capacity as its total memory, and
+    0 in the other columns. So all its containers count as unmeasured.
+    """
+
+    age_s: Floats  # a few seconds, unless the cell has stopped responding
+    cpus: Floats
+    cpu_percent: Floats  # the mean over a few seconds; 100 is one busy CPU
+    memory_mb: Floats  # in use, without the page cache
+    memory_mb_total: Floats
+    containers: Floats  # the containers that ran during the whole measurement
+    reserved_mb: Floats  # the memory that those had reserved
 
 
 @dataclass(frozen=True)
@@ -98,6 +125,31 @@ class CellColumns:
     #: Like `host_ports_taken`, for published ports. Both are set if the workload has either kind.
     published_ports_taken: Mapping[int, Sequence[PortClaim]] = field(default_factory=dict)
     settings: SettingsTable = field(default_factory=SettingsTable)  # cluster-wide; read-only
+    #: Read `measured` instead, which is never None.
+    measurements: CellMeasurements | None = None
+
+    @property
+    def measured(self) -> CellMeasurements:
+        """The latest measurements. Add `containers_unmeasured` or `memory_mb_unmeasured`."""
+        if self.measurements is not None:
+            return self.measurements
+        zero, total = np.zeros(len(self)), self.memory_mb_total.astype(np.float64)
+        return CellMeasurements(zero + np.inf, zero + 1, zero, zero, total, zero, zero)
+
+    @property
+    def containers_unmeasured(self) -> Floats:
+        """The containers that were placed too recently for `measured`, also in this auction.
+
+        A strategy that ignores them sends a whole burst to the cell that was idle.
+        """
+        placed = self.containers_total - self.containers_free
+        return np.maximum(placed - self.measured.containers, 0.0)
+
+    @property
+    def memory_mb_unmeasured(self) -> Floats:
+        """The memory that those containers have reserved."""
+        reserved = self.memory_mb_total - self.memory_mb_free
+        return np.maximum(reserved - self.measured.reserved_mb, 0.0)
 
     def __len__(self) -> int:
         """Return the number of cells."""

@@ -16,9 +16,10 @@ class Choice:
 
 
 def choose(wanted: str) -> Choice:
-    """Return the named backend, or this host's best one with the reason if it is not runc."""
+    """Return the backends in a list such as "runc,gvisor", or else this host's best one."""
     if wanted != "auto":
-        return _named(wanted)
+        named = [_named(name) for name in dict.fromkeys(map(str.strip, wanted.split(",")))]
+        return Choice(",".join(x.name for x in named), ", ".join(x.description for x in named))
     if load_all_plugins().lacks_backend("runc"):
         note = f"running without containers. {dev_cluster_fix()}"
     elif lacking := _runc_problem():

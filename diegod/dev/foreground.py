@@ -271,7 +271,7 @@ async def _banner(cluster: DevCluster, seconds: float, context: str, routes: str
 def suggestions(layout: Layout) -> list[str]:
     """Return example commands that work on this cluster. A test runs each on every backend."""
     cells = layout.of_role("cell")
-    web = "httpd -f -p 8080 -h /www" if layout.backend != "exec" else _web_without_namespace()
+    web = "httpd -f -p 8080 -h /www" if not layout.runs_processes else _web_without_namespace()
     lines = [
         "diegod task run echo hello",
         f"diegod lrp run web -n 3 --port 8080 --check http:8080 -- {web}",

@@ -45,13 +45,18 @@ class Part:
 class Layout:
     name: str  # the name of the context, and the value of `--name`
     directory: Path
-    backend: str
+    backend: str  # one name, or several with commas
     parts: tuple[Part, ...]
     cluster_id: str
     cluster: str = ""  # the name in the certificates; it can differ from `name` in a copy
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "cluster", self.cluster or self.name)
+
+    @property
+    def runs_processes(self) -> bool:
+        """Whether workloads that choose no backend run as plain processes."""
+        return self.backend.partition(",")[0] == "exec"
 
     def of_role(self, role: str) -> list[Part]:
         return [part for part in self.parts if part.role == role]

@@ -43,7 +43,7 @@ def _of_cell(layout: Layout, part: Part) -> list[str]:
     return [
         "[cell]",
         f"port = {part.port}",
-        f"backends = [{json.dumps(layout.backend)}]",
+        f"backends = {json.dumps(layout.backend.split(','))}",
         f'host_ports = "{part.host_ports}"',
         f"memory_mb = {host_memory_mb() // (2 * cells)}",
         f"max_containers = {_CONTAINERS_A_CELL}",

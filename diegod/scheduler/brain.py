@@ -20,6 +20,8 @@ from diegod.scheduler.core.autoscaling.autoscaler import Autoscaler
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.scheduler.interfaces import BrainBbs, CallbackSender
 from diegod.scheduler.lock import BrainLock, LockLease
+from diegod.scheduler.measuring_loop import keep_measuring
+from diegod.scheduler.placement_plugins import has_third_party
 from diegod.scheduler.snapshot_watch import SnapshotWatch
 from diegod.scheduler.term import Term
 from diegod.world import Clock, Ids
@@ -71,6 +73,7 @@ class Brain:
         self._ids = ids
         self._config = config
         self._rules = config.placement_rules()
+        self._measures = has_third_party(self._rules.strategies, self._rules.filters)
         self._sender = sender
         self._alerts = alerts
         self._lock = BrainLock(bbs, clock, ids, config.published())
@@ -156,6 +159,7 @@ class Brain:
                 self._stopping.wait(),
                 autoscaling.run(lease),
                 *alerting,
+                *([keep_measuring(self._bbs, self._snapshot_watch)] if self._measures else []),
             )
         finally:
             self._placements += term.placements

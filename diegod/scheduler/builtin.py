@@ -18,6 +18,7 @@ _FILTERS = {
     "health": "the cell is healthy",
     "cordon": "the cell is neither cordoned nor being drained",
     "rootfs": "the cell provides the workload's root file system",
+    "backend-choice": "the cell has the workload's backend, which supports its options and size",
     "placement-tags": "the cell has the workload's tags, and requires no others",
     "constraints": "the cell meets the workload's constraints: zone, os, arch, tags",
     "host-folders": "the cell allows the host directories that the workload mounts",

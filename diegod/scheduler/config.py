@@ -6,7 +6,12 @@ from math import ceil
 
 from diegod.contracts.strategy import PlacementFilter, PlacementStrategy
 from diegod.models.arrays.elements import TASK_ARRAYS
-from diegod.models.definitions.features import DATABASE_MEMBERS, VOLUME_MOVES
+from diegod.models.definitions.features import (
+    BACKEND_CHOICE,
+    DATABASE_MEMBERS,
+    PLACEMENT_PARAMETERS,
+    VOLUME_MOVES,
+)
 from diegod.models.lifecycle.apps import APP_EXPIRY
 from diegod.models.lifecycle.autoscaling import AUTOSCALING
 from diegod.models.lifecycle.dependencies import WAITING_VERSIONS
@@ -48,7 +53,13 @@ class BrainConfig:
         settings = BrainSettings(
             features=[
                 *(WAITING_VERSIONS, STANDBYS, AUTOSCALING, APP_EXPIRY),
-                *(TASK_ARRAYS, VOLUME_MOVES, DATABASE_MEMBERS),
+                *(
+                    TASK_ARRAYS,
+                    VOLUME_MOVES,
+                    DATABASE_MEMBERS,
+                    BACKEND_CHOICE,
+                    PLACEMENT_PARAMETERS,
+                ),
             ],
             strategy=self.default_strategy,
             mass_loss_percent=self.limits.mass_loss_percent,

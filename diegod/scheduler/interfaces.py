@@ -29,7 +29,7 @@ class BrainBbs(Protocol):
         """Renew the lease. Raise DomainError if there is no response."""
 
     async def read_load(self, request: ReadLoadRequest) -> ReadLoadReply:
-        """Return the load metrics of autoscaled LRPs. Raise DomainError if the call fails."""
+        """Return the metrics of autoscaled LRPs and of machines. Raise DomainError on failure."""
 
 
 class AlertSender(Protocol):

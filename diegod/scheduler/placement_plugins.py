@@ -10,7 +10,7 @@ the settings.
 `core.auction` turns a plugin's failure into a placement error.
 """
 
-from collections.abc import Callable, Collection, Hashable
+from collections.abc import Callable, Collection, Hashable, Mapping
 from typing import TypeVar
 
 import numpy as np
@@ -63,6 +63,12 @@ def load_filters(
         for name, record in plugins.filters.items()
         if name in ours or name not in ignored
     }
+
+
+def has_third_party(*loaded: Mapping[str, object]) -> bool:
+    """Return whether any of these strategies and filters is not built in."""
+    plugins = (each for some in loaded for each in some.values())
+    return any(isinstance(each, GuardedStrategy | GuardedFilter) for each in plugins)
 
 
 def guarded_filter(record: FilterPlugin, clock: Clock) -> "GuardedFilter":

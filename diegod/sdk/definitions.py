@@ -37,6 +37,7 @@ class ContainerSettings(TypedDict, total=False):
     cpus: float
     user: str
     workdir: str
+    backend: str  # a container backend, such as "gvisor"
     configure: Callable[[TaskDefinition], None]  # sets any other field
 
 
@@ -86,6 +87,8 @@ def task_of(
         task.memory_mb = megabytes("memory", settings["memory"])
     if "disk" in settings:
         task.disk_mb = megabytes("disk", settings["disk"])
+    if backend := settings.get("backend"):
+        task.container.backend = backend
     if "cpus" in settings:
         task.container.cpu_percent = ceil(100 * settings["cpus"])
     return task

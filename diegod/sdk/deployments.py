@@ -138,12 +138,14 @@ class Deployments:
         expires: Duration | None = None,
         unset: Sequence[str] = (),
         allow_5xx: bool = False,
+        backend: str = "",
         configure: Callable[[AppConfig], None] | None = None,
     ) -> DeployedApp:
         """Build and deploy an app, as `diegod push` does. Omitted settings stay as they are."""
         if expires is not None and not name:
             raise ValueError("expires requires name, so that it cannot remove the wrong app")
         config = app_config(env, secrets)
+        config.backend = backend
         for path, volume in (volumes or {}).items():
             config.volumes.add(volume=volume, path=path)
         for route in routes:

@@ -221,12 +221,15 @@ class AppConfig(_message.Message):
     MANIFEST_FIELD_NUMBER: _builtins.int
     REMOVED_ROUTES_FIELD_NUMBER: _builtins.int
     DATABASE_VARIABLES_FIELD_NUMBER: _builtins.int
+    BACKEND_FIELD_NUMBER: _builtins.int
     IS_COPY_FIELD_NUMBER: _builtins.int
     OWN_VARIABLES_FIELD_NUMBER: _builtins.int
     release_command: _builtins.str
     """A shell command that runs once before the rollout. Empty: none"""
     no_route: _builtins.bool
     """Do not give `web` a default route"""
+    backend: _builtins.str
+    """The container backend of the processes, the release command, schedules and one-off commands. "auto": the choice was removed"""
     is_copy: _builtins.bool
     """The manifest names another app"""
     @_builtins.property
@@ -302,12 +305,13 @@ class AppConfig(_message.Message):
         manifest: Global___AppConfig | None = ...,
         removed_routes: _abc.Iterable[_definition_pb2.HttpRoute] | None = ...,
         database_variables: _abc.Iterable[_builtins.str] | None = ...,
+        backend: _builtins.str = ...,
         is_copy: _builtins.bool = ...,
         own_variables: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "manifest", b"manifest", "routes", b"routes"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "database_variables", b"database_variables", "environment_variables", b"environment_variables", "is_copy", b"is_copy", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "own_variables", b"own_variables", "processes", b"processes", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backend", b"backend", "build", b"build", "database_variables", b"database_variables", "environment_variables", b"environment_variables", "is_copy", b"is_copy", "manifest", b"manifest", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "own_variables", b"own_variables", "processes", b"processes", "release_command", b"release_command", "removed_processes", b"removed_processes", "removed_routes", b"removed_routes", "route_options", b"route_options", "routes", b"routes", "schedules", b"schedules", "secrets", b"secrets", "volume_definitions", b"volume_definitions", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

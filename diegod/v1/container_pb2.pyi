@@ -361,8 +361,11 @@ class GetUsageRequest(_message.Message):
 
     CELL_ID_FIELD_NUMBER: _builtins.int
     INSTANCE_GUIDS_FIELD_NUMBER: _builtins.int
+    HOST_ONLY_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     """Empty: all present cells"""
+    host_only: _builtins.bool
+    """Cells measure only their machine. Cells of earlier releases ignore it"""
     @_builtins.property
     def instance_guids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """If set, cells measure only these instances. Cells of earlier releases ignore it"""
@@ -372,10 +375,11 @@ class GetUsageRequest(_message.Message):
         *,
         cell_id: _builtins.str = ...,
         instance_guids: _abc.Iterable[_builtins.str] | None = ...,
+        host_only: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "instance_guids", b"instance_guids"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "host_only", b"host_only", "instance_guids", b"instance_guids"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -628,6 +628,7 @@ class ContainerOptions(_message.Message):
     KEEP_STDIN_OPEN_FIELD_NUMBER: _builtins.int
     INTERNAL_FIELD_NUMBER: _builtins.int
     ALLOW_NEW_PRIVILEGES_FIELD_NUMBER: _builtins.int
+    BACKEND_FIELD_NUMBER: _builtins.int
     init: _builtins.bool
     """Run a small init process as PID 1, which forwards signals and reaps orphaned processes; default true"""
     read_only_root: _builtins.bool
@@ -660,6 +661,8 @@ class ContainerOptions(_message.Message):
     """Reject the container's connections to addresses outside the cluster, as Docker's internal networks do"""
     allow_new_privileges: _builtins.bool
     """Let sudo, setuid files and file capabilities raise a process's privileges, up to those of the container's root user, as in Docker"""
+    backend: _builtins.str
+    """The container backend, such as gvisor. The workload runs only on cells that have it. Empty: the cell's first one that provides the rootfs"""
     @_builtins.property
     def ulimits(self) -> _containers.ScalarMap[_builtins.str, _builtins.int]:
         """Resource limits by their setrlimit names, such as "nofile": 65536. -1: no limit"""
@@ -713,10 +716,11 @@ class ContainerOptions(_message.Message):
         keep_stdin_open: _builtins.bool = ...,
         internal: _builtins.bool = ...,
         allow_new_privileges: _builtins.bool = ...,
+        backend: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_memory_limit_mb", b"_memory_limit_mb", "_shm_mb", b"_shm_mb", "init", b"init", "memory_limit_mb", b"memory_limit_mb", "shm_mb", b"shm_mb"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_memory_limit_mb", b"_memory_limit_mb", "_shm_mb", b"_shm_mb", "add_capabilities", b"add_capabilities", "allow_new_privileges", b"allow_new_privileges", "cpu_percent", b"cpu_percent", "devices", b"devices", "drop_capabilities", b"drop_capabilities", "groups", b"groups", "hard_ulimits", b"hard_ulimits", "init", b"init", "internal", b"internal", "keep_stdin_open", b"keep_stdin_open", "memory_limit_mb", b"memory_limit_mb", "network_mode", b"network_mode", "network_of", b"network_of", "oom_score_adj", b"oom_score_adj", "privileged", b"privileged", "read_only_root", b"read_only_root", "shm_mb", b"shm_mb", "swap_mb", b"swap_mb", "sysctls", b"sysctls", "tty", b"tty", "ulimits", b"ulimits", "user_namespace", b"user_namespace"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_memory_limit_mb", b"_memory_limit_mb", "_shm_mb", b"_shm_mb", "add_capabilities", b"add_capabilities", "allow_new_privileges", b"allow_new_privileges", "backend", b"backend", "cpu_percent", b"cpu_percent", "devices", b"devices", "drop_capabilities", b"drop_capabilities", "groups", b"groups", "hard_ulimits", b"hard_ulimits", "init", b"init", "internal", b"internal", "keep_stdin_open", b"keep_stdin_open", "memory_limit_mb", b"memory_limit_mb", "network_mode", b"network_mode", "network_of", b"network_of", "oom_score_adj", b"oom_score_adj", "privileged", b"privileged", "read_only_root", b"read_only_root", "shm_mb", b"shm_mb", "swap_mb", b"swap_mb", "sysctls", b"sysctls", "tty", b"tty", "ulimits", b"ulimits", "user_namespace", b"user_namespace"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__init: _TypeAlias = _typing.Literal["init"]  # noqa: Y015
     _WhichOneofArgType__init: _TypeAlias = _typing.Literal["_init", b"_init"]  # noqa: Y015
@@ -1027,12 +1031,33 @@ class Placement(_message.Message):
 
     DESCRIPTOR: _descriptor.Descriptor
 
+    @_typing.final
+    class ParametersEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     STRATEGY_FIELD_NUMBER: _builtins.int
     CELL_ID_FIELD_NUMBER: _builtins.int
     CONSTRAINTS_FIELD_NUMBER: _builtins.int
     PREFERENCES_FIELD_NUMBER: _builtins.int
     MAX_PER_CELL_FIELD_NUMBER: _builtins.int
     MAX_PER_ZONE_FIELD_NUMBER: _builtins.int
+    PARAMETERS_FIELD_NUMBER: _builtins.int
     strategy: _builtins.str
     """The name of a placement strategy. Empty: the brain's default strategy"""
     cell_id: _builtins.str
@@ -1049,6 +1074,10 @@ class Placement(_message.Message):
     def preferences(self) -> _containers.RepeatedCompositeFieldContainer[Global___Preference]:
         """Soft constraints. Among the eligible cells, those with the highest total weight of met preferences are chosen"""
 
+    @_builtins.property
+    def parameters(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """Settings for the plugins that place the workload: its strategy, and filters"""
+
     def __init__(
         self,
         *,
@@ -1058,10 +1087,11 @@ class Placement(_message.Message):
         preferences: _abc.Iterable[Global___Preference] | None = ...,
         max_per_cell: _builtins.int = ...,
         max_per_zone: _builtins.int = ...,
+        parameters: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "constraints", b"constraints", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "preferences", b"preferences", "strategy", b"strategy"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "constraints", b"constraints", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "parameters", b"parameters", "preferences", b"preferences", "strategy", b"strategy"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -877,6 +877,26 @@ class PlacementNeeds(_message.Message):
 
     DESCRIPTOR: _descriptor.Descriptor
 
+    @_typing.final
+    class ParametersEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     RESOURCES_FIELD_NUMBER: _builtins.int
     ROOTFS_PROVIDER_FIELD_NUMBER: _builtins.int
     PLACEMENT_TAGS_FIELD_NUMBER: _builtins.int
@@ -903,6 +923,9 @@ class PlacementNeeds(_message.Message):
     GRANT_DOMAIN_FIELD_NUMBER: _builtins.int
     WRITES_HOST_PATH_FIELD_NUMBER: _builtins.int
     NETWORK_DOMAINS_FIELD_NUMBER: _builtins.int
+    BACKEND_FIELD_NUMBER: _builtins.int
+    BACKEND_OPTIONS_FIELD_NUMBER: _builtins.int
+    PARAMETERS_FIELD_NUMBER: _builtins.int
     rootfs_provider: _builtins.str
     """The rootfs's scheme and, for preloaded, its name: "preloaded:busybox", "dir" """
     strategy: _builtins.str
@@ -929,6 +952,8 @@ class PlacementNeeds(_message.Message):
     """With `grants`: the workload's domain"""
     writes_host_path: _builtins.bool
     """It mounts an absolute host path writable, so an instance stops before its replacement starts"""
+    backend: _builtins.str
+    """The container backend that the workload has chosen. Empty: none"""
     @_builtins.property
     def resources(self) -> Global___Resources: ...
     @_builtins.property
@@ -961,6 +986,14 @@ class PlacementNeeds(_message.Message):
     def network_domains(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The other domains whose networks the workload is in"""
 
+    @_builtins.property
+    def backend_options(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """With `backend`: what the workload uses, of the things that a backend can lack"""
+
+    @_builtins.property
+    def parameters(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """Copied from `placement`"""
+
     def __init__(
         self,
         *,
@@ -990,10 +1023,13 @@ class PlacementNeeds(_message.Message):
         grant_domain: _builtins.str = ...,
         writes_host_path: _builtins.bool = ...,
         network_domains: _abc.Iterable[_builtins.str] | None = ...,
+        backend: _builtins.str = ...,
+        backend_options: _abc.Iterable[_builtins.str] | None = ...,
+        parameters: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "priority", b"priority", "resources", b"resources"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "cell_id", b"cell_id", "constraints", b"constraints", "features", b"features", "grant_domain", b"grant_domain", "grants", b"grants", "host_folders", b"host_folders", "host_network", b"host_network", "host_ports", b"host_ports", "image", b"image", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "may_exceed_memory", b"may_exceed_memory", "network_domains", b"network_domains", "network_of", b"network_of", "placement_tags", b"placement_tags", "preempt", b"preempt", "preferences", b"preferences", "priority", b"priority", "published_ports", b"published_ports", "resources", b"resources", "restricted_domain", b"restricted_domain", "rootfs_path", b"rootfs_path", "rootfs_provider", b"rootfs_provider", "strategy", b"strategy", "volumes", b"volumes", "writes_host_path", b"writes_host_path"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "backend", b"backend", "backend_options", b"backend_options", "cell_id", b"cell_id", "constraints", b"constraints", "features", b"features", "grant_domain", b"grant_domain", "grants", b"grants", "host_folders", b"host_folders", "host_network", b"host_network", "host_ports", b"host_ports", "image", b"image", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "may_exceed_memory", b"may_exceed_memory", "network_domains", b"network_domains", "network_of", b"network_of", "parameters", b"parameters", "placement_tags", b"placement_tags", "preempt", b"preempt", "preferences", b"preferences", "priority", b"priority", "published_ports", b"published_ports", "resources", b"resources", "restricted_domain", b"restricted_domain", "rootfs_path", b"rootfs_path", "rootfs_provider", b"rootfs_provider", "strategy", b"strategy", "volumes", b"volumes", "writes_host_path", b"writes_host_path"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__priority: _TypeAlias = _typing.Literal["priority"]  # noqa: Y015
     _WhichOneofArgType__priority: _TypeAlias = _typing.Literal["_priority", b"_priority"]  # noqa: Y015
@@ -2452,6 +2488,7 @@ class Cell(_message.Message):
     ALLOWED_CAPABILITIES_FIELD_NUMBER: _builtins.int
     MACHINE_ID_FIELD_NUMBER: _builtins.int
     UNLIMITED_ROOTFS_PROVIDERS_FIELD_NUMBER: _builtins.int
+    BACKENDS_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     zone: _builtins.str
     state: Global___Cell.State.ValueType
@@ -2540,6 +2577,10 @@ class Cell(_message.Message):
     def unlimited_rootfs_providers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The rootfs_providers whose backend enforces no resource limits"""
 
+    @_builtins.property
+    def backends(self) -> _containers.RepeatedCompositeFieldContainer[Global___CellBackend]:
+        """Empty: the cell is older than cluster format 7"""
+
     def __init__(
         self,
         *,
@@ -2577,14 +2618,64 @@ class Cell(_message.Message):
         allowed_capabilities: _abc.Iterable[_builtins.str] | None = ...,
         machine_id: _builtins.str = ...,
         unlimited_rootfs_providers: _abc.Iterable[_builtins.str] | None = ...,
+        backends: _abc.Iterable[Global___CellBackend] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["capacity", b"capacity", "drain", b"drain", "leaving", b"leaving", "provenance", b"provenance", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "allowed_capabilities", b"allowed_capabilities", "arch", b"arch", "backend", b"backend", "blocked_by_isolation", b"blocked_by_isolation", "capacity", b"capacity", "cell_id", b"cell_id", "cordoned", b"cordoned", "drain", b"drain", "exec_domains", b"exec_domains", "exec_rootfs_providers", b"exec_rootfs_providers", "features", b"features", "host_folders", b"host_folders", "incarnation", b"incarnation", "isolation", b"isolation", "leaving", b"leaving", "loss_accepted", b"loss_accepted", "machine_id", b"machine_id", "notices", b"notices", "optional_placement_tags", b"optional_placement_tags", "os", b"os", "os_version", b"os_version", "placement_tags", b"placement_tags", "provenance", b"provenance", "pulls", b"pulls", "rootfs_paths", b"rootfs_paths", "rootfs_providers", b"rootfs_providers", "short_of_disk", b"short_of_disk", "since", b"since", "state", b"state", "unhealthy_reason", b"unhealthy_reason", "unlimited_rootfs_providers", b"unlimited_rootfs_providers", "volume_drivers", b"volume_drivers", "zone", b"zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "allowed_capabilities", b"allowed_capabilities", "arch", b"arch", "backend", b"backend", "backends", b"backends", "blocked_by_isolation", b"blocked_by_isolation", "capacity", b"capacity", "cell_id", b"cell_id", "cordoned", b"cordoned", "drain", b"drain", "exec_domains", b"exec_domains", "exec_rootfs_providers", b"exec_rootfs_providers", "features", b"features", "host_folders", b"host_folders", "incarnation", b"incarnation", "isolation", b"isolation", "leaving", b"leaving", "loss_accepted", b"loss_accepted", "machine_id", b"machine_id", "notices", b"notices", "optional_placement_tags", b"optional_placement_tags", "os", b"os", "os_version", b"os_version", "placement_tags", b"placement_tags", "provenance", b"provenance", "pulls", b"pulls", "rootfs_paths", b"rootfs_paths", "rootfs_providers", b"rootfs_providers", "short_of_disk", b"short_of_disk", "since", b"since", "state", b"state", "unhealthy_reason", b"unhealthy_reason", "unlimited_rootfs_providers", b"unlimited_rootfs_providers", "volume_drivers", b"volume_drivers", "zone", b"zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___Cell: _TypeAlias = Cell  # noqa: Y015
+
+@_typing.final
+class CellBackend(_message.Message):
+    """A container backend of a cell."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    ROOTFS_PROVIDERS_FIELD_NUMBER: _builtins.int
+    DEFAULT_ROOTFS_PROVIDERS_FIELD_NUMBER: _builtins.int
+    UNSUPPORTED_OPTIONS_FIELD_NUMBER: _builtins.int
+    MEMORY_OVERHEAD_MB_FIELD_NUMBER: _builtins.int
+    RUNS_ON_HOST_FIELD_NUMBER: _builtins.int
+    IS_UNLIMITED_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    memory_overhead_mb: _builtins.int
+    """A container's memory limit must be higher"""
+    runs_on_host: _builtins.bool
+    """Its workloads are plain processes, without a container"""
+    is_unlimited: _builtins.bool
+    """It enforces no resource limits"""
+    @_builtins.property
+    def rootfs_providers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def default_rootfs_providers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Those that it runs for a workload that chooses no backend"""
+
+    @_builtins.property
+    def unsupported_options(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Such as "user_namespace" or "network_mode=HOST" """
+
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        rootfs_providers: _abc.Iterable[_builtins.str] | None = ...,
+        default_rootfs_providers: _abc.Iterable[_builtins.str] | None = ...,
+        unsupported_options: _abc.Iterable[_builtins.str] | None = ...,
+        memory_overhead_mb: _builtins.int = ...,
+        runs_on_host: _builtins.bool = ...,
+        is_unlimited: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["default_rootfs_providers", b"default_rootfs_providers", "is_unlimited", b"is_unlimited", "memory_overhead_mb", b"memory_overhead_mb", "name", b"name", "rootfs_providers", b"rootfs_providers", "runs_on_host", b"runs_on_host", "unsupported_options", b"unsupported_options"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CellBackend: _TypeAlias = CellBackend  # noqa: Y015
 
 @_typing.final
 class ImagePull(_message.Message):

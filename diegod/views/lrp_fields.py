@@ -28,6 +28,7 @@ def lrp_fields(lrp: DesiredLrp, instances: Sequence[ActualLrp] = ()) -> Iterator
     yield "running", running_of(lrp) + (f"  ({others})" if others else "")
     yield "autoscaling", policy_text(lrp.autoscale) if lrp.HasField("autoscale") else ""
     yield "rootfs", definition.rootfs
+    yield "backend", definition.container.backend
     yield "setup", text_of(definition.setup)
     yield "command", text_of(definition.action)
     yield (

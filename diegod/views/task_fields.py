@@ -34,6 +34,7 @@ def task_fields(task: Task) -> Iterator[tuple[str, str]]:
     yield "rejections", str(task.rejection_count or "")
     yield "rejection reason", task.rejection_reason
     yield "rootfs", task.definition.rootfs
+    yield "backend", task.needs.backend
     yield "command", text_of(task.definition.action)
     yield "resources", resources_text(task.needs.resources)
     yield "hostname", task.definition.hostname

@@ -176,8 +176,8 @@ class PushedApp:
 
 
 @contextmanager
-def push_cluster(directory: Path) -> Iterator[PushCluster]:
-    with dev_cluster(new_terminal(directory / "home"), "runc") as dev:
+def push_cluster(directory: Path, backend: str = "runc", *options: str) -> Iterator[PushCluster]:
+    with dev_cluster(new_terminal(directory / "home"), backend, *options) as dev:
         archive = str(busybox_archive(directory))
         dev.run(
             "image", "import", archive, "--name", "shell:1", "--cmd", "sh", "--wait"

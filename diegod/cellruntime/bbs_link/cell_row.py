@@ -12,7 +12,7 @@ from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.contracts.backend import Capabilities
 from diegod.models.definitions.features import CELL_FEATURES
 from diegod.models.timestamps import NS_PER_S, stamp
-from diegod.v1.record_pb2 import Cell, HostNotice
+from diegod.v1.record_pb2 import Cell, CellBackend, HostNotice
 from diegod.world import Clock
 
 _NOTICES_KEPT = 5
@@ -41,6 +41,10 @@ class CellRow:
         if not self._cell.rootfs_providers:
             self._cell.rootfs_providers.extend(dict.fromkeys(rootfs_providers))
         self._cell.isolation = self._cell.isolation or isolation
+
+    def list_backends(self, backends: Iterable[CellBackend]) -> None:
+        del self._cell.backends[:]
+        self._cell.backends.extend(backends)
 
     def allow_capabilities(self, names: Iterable[str]) -> None:
         self._cell.allowed_capabilities[:] = sorted(names)

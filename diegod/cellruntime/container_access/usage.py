@@ -32,6 +32,8 @@ class UsageService:
         if not request.instance_guids and (host := host_usage()):
             cell.host.CopyFrom(host)
         cell.at_ns = int(self._clock.monotonic() * _NS_PER_S)
+        if request.host_only:
+            return GetUsageReply(cells=[cell])
         async for container, usage in measure(self._containers, set(request.instance_guids)):
             cell.containers.append(_of_container(container, usage))
         return GetUsageReply(cells=[cell])

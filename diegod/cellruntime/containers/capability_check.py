@@ -40,6 +40,8 @@ def require_supported(spec: ContainerSpec, can: Capabilities) -> None:
     for name, (is_asked, why) in asked.items():
         if is_asked and name not in can.options:
             raise BackendError(why)
+    if options.network_mode not in can.network_modes:
+        raise BackendError(asked["network_mode"][1])
     for mount in options.mounts:
         for name, what in _mount_features(mount):
             if name not in can.mounts:

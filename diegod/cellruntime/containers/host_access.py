@@ -39,7 +39,8 @@ class HostGuard:
         access, rootfs = work.host_access, work.definition.rootfs
         if access is None:
             return
-        if why := host_access.denial_reason(cell, rootfs_provider(rootfs), access):
+        backend = work.definition.container.backend
+        if why := host_access.denial_reason(cell, rootfs_provider(rootfs), backend, access):
             raise BackendError(f"rootfs {rootfs}: cell {cell.cell_id} {why}")
         if access.rootfs_path and (why := self._path_problem(cell, access)):
             raise BackendError(f"rootfs {rootfs} {why}")

@@ -236,6 +236,15 @@ class ConfigFlags:
             "allows a Procfile to remove the web process.",
         ),
     ] = None
+    backend: Annotated[
+        str,
+        typer.Option(
+            "--backend",
+            metavar="NAME",
+            help="Container backend of the app's processes and commands, such as gvisor. Builds do "
+            "not use it. auto removes the choice (default: unchanged).",
+        ),
+    ] = ""
     web: WebFlags
     build: BuildFlags
 
@@ -245,6 +254,7 @@ class ConfigFlags:
         config = AppConfig(
             environment_variables=environment(given, files, session.environ, session.say),
             secrets=[secret_reference(each) for each in self.secret or ()],
+            backend=self.backend,
         )
         for text in self.volume or ():
             config.volumes.append(mount := parse_mount(text))

@@ -10,6 +10,7 @@ from diegod.deploy.apps.naming import app_name
 from diegod.deploy.lookup.apps import find_app, process_type, processes, usable_release
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.texts import instances_in_order, task_result
+from diegod.models.definitions.backend_choice import chosen_backend
 from diegod.models.lifecycle.autoscaling import policy_text
 from diegod.models.quantities import amount_mb
 from diegod.specs.apps.bindings import app_bindings, bound_database
@@ -81,6 +82,7 @@ def _fields(summary: AppSummary, found: GetAppReply) -> Iterator[tuple[str, str]
         yield "release", f"{summary.release}  {release.description}".rstrip()
         yield "released", f"{records.since(release.created_at, summary.now)} ago, by {release.by}"
     yield "image", release.image
+    yield "backend", chosen_backend(release.config.backend)
     yield "builder", release.builder
     yield "release command", config.release_command
     yield "variables", " ".join(sorted(config.environment_variables))

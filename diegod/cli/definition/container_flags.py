@@ -9,6 +9,7 @@ import typer
 
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models.definitions.actions import kind_of
+from diegod.models.definitions.backend_choice import chosen_backend
 from diegod.models.definitions.repeated_fields import put_by_key, remove_where
 from diegod.models.quantities import memory_mb
 from diegod.models.validation import container_rules
@@ -146,6 +147,16 @@ class ContainerFlags:
         ),
     ] = None
 
+    backend: Annotated[
+        str,
+        typer.Option(
+            "--backend",
+            metavar="NAME",
+            help="Container backend, such as gvisor. The workload runs only on cells that have it. "
+            "auto removes the choice (default: the cell's first backend).",
+        ),
+    ] = ""
+
     def apply(self, definition: Work) -> None:
         self._set_options(definition.container)
         if not definition.container.ByteSize():
@@ -156,6 +167,8 @@ class ContainerFlags:
             _run_action(definition, "--workdir").dir = self.workdir
 
     def _set_options(self, options: ContainerOptions) -> None:
+        if self.backend:
+            options.backend = chosen_backend(self.backend)
         if self.cpu:
             options.cpu_percent = cpu_percent(self.cpu)
         if self.init is not None:

@@ -22,6 +22,7 @@ from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.checks.grants import grant_obstacles, require_grants
 from diegod.deploy.checks.replacement import lost_settings
 from diegod.deploy.checks.route_warnings import lost_options
+from diegod.deploy.checks.version_order import warn_of_version_order
 from diegod.deploy.documents.bindings import add_bindings
 from diegod.deploy.documents.files import read_lrps
 from diegod.deploy.documents.kinds import refuse
@@ -133,6 +134,7 @@ async def apply(
         raise CliError(f"--at requires exactly one LRP, but found {len(definitions)}", USAGE)
     async with session.client() as client:
         await require_grants(client, definitions, session.cli)
+        await warn_of_version_order(session, client, definitions)
         await add_bindings(session, client, definitions)
         stored = await store_each(session, client, definitions, at=at)
         await wait_and_print(session, client, stored, detach=detach)

@@ -3,24 +3,29 @@
 import json
 import sys
 from collections import Counter
+from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.render import print_fields, print_json, print_yaml
+from diegod.cli.terminal.render import print_fields, print_json, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.views.brain_view import read_rows, read_settings, rules_of
+from diegod.views.tables import Column, RecordView
 from diegod.world.text_files import TextError, bounded, decoded, read_bytes
 
 if TYPE_CHECKING:
+    from diegod.scheduler.core.auction.placement_plan import PlacementPlan
     from diegod.scheduler.simulation.outcome import Outcome
 
 app = single()
 
 _REASONS_SHOWN = 5
+_CELLS_SHOWN = 5
 _FILE_BYTES_MAX = 2**29
 
 
@@ -46,6 +51,15 @@ async def simulate(
             "--generate",
             metavar="WORDS",
             help="Generate a cluster and workload, such as cells=1000,instances=250000,seed=1.",
+        ),
+    ] = None,
+    strategy: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--strategy",
+            metavar="NAME",
+            help="Use this placement strategy instead of the default one. Repeat it to compare "
+            "several.",
         ),
     ] = None,
     svg: Annotated[
@@ -76,6 +90,11 @@ async def simulate(
     plugins = load_all_plugins()
     strategies = load_strategies(plugins, session.clock)
     filters = load_filters(plugins, session.clock)
+    names = [*dict.fromkeys(strategy or ())]
+    for name in (each for each in names if each not in strategies):
+        raise CliError(f"--strategy: {plugins.why_not('strategy', name)}", USAGE)
+    if len(names) > 1 and (svg is not None or session.output is Output.NAME):
+        raise CliError("--svg and -o name show one result: specify only one --strategy", USAGE)
     try:
         if generate is not None:
             described = generate_description(generate)
@@ -96,12 +115,21 @@ async def simulate(
             snapshot = await read_rows(client)
             brain = await read_settings(client)
         rules = rules_of(brain)
-        began = session.clock.monotonic()
-        found = outcome.simulate_cluster(snapshot, session.clock.wall(), described.work, rules)
-    else:
-        began = session.clock.monotonic()
-        found = outcome.simulate_description(described, strategies, filters)
-    seconds = session.clock.monotonic() - began
+
+    def run(name: str) -> tuple["Outcome", float]:
+        began, now = session.clock.monotonic(), session.clock.wall()
+        if from_cluster:
+            chosen = replace(rules, default_strategy=name or rules.default_strategy)
+            found = outcome.simulate_cluster(snapshot, now, described.work, chosen)
+        else:
+            given = replace(described, strategy=name or described.strategy)
+            found = outcome.simulate_description(given, strategies, filters)
+        return found, session.clock.monotonic() - began
+
+    if len(names) > 1:
+        _print_comparison(session, {name: run(name) for name in names})
+        return
+    found, seconds = run("".join(names))
     if svg is not None:
         from diegod.scheduler.simulation.svg import svg as drawn
 
@@ -129,6 +157,33 @@ def _each_key_once(pairs: list[tuple[str, object]]) -> dict[str, object]:
         key, _ = Counter(key for key, _ in pairs).most_common(1)[0]
         raise ValueError(f"duplicate key {json.dumps(key)}")
     return found
+
+
+def _print_comparison(session: Session, results: Mapping[str, tuple["Outcome", float]]) -> None:
+    if session.output in (Output.JSON, Output.YAML):
+        forms = {name: found.to_json(seconds) for name, (found, seconds) in results.items()}
+        (print_json if session.output is Output.JSON else print_yaml)({"strategies": forms})
+        return
+    rows = [(name, found.plan) for name, (found, _) in results.items()]
+    print_rows(session, _COMPARISON, rows)
+
+
+def _by_cell(plan: "PlacementPlan") -> str:
+    counts = Counter(each.cell_id for each in plan.placements)
+    most = ", ".join(f"{cell} {count}" for cell, count in counts.most_common(_CELLS_SHOWN))
+    return f"{most}, and {len(counts) - _CELLS_SHOWN} more" if len(counts) > _CELLS_SHOWN else most
+
+
+_COMPARISON: RecordView[tuple[str, "PlacementPlan"]] = RecordView(
+    columns=[
+        Column("STRATEGY", lambda row: row[0]),
+        Column("PLACED", lambda row: str(len(row[1].placements))),
+        Column("NOT PLACED", lambda row: str(len(row[1].rejections))),
+        Column("BY CELL", lambda row: _by_cell(row[1])),
+    ],
+    name=lambda row: row[0],
+    form=lambda row: {"strategy": row[0]},
+)
 
 
 def _print(session: Session, found: "Outcome", seconds: float) -> None:

@@ -119,6 +119,10 @@ def _image(needs: PlacementNeeds) -> str:
     return without_digest(needs.image).removeprefix("docker://") or needs.rootfs_provider
 
 
+def _backend(row: ContainerRow) -> str:
+    return row.record.needs.backend
+
+
 def _form(row: ContainerRow) -> dict[str, Any]:
     """Return the JSON form. `name` overrides a task's own, which is empty if equal to the guid."""
     return {"kind": row.kind, "name": "", **json_form(row.record)} | {"name": row.name}
@@ -129,6 +133,7 @@ CONTAINER_VIEW: RecordView[ContainerRow] = RecordView(
         Column("NAME", lambda row: row.name),
         Column("KIND", lambda row: row.kind),
         Column("IMAGE", lambda row: row.image),
+        Column("BACKEND", _backend, needed_by=lambda row: bool(_backend(row)), only_if_needed=True),
         Column("STATE", lambda row: row.state),
         Column("CELL", lambda row: row.record.cell_id or row.record.placed_cell_id),
         Column("PORTS", lambda row: row.ports),

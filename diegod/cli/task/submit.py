@@ -14,6 +14,7 @@ from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.checks.cluster_support import check_format
 from diegod.deploy.checks.grants import require_grants
+from diegod.deploy.checks.version_order import warn_of_version_order
 from diegod.deploy.documents.files import read_tasks
 from diegod.deploy.lookup.workloads import find_task
 from diegod.models.limits import ARRAY_NAME_BYTES_MAX, NAME_BYTES_MAX
@@ -130,6 +131,7 @@ async def answers_of(
     answers: list[DesireTaskReply] = []
     await check_format(client, definitions)
     await require_grants(client, definitions, session.cli)
+    await warn_of_version_order(session, client, definitions)
     for batch in _batches(definitions):
         async for reply in client.tasks.desire_many(batch, cause=cause, by_name=True):
             session.say(_line(name_of(definitions[len(answers)]), reply))

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from diegod.deploy.errors import DeployError
+from diegod.models.definitions.backend_choice import provides
 from diegod.models.definitions.constraints import attributes_of, parse_constraint
 from diegod.models.definitions.rows import lrp_row, schedule_row, task_row
 from diegod.models.definitions.volume_locations import VolumeNeed, place_of
@@ -177,7 +178,7 @@ def _fits(cell: Cell, needs: PlacementNeeds) -> bool:
     tags, required = {*needs.placement_tags}, {*cell.placement_tags}
     return (
         needs.cell_id in ("", cell.cell_id)
-        and needs.rootfs_provider in cell.rootfs_providers
+        and provides(cell, needs)
         and required <= tags <= required | {*cell.optional_placement_tags}
         and all(parse_constraint(text).holds(attributes_of(cell)) for text in needs.constraints)
     )

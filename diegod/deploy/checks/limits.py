@@ -4,6 +4,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
+from diegod.models.definitions.backend_choice import backend_of
 from diegod.models.errors import DomainError
 from diegod.models.validation.defaults import DEFAULT_MEMORY_MB
 from diegod.v1.record_pb2 import PlacementNeeds
@@ -21,7 +22,9 @@ async def warn_of_unenforced_limit(
         return
     with suppress(DomainError):  # the workload runs either way
         cell = (await client.cells.get(cell_id)).cell
-        if needs.rootfs_provider in cell.unlimited_rootfs_providers:
+        backend = backend_of(cell, needs.backend, needs.rootfs_provider)
+        is_listed = needs.rootfs_provider in cell.unlimited_rootfs_providers
+        if backend.is_unlimited if backend else is_listed:
             caller.warn(
                 f"warning: the memory limit of {name} ({memory_mb} MB) is not enforced, because "
                 f"its backend on cell {cell_id} has no resource limits"

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.grants import grant_obstacles, require_grants
+from diegod.deploy.checks.version_order import warn_of_version_order
 from diegod.deploy.documents.bindings import add_bindings
 from diegod.deploy.documents.job_records import record_jobs, without_succeeded
 from diegod.deploy.documents.kinds import apply_one, ordered, plans_of, refuse, refused
@@ -48,6 +49,7 @@ async def apply_documents(
         plans = await plans_of(caller, client, documents)
         refuse(plans, await volume_obstacles(client, documents))
         await require_grants(client, documents, caller.cli)
+        await warn_of_version_order(caller, client, documents)
         await record_jobs(client, documents, "diegod apply")
         lrps = await store_documents(caller, client, documents)
         if wait:

@@ -35,7 +35,7 @@ class StartCounter(Protocol):
 
 
 def start_counter_of(layout: Layout, run: str) -> StartCounter:
-    return InFile(layout.directory, run) if layout.backend == "exec" else InLogs(layout, run)
+    return InFile(layout.directory, run) if layout.runs_processes else InLogs(layout, run)
 
 
 class InFile:

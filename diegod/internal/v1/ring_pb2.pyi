@@ -8,6 +8,7 @@ from diegod.internal.v1 import command_pb2 as _command_pb2
 from diegod.internal.v1 import node_history_pb2 as _node_history_pb2
 from diegod.v1 import access_log_pb2 as _access_log_pb2
 from diegod.v1 import cluster_pb2 as _cluster_pb2
+from diegod.v1 import container_pb2 as _container_pb2
 from diegod.v1 import definition_pb2 as _definition_pb2
 from diegod.v1 import ingress_pb2 as _ingress_pb2
 from diegod.v1 import record_pb2 as _record_pb2
@@ -547,6 +548,7 @@ class ReadLoadRequest(_message.Message):
 
     CELLS_FIELD_NUMBER: _builtins.int
     PROCESS_GUIDS_FIELD_NUMBER: _builtins.int
+    HOST_CELL_IDS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def cells(self) -> _containers.MessageMap[_builtins.str, Global___ReadLoadRequest.Instances]:
         """By cell id: the instances whose CPU counters are needed"""
@@ -555,15 +557,20 @@ class ReadLoadRequest(_message.Message):
     def process_guids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The LRPs whose request rates are needed"""
 
+    @_builtins.property
+    def host_cell_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The cells whose machine's usage is needed"""
+
     def __init__(
         self,
         *,
         cells: _abc.Mapping[_builtins.str, Global___ReadLoadRequest.Instances] | None = ...,
         process_guids: _abc.Iterable[_builtins.str] | None = ...,
+        host_cell_ids: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cells", b"cells", "process_guids", b"process_guids"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cells", b"cells", "host_cell_ids", b"host_cell_ids", "process_guids", b"process_guids"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -614,10 +621,32 @@ class ReadLoadReply(_message.Message):
         def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
         def WhichOneof(self, oneof_group: _Never) -> None: ...
 
+    @_typing.final
+    class HostsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        @_builtins.property
+        def value(self) -> _container_pb2.CellUsage: ...
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _container_pb2.CellUsage | None = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _typing.Literal["value", b"value"]  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     CPU_COUNTERS_FIELD_NUMBER: _builtins.int
     REQUESTS_PER_SECOND_FIELD_NUMBER: _builtins.int
     MISSING_REQUESTS_FIELD_NUMBER: _builtins.int
     HAS_COUNTING_ROUTER_FIELD_NUMBER: _builtins.int
+    HOSTS_FIELD_NUMBER: _builtins.int
     missing_requests: _builtins.str
     """Why the rates may be too low. Empty: they are complete"""
     has_counting_router: _builtins.bool
@@ -629,6 +658,10 @@ class ReadLoadReply(_message.Message):
     def requests_per_second(self) -> _containers.ScalarMap[_builtins.str, _builtins.float]:
         """By process guid. Absent: no request was counted"""
 
+    @_builtins.property
+    def hosts(self) -> _containers.MessageMap[_builtins.str, _container_pb2.CellUsage]:
+        """By cell id, without containers. Absent: the cell did not respond"""
+
     def __init__(
         self,
         *,
@@ -636,10 +669,11 @@ class ReadLoadReply(_message.Message):
         requests_per_second: _abc.Mapping[_builtins.str, _builtins.float] | None = ...,
         missing_requests: _builtins.str = ...,
         has_counting_router: _builtins.bool = ...,
+        hosts: _abc.Mapping[_builtins.str, _container_pb2.CellUsage] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cpu_counters", b"cpu_counters", "has_counting_router", b"has_counting_router", "missing_requests", b"missing_requests", "requests_per_second", b"requests_per_second"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cpu_counters", b"cpu_counters", "has_counting_router", b"has_counting_router", "hosts", b"hosts", "missing_requests", b"missing_requests", "requests_per_second", b"requests_per_second"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -1,14 +1,18 @@
 """Parses and evaluates placement constraints: `zone = z1`, `tag.gpu exists`, `arch in amd64`.
 
+`<` and `>` compare versions, so 0.9 is below 0.25. `number(tag.price) < 0.25` compares numbers.
 `scheduler.core.auction.filters` applies the constraints in an auction.
 """
 
+import operator as operators
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from decimal import Decimal
 from functools import lru_cache
 from typing import NamedTuple
 
 from diegod.models.hints.did_you_mean import closest
+from diegod.v1.definition_pb2 import Placement
 from diegod.v1.record_pb2 import Cell
 
 ATTRIBUTES = ("cell", "zone", "os", "os_version", "arch")
@@ -18,7 +22,17 @@ _COMPARED = re.compile(r"([^\s=!<>]+)\s*(==?|!=|>=|<=|>|<)\s*(\S+)")
 _LISTED = re.compile(r"(\S+)\s+(in|not in)\s+(\S.*)")
 _EXISTING = re.compile(r"(\S+)\s+(exists|not exists)")
 _BRACKETED = re.compile(r"\[(.+)\]|\((.+)\)", re.DOTALL)
+_AS_NUMBER = re.compile(r"number\((.+)\)")
+_NUMBER = re.compile(r"-?(?:[0-9]{1,18}(?:\.[0-9]{1,18})?|\.[0-9]{1,18})")
 _VERSION_OPERATORS = (">=", "<=", ">", "<")
+_OPERATORS: Mapping[str, Callable[[Decimal, Decimal], bool]] = {
+    "=": operators.eq,
+    "!=": operators.ne,
+    "<": operators.lt,
+    "<=": operators.le,
+    ">": operators.gt,
+    ">=": operators.ge,
+}
 _FORMS = (
     '"zone = z1" (also !=, >=, <=, >, <), "zone in z1, z2" (also not in) or "tag.gpu exists" '
     "(also not exists)"
@@ -29,14 +43,19 @@ class Constraint(NamedTuple):
     attribute: str
     operator: str
     values: tuple[str, ...]  # one to compare with, any number for `in`, none for `exists`
+    is_numeric: bool = False  # `number(attribute)`
 
     def holds(self, attributes: Mapping[str, str]) -> bool:
         """Return whether a cell with these attributes meets the constraint.
 
-        An attribute that the cell lacks is unequal to every value, and fails every version
+        An attribute that the cell lacks is unequal to every value, and fails every other
         comparison.
         """
         value = attributes.get(self.attribute)
+        if self.is_numeric:
+            if value is None or not _NUMBER.fullmatch(value):
+                return self.operator == "!="
+            return _OPERATORS[self.operator](Decimal(value), Decimal(self.values[0]))
         if self.operator in ("exists", "not exists"):
             return (value is not None) == (self.operator == "exists")
         if self.operator in _VERSION_OPERATORS:
@@ -45,6 +64,14 @@ class Constraint(NamedTuple):
             value is not None and any(f"{self.attribute}={v}" in attributes for v in self.values)
         )
         return is_among == (self.operator in ("=", "in"))
+
+    def differs_as_number(self, attributes: Mapping[str, str]) -> bool:
+        """Return whether this compares a tag as a version, and numbers give another result."""
+        if self.operator not in _VERSION_OPERATORS or not self.attribute.startswith(TAG):
+            return False
+        if not all(map(_NUMBER.fullmatch, (attributes.get(self.attribute, ""), *self.values))):
+            return False
+        return self.holds(attributes) != self._replace(is_numeric=True).holds(attributes)
 
 
 @lru_cache(maxsize=10_000)
@@ -59,6 +86,10 @@ def parse_constraint(text: str) -> Constraint:
         found = Constraint(match[1], match[2].replace("==", "="), (_unquoted(match[3]),))
     else:
         raise ValueError(f'"{text}" is not a valid constraint: use a form like {_FORMS}')
+    if match := _AS_NUMBER.fullmatch(found.attribute):
+        found = found._replace(attribute=match[1], is_numeric=True)
+        if found.operator not in _OPERATORS or not _NUMBER.fullmatch(found.values[0]):
+            raise ValueError(f'"{text}" must compare with a number: number({match[1]}) < 0.25')
     if not all(found.values):
         raise ValueError(f'"{text}" has an empty value')
     is_tag = found.attribute.startswith(TAG) and found.attribute != TAG
@@ -69,6 +100,16 @@ def parse_constraint(text: str) -> Constraint:
     if found.operator in _VERSION_OPERATORS and not _numbers(found.values[0]):
         raise ValueError(f'"{found.values[0]}" is not a version number')
     return found
+
+
+def constraints_in(placement: Placement) -> list[str]:
+    return [*placement.constraints, *(each.constraint for each in placement.preferences)]
+
+
+def needs_format_7(placement: Placement) -> bool:
+    """Return whether the placement has parameters or `number()`, which an earlier brain lacks."""
+    texts = constraints_in(placement)
+    return bool(placement.parameters) or any(x.lstrip().startswith("number(") for x in texts)
 
 
 def _values(listed: str) -> tuple[str, ...]:

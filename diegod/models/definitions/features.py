@@ -100,6 +100,10 @@ DATABASE_MEMBERS = "database-members"
 DATABASE_MEMBER_TAG = "diegod.database.member"
 #: The brain stops the instances of a plain volume for a move.
 VOLUME_MOVES = "volume-moves"
+#: The cell and the brain apply `container.backend`.
+BACKEND_CHOICE = "backend-choice"
+#: The brain passes `placement.parameters` to its plugins, and compares numbers in constraints.
+PLACEMENT_PARAMETERS = "placement-parameters"
 
 #: Field of a task or LRP definition -> the feature that it needs whenever it is set.
 _FEATURE_BY_FIELD: Mapping[str, str] = {
@@ -195,6 +199,7 @@ _PREDICATE_BY_FEATURE: Mapping[str, Callable[[Definition], bool]] = {
     SEPARATE_LIMITS: _has_separate_limits,
     NEW_PRIVILEGES: lambda definition: definition.container.allow_new_privileges,
     HOST_OPTIONS: _has_host_options,
+    BACKEND_CHOICE: lambda definition: bool(definition.container.backend),
     FILE_LAYERS: lambda definition: any(m.layer or m.seed_layer for m in definition.volume_mounts),
     NETWORK_MODES: lambda definition: bool(
         definition.container.network_mode or definition.container.internal

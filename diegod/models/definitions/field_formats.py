@@ -10,6 +10,7 @@ from typing import NamedTuple
 from google.protobuf.message import Message
 
 from diegod.models.definitions import features
+from diegod.models.definitions.constraints import needs_format_7
 from diegod.models.definitions.features import Definition
 from diegod.models.network.exposure import EXPOSURE_FORMAT, disables_public_access
 from diegod.models.network.reachability import SHARED_NETWORKS_FORMAT, is_shared
@@ -55,6 +56,7 @@ class NewerFields(NamedTuple):
 #: From this format on, the cluster also records and finishes the rollouts of apps.
 APP_SETTINGS = NewerFields(6, "an app's volumes, schedules, route options and update settings")
 CERTIFIED_REDIRECTS = NewerFields(7, "values for https_redirect_when_certified")
+BACKENDS = NewerFields(7, "values for backend")
 
 
 def _lrp_only(is_used: Callable[[LrpDefinition], object]) -> Callable[[Definition], object]:
@@ -81,6 +83,8 @@ _OTHERS: Sequence[tuple[int, str, Callable[[Definition], object]]] = (
     (EXPOSURE_FORMAT, "`public: false` and `automatic_hostname: false`", disables_public_access),
     (SHARED_NETWORKS_FORMAT, "shared networks", lambda each: any(map(is_shared, each.networks))),
     (SHARED_NETWORKS_FORMAT, "values for dns_mode", _lrp_only(lambda each: each.dns_mode)),
+    (*BACKENDS, lambda each: each.container.backend),
+    (7, "placement parameters and number()", lambda each: needs_format_7(each.placement)),
     (
         *CERTIFIED_REDIRECTS,
         _lrp_only(lambda e: any(x.https_redirect_when_certified for x in e.routes.http)),

@@ -61,11 +61,12 @@ def host_path(rootfs: str) -> str:
     return rest.partition(":")[0] if scheme in FILE_SCHEMES else ""
 
 
-def denial_reason(cell: Cell, rootfs_provider: str, access: HostAccess | None) -> str:
-    """Return why the cell rejects this workload, or "" if it accepts it."""
+def denial_reason(cell: Cell, rootfs_provider: str, backend: str, access: HostAccess | None) -> str:
+    """Return why the cell rejects this workload, or "". `backend` is the workload's choice."""
     if access is None:
         return ""
-    if _runs_on_host(cell, rootfs_provider) and not _lists_exec_domain(cell, access.domain):
+    is_on_host = _runs_on_host(cell, rootfs_provider, backend)
+    if is_on_host and not _lists_exec_domain(cell, access.domain):
         return (
             f"would run it without a container, and does not list domain {access.domain} in "
             "[cell] exec_domains"
@@ -94,7 +95,9 @@ def _lists_exec_domain(cell: Cell, domain: str) -> bool:
     return domain in cell.exec_domains or ANY_DOMAIN in cell.exec_domains
 
 
-def _runs_on_host(cell: Cell, rootfs_provider: str) -> bool:
+def _runs_on_host(cell: Cell, rootfs_provider: str, backend: str) -> bool:
+    if backend:
+        return any(each.runs_on_host for each in cell.backends if each.name == backend)
     if features.HOST_ACCESS in cell.features:
         return rootfs_provider in cell.exec_rootfs_providers
     # An older cell does not report which backend gets which rootfs. Images never go to exec.

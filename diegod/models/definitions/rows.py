@@ -7,6 +7,7 @@ is stored separately. The BBS state machine (`apply`) sets the row's states, tim
 from diegod.models.arrays.indexes import parse_indexes
 from diegod.models.definitions import features
 from diegod.models.definitions.actions import disk_mb, memory_mb
+from diegod.models.definitions.backend_choice import used_options
 from diegod.models.definitions.built_images import platform_constraints
 from diegod.models.definitions.image_reference import is_image
 from diegod.models.definitions.resource_limits import may_exceed_reservation
@@ -119,6 +120,9 @@ def _needs(
         needs.may_exceed_memory = may_exceed_reservation(definition)
         needs.network_of = definition.container.network_of
         needs.host_network = uses_host_network(definition)
+        if definition.container.backend:
+            needs.backend = definition.container.backend
+            needs.backend_options.extend(used_options(definition))
     if definition.max_pids != DEFAULT_MAX_PIDS:
         resources.pids = definition.max_pids
     if isinstance(definition, definition_pb2.LrpDefinition):
@@ -132,6 +136,7 @@ def _needs(
         needs.max_per_cell, needs.max_per_zone = placement.max_per_cell, placement.max_per_zone
         needs.constraints.extend(placement.constraints)
         needs.preferences.extend(placement.preferences)
+        needs.parameters.update(placement.parameters)
     if constraints := platform_constraints(definition.rootfs):
         needs.constraints.extend(constraints)
     if definition.volume_mounts:

@@ -1,13 +1,14 @@
-"""Validates the constraints and preferences in `placement`."""
+"""Validates the constraints, preferences and parameters in `placement`."""
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Mapping
 
 from google.protobuf.message import Message
 
 from diegod.models import limits
 from diegod.models.definitions.constraints import parse_constraint
 from diegod.models.errors import Problem
-from diegod.models.validation.field_rules import at_most_bytes, between
+from diegod.models.validation.field_rules import at_most_bytes, between, shortened
 from diegod.v1.definition_pb2 import (
     LrpDefinition,
     Placement,
@@ -15,8 +16,11 @@ from diegod.v1.definition_pb2 import (
     TaskScheduleDefinition,
 )
 
+_PARAMETER = re.compile(r"[A-Za-z0-9_.-]{1,64}")
+
 
 def placement_constraints(path: str, placement: Placement) -> Iterator[Problem]:
+    yield from _parameters(f"{path}.parameters", placement.parameters)
     count = len(placement.constraints) + len(placement.preferences)
     if count > limits.CONSTRAINTS_MAX:
         found = f"{count} constraints and preferences, at most {limits.CONSTRAINTS_MAX} are allowed"
@@ -55,6 +59,17 @@ def has_placement_rules(definition: Message) -> bool:
         or placement.max_per_zone
     )
     return bool(has_any)
+
+
+def _parameters(path: str, parameters: Mapping[str, str]) -> Iterator[Problem]:
+    if len(parameters) > (most := limits.PLACEMENT_PARAMETERS_MAX):
+        yield Problem(path, f"{len(parameters)} parameters, at most {most} are allowed")
+        return
+    for name, value in sorted(parameters.items()):
+        here = f"{path}.{shortened(name)}"
+        if not _PARAMETER.fullmatch(name):
+            yield Problem(here, "must be named with 1 to 64 of A-Z a-z 0-9 _ . -")
+        yield from at_most_bytes(here, value, limits.PLACEMENT_PARAMETER_BYTES_MAX)
 
 
 def _constraint(path: str, text: str) -> Iterator[Problem]:

@@ -8,6 +8,7 @@ options the cell allows.
 from collections.abc import Iterator, Sequence
 
 from diegod.models import limits
+from diegod.models.definitions.backend_choice import AUTO, backend_name
 from diegod.models.definitions.resource_limits import OOM_SCORE_ADJ_MAX
 from diegod.models.errors import Problem
 from diegod.models.hints.did_you_mean import closest
@@ -44,6 +45,9 @@ def container_options(path: str, options: ContainerOptions) -> Iterator[Problem]
         f"{path}.oom_score_adj", options.oom_score_adj, -OOM_SCORE_ADJ_MAX, OOM_SCORE_ADJ_MAX
     )
     yield from host_options(path, options)
+    yield from backend_name(f"{path}.backend", options.backend)
+    if options.backend == AUTO:
+        yield Problem(f"{path}.backend", "is not a backend: remove the field instead")
     yield from _groups(f"{path}.groups", options.groups)
     yield from _capabilities(f"{path}.add_capabilities", options.add_capabilities)
     yield from _capabilities(f"{path}.drop_capabilities", options.drop_capabilities)

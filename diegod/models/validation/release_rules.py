@@ -7,6 +7,7 @@ submitted. The rules in this module reject a mistake earlier, before the release
 from collections.abc import Iterator
 
 from diegod.models import limits
+from diegod.models.definitions.backend_choice import backend_name
 from diegod.models.errors import Problem
 from diegod.models.schedules import cron
 from diegod.models.validation import field_rules as rules
@@ -41,6 +42,7 @@ def config_problems(path: str, config: AppConfig) -> Iterator[Problem]:
     yield from _environment(f"{path}.build", config.build)
     yield from rules.argument(f"{path}.release_command", config.release_command)
     yield from _schedules(f"{path}.schedules", config)
+    yield from backend_name(f"{path}.backend", config.backend)
     path, count, allowed = f"{path}.processes", len(config.processes), limits.APP_PROCESS_TYPES_MAX
     if count > allowed:
         yield Problem(path, f"{count} process types, at most {allowed} are allowed")

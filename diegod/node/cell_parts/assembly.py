@@ -158,7 +158,7 @@ class AssembledCell:
         self.mesh = make_mesh(settings, self.bbs)
         self.services = make_services(settings, self.owner, data, self.bbs, self.mesh, clock)
         self._traffic = TrafficReports(self.bbs, self.services.requests, from_outside=False)
-        self._described, protected = described_cell(settings), own_paths(settings)
+        self._described, protected = described_cell(settings), own_paths(settings, backends)
         ports = range(settings.cell.host_ports.first, settings.cell.host_ports.last + 1)
         host = AgentHost(
             owner=self.owner,

@@ -1,17 +1,19 @@
 """Lists the directories and files of diegod on a cell's host. No grant includes them."""
 
+from collections.abc import Mapping
 from pathlib import Path
 
 from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.schema import NodeSettings, Settings
+from diegod.contracts.backend import ContainerBackend
 
-#: The Docker Engine has the files and the processes of the containers that a cell runs with it.
+#: The docker plugin of release 0.5 does not report its paths.
 _OF_DOCKER = ("/var/lib/docker", "/var/lib/containerd", "/run/docker", "/run/containerd")
 _DOCKER_SOCKET = "/var/run/docker.sock"
 
 
-def own_paths(settings: Settings) -> list[Path]:
-    """Return the paths of this node's data, keys, sockets, volumes and settings."""
+def own_paths(settings: Settings, backends: Mapping[str, ContainerBackend]) -> list[Path]:
+    """Return the paths of this node's data, keys, sockets, volumes, settings and backends."""
     cell, standard = settings.cell, NodeSettings(id=settings.node.id)
     configured = (
         *(settings.node.data_dir, settings.node.run_dir, settings.tls.dir),
@@ -25,6 +27,7 @@ def own_paths(settings: Settings) -> list[Path]:
     # Other roles on this machine can have their own settings, and usually use the default paths.
     usual: list[object] = [str(DEFAULT_FILE.parent), standard.data_dir, standard.run_dir]
     usual += (given.get("run_dir") for given in settings.backends.values())
+    usual += (path for each in backends.values() for path in each.capabilities.own_paths)
     if "docker" in cell.backends:
         socket = str(settings.backends.get("docker", {}).get("host", _DOCKER_SOCKET))
         usual += (*_OF_DOCKER, socket.removeprefix("unix://"))

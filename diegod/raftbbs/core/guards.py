@@ -1,6 +1,6 @@
 """Checks that many rules share. Each returns a rejection, or None if the rule can continue."""
 
-from diegod.models.definitions import features, host_access
+from diegod.models.definitions import backend_choice, features, host_access
 from diegod.models.errors import Reason
 from diegod.raftbbs.core.decision import Refused
 from diegod.raftbbs.core.formats import FORMAT_4
@@ -57,7 +57,7 @@ def placeable_cell(view: View, cell_id: str, incarnation: int) -> Refused | None
 
 
 def unsuitable_cell(view: View, cell_id: str, needs: PlacementNeeds, domain: str) -> Refused | None:
-    """Reject a cell that lacks the required features or host access.
+    """Reject a cell that lacks the required features, backend or host access.
 
     The brain also checks this, but a brain of an earlier release does not.
     """
@@ -65,9 +65,12 @@ def unsuitable_cell(view: View, cell_id: str, needs: PlacementNeeds, domain: str
     if not (needed or needs.restricted_domain) or view.cluster_format() < FORMAT_4:
         return None
     cell = view.cell(cell_id) or Cell()
-    why = features.missing_features_reason(
-        features.cell_features(cell), needed
-    ) or host_access.denial_reason(cell, needs.rootfs_provider, host_access.access_of(needs))
+    provider, backend = needs.rootfs_provider, needs.backend
+    why = (
+        features.missing_features_reason(features.cell_features(cell), needed)
+        or (backend and backend_choice.obstacle(cell, backend, provider, needs.backend_options))
+        or host_access.denial_reason(cell, provider, backend, host_access.access_of(needs))
+    )
     if not why:
         return None
     return Refused(Reason.RESOURCE_CONFLICT, f"cell {cell_id} {why}")

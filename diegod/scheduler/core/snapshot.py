@@ -35,6 +35,7 @@ from diegod.scheduler.core.indexes.keys import (
 )
 from diegod.scheduler.core.indexes.occupancy import CellLoad, Occupancy, occupied_cell
 from diegod.scheduler.core.indexes.volume_users import VolumeUsers
+from diegod.scheduler.core.measurements import Measurement
 from diegod.v1.definition_pb2 import DomainQuota, LrpDefinition
 from diegod.v1.record_pb2 import (
     ActualLrp,
@@ -94,6 +95,8 @@ class ClusterSnapshot:
         self.occupancy = Occupancy()
         self.default_quota = DomainQuota()  # as stored with the brain lock
         self.settings = SettingsTable()
+        #: By cell id. They are not records: the active brain sets them for placement plugins.
+        self.measurements: Mapping[str, Measurement] = {}
         #: The cells that are present and not being drained. Their workloads can stay.
         self.steady: dict[str, None] = {}
         #: The GLOBAL LRPs, which need an instance on every eligible cell.

@@ -10,6 +10,7 @@ from typing import Any
 from diegod.contracts.strategy import Work
 from diegod.models.definitions.constraints import parse_constraint
 from diegod.models.hints.did_you_mean import closest
+from diegod.models.validation.defaults import DEFAULT_DOMAIN
 
 #: The default memory and disk of a cell, large enough to limit nothing.
 PLENTY_MB = 2**32 - 1
@@ -32,6 +33,9 @@ class DescribedCell:
     os: str = "linux"
     os_version: str = ""
     arch: str = "amd64"
+    cpus: int = 1
+    cpu_percent_used: int = 0
+    memory_mb_used: int | None = None  # None: what its running instances have reserved
 
 
 @dataclass(frozen=True)
@@ -72,7 +76,7 @@ _MISSING = object()
 _NO_OBJECT: Mapping[str, Any] = {}
 _COMMON_FIELDS = (
     *("memory_mb", "disk_mb", "rootfs", "tags"),
-    *("constraints", "max_per_cell", "max_per_zone"),
+    *("constraints", "max_per_cell", "max_per_zone", "domain", "parameters"),
 )
 
 
@@ -126,6 +130,9 @@ class _Reader:
             self._text(given, at, "os", "linux"),
             self._text(given, at, "os_version", ""),
             self._text(given, at, "arch", "amd64"),
+            max(self._number(given, at, "cpus", 1), 1),
+            self._number(given, at, "cpu_percent_used", 0),
+            self._number(given, at, "memory_mb_used", 0) if "memory_mb_used" in given else None,
         )
 
     def _running(self, value: object, at: str) -> DescribedInstance:
@@ -163,8 +170,16 @@ class _Reader:
             constraints=self._constraints(given, at),
             max_per_cell=self._number(given, at, "max_per_cell", 0),
             max_per_zone=self._number(given, at, "max_per_zone", 0),
+            domain=self._text(given, at, "domain", DEFAULT_DOMAIN),
+            parameters=self._parameters(given.get("parameters", {}), f"{at}.parameters"),
         )
         return [replace(any_index, index=index) for index in range(first, first + count)]
+
+    def _parameters(self, given: object, at: str) -> tuple[tuple[str, str], ...]:
+        if isinstance(given, Mapping) and all(isinstance(x, str) for x in given.values()):
+            return tuple(sorted(given.items()))
+        self._add(at, "must be an object whose values are strings")
+        return ()
 
     def _constraints(self, given: Mapping[str, Any], at: str) -> tuple[str, ...]:
         texts = self._texts(given, at, "constraints", ())

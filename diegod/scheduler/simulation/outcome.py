@@ -17,8 +17,9 @@ from diegod.scheduler.core.auction.work_item import PendingWork
 from diegod.scheduler.core.auction.work_queue import over_quota
 from diegod.scheduler.core.indexes.keys import TASK
 from diegod.scheduler.core.indexes.occupancy import CellLoad
+from diegod.scheduler.core.measurements import Measurement
 from diegod.scheduler.core.snapshot import ClusterSnapshot, InstancesByCell
-from diegod.scheduler.simulation.description import PLENTY_MB, Description
+from diegod.scheduler.simulation.description import PLENTY_MB, DescribedCell, Description
 from diegod.v1.record_pb2 import Cell, Resources
 
 
@@ -147,11 +148,19 @@ def _table(described: Description) -> CellTable:
         load.disk_mb += instance.disk_mb
         load.containers += 1
         where.setdefault(instance.process_guid, Counter())[instance.cell_id] += 1
-    return CellTable(
+    table = CellTable(
         cells,
         [loads[cell.cell_id] for cell in cells],
         lambda process_guid: InstancesByCell(where.get(process_guid, {}), {}),
     )
+    table.measure({x.cell_id: _measurement(x, loads[x.cell_id]) for x in described.cells}, 0.0)
+    return table
+
+
+def _measurement(cell: DescribedCell, load: CellLoad) -> Measurement:
+    used_mb = load.memory_mb if cell.memory_mb_used is None else cell.memory_mb_used
+    usage = cell.cpus, cell.cpu_percent_used, used_mb, cell.memory_mb
+    return Measurement(0.0, *usage, load.containers, load.memory_mb)
 
 
 def _pending(work: Work) -> PendingWork:

@@ -6,8 +6,8 @@ the Procfile, the manifest, and the flags. There are three exceptions:
 - Process types, commands and sidecars never come from the previous release, so what is removed from
   the source disappears.
 - A Procfile that has a process type replaces all detected processes.
-- A variable, size or volume of the manifest applies only when it is new or has changed in the
-  manifest. So a value that was set with `app env` or `app scale` survives a push.
+- A variable, size, volume or backend of the manifest applies only when it is new or has changed in
+  the manifest. So a value that was set with `app env` or `app scale` survives a push.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -83,6 +83,9 @@ def merge_config(
     previous = deepcopy(previous)
     unmount(previous, unmounted)
     merge_settings(config, previous, manifest, flags)
+    declared = config.manifest.backend  # a manifest that drops the key does not remove the choice
+    is_changed = declared and declared != previous.manifest.backend
+    config.backend = flags.backend or (declared if is_changed else previous.backend)
     merge_environment(config, flags)
     config.build.CopyFrom(_merge_build(config, flags))
     layers = (manifest or AppConfig(), flags)

@@ -1,14 +1,15 @@
 """Converts a release to the definitions of its LRPs and tasks. Pure.
 
 The release sets an LRP's image, command, variables and secrets. It sets the number of instances,
-the sizes, checks, volumes and routes only where they differ from the previous release. Everything
-else that was set on the LRP is retained, also for a process type that was removed and returns.
+the sizes, checks, volumes, routes and backend only where they differ from the previous release.
+Everything else that was set on the LRP is retained, also for a removed process type that returns.
 """
 
 import shlex
 from collections.abc import Mapping, Sequence
 
 from diegod.models import limits
+from diegod.models.definitions.backend_choice import chosen_backend
 from diegod.models.definitions.repeated_fields import put_by_key, remove_where
 from diegod.models.lifecycle.apps import lrp_name
 from diegod.models.validation.defaults import fill_defaults
@@ -83,11 +84,15 @@ def lrp_definitions(
     for process in release.config.processes:
         name, volumes = lrp_name(release.app, process.type), previous.volumes
         lrp = (present or {}).get(name) or DesiredLrp()
+        backend = release.config.backend
+        keeps_backend = lrp.HasField("definition") and backend == previous.backend
         if not lrp.HasField("definition") and (last := removed.get(process.type)):
             lrp = DesiredLrp(definition=last.definition, instances=last.definition.instances)
             lrp.definition.process_guid, lrp.definition.name, volumes = name, "", last.volumes
         before = known_process(previous, process.type) if lrp.HasField("definition") else None
         definition = _base(release, process, lrp, memory)
+        if backend and (flags.backend or not keeps_backend):
+            _set_backend(definition, backend)
         _set_sizes(definition, process, before, memory)
         if given := process_of(flags, process.type):
             _set_sizes(definition, given, None, memory)
@@ -186,6 +191,13 @@ def _set_release(definition: LrpDefinition | TaskDefinition, release: Release) -
     definition.rootfs = release.image
     definition.environment_variables.update(release.config.environment_variables)
     definition.secrets.extend(release.config.secrets)
+
+
+def _set_backend(definition: LrpDefinition | TaskDefinition, given: str) -> None:
+    if (backend := chosen_backend(given)) != definition.container.backend:
+        definition.container.backend = backend
+        if not definition.container.ByteSize():
+            definition.ClearField("container")
 
 
 def _set_sizes(
@@ -305,6 +317,7 @@ def _task(
     _set_release(task, release)
     for secret in task.secrets:
         secret.on_change = SecretReference.NOTHING
+    _set_backend(task, release.config.backend if like is None else like.container.backend)
     if like is not None:
         limit_mb = APP_MEMORY_MB if has_reduced_reservation(like) else 0
         set_memory(task, like.memory_mb or APP_MEMORY_MB, limit_mb)

@@ -7,6 +7,7 @@ from typing import Any
 
 from diegod.models import limits
 from diegod.models.databases.names import binding_secret
+from diegod.models.definitions.backend_choice import chosen_backend
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.network.route_option_text import duration_text
 from diegod.models.validation.defaults import DEFAULT_DISK_MB, value_of
@@ -45,6 +46,7 @@ def export_manifest(app: RunningApp) -> ExportedManifest:
     entry = {
         "name": release.app,
         "docker": None if release.builder else {"image": release.image.removeprefix("docker://")},
+        "backend": chosen_backend(config.backend) or None,
         "buildpacks": [*config.manifest.build.buildpacks],
         **_environment(environment, placeholders, ""),
         "services": services,

@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from diegod.models import limits
+from diegod.models.definitions.backend_choice import backend_name
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.models.validation import field_rules as rules
 from diegod.specs.apps.bindings import BindingRequest
@@ -162,6 +163,8 @@ def _with_defaults(entry: ComposeMap, root: ComposeMap) -> ComposeMap:
 def _application(keys: ManifestKeys) -> ManifestApp:
     name = _name(keys)
     config = AppConfig(release_command=keys.read("release-command", command) or "")
+    config.backend = keys.read("backend", values.text) or ""
+    keys.validate(backend_name("backend", config.backend), {})
     read_environment(keys, config)
     config.volumes.extend(read_volumes(keys, config))
     config.processes.extend(read_processes(keys, config))

@@ -24,6 +24,8 @@ def has_app_settings(config: AppConfig) -> bool:
 def retain_settings(config: AppConfig, current: AppConfig) -> None:
     """Give `config` the settings of `current`: for a rollback, or for an earlier client."""
     for into, source in ((config, current), (config.manifest, current.manifest)):
+        if into.backend != source.backend:
+            into.backend = source.backend
         for name in (each for each in KEYS if getattr(into, each) != getattr(source, each)):
             del getattr(into, name)[:]
             getattr(into, name).extend(getattr(source, name))

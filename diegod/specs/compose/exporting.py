@@ -17,6 +17,7 @@ from diegod.specs.compose.autoscale import exported_autoscale
 from diegod.specs.compose.canaries import exported_canaries
 from diegod.specs.compose.configs import SECRET_KEY
 from diegod.specs.compose.extension import EXTENSION
+from diegod.specs.compose.host_options import BACKEND_OF_RUNTIME
 from diegod.specs.compose.instance_settings import exported_settings
 from diegod.specs.compose.memory import KEPT_LIMIT_TAG, RESERVED_MB
 from diegod.specs.compose.networking.http_routes import exported_routes
@@ -57,7 +58,7 @@ _SAID = (
     *("container.init", "container.read_only_root", "container.shm_mb", "container.ulimits"),
     *("container.tty", "container.keep_stdin_open"),
     *("container.privileged", "container.devices", "container.sysctls"),
-    "container.allow_new_privileges",
+    *("container.allow_new_privileges", "container.backend"),
     *("container.groups", "container.add_capabilities", "container.drop_capabilities"),
     *("container.cpu_percent", "secrets", "volume_mounts", "volume_mounted_files"),
 )
@@ -148,6 +149,10 @@ def _escaped(value: Any) -> Any:
     if isinstance(value, dict):
         return {name: _escaped(member) for name, member in value.items()}
     return [_escaped(item) for item in value] if isinstance(value, list) else value
+
+
+def _runtime(backend: str) -> str | None:
+    return next((x for x, name in BACKEND_OF_RUNTIME.items() if name == backend), backend or None)
 
 
 def _device_text(device: HostDevice) -> str:
@@ -476,6 +481,7 @@ _FIELDS: dict[str, Callable[[_Exported], Any]] = {
     "cap_add": lambda each: list(each._given.container.add_capabilities),
     "cap_drop": lambda each: list(each._given.container.drop_capabilities),
     "privileged": lambda each: each._given.container.privileged or None,
+    "runtime": lambda each: _runtime(each._given.container.backend),
     "security_opt": lambda each: (
         [] if each._given.container.allow_new_privileges else ["no-new-privileges:true"]
     ),

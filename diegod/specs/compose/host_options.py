@@ -1,7 +1,8 @@
-"""Converts `devices`, `privileged`, `sysctls` and `security_opt`. Pure."""
+"""Converts `devices`, `privileged`, `sysctls`, `security_opt` and `runtime`. Pure."""
 
 import re
 
+from diegod.models.definitions.backend_choice import backend_name
 from diegod.models.validation.host_option_rules import (
     host_sysctl_problem,
     new_device,
@@ -14,6 +15,9 @@ from diegod.v1.definition_pb2 import ContainerOptions, HostDevice
 
 _CDI_NAME = re.compile(r"[^/=]+/[^/=]+=.+")  # such as nvidia.com/gpu=all
 _FALSE = ("false", "f", "0")  # as Docker reads a boolean
+_SHIM = re.compile(r"io\.containerd\.([^.]+)\.v[0-9]+")
+_GPU_RUNTIMES = ("nvidia", "amd")
+BACKEND_OF_RUNTIME = {"runsc": "gvisor"}
 _USE_PRIVILEGED = "if the service needs it, set `privileged: true`"
 
 
@@ -100,6 +104,19 @@ def _difference(name: str, value: str, *, is_privileged: bool) -> tuple[str, boo
     return f'the option "{name[:60]}" is not supported', False
 
 
+def runtime(service: ComposeService, part: ComposePart, path: str) -> None:
+    """Choose the backend. Docker's usual runtimes choose none, so the service runs on any."""
+    given = values.text(part).lower()
+    name = match[1] if (match := _SHIM.fullmatch(given)) else given
+    if name in _GPU_RUNTIMES:
+        service.left_out(part, path, "pass a GPU with `devices` instead", breaking=True)
+    elif name not in ("", "runc", "crun"):
+        backend = BACKEND_OF_RUNTIME.get(name, name)
+        if problem := next(backend_name(path, backend), None):
+            raise ComposeError(problem.message, part.place)
+        service.definition.container.backend = backend
+
+
 def device_cgroup_rules(service: ComposeService, part: ComposePart, path: str) -> None:
     if listed(part):
         why = "list the devices under `devices`, or set `privileged: true`"
@@ -109,6 +126,7 @@ def device_cgroup_rules(service: ComposeService, part: ComposePart, path: str) -
 HOST_OPTION_FIELDS: dict[str, ServiceFieldReader] = {
     "privileged": privileged,
     "devices": devices,
+    "runtime": runtime,
     "sysctls": sysctls,
     "security_opt": security_opt,
     "device_cgroup_rules": device_cgroup_rules,

@@ -116,11 +116,6 @@ LEFT_OUT: dict[str, Ignored] = {
     "pre_stop": Ignored("hooks do not run: handle `stop_signal` in the process instead", True),
     "provider": _ONLY_CONTAINERS,
     "pull_refresh_after": Ignored("images are not pulled periodically: run `diegod compose pull`"),
-    "runtime": Ignored(
-        "the cell's backend chooses the runtime: pass a GPU with `devices`",
-        True,
-        same=("runc", "crun", "io.containerd.runc.v2"),
-    ),
     "storage_opt": Ignored("use `disk_mb` in a spec to limit disk usage"),
     "use_api_socket": Ignored("the Docker socket is not available to containers", True, _OFF),
     "userns_mode": Ignored(

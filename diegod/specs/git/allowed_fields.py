@@ -29,14 +29,19 @@ _OF_TASK = (
 )
 
 
-def denied_lrp_fields(given: LrpDefinition, present: LrpDefinition | None) -> Iterator[str]:
+def denied_lrp_fields(
+    given: LrpDefinition, present: LrpDefinition | None, backend: str | None = None
+) -> Iterator[str]:
     """List the LRP's changed fields that a commit may not set.
 
     `present` is the process type's last definition. An LRP without an app is a database.
+    `backend` is the one that an operator has chosen for the app, or None if that does not apply.
     """
     new, old = deepcopy(given), deepcopy(present or LrpDefinition(rootfs=given.rootfs))
     fill_defaults(new)
     fill_defaults(old)
+    if new.app and backend is not None and (present is None or new.container.backend == backend):
+        old.container.backend = backend
     fields, options = _OF_LRP, _OF_CONTAINER
     if not new.app:
         fields += " crash_policy volume_mounted_files"
@@ -54,11 +59,11 @@ def denied_lrp_fields(given: LrpDefinition, present: LrpDefinition | None) -> It
 
 
 def denied_task_fields(
-    given: TaskDefinition, lrps: Sequence[LrpDefinition], source_layer: str
+    given: TaskDefinition, lrps: Sequence[LrpDefinition], source_layer: str, backend: str = ""
 ) -> Iterator[str]:
     """List the task's fields that a commit may not set.
 
-    A task may have the networks and the mounts of the app's LRPs.
+    A task may have the networks, the mounts and the backend of the app's LRPs, or `backend`.
     """
     new, plain = deepcopy(given), TaskDefinition(rootfs=given.rootfs)
     fill_defaults(new)
@@ -66,6 +71,8 @@ def denied_task_fields(
     for name in ("networks", "egress_rules", "extra_hosts"):
         if any(getattr(new, name) == getattr(each, name) for each in lrps):
             new.ClearField(name)
+    if new.container.backend in (backend, *(each.container.backend for each in lrps)):
+        plain.container.backend = new.container.backend
     yield from _differences(new, plain, _OF_TASK)
     options = _OF_CONTAINER
     if new.container.user_namespace and new.container.add_capabilities == [BUILDER_CAPABILITY]:

@@ -44,8 +44,9 @@ def preview_job(
 ) -> GitJob:
     """Return the flags and the databases. `databases`: those that production uses.
 
-    A preview gets production's build settings and protection, and an empty counterpart of each
-    volume and database. That has the same extensions, but no settings, which can need more memory.
+    A preview gets production's build settings, backend and protection, and an empty counterpart of
+    each volume and database. That has the same extensions, but no settings, which can need more
+    memory.
     """
     job = GitJob()
     config = job.flags.config
@@ -56,6 +57,7 @@ def preview_job(
         config.build.builder = ""  # the branch's manifest decides
     if production.build.base_image == production.manifest.build.base_image:
         config.build.base_image = ""
+    config.backend = production.backend
     config.volumes.extend(production.volumes)
     add_flags(job.flags, GitPushFlags(config=previews.config))
     remove_where(config.volumes, lambda each: not each.volume)

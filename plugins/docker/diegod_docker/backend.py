@@ -62,7 +62,7 @@ from diegod_docker.network import DockerNetwork
 from diegod_docker.parent_cgroup import ParentCgroup
 from diegod_docker.records import DockerRecord, DockerRecords
 from diegod_docker.services import ServiceRules
-from diegod_docker.settings import DockerSettings
+from diegod_docker.settings import ENGINE_DIRECTORIES, DockerSettings
 from diegod_docker.watch import Watch
 
 #: The polling interval that detects a container's exit if its event is lost.
@@ -124,7 +124,8 @@ class DockerBackend:
     @property
     def capabilities(self) -> Capabilities:
         allowed = frozenset({*DEFAULT_CAPABILITIES, *self._settings.allow_capabilities})
-        return replace(self._capabilities, allowed_capabilities=allowed)
+        own = (*ENGINE_DIRECTORIES, str(self._settings.host))
+        return replace(self._capabilities, allowed_capabilities=allowed, own_paths=own)
 
     # --- backend lifecycle ---
 

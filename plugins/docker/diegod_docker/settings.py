@@ -10,6 +10,9 @@ from diegod.contracts.backend import BackendError
 
 _UNIX = "unix://"
 
+#: The Docker Engine has the files and the processes of its containers there.
+ENGINE_DIRECTORIES = ("/var/lib/docker", "/var/lib/containerd", "/run/docker", "/run/containerd")
+
 
 @dataclass(frozen=True)
 class DockerSettings:

@@ -240,6 +240,8 @@ class TestWorkloads:
                     "task-arrays",
                     "volume-moves",
                     "database-members",
+                    "backend-choice",
+                    "placement-parameters",
                 ],
             )
 

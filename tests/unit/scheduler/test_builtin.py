@@ -11,7 +11,7 @@ from diegod.scheduler.strategies.spread import Spread
 
 def test_registry_has_the_builtin_strategies_and_filters() -> None:
     plugins = load_plugins([builtin], load_entry_points=False)
-    assert [str(entry.state) for entry in plugins.entries] == ["ready"] * 22
+    assert [str(entry.state) for entry in plugins.entries] == ["ready"] * 23
     assert isinstance(plugins.strategies["spread"].factory(), Spread)
     made = {name: plugin.factory() for name, plugin in plugins.filters.items()}
     assert made == BUILTIN

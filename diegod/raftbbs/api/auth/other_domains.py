@@ -108,7 +108,7 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
         "optional_placement_tags backend isolation since provenance unhealthy_reason cordoned "
         "drain loss_accepted notices leaving pulls host_folders volume_drivers os os_version arch "
         "short_of_disk features rootfs_paths exec_rootfs_providers exec_domains "
-        "blocked_by_isolation allowed_capabilities machine_id unlimited_rootfs_providers"
+        "blocked_by_isolation allowed_capabilities machine_id unlimited_rootfs_providers backends"
     ),
     r.NetworkNode: _fields(
         "cell_id host subnets first_host_port last_host_port cell_port vxlan_port "

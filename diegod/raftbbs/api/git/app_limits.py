@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from functools import cached_property
 
 from diegod.models.databases.names import binding_secret
+from diegod.models.definitions.backend_choice import AUTO, chosen_backend
 from diegod.models.definitions.built_images import built_reference
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.apps import lrp_name
@@ -96,6 +97,12 @@ class AppLimits:
     def _definitions(self) -> dict[str, LrpDefinition]:
         return self._removed | self._running
 
+    @cached_property
+    def _backend(self) -> str:
+        """The backend that an operator has chosen for the app, with a flag or in a push."""
+        flags = deployment_job(self.state, self.scope).flags
+        return chosen_backend(flags.config.backend or self._config.backend)
+
     def present(self) -> GitAttachments:
         """Return the app's current attachments, including flags that are not deployed yet."""
         name, flags = self.app.name, deployment_job(self.state, self.scope).flags
@@ -163,6 +170,12 @@ class AppLimits:
 
     def check_config(self, config: AppConfig) -> None:
         self.check_names(used_names(config), is_copy=config.is_copy)
+        connection = self.scope.connection
+        require(
+            chosen_backend(config.backend) == self._backend,
+            f"change the app's backend. Pass --backend {config.backend or AUTO} to diegod app "
+            f"connect {connection.app} -d {connection.domain}",
+        )
         require(not (self.scope.is_preview and config.schedules), "add schedules to a preview")
         for volume in config.volume_definitions:
             is_plain = not (volume.driver or volume.driver_options)
@@ -179,7 +192,8 @@ class AppLimits:
         for rootfs in (task.rootfs, *filter(None, images)):
             self.check_image(rootfs)
         self.check_names(used_names(task))
-        for name in denied_task_fields(task, [*self._definitions.values()], self.app.source_layer):
+        lrps = [*self._definitions.values()]
+        for name in denied_task_fields(task, lrps, self.app.source_layer, self._backend):
             require(False, f"set {name} of a task")
 
     def check_lrp(self, lrp: LrpDefinition) -> None:
@@ -194,7 +208,7 @@ class AppLimits:
         require(is_process and self.owns(row), f"change {name}, which is outside its app")
         self.check_image(lrp.rootfs)
         present = self._definitions.get(name)
-        for field in denied_lrp_fields(lrp, present):
+        for field in denied_lrp_fields(lrp, present, self._backend):
             require(False, f"change {field} of {name}")
         old, used = present or LrpDefinition(), used_names(lrp)
         is_opened = sum(x.public for x in lrp.ports) > sum(x.public for x in old.ports)

@@ -1,10 +1,11 @@
-"""RingService/ReadLoad: collects the metrics of autoscaled LRPs for the brain.
+"""RingService/ReadLoad: collects the metrics of autoscaled LRPs and of machines for the brain.
 
 The leader queries only the cells that the request names. It stores and replicates nothing.
 """
 
 import asyncio
 from collections.abc import Collection
+from contextlib import suppress
 
 from diegod.internal.v1 import ring_pb2 as ring
 from diegod.models.errors import DomainError
@@ -16,6 +17,7 @@ from diegod.rpc.handlers import Handlers
 from diegod.rpc.methods.workloads import ContainerApi
 from diegod.security.identity import Principal
 from diegod.v1.container_pb2 import GetUsageRequest
+from diegod.v1.record_pb2 import Cell
 
 _CELL_TIMEOUT_S = 2.0
 
@@ -40,13 +42,25 @@ class LoadService:
             reply.requests_per_second.update(self._traffic.rates(set(request.process_guids)))
         with self._handle.state() as state:
             cells = [*filter(None, map(state.cell, sorted(request.cells)))]
+            hosts = [*filter(None, map(state.cell, request.host_cell_ids))]
         await asyncio.gather(
+            *(self._add_host(reply, cell) for cell in hosts),
             *(
                 self._add_counters(reply, cell.address, request.cells[cell.cell_id].instance_guids)
                 for cell in cells
-            )
+            ),
         )
         return reply
+
+    async def _add_host(self, reply: ring.ReadLoadReply, cell: Cell) -> None:
+        request = GetUsageRequest(host_only=True)
+        with suppress(DomainError):  # the brain's measurement of this cell gets older
+            usage = await self._dialer.call(
+                cell.address, ContainerApi.GET_USAGE, request, _CELL_TIMEOUT_S
+            )
+            for each in (x for x in usage.cells if x.HasField("host")):
+                each.ClearField("containers")
+                reply.hosts[cell.cell_id].CopyFrom(each)
 
     async def _add_counters(
         self, reply: ring.ReadLoadReply, address: str, instance_guids: Collection[str]

@@ -6,6 +6,7 @@ from typing import Any
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import limits
+from diegod.models.definitions.backend_choice import chosen_backend
 from diegod.models.definitions.field_formats import APP_SETTINGS
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.lifecycle.apps import APP_EXPIRY, app_key
@@ -241,6 +242,12 @@ def _inherit(state: StateView, app: App, config: api.AppConfig, *, replace: bool
     """Add the fields that the app retains. A client of an earlier release knows none of them."""
     if (current := records.release_of(state, app, app.current_release)) is None:
         return
+    if (backend := chosen_backend(current.config.backend)) and not config.backend:
+        raise DomainError(
+            Reason.RESOURCE_CONFLICT,
+            f"this client would deploy {app.name} without its backend, {backend}. Upgrade the "
+            "client to diegod 0.6 or newer",
+        )
     if not replace:
         if needs_app_settings(config, current.config):
             raise DomainError(

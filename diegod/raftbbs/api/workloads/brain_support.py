@@ -3,7 +3,14 @@
 from collections.abc import Callable, Mapping
 
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
-from diegod.models.definitions.features import DATABASE_MEMBER_TAG, DATABASE_MEMBERS
+from diegod.models.definitions.constraints import needs_format_7
+from diegod.models.definitions.features import (
+    BACKEND_CHOICE,
+    DATABASE_MEMBER_TAG,
+    DATABASE_MEMBERS,
+    PLACEMENT_PARAMETERS,
+    Definition,
+)
 from diegod.models.errors import Problem
 from diegod.models.lifecycle.autoscaling import AUTOSCALING
 from diegod.models.lifecycle.dependencies import WAITING_VERSIONS
@@ -28,6 +35,7 @@ def check_brain_support(handle: MemberHandle, new: LrpDefinition, before: LrpDef
 
     An LRP that already uses a field can still be updated.
     """
+    check_placement_support(handle, new)
     added = {
         path: feature
         for path, (value, feature) in _FIELDS.items()
@@ -39,6 +47,15 @@ def check_brain_support(handle: MemberHandle, new: LrpDefinition, before: LrpDef
         why = "needs cluster format 4: upgrade every BBS member first"
         raise invalid([Problem(path, why) for path in added])
     require_brain_features(handle, added)
+
+
+def check_placement_support(handle: MemberHandle, definition: Definition) -> None:
+    """Raise DomainError if the brain would ignore a field that it needs to place the workload."""
+    needed = {"container.backend": BACKEND_CHOICE} if definition.container.backend else {}
+    if needs_format_7(definition.placement):
+        needed["placement"] = PLACEMENT_PARAMETERS
+    if needed:
+        require_brain_features(handle, needed)
 
 
 def require_brain_features(handle: MemberHandle, added: Mapping[str, str]) -> None:

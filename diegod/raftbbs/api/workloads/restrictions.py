@@ -9,6 +9,7 @@ cluster without users.
 from collections.abc import Iterator
 
 from diegod.models.definitions import host_access
+from diegod.models.definitions.backend_choice import provides
 from diegod.models.definitions.rows import rootfs_provider
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.git.credentials import deployment_scope
@@ -60,8 +61,8 @@ def _check_cells(state: StateView, rootfs: str, needs: PlacementNeeds) -> None:
     access = host_access.access_of(needs)
     why = f"no cell lists {needs.rootfs_path} in [cell.rootfs_paths]" if needs.rootfs_path else ""
     for cell in state.scan(Cell):
-        if needs.cell_id in ("", cell.cell_id) and needs.rootfs_provider in cell.rootfs_providers:
-            refusal = host_access.denial_reason(cell, needs.rootfs_provider, access)
+        if needs.cell_id in ("", cell.cell_id) and provides(cell, needs):
+            refusal = host_access.denial_reason(cell, needs.rootfs_provider, needs.backend, access)
             if not refusal:
                 return
             why = f"cell {cell.cell_id} {refusal}"
@@ -86,9 +87,9 @@ def check_exec(state: StateView, caller: Principal, begin: ExecBeginning, cell: 
         definition = LrpDefinition.FromString(stored or b"")
     else:
         definition = TaskDefinition.FromString(state.task_definition(begin.task_guid) or b"")
-    rootfs = definition.rootfs
+    rootfs, backend = definition.rootfs, definition.container.backend
     access = host_access.HostAccess(definition.domain, host_access.host_path(rootfs))
-    if why := host_access.denial_reason(cell, rootfs_provider(rootfs), access):
+    if why := host_access.denial_reason(cell, rootfs_provider(rootfs), backend, access):
         raise DomainError(
             Reason.PERMISSION_DENIED,
             f"only an admin may run commands in a container with rootfs {rootfs}: "

@@ -14,6 +14,7 @@ from diegod.raftbbs.api.member_handle import MemberHandle, invalid, request_dige
 from diegod.raftbbs.api.resources.images import ImageNames
 from diegod.raftbbs.api.resources.secret_references import unresolved
 from diegod.raftbbs.api.workloads.app_tasks import fill_app_schedule
+from diegod.raftbbs.api.workloads.brain_support import check_placement_support
 from diegod.raftbbs.api.workloads.restrictions import restrict
 from diegod.raftbbs.core.formats import FORMAT_3
 from diegod.raftbbs.store.state import StateView
@@ -55,6 +56,8 @@ class TaskScheduleService:
             stored = _tasks(_definition(state, request.definition.name))
         rootfs = [each.rootfs for each in stored]
         await self._images.pin(_tasks(request.definition), rootfs, request.definition.domain)
+        for task in _tasks(request.definition):
+            check_placement_support(self._handle, task)
         admission.fill_defaults(request.definition)
         row = admission.schedule_row(request.definition)
         with self._handle.state() as state:

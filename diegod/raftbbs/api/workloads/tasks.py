@@ -17,7 +17,11 @@ from diegod.raftbbs.api.member_handle import (
     unhurried,
 )
 from diegod.raftbbs.api.resources.images import ImageNames
-from diegod.raftbbs.api.workloads.brain_support import require_brain_features
+from diegod.raftbbs.api.workloads.app_tasks import inherit_backend
+from diegod.raftbbs.api.workloads.brain_support import (
+    check_placement_support,
+    require_brain_features,
+)
 from diegod.raftbbs.api.workloads.bulk import Answer, Write, in_bulk
 from diegod.raftbbs.api.workloads.naming import check_support, desire_by_name, with_guid
 from diegod.raftbbs.api.workloads.restrictions import restrict
@@ -172,6 +176,10 @@ class TaskService:
             require_brain_features(self._handle, {"array": TASK_ARRAYS})
         if needs_resolving(definition.rootfs) or definition.HasField("output_image"):
             await self._images.pin([definition], self._images_of(definition.task_guid))
+        if definition.app and not definition.container.backend:
+            with self._handle.state() as state:
+                inherit_backend(state, definition)
+        check_placement_support(self._handle, definition)
         admission.fill_defaults(definition)
         # Built in place, because protobuf copies a message that is passed by keyword.
         command = c.Command()

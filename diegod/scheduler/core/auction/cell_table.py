@@ -14,13 +14,14 @@ from operator import add
 
 import numpy as np
 
-from diegod.contracts.strategy import CellColumns, Ints, Work
+from diegod.contracts.strategy import CellColumns, CellMeasurements, Ints, Work
 from diegod.models.settings.table import SettingsTable
 from diegod.scheduler.core.auction.cell_index import CellIndex, read_only
 from diegod.scheduler.core.auction.extra_resources import ExtraResources
 from diegod.scheduler.core.auction.first_uses import FirstUses
 from diegod.scheduler.core.indexes.keys import TASK
 from diegod.scheduler.core.indexes.occupancy import CellLoad
+from diegod.scheduler.core.measurements import Measurement
 from diegod.scheduler.core.snapshot import ClusterSnapshot, InstancesByCell
 from diegod.v1.record_pb2 import Cell, Volume
 
@@ -123,6 +124,7 @@ class CellTable:
         self._volumes = volumes or {}
         self.first_uses: FirstUses | None = None  # set only if built from a snapshot
         self._settings = settings or SettingsTable()
+        self._measurements: CellMeasurements | None = None
         self._changing = {
             name: np.array(getattr(self.rows, name), dtype=np.int64) for name in _CHANGING
         }
@@ -143,7 +145,20 @@ class CellTable:
             snapshot.settings,
         )
         table.first_uses = FirstUses(snapshot)
+        table.measure(snapshot.measurements, now)
         return table
+
+    def measure(self, measurements: Mapping[str, Measurement], now: float) -> None:
+        """Pass these measurements, by cell id, to the strategies and filters."""
+        if measurements and self.cells:
+            rows = (
+                measurements.get(cell_id) or Measurement(-inf, 1, 0, 0, memory_mb)
+                for cell_id, memory_mb in zip(self.cell_ids, self.rows.memory_mb_total, strict=True)
+            )
+            columns = np.array([*rows], dtype=np.float64).T
+            columns[0] = np.maximum(now - columns[0], 0)
+            columns.flags.writeable = False
+            self._measurements = CellMeasurements(*columns)
 
     def siblings(self, process_guid: str) -> Siblings:
         found = self.known.get(process_guid)
@@ -176,6 +191,7 @@ class CellTable:
             **self.extras.columns(work),
             volumes=self._volumes,
             settings=self._settings,
+            measurements=self._measurements,
             **{name: read_only(each) for name, each in self._changing.items()},  # type: ignore[arg-type]
             same_process=read_only(on_cell),
             same_process_in_zone=read_only(in_zone),

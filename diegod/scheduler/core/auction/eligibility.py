@@ -20,6 +20,7 @@ from diegod.v1.record_pb2 import PlacementNeeds
 #: The filters that check a cell's fixed properties, not its current state.
 _FILTERS = (
     "rootfs",
+    "backend-choice",
     "placement-tags",
     "host-folders",
     "constraints",
@@ -67,4 +68,7 @@ def _work(needs: PlacementNeeds) -> Work:
         features=tuple(needs.features),
         host_access=access_of(needs),
         grants=needed_grants(needs),
+        backend=needs.backend,
+        backend_options=tuple(needs.backend_options),
+        may_exceed_memory=needs.may_exceed_memory,
     )

@@ -13,7 +13,7 @@ import numpy as np
 
 from diegod.contracts.strategy import CellColumns, Ints, Mask, PlacementFilter, Work
 from diegod.models.databases.members import machine_problem
-from diegod.models.definitions import features, host_access
+from diegod.models.definitions import backend_choice, features, host_access
 from diegod.models.definitions.constraints import parse_constraint
 from diegod.models.definitions.host_folders import denial_reason
 from diegod.models.definitions.volume_locations import (
@@ -125,6 +125,33 @@ class RootfsFilter(_YesOrNo):
 
     def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
         return f"has no rootfs {work.rootfs_provider}"
+
+
+class BackendFilter(_YesOrNo):
+    """The cell must have the workload's backend, which must support its options and its size."""
+
+    def fixed_for(self, work: Work) -> Hashable:
+        return work.backend, work.rootfs_provider, work.backend_options, _memory_limit_mb(work)
+
+    def admits(self, cells: CellColumns, work: Work) -> Mask:
+        if not cells.records:
+            return np.full(len(cells), not work.backend, dtype=np.bool_)
+        return _mask([not self.explain_one(cells, row, work) for row in range(len(cells))])
+
+    def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:
+        rows = [int(row) for row in np.flatnonzero(refused)]
+        having = (x for x in rows if backend_choice.backend_of(cells.records[x], work.backend, ""))
+        row = next(having, rows[0])  # its reason is more useful than that of a cell without it
+        why = self.explain_one(cells, row, work)
+        return f"without a suitable backend ({cells.cell_ids[row]} {why})"
+
+    def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
+        needs = work.backend, work.rootfs_provider, work.backend_options, _memory_limit_mb(work)
+        return backend_choice.obstacle(cells.records[row], *needs)
+
+
+def _memory_limit_mb(work: Work) -> int:
+    return 0 if work.may_exceed_memory else work.memory_mb
 
 
 class PlacementTagsFilter(_YesOrNo):
@@ -297,7 +324,7 @@ class HostAccessFilter(_YesOrNo):
     """A workload that a non-admin submitted may use the host only as the cell's settings allow."""
 
     def fixed_for(self, work: Work) -> Hashable:
-        return work.host_access and (work.host_access, work.rootfs_provider)
+        return work.host_access and (work.host_access, work.rootfs_provider, work.backend)
 
     def admits(self, cells: CellColumns, work: Work) -> Mask:
         if work.host_access is None:
@@ -309,7 +336,8 @@ class HostAccessFilter(_YesOrNo):
         return f"without host access ({cells.cell_ids[row]} {self.explain_one(cells, row, work)})"
 
     def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
-        return host_access.denial_reason(cells.records[row], work.rootfs_provider, work.host_access)
+        cell = cells.records[row]
+        return host_access.denial_reason(cell, work.rootfs_provider, work.backend, work.host_access)
 
 
 class VolumesFilter(_YesOrNo):
@@ -430,6 +458,7 @@ BUILTIN: dict[str, PlacementFilter] = {
     "health": HealthFilter(),
     "cordon": CordonFilter(),
     "rootfs": RootfsFilter(),
+    "backend-choice": BackendFilter(),
     "placement-tags": PlacementTagsFilter(),
     "constraints": ConstraintsFilter(),
     "host-folders": HostFoldersFilter(),
@@ -452,7 +481,7 @@ BUILTIN: dict[str, PlacementFilter] = {
 CELL_ONLY_FILTERS = frozenset(
     {
         *("cell", "health", "cordon", "rootfs", "placement-tags", "constraints", "host-folders"),
-        *("features", "host-access"),
+        *("features", "host-access", "backend-choice"),
     }
 )
 

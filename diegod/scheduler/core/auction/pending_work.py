@@ -34,7 +34,7 @@ from diegod.scheduler.core.convergence.task_repairs import start_deadline
 from diegod.scheduler.core.indexes.keys import TASK
 from diegod.scheduler.core.indexes.occupancy import containers_of, pids_of
 from diegod.scheduler.core.snapshot import ClusterSnapshot, is_wanted
-from diegod.v1.record_pb2 import ActualLrp, Domain, PlacementNeeds, Task
+from diegod.v1.record_pb2 import ActualLrp, Task
 
 _NO_TAGS: list[str] = []
 #: Shared by all workloads, because an empty set is larger than a `Work`.
@@ -119,7 +119,7 @@ def turn(work_item: PendingWork) -> Turn:
 
 def pending_task(snapshot: ClusterSnapshot, task: Task) -> PendingWork:
     work_item = PendingWork(
-        _work(TASK, task.task_guid, 0, task.needs, snapshot.domains.get(task.domain)),
+        _work(TASK, task.task_guid, 0, task, snapshot),
         task.task_guid,
         task.provenance.revision,
         task.needs.strategy,
@@ -170,7 +170,7 @@ def pending_instance(
     `leaving` lists the cells that the instance is being preempted from. The item excludes those
     cells.
     """
-    work = _work("lrp", row.process_guid, row.index, row.needs, snapshot.domains.get(row.domain))
+    work = _work("lrp", row.process_guid, row.index, row, snapshot)
     if others := tuple(f"cell != {cell_id}" for cell_id in leaving):
         work = replace(work, constraints=work.constraints + others)
     if blames_cells and keeps_failing(row):
@@ -188,7 +188,10 @@ def pending_instance(
     )
 
 
-def _work(kind: str, guid: str, index: int, needs: PlacementNeeds, domain: Domain | None) -> Work:
+def _work(
+    kind: str, guid: str, index: int, row: Task | ActualLrp, snapshot: ClusterSnapshot
+) -> Work:
+    needs, domain = row.needs, snapshot.domains.get(row.domain)
     return Work(
         kind=kind,
         guid=guid,
@@ -212,4 +215,10 @@ def _work(kind: str, guid: str, index: int, needs: PlacementNeeds, domain: Domai
         features=needed_for_placement(needs, domain),
         host_access=access_of(needs),
         grants=needed_grants(needs),
+        backend=needs.backend,
+        backend_options=tuple(needs.backend_options) if needs.backend else (),
+        may_exceed_memory=needs.may_exceed_memory,
+        domain=row.domain,
+        image=needs.image,
+        parameters=tuple(sorted(needs.parameters.items())) if needs.parameters else (),
     )

@@ -387,4 +387,7 @@ def _builtin_key(work: Work) -> Hashable:
         work.features,
         work.host_access,
         work.grants,
+        work.backend,
+        work.backend_options,
+        work.may_exceed_memory,
     )

@@ -16,6 +16,7 @@ from diegod.scheduler.core.auction.filters import DetailedFilter
 from diegod.scheduler.core.auction.run import PlacementRules, format_error, run_auction
 from diegod.scheduler.core.auction.work_item import PendingWork
 from diegod.scheduler.core.indexes.occupancy import CellLoad, without_ports
+from diegod.scheduler.core.measurements import Measurement
 from diegod.scheduler.core.snapshot import InstancesByCell
 from diegod.v1.record_pb2 import Cell, Volume
 
@@ -84,6 +85,8 @@ def view(
     instances_by_cell: InstancesByCell,
     volumes: Mapping[str, Volume] | None = None,
     settings: SettingsTable | None = None,
+    measurements: Mapping[str, Measurement] | None = None,
+    now: float = 0.0,
 ) -> PlacementView:
     ordered = sorted(cells, key=lambda cell: cell.cell_id)
     present = [cell for cell in ordered if cell.state == Cell.PRESENT]
@@ -95,6 +98,7 @@ def view(
         volumes,
         settings=settings,
     )
+    table.measure(measurements or {}, now)
     name = strategy or rules.default_strategy
     columns = table.columns(work)
     rules, refused_by = _apply_filters(columns, work, rules)

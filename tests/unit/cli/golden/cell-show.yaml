@@ -41,6 +41,7 @@ cell:
   features:
   - action-trees
   - api-socket
+  - backend-choice
   - background-processes
   - cache-mounts
   - confined-domains
@@ -89,6 +90,7 @@ cell:
   allowed_capabilities: []
   machine_id: ""
   unlimited_rootfs_providers: []
+  backends: []
 used:
   memory_mb: 512
   disk_mb: 1024

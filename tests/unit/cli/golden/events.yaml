@@ -42,6 +42,9 @@ task:
     grant_domain: shop
     writes_host_path: false
     network_domains: []
+    backend: ""
+    backend_options: []
+    parameters: {}
   placed_cell_id: cell-1
   attempt: 40
   placed_at:
@@ -112,6 +115,7 @@ task:
       preferences: []
       max_per_cell: 0
       max_per_zone: 0
+      parameters: {}
     metric_tags:
       team: finance
     annotation: "ticket SHOP-118: “done”\n"
@@ -161,6 +165,7 @@ task:
       keep_stdin_open: false
       internal: false
       allow_new_privileges: false
+      backend: ""
     run_before:
     standard_input: false
     terminal: false

@@ -35,6 +35,9 @@ needs:
   grant_domain: ""
   writes_host_path: false
   network_domains: []
+  backend: ""
+  backend_options: []
+  parameters: {}
 crash_policy:
   immediate_restarts: 2
   backoff_ms: 30000

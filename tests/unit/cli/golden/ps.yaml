@@ -193,6 +193,9 @@ needs:
   grant_domain: shop
   writes_host_path: false
   network_domains: []
+  backend: ""
+  backend_options: []
+  parameters: {}
 placed_cell_id: cell-1
 attempt: 40
 placed_at:
@@ -298,6 +301,9 @@ needs:
   grant_domain: shop
   writes_host_path: false
   network_domains: []
+  backend: ""
+  backend_options: []
+  parameters: {}
 placed_cell_id: cell-1
 attempt: 40
 placed_at:
@@ -403,6 +409,9 @@ needs:
   grant_domain: shop
   writes_host_path: false
   network_domains: []
+  backend: ""
+  backend_options: []
+  parameters: {}
 placed_cell_id: ""
 attempt: 0
 placed_at:

@@ -38,6 +38,9 @@ needs:
   grant_domain: shop
   writes_host_path: false
   network_domains: []
+  backend: ""
+  backend_options: []
+  parameters: {}
 placed_cell_id: cell-1
 attempt: 40
 placed_at:

@@ -80,6 +80,7 @@ definition:
       preferences: []
       max_per_cell: 0
       max_per_zone: 0
+      parameters: {}
     metric_tags:
       team: finance
     annotation: "ticket SHOP-118: “done”\n"
@@ -129,6 +130,7 @@ definition:
       keep_stdin_open: false
       internal: false
       allow_new_privileges: false
+      backend: ""
     run_before:
     standard_input: false
     terminal: false

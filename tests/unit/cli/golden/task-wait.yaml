@@ -38,6 +38,9 @@ needs:
   grant_domain: shop
   writes_host_path: false
   network_domains: []
+  backend: ""
+  backend_options: []
+  parameters: {}
 placed_cell_id: cell-1
 attempt: 40
 placed_at:
@@ -108,6 +111,7 @@ definition:
     preferences: []
     max_per_cell: 0
     max_per_zone: 0
+    parameters: {}
   metric_tags:
     team: finance
   annotation: "ticket SHOP-118: “done”\n"
@@ -157,6 +161,7 @@ definition:
     keep_stdin_open: false
     internal: false
     allow_new_privileges: false
+    backend: ""
   run_before:
   standard_input: false
   terminal: false

@@ -13,6 +13,7 @@ from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, TaskDefinition
 RELEASES = Path(__file__).parents[3] / "releases"
 #: Fields since format 3 on which no cell and no router acts.
 CONTROL_PLANE_FIELDS = {
+    "Placement.parameters",
     *("TaskDefinition.array", "ArrayDefinition.indexes", "ArrayDefinition.max_running"),
     *("DomainQuota.max_priority", "UpdatePolicy.max_crashes"),
     *("UpdatePolicy.allow_standbys", "Dependency.optional"),
@@ -76,6 +77,7 @@ WITH_A_FEATURE |= dict.fromkeys(
     ("ContainerOptions.tty", "ContainerOptions.keep_stdin_open"), "idle-input"
 )
 WITH_A_FEATURE["ContainerOptions.allow_new_privileges"] = features.NEW_PRIVILEGES
+WITH_A_FEATURE["ContainerOptions.backend"] = features.BACKEND_CHOICE
 WITH_A_FEATURE["CrashPolicy.on_success"] = features.EXIT_SUCCESS
 WITH_A_FEATURE |= dict.fromkeys(
     (

@@ -16,9 +16,23 @@ def test_each_cell_feature_added_after_format_3_is_mapped_to_its_fields() -> Non
     without_fields |= {features.CONFINED_DOMAINS, features.GIT_POLLS, features.DATABASE_MEMBERS}
     without_fields |= {features.ROUTE_OPTIONS, features.DETACHED_EXEC, features.FILE_CONTENT}
     without_fields |= {features.FILE_EDITS, features.BACKGROUND_PROCESSES}
-    assert FIELDS_OF_FEATURE.keys() == newer - without_fields - {features.SHARED_NETWORKS}
+    of_later_formats = {features.SHARED_NETWORKS, features.BACKEND_CHOICE}
+    assert FIELDS_OF_FEATURE.keys() == newer - without_fields - of_later_formats
 
 
 @pytest.mark.parametrize("fields", [{"networks": ["front/edge"]}, {"dns_mode": "ROUND_ROBIN"}])
 def test_shared_networks_and_dns_modes_need_format_5(fields) -> None:
     assert newer_fields(LrpDefinition(**fields)).cluster_format == 5
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"container": {"backend": "gvisor"}},
+        {"placement": {"parameters": {"a": "b"}}},
+        {"placement": {"constraints": [" number(tag.price) < 1"]}},
+        {"placement": {"preferences": [{"constraint": "number(tag.price) < 1"}]}},
+    ],
+)
+def test_backends_parameters_and_numbers_need_format_7(fields) -> None:
+    assert newer_fields(LrpDefinition(**fields)).cluster_format == 7

@@ -1,0 +1,159 @@
+"""Workloads that choose their backend, on one cell with runc, gVisor and plain processes."""
+
+import os
+import shutil
+import signal
+from urllib.request import urlopen
+
+import pytest
+
+from diegod import sdk
+from tests.cluster.pushed_app import DOMAIN, PushedApp, push_cluster
+from tests.cluster.terminal import use_in_process
+from tests.cluster.waiting import until
+from tests.packages.releases import PREVIOUS_RELEASE, unpack_source
+
+pytestmark = [pytest.mark.root, pytest.mark.gvisor, pytest.mark.timeout(300)]
+
+IMAGE = "shell:1"
+#: gVisor's kernel reports this version on every host.
+KERNEL = 'case $(uname -v) in *"Jan 10"*2016) echo gvisor ;; *) echo linux ;; esac'
+SERVE = f"({KERNEL}) > /tmp/index.html; exec httpd -f -p 8080 -h /tmp"
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    if shutil.which("runsc") is None:
+        pytest.skip("needs runsc")
+    directory = tmp_path_factory.mktemp("backends")
+    with push_cluster(directory, "runc,gvisor,exec", "--cells", "1") as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def dev(cluster):
+    return cluster.dev
+
+
+@pytest.fixture(scope="module")
+def earlier_client(cluster, tmp_path_factory):
+    """The environment in which `diegod` is that of release 0.5."""
+    source = tmp_path_factory.mktemp("release")
+    unpack_source(PREVIOUS_RELEASE, source)
+    plugins = cluster.operator.home / "plugins"
+    return cluster.operator.with_environ(PYTHONPATH=f"{source}:{plugins}", no_proxy="*")
+
+
+def kernel_of(terminal, name):
+    return terminal.run("exec", name, "--", "sh", "-c", KERNEL).succeeded().out.strip()
+
+
+@pytest.mark.ci
+def test_a_gvisor_sandbox_runs_beside_a_runc_service(dev):
+    dev.run("lrp", "run", "web", "-p", "8080", "--", "sh", "-c", SERVE).succeeded()
+    with (
+        use_in_process(dev.terminal),
+        sdk.connect() as client,
+        client.sandbox(IMAGE, backend="gvisor", workloads=True) as box,
+    ):
+        assert box.exec(f"{KERNEL}; wget -qO- web:8080").stdout == "gvisor\nlinux\n"
+        box.write("/dev/shm/index.html", "from the cell")
+        box.exec("httpd -p 127.0.0.1:8000 -h /dev/shm", keep_background=True, check=True)
+        with box.forward(8000) as local, urlopen(local.url, timeout=60) as response:
+            assert response.read() == b"from the cell"
+        header, *rows = dev.run("ps").succeeded().out.splitlines()
+        backends = {row.split()[0]: row[header.index("BACKEND") :].split()[0] for row in rows}
+        assert (backends[box.name], backends["web/0"]) == ("gvisor", "-")
+        assert "under the backend gvisor" in dev.run("explain", box.name).succeeded().out
+    dev.run("lrp", "rm", "web").succeeded()
+
+
+@pytest.mark.parametrize(
+    ("flags", "reason"),
+    [
+        (["--backend", "kata"], "has no backend kata, only runc, gvisor, exec"),
+        (["--backend", "gvisor", "--userns"], "gvisor, which does not support user_namespace"),
+        (["--backend", "gvisor", "-m", "8"], "gvisor, which needs a memory limit above 32 MB"),
+        (["--backend", "exec", "--image", IMAGE], "has no rootfs docker in its backend exec"),
+    ],
+)
+def test_the_brain_places_no_workload_that_its_backend_cannot_run(dev, flags, reason):
+    dev.run("lrp", "run", "unplaced", "--detach", *flags, "--", "sleep", "600").succeeded()
+    until("the reason", lambda: reason in dev.run("explain", "unplaced/0").out, 30)
+    assert dev.run("ps", "-o", "json").record["state"] == "UNCLAIMED"
+    dev.run("lrp", "rm", "unplaced").succeeded()
+
+
+def test_an_operator_cannot_choose_to_run_without_a_container(cluster):
+    denied = cluster.operator.run("task", "run", "--backend", "exec", "--", "true")
+    assert denied.status
+    assert "would run it without a container" in denied.err
+
+
+def test_a_service_keeps_its_backend_and_its_volume_through_restarts(cluster, earlier_client):
+    user, script = cluster.operator, f"echo start >> /data/starts; touch /x || {{ {SERVE}; }}"
+    user.run("volume", "create", "data").succeeded()
+    flags = ("--backend", "gvisor", "-p", "8080", "-v", "data:/data", "--read-only")
+    user.run("lrp", "run", "safe", *flags, "--tmpfs", "/tmp", "--", "sh", "-c", script).succeeded()
+    fetch = ("task", "run", "--rm", "--", "wget", "-qO-", "safe:8080")
+    assert user.run(*fetch).succeeded().out == "gvisor\n"
+
+    before = cluster.dev.parts()["cell-1"]["pid"]
+    os.kill(before, signal.SIGKILL)
+    cluster.dev.run("dev", "start", "cell-1")
+    until("the cell", lambda: not user.run("exec", "safe", "--", "true").status, 60)
+    assert user.run("exec", "safe", "--", "cat", "/data/starts").out == "start\n"
+
+    assert "0.5" in earlier_client.run("version").out.splitlines()[0]
+    earlier_client.run("lrp", "update", "safe", "-e", "A=b", "--no-init").succeeded()
+    assert user.run(*fetch).succeeded().out == "gvisor\n"
+    assert user.run("exec", "safe", "--", "cat", "/data/starts").out == "start\nstart\n"
+    user.run("lrp", "update", "safe", "--backend", "auto").succeeded()
+    assert kernel_of(user, "safe") == "linux"
+    user.run("lrp", "rm", "safe").succeeded()
+
+
+def test_a_compose_service_with_the_runtime_runsc_runs_under_gvisor(cluster, tmp_path):
+    service = "  {}:\n    image: shell:1\n    command: sleep 600\n    runtime: {}\n"
+    file = tmp_path / "compose.yaml"
+    file.write_text(f"name: two\nservices:\n{service.format('a', 'runsc')}")
+    file.write_text(file.read_text() + service.format("b", "runc"))
+
+    def compose(*words):
+        return cluster.operator.run("compose", "-f", str(file), *words).succeeded().out
+
+    compose("up", "--wait")
+    assert [compose("exec", name, "sh", "-c", KERNEL) for name in "ab"] == ["gvisor\n", "linux\n"]
+    compose("down", "-t", "1")
+
+
+def test_an_apps_commands_inherit_its_backend_and_its_build_does_not(
+    cluster, earlier_client, tmp_path
+):
+    app = PushedApp(cluster, tmp_path / "shop")
+    app.write("kernel", f"#!/bin/sh\necho $1 under $({KERNEL})").chmod(0o755)
+    app.write("Procfile", "web: ./serve\nrelease: ./kernel release")
+    app.set_version("one", before="./kernel build")
+    schedule = "{name: nightly, cron: '0 3 1 1 *', command: ./kernel schedule}"
+    app.write("manifest.yml", f"applications:\n- backend: gvisor\n  schedules: [{schedule}]")
+    pushed = app.push().succeeded()
+    assert "build under linux" in pushed.shown
+    assert "release under gvisor" in pushed.shown
+    assert (app.response(), kernel_of(cluster.operator, "shop")) == ("one", "gvisor")
+    assert "backend: gvisor" in app.run("app", "manifest", "shop").succeeded().out
+    [nightly] = app.records("task", "schedule", "ls")
+    assert nightly["domain"] == DOMAIN
+    shown = app.run("task", "schedule", "show", nightly["name"], "-o", "json").succeeded().out
+    assert '"backend": "gvisor"' in shown
+    for client in (cluster.operator, earlier_client):
+        done = client.run("app", "run", "shop", "--", "./kernel", "command").succeeded()
+        assert done.out == "command under gvisor\n"
+
+    app.write("manifest.yml", "applications:\n- memory: 128M")
+    rejected = earlier_client.run("push", str(app.directory), timeout_s=120)
+    assert "without its backend, gvisor. Upgrade the client" in rejected.err
+    assert "release under gvisor" in app.push().succeeded().shown
+    assert "release under linux" in app.push("--backend", "auto").succeeded().shown
+    app.run("app", "rollback", "shop").succeeded()
+    assert kernel_of(cluster.operator, "shop") == "linux"
+    app.remove()
