@@ -10,7 +10,7 @@ from diegod.telemetry import logs
 #: Each section is the function `run` of a module. The modules are imported on demand, because
 #: `compare` runs some with the packages of an earlier release.
 _SECTIONS = (
-    *("writes", "tasks", "sandbox", "first_container", "instances", "docker", "at_rest"),
+    *("writes", "tasks", "sandbox", "gvisor", "first_container", "instances", "docker", "at_rest"),
     *("convergence", "dashboard", "lost", "machine", "ring", "scheduler", "slices", "images"),
     *("nginx", "push", "builds", "router", "services", "many_services", "rotation", "failover"),
     *("database", "replicated_database", "history", "git", "round_trips", "idle", "scale"),

@@ -38,6 +38,7 @@ LONG = (
     "plugins/docker/tests/test_full_cell.py",
     "plugins/docker/tests/test_conformance.py",
     "plugins/docker/tests/test_reachability.py",
+    "plugins/gvisor/tests/",
     "plugins/runc/tests/",
     "tests/sim/",
     "tests/backups/",
@@ -48,6 +49,7 @@ LONG = (
 )
 #: The tests in these paths are assigned to workers individually.
 APART = (
+    "plugins/gvisor/tests/",
     "tests/apps/",
     "tests/packages/test_upgrade.py",
     "plugins/docker/tests/test_conformance.py",

@@ -370,8 +370,8 @@ class CellSettings:
     backends: tuple[str, ...] = setting(
         ("runc",),
         rules.list_of(rules.text),
-        "container backends in order of preference; a workload uses the first one that supports "
-        "its rootfs",
+        "container backends in order of preference; a workload that chooses none uses the first "
+        "one that supports its rootfs",
     )
     placement_tags: tuple[str, ...] = setting(
         (), rules.list_of(rules.tag), "tags that a workload must have to run on this cell"

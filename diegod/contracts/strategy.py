@@ -58,7 +58,7 @@ class Work:
     published_ports: tuple[PortClaim, ...] = ()  # the ranges of host ports that it publishes
     grants: NeededGrants | None = None  # what it uses of the host; None: nothing
     backend: str = ""  # the container backend that it has chosen; "" means none
-    backend_options: tuple[str, ...] = ()  # with `backend`: what that must support
+    backend_options: tuple[str, ...] = ()  # what its backend must support, such as "privileged"
     may_exceed_memory: bool = False  # its memory limit is above `memory_mb`, or it has none
     domain: str = ""
     image: str = ""  # its rootfs, if that is an image

@@ -12,11 +12,19 @@ from diegod.contracts.log_format import LOG_FILE
 from diegod.oci import private, rootfs, standard_input, usage
 from diegod.oci.conmon import Files
 from diegod.oci.record import bundle_of
+from diegod.oci.running import parent_command
 from diegod.oci.state import OciState
 from diegod.rootfs import within
 
 
 class OciAccess(OciState):
+    def output_relay(self, handle: str) -> Sequence[str]:
+        """Return a command that runs its further arguments, and ends their output when they exit.
+
+        Use it for `keep_background`. It discards the later output of background processes.
+        """
+        return parent_command(self._ready.cgroups, self._names.container_cgroup(handle))
+
     async def attach(self, handle: str, streams: StandardStreams) -> standard_input.Attached:
         container, process = await self.running(handle), self._process(handle)
         if process is None:

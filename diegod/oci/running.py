@@ -1,5 +1,6 @@
 """Describes a running container to the code that starts commands in it, or reads its files."""
 
+import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -7,6 +8,7 @@ from typing import Any
 
 from diegod.contracts.exec import ExecOverrides, FileAccess
 from diegod.oci import bundle, config_file, safe_paths
+from diegod.oci.cgroups import Cgroups
 from diegod.oci.file_access import open_access
 from diegod.oci.procfs import Process
 from diegod.oci.rootfs import rootfs_of
@@ -60,3 +62,10 @@ class RunningContainer:
         homes = {f"HOME={before.home}": f"HOME={user.home}"}
         process["env"] = [homes.get(entry, entry) for entry in process["env"]]
         return process
+
+
+def parent_command(cgroups: Cgroups, cgroup: str, pid_file: str = "") -> list[str]:
+    """Return the command line of `exec_parent`, to which the caller appends the runtime's."""
+    program = Path(__file__).with_name("exec_parent.py")
+    directories = (f"{root}/{cgroup}" for root in cgroups.roots)
+    return [sys.executable, "-I", "-S", str(program), pid_file, *directories, "--"]

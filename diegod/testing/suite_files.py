@@ -1,16 +1,17 @@
 """Backend suite: `read_file` is safe, and `open_files` has the container's view of its files."""
 
 import asyncio
-import os
 from pathlib import Path
 
 import pytest
 
+from diegod.cellruntime.container_access.files import start_archiver
 from diegod.contracts.backend import BackendError, ContainerBackend, ContainerSpec
-from diegod.contracts.exec import SupportsFileAccess
+from diegod.contracts.exec import StandardStreams, SupportsFileAccess
 from diegod.testing.backend_bench import Bench
 from diegod.testing.capability_skips import declared
 from diegod.testing.suite_fixtures import SuiteFixtures
+from diegod.v1.container_pb2 import FileTransfer
 
 BYTES_MAX = 10 * 1024
 _SECRET = b"of the host"
@@ -123,32 +124,24 @@ class FileSuite(SuiteFixtures):
 
     @pytest.mark.parametrize("directory", ["tmp", "etc", "dev/shm", "dev"])
     async def test_the_container_sees_what_the_cell_writes(
-        self, bench: Bench, backend: ContainerBackend, directory: str
+        self, bench: Bench, backend: ContainerBackend, tmp_path: Path, directory: str
     ) -> None:
         """`open_files` includes the container's mounts. Only in /dev may it reject a write."""
         declared(isinstance(backend, SupportsFileAccess), "open_files")
         declared(backend.capabilities.rootfs, "separate root file systems")
         assert isinstance(backend, SupportsFileAccess)
-        spec, path = bench.spec("sleep", "600"), f"{directory}/diegod-test"
+        spec, path = bench.spec("sleep", "600"), f"/{directory}/diegod-test"
         await bench.start(backend, spec)
-        access = await backend.open_files(spec.handle)
-        declared(access.root is not None, "a root directory in open_files")
-        file = Path(f"/proc/self/fd/{access.root}", path)
-        try:
-            try:
-                file.write_text("from the cell")
-            except OSError:
-                if directory == "dev":
-                    return
-                raise
-            script = f"cat /{path} && echo from the container > /{path}"
-            seen = await backend.exec(spec.handle, ("/bin/sh", "-c", script), {}, self.patience_s)
-            assert seen.output == b"from the cell"
-            assert file.read_text() == "from the container\n"
-        finally:
-            for each in (access.root, access.user_namespace):
-                if each is not None:
-                    os.close(each)
+        content = b"from the cell"
+        (tmp_path / "content").write_bytes(content)
+        transfer = FileTransfer(path=path, write=True, content=True, size=len(content))
+        with (tmp_path / "content").open("rb") as given, (tmp_path / "errors").open("wb") as errors:
+            streams = StandardStreams(given.fileno(), errors.fileno(), errors.fileno())
+            writer = await start_archiver(await backend.open_files(spec.handle), transfer, streams)
+            has_failed = await bench.in_time(writer.wait())
+        assert not has_failed or directory == "dev", (tmp_path / "errors").read_text()
+        seen = await backend.exec(spec.handle, ("cat", path), {}, self.patience_s)
+        assert has_failed or seen.output == content, f"the container cannot see {path}"
 
 
 def _remove(path: str, backend: ContainerBackend) -> None:

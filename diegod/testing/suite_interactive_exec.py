@@ -217,6 +217,27 @@ class ExecOverridesSuite(SuiteFixtures):
             found = await backend.exec(spec.handle, ("cat", f"/proc/{pid}/cmdline"), {}, 30)
             assert found.output.startswith(b"sleep") is survives
 
+    async def test_a_background_process_does_not_hold_the_output_open(
+        self, bench: Bench, backend: ContainerBackend
+    ) -> None:
+        """With `keep_background`, the output ends with the command, and later writes succeed."""
+        declared(getattr(backend, "keeps_background", False), "keeps_background")
+        assert isinstance(backend, SupportsExecOverrides)
+        spec, keep = bench.spec(*WITNESS), ExecOverrides(keep_background=True)
+        await bench.start(backend, spec)
+        argv = ("sh", "-c", "(sleep 1; echo late && exec sleep 600) & echo $!")
+        output, stdout = os.pipe()
+        with open(output, "rb") as reading:  # noqa: ASYNC230 (no disk)
+            with open(stdout, "wb"), open(os.devnull, "rb") as stdin:  # noqa: ASYNC230 (no disk)
+                streams = StandardStreams(stdin.fileno(), stdout, stdout)
+                program = await backend.start_exec_as(spec.handle, argv, {}, streams, keep)
+                await bench.in_time(program.wait())
+            os.set_blocking(output, False)
+            pid = int((reading.read() or b"").split()[0])
+            await bench.until(lambda: reading.read() == b"", "the output ends")
+        script = f"until grep -q ^sleep /proc/{pid}/cmdline; do sleep 0.1; done"
+        await backend.exec(spec.handle, ("sh", "-c", script), {}, self.patience_s)
+
     async def test_a_command_reports_a_kill_at_the_memory_limit(
         self, bench: Bench, backend: ContainerBackend
     ) -> None:

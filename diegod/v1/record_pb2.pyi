@@ -988,7 +988,7 @@ class PlacementNeeds(_message.Message):
 
     @_builtins.property
     def backend_options(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """With `backend`: what the workload uses, of the things that a backend can lack"""
+        """What the workload uses, of the things that a backend can lack"""
 
     @_builtins.property
     def parameters(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:

@@ -42,6 +42,7 @@ class Explained:
     autoscale_policy: AutoscalePolicy | None = None
     autoscale: AutoscaleStatus | None = None  # None with a policy: the brain did not report one
     last_autoscale: AutoscaleStep | None = None
+    backend: str = ""  # the one that the workload has chosen
 
     def form(self) -> dict[str, Any]:
         """Return the JSON form, including empty fields. Times are Unix timestamps in seconds."""
@@ -50,6 +51,7 @@ class Explained:
             "state": self.state,
             "summary": self.summary,
             "cell_id": self.cell,
+            "backend": self.backend,
             "at_rest": self.status.at_rest,
             "reason": self.status.reason,
             "deadline": self.status.deadline,
@@ -134,6 +136,7 @@ def fields(explained: Explained, now: float) -> Iterator[tuple[str, str]]:
         yield "depends on", each
     if explained.cell or view is not None:  # otherwise it is in the headline
         yield "state", explained.state
+    yield "backend", explained.backend
     yield "placed because", explained.placed_because
     yield "failed because", explained.failed_because
     yield "status" if status.at_rest else "reason", status.reason

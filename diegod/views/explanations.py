@@ -114,6 +114,7 @@ async def _task(
         tuple(told.due),
         told.placement if told.HasField("placement") else None,
         failed_because=task.failure_reason,
+        backend=task.needs.backend,
     )
 
 
@@ -141,6 +142,7 @@ async def _instance(
         tuple(told.due),
         told.placement if told.HasField("placement") else None,
         failed_because=row.crash_reason,
+        backend=row.needs.backend,
     )
 
 
@@ -177,6 +179,7 @@ async def explained_lrp(
         depends_on=depends,
         due=tuple(told.due),
         summary=summary,
+        backend=lrp.needs.backend,
         crowded=tuple(told.crowded),
         autoscale_policy=lrp.autoscale if lrp.HasField("autoscale") else None,
         autoscale=told.autoscale if told.HasField("autoscale") else None,

@@ -37,14 +37,16 @@ def dev(tmp_path_factory):
     )
     (root / "etc/pam.d/other").write_text("")  # it includes files that a package's script creates
     run("tar", "-C", str(root), "-cf", archive, ".")
-    with dev_cluster(new_terminal(directory / "home"), "runc") as dev:
+    with dev_cluster(new_terminal(directory / "home"), "runc,gvisor") as dev:
         arguments = ("--name", IMAGE, "--cmd", "sh", "--wait")
         dev.run("image", "import", archive, *arguments, timeout_s=300).succeeded()
         yield dev
 
 
-@pytest.mark.parametrize("example", EXAMPLES)
-def test_the_example_passes_the_frameworks_test_suite(dev, example, tmp_path):
+@pytest.mark.parametrize(
+    ("example", "backend"), [*((each, "") for each in EXAMPLES), ("inspect_provider", "gvisor")]
+)
+def test_the_example_passes_the_frameworks_test_suite(dev, example, backend, tmp_path):
     (libraries, count), python = EXAMPLES[example], CACHE / example / "bin/python"
     run(sys.executable, "-m", "venv", str(CACHE / example))
     install = [python, "-m", "pip", "install", "-q", "--no-compile", "-e", ROOT, *libraries]
@@ -54,7 +56,7 @@ def test_the_example_passes_the_frameworks_test_suite(dev, example, tmp_path):
     subprocess.run(
         [python, "-m", "pytest", "--asyncio-mode=auto", "test_standard.py", *options],
         cwd=directory,
-        env=dev.terminal.environ | {"SANDBOX_IMAGE": IMAGE},
+        env=dev.terminal.environ | {"SANDBOX_IMAGE": IMAGE, "SANDBOX_BACKEND": backend},
         check=True,
     )
     suite = ElementTree.parse(directory / "report.xml").find("testsuite")

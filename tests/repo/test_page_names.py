@@ -107,7 +107,7 @@ def test_a_missing_file_or_module_is_detected(span: str) -> None:
         "diegod.models",
         "diegod.client.Client",
         "diegod.rpc.methods.METHODS",
-        "diegod.oci.rootfs",
+        "diegod_runc.rootfs",
         "application/json",
         "/etc/diegod/diegod.toml",
     ],

@@ -62,8 +62,8 @@ STARTS_PROCESSES = {
     "diegod/node/plugin_store/activation.py",
     "diegod/node/setup/init_cluster.py",
     "diegod/node/supervisor/supervise.py",
-    "plugins/runc/diegod_runc/access/exec_parent.py",  # the agent limits its start, and kills it
-    "plugins/runc/diegod_runc/processes.py",
+    "diegod/oci/exec_parent.py",  # the agent limits its start, and kills it
+    "diegod/oci/processes.py",
     "plugins/windows_hcs/diegod_windows_hcs/launching.py",
 }
 

@@ -384,6 +384,7 @@ class SimCell(SimRole):
         self.owner = Owner("sim-cluster", plan.name)
         self.agent: Agent | None = None
         self.hosts: list[CellHost] = []
+        self.backend_name = ""  # a scenario sets this to let workloads choose a backend
         self.volumes_directory: Path | None = None  # a scenario sets this to enable volumes
         self.restore_backup: RestoreBackup | None = None  # a scenario sets this to enable refills
         self.boot()
@@ -440,7 +441,7 @@ class SimCell(SimRole):
         self.agent = Agent(
             cell,
             bbs,
-            SimBackend(self.owner, self.host),
+            {self.backend_name: SimBackend(self.owner, self.host)},
             AgentHost(
                 owner=self.owner,
                 checks=checks,

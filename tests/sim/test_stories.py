@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.sim.ring import simulate
-from tests.sim.scenarios import host_paths, stories
+from tests.sim.scenarios import backends, host_paths, stories
 
 pytestmark = pytest.mark.long
 
@@ -34,3 +34,7 @@ def test_volumes_that_are_used_together_are_placed_together(tmp_path: Path) -> N
 
 def test_services_stay_with_the_data_of_their_host_paths() -> None:
     assert simulate(1, tell=host_paths.services_stay_with_their_data).violations == []
+
+
+def test_a_chosen_backend_is_never_replaced() -> None:
+    assert simulate(1, tell=backends.a_chosen_backend_is_never_replaced).violations == []

@@ -30,6 +30,7 @@ OPTIONS: Mapping[str, Callable[[_Definition], object]] = {
     "secret_variables": lambda each: any(x.environment_variable for x in each.secrets),
     "secret_files": lambda each: each.volume_mounted_files or any(x.path for x in each.secrets),
 }
+_OF_KERNEL = ("user_namespace", "privileged", "devices", "sysctls")
 
 
 def chosen_backend(given: str) -> str:
@@ -47,7 +48,12 @@ def mode_option(mode: str) -> str:
 
 
 def used_options(definition: _Definition) -> list[str]:
-    """Return what the workload uses, of the things that a backend can lack."""
+    """Return what the brain checks, of the things that the workload uses and a backend can lack.
+
+    Without a choice, it checks only the options that access the host's kernel.
+    """
+    if not definition.container.backend:
+        return [name for name in _OF_KERNEL if OPTIONS[name](definition)]
     used = [name for name, is_used in OPTIONS.items() if is_used(definition)]
     if mode := definition.container.network_mode:
         used.append(mode_option(ContainerOptions.NetworkMode.Name(mode)))

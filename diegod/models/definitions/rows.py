@@ -120,9 +120,8 @@ def _needs(
         needs.may_exceed_memory = may_exceed_reservation(definition)
         needs.network_of = definition.container.network_of
         needs.host_network = uses_host_network(definition)
-        if definition.container.backend:
-            needs.backend = definition.container.backend
-            needs.backend_options.extend(used_options(definition))
+        needs.backend = definition.container.backend
+        needs.backend_options.extend(used_options(definition))
     if definition.max_pids != DEFAULT_MAX_PIDS:
         resources.pids = definition.max_pids
     if isinstance(definition, definition_pb2.LrpDefinition):

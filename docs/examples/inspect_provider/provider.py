@@ -1,6 +1,7 @@
 """An Inspect sandbox provider on diegod. Use it as `sandbox=("diegod", IMAGE)`."""
 
 import errno
+import os
 import posixpath
 
 from inspect_ai.util import (
@@ -27,6 +28,7 @@ class DiegodSandbox(SandboxEnvironment):
         """As with Inspect's default for Docker, the sandbox has no network."""
         cluster = diegod.sdk.connect_async()
         try:
+            settings.setdefault("backend", os.environ.get("SANDBOX_BACKEND", ""))
             box = await cluster.sandbox(image, timeout="4h", internet=False, **settings)
             return cls(cluster, box, (await box.exec("pwd")).stdout.strip())
         except BaseException:

@@ -145,9 +145,8 @@ class GvisorBackend(OciBackend):
         process = await asyncio.to_thread(container.exec_process, argv, env, overrides)
         variables = dict(each.split("=", 1) for each in process["env"])
         check_program(container.rootfs, argv, variables, process["cwd"])
-        return await commands.start(
-            self._runsc, container, process, streams, keep_background=overrides.keep_background
-        )
+        relay = self.output_relay(handle) if overrides.keep_background else None
+        return await commands.start(self._runsc, container, process, streams, self.inspect, relay)
 
     async def open_files(self, handle: str) -> FileAccess:
         """Return the view of the process that serves the container's files, with its mounts."""
@@ -155,8 +154,10 @@ class GvisorBackend(OciBackend):
         gofer = find_process(self._runsc.gofer_pid(handle))
         access = container.open_files(gofer) if gofer else None
         if access is not None and access.root is not None:
+            if access.user_namespace is not None:  # the files have the host's IDs
+                os.close(access.user_namespace)
             if os.path.samestat(os.fstat(access.root), container.rootfs.stat()):
-                return access
+                return replace(access, user_namespace=None)
             os.close(access.root)  # another process has that PID
         raise BackendError(f"container {handle} has just exited")
 

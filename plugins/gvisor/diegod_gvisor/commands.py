@@ -16,12 +16,13 @@ import shutil
 import signal as signals
 import subprocess
 import tempfile
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from diegod.backends.oci import RunningContainer, last_error, signal_number, spawn, wait_for_exit
-from diegod.contracts.backend import BackendError
+from diegod.contracts.backend import BackendError, ContainerState, ContainerStatus
 from diegod.contracts.exec import StandardStreams
 
 from diegod_gvisor.mounts import BUSYBOX, SCRIPT, TINI
@@ -30,9 +31,13 @@ from diegod_gvisor.runsc import Runsc
 _PREFIX = "exec-"
 _START_TIMEOUT_S, _KILL_TIMEOUT_S, _PAUSE_S = 60.0, 10.0, 0.005
 
-_KILLED = 128 + signals.SIGKILL
+_RUNSC_FAILED, _KILLED = 128, 128 + signals.SIGKILL
+#: A container's kernel closes its sockets shortly before it exits.
+_EXIT_POLLS = 100
 #: Opening a terminal makes it the controlling one. runsc forwards its signals into the container.
 _WITH_TERMINAL = ': <>/proc/self/fd/0; exec "$@"'
+
+Inspect = Callable[[str], Awaitable[ContainerStatus | None]]
 
 
 class Command:
@@ -44,15 +49,24 @@ class Command:
         container: RunningContainer,
         directory: Path,
         child: "subprocess.Popen[bytes]",
+        inspect: Inspect,
     ) -> None:
         self._runsc, self._container, self._directory = runsc, container, directory
         self._child = child
-        self._exit = asyncio.create_task(self._status())
+        self._exit = asyncio.create_task(self._status(inspect))
 
-    async def _status(self) -> int:
+    async def _status(self, inspect: Inspect) -> int:
         status = await wait_for_exit(self._child)
-        # runsc logs an error if the whole container has stopped, as it does at its memory limit.
-        return _KILLED if status < 0 or last_error(self._directory / "log") else status
+        if status == _RUNSC_FAILED:  # it has lost the container, or that is the command's status
+            for _ in range(_EXIT_POLLS):
+                found = await inspect(self._container.handle)
+                if found is None or found.state is not ContainerState.RUNNING:
+                    # The attribute is optional. Otherwise it would promise that a container
+                    # survives a command that exceeds its memory limit.
+                    self.oom_killed = bool(found and found.exit and found.exit.oom_killed)
+                    return _KILLED
+                await asyncio.sleep(_PAUSE_S)
+        return status if status >= 0 else _KILLED
 
     async def wait_until_started(self) -> None:
         """Raise BackendError if the command does not start."""
@@ -95,23 +109,30 @@ async def start(
     container: RunningContainer,
     process: dict[str, Any],
     streams: StandardStreams,
-    *,
-    keep_background: bool,
+    inspect: Inspect,
+    relay: Sequence[str] | None,
 ) -> Command:
-    """Start the OCI `process`, and return once it runs."""
+    """Start the OCI `process`, and return once it runs.
+
+    With `relay`, which is `OciBackend.output_relay`, its background processes outlive it.
+    """
     directory = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=container.private_directory))
-    shell = [BUSYBOX, "sh", SCRIPT, "keep" if keep_background else "run", directory.name]
+    shell = [BUSYBOX, "sh", SCRIPT, "keep" if relay else "run", directory.name]
     arguments = [TINI, "-s", "-g", "--", *shell, *process["args"]]
     described = {**process, "args": arguments, "terminal": streams.is_terminal}
     (directory / "process.json").write_text(json.dumps(described))
     argv = [
-        *([runsc.busybox, "sh", "-c", _WITH_TERMINAL, "sh"] if streams.is_terminal else []),
+        *(
+            [runsc.busybox, "sh", "-c", _WITH_TERMINAL, "sh"]
+            if streams.is_terminal
+            else relay or ()
+        ),
         *(runsc.path, *runsc.options(directory / "log"), "exec"),
         *(f"--process={directory}/process.json", f"--internal-pid-file={directory}/pid"),
         container.handle,
     ]
     child = spawn(argv, stdin=streams.stdin, output=streams.stdout, errors=streams.stderr)
-    command = Command(runsc, container, directory, child)
+    command = Command(runsc, container, directory, child, inspect)
     try:
         await command.wait_until_started()
     except BaseException:

@@ -22,7 +22,8 @@ _KERNEL_DIRECTORIES = ("/dev", "/proc", "/sys")
 def with_host_mounts(spec: ContainerSpec) -> ContainerSpec:
     """Add the mounts that the base class creates on the host. Raise BackendError for a conflict."""
     options = spec.options
-    given = [PurePosixPath("/", x) for x in (*options.volumes, *(m.path for m in options.mounts))]
+    paths = (*options.volumes, *(mount.path for mount in options.mounts))
+    given = [PurePosixPath(os.path.normpath(f"/{each.lstrip('/')}")) for each in paths]
     for path in given:
         if str(path) != _SHM and any(map(path.is_relative_to, _KERNEL_DIRECTORIES)):
             raise BackendError(f"gVisor cannot mount {path}: its kernel provides that directory")
@@ -41,25 +42,22 @@ def mounts_of(config: dict[str, Any], programs: dict[str, str]) -> list[dict[str
     `programs` has the host's path for each path in the container.
     """
     rootfs = Path(config["root"]["path"])
-    if any((rootfs / each[1:]).is_symlink() for each in _KERNEL_DIRECTORIES):
-        raise BackendError("gVisor cannot run an image in which /dev, /proc or /sys is a link")
+    for path in (*_KERNEL_DIRECTORIES, _TMP):
+        if (rootfs / path[1:]).is_symlink():  # runsc would follow it on the host
+            raise BackendError(f"gVisor cannot run an image in which {path} is a link")
+    if not (tmp := rootfs / "tmp").exists():
+        tmp.mkdir()
+        tmp.chmod(0o1777)
     files = [each for each in config["mounts"] if each["type"] == "bind"]
     files += [_bind(source, path, "ro") for path, source in programs.items()]
     for each in files:  # runsc cannot create them in a read-only directory
         if (created := make_file(rootfs, each["destination"])) is None:
             raise BackendError(f"cannot mount a file at {each['destination']}: it is a directory")
         os.close(created)
-    shared = [_SHM, _TMP] if _provide_tmp(rootfs / "tmp") else [_SHM]
+    # Unless /tmp is a mount, runsc covers it with a tmpfs.
+    shared = [_bind(f"{rootfs}{path}", path, "rw") for path in (_SHM, _TMP)]
     kernel = [x for x in config["mounts"] if x["type"] != "bind" and x["destination"] != _SHM]
-    return [*kernel, *(_bind(f"{rootfs}{path}", path, "rw") for path in shared), *files]
-
-
-def _provide_tmp(tmp: Path) -> bool:
-    """Return whether /tmp is a directory. Unless it is a mount, runsc covers it with a tmpfs."""
-    if not os.path.lexists(tmp):
-        tmp.mkdir()
-        tmp.chmod(0o1777)
-    return tmp.is_dir() and not tmp.is_symlink()  # the host must not follow an image's link
+    return [*kernel, *shared, *files]
 
 
 def _bind(source: str, path: str, access: str) -> dict[str, Any]:

@@ -22,8 +22,8 @@ from tools import lock
 pytestmark = pytest.mark.long
 
 #: The plugins' directories.
-PLUGINS = ("runc", "docker", "windows_hcs")
-DISTRIBUTIONS = {"diegod", "diegod-runc", "diegod-docker", "diegod-windows-hcs"}
+PLUGINS = ("runc", "docker", "gvisor", "windows_hcs")
+DISTRIBUTIONS = {"diegod", "diegod-runc", "diegod-docker", "diegod-gvisor", "diegod-windows-hcs"}
 
 Run = Callable[..., "subprocess.CompletedProcess[str]"]
 

@@ -1,6 +1,7 @@
 """Workloads that choose their backend, on one cell with runc, gVisor and plain processes."""
 
 import os
+import re
 import shutil
 import signal
 from urllib.request import urlopen
@@ -64,7 +65,7 @@ def test_a_gvisor_sandbox_runs_beside_a_runc_service(dev):
         header, *rows = dev.run("ps").succeeded().out.splitlines()
         backends = {row.split()[0]: row[header.index("BACKEND") :].split()[0] for row in rows}
         assert (backends[box.name], backends["web/0"]) == ("gvisor", "-")
-        assert "under the backend gvisor" in dev.run("explain", box.name).succeeded().out
+        assert re.search(r"\nbackend +gvisor\n", dev.run("explain", box.name).succeeded().out)
     dev.run("lrp", "rm", "web").succeeded()
 
 
@@ -80,7 +81,7 @@ def test_a_gvisor_sandbox_runs_beside_a_runc_service(dev):
 def test_the_brain_places_no_workload_that_its_backend_cannot_run(dev, flags, reason):
     dev.run("lrp", "run", "unplaced", "--detach", *flags, "--", "sleep", "600").succeeded()
     until("the reason", lambda: reason in dev.run("explain", "unplaced/0").out, 30)
-    assert dev.run("ps", "-o", "json").record["state"] == "UNCLAIMED"
+    assert "UNCLAIMED" in dev.run("lrp", "show", "unplaced").out
     dev.run("lrp", "rm", "unplaced").succeeded()
 
 
@@ -116,7 +117,7 @@ def test_a_service_keeps_its_backend_and_its_volume_through_restarts(cluster, ea
 def test_a_compose_service_with_the_runtime_runsc_runs_under_gvisor(cluster, tmp_path):
     service = "  {}:\n    image: shell:1\n    command: sleep 600\n    runtime: {}\n"
     file = tmp_path / "compose.yaml"
-    file.write_text(f"name: two\nservices:\n{service.format('a', 'runsc')}")
+    file.write_text(f"name: {DOMAIN}\nservices:\n{service.format('a', 'runsc')}")
     file.write_text(file.read_text() + service.format("b", "runc"))
 
     def compose(*words):
@@ -124,7 +125,7 @@ def test_a_compose_service_with_the_runtime_runsc_runs_under_gvisor(cluster, tmp
 
     compose("up", "--wait")
     assert [compose("exec", name, "sh", "-c", KERNEL) for name in "ab"] == ["gvisor\n", "linux\n"]
-    compose("down", "-t", "1")
+    compose("down")
 
 
 def test_an_apps_commands_inherit_its_backend_and_its_build_does_not(

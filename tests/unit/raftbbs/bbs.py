@@ -133,8 +133,9 @@ class Bbs:
                         return
                 await asyncio.sleep(0.01)
 
-    async def with_brain(self) -> None:
-        await self.done(BRAIN, acquire_lock=AcquireLock(name="brain"))
+    async def with_brain(self, *features: str) -> None:
+        brain = {"features": features} if features else None
+        await self.done(BRAIN, acquire_lock=AcquireLock(name="brain", brain=brain))
 
     async def with_cell(self, cell: Principal, address: str = "") -> None:
         capacity = Resources(memory_mb=1000, disk_mb=1000, containers=10)

@@ -216,7 +216,7 @@ def _work(
         host_access=access_of(needs),
         grants=needed_grants(needs),
         backend=needs.backend,
-        backend_options=tuple(needs.backend_options) if needs.backend else (),
+        backend_options=tuple(needs.backend_options),
         may_exceed_memory=needs.may_exceed_memory,
         domain=row.domain,
         image=needs.image,

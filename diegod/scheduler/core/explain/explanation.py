@@ -202,7 +202,7 @@ def _task_reason(
         if cell is None or cell.state != Cell.PRESENT:
             return f"it was started on {task.cell_id}, which is missing"
         drains = ", which is being drained" if cell.HasField("drain") else ""
-        return f"it is running{_under(task)} on {task.cell_id}{drains}"
+        return f"it is running on {task.cell_id}{drains}"
     if task.state == Task.RESOLVING:
         return "a client is processing its result, or its callback is being sent"
     ended = f"it failed: {task.failure_reason}" if task.failed else "it succeeded"
@@ -265,17 +265,12 @@ def _instance_reason(
         pull = fetching(snapshot.cells.get(row.cell_id), row)
         why = f": {row.unready_reason}" if row.unready_reason else ""
         return f"{row.cell_id} {pull or 'is starting it'}{why}"
-    running = f"it is running{_under(row)} on {row.cell_id}"
     if problem := listening_problem(row.listening):
-        return f"{running}, but is {problem}"
+        return f"it is running on {row.cell_id}, but is {problem}"
     if row.health and row.routable:
         why = f": {row.health_reason}" if row.health_reason else ""
-        return f"{running} and is {health_label(row)}{why}"
-    return running + ("" if row.routable else " and is not routable")
-
-
-def _under(row: Occupant) -> str:
-    return f" under the backend {row.needs.backend}" if row.needs.backend else ""
+        return f"it is running on {row.cell_id} and is {health_label(row)}{why}"
+    return f"it is running on {row.cell_id}" + ("" if row.routable else " and is not routable")
 
 
 def _other_instance_text(row: ActualLrp) -> str:

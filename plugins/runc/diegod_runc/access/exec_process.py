@@ -10,7 +10,6 @@ import os
 import shutil
 import signal as signals
 import subprocess
-import sys
 import tempfile
 import tty
 from collections.abc import Mapping, Sequence
@@ -22,7 +21,7 @@ from diegod.contracts.backend import BackendError
 from diegod.contracts.exec import ExecOverrides, StandardStreams
 from diegod.oci import processes, procfs
 from diegod.oci.cgroups import Cgroups
-from diegod.oci.running import RunningContainer
+from diegod.oci.running import RunningContainer, parent_command
 from diegod.oci.runtime import last_error
 from diegod.oci.signalling import signal_number
 from diegod.oci.termination import destroy_cgroup
@@ -195,7 +194,10 @@ async def start_process(
         target.cgroups.create_child(target.cgroup, exec_dir.name)
         if streams.is_terminal:  # runc relays to a terminal in the container
             tty.setraw(streams.stdin)
-        parent = _parent_command(target, exec_dir) if overrides.keep_background else ()
+        parent: Sequence[str] = ()
+        if overrides.keep_background:
+            cgroup = f"{target.cgroup}/{exec_dir.name}"
+            parent = parent_command(target.cgroups, cgroup, str(exec_dir / "pid"))
         child = target.runc.spawn_interactive(target.handle, exec_dir, streams, parent)
     except BaseException:
         if relay is not None:
@@ -212,12 +214,6 @@ async def start_process(
         await asyncio.shield(program.kill())
         raise
     return program
-
-
-def _parent_command(target: ExecTarget, exec_dir: Path) -> Sequence[str]:
-    program = Path(__file__).with_name("exec_parent.py")
-    cgroups = (f"{root}/{target.cgroup}/{exec_dir.name}" for root in target.cgroups.roots)
-    return (sys.executable, "-I", "-S", str(program), str(exec_dir / "pid"), *cgroups, "--")
 
 
 async def kill_orphans(cgroups: Cgroups, owner: str) -> None:

@@ -2,6 +2,9 @@
 
 from collections import Counter
 
+import pytest
+
+from diegod.models.definitions.constraints import parse_constraint
 from diegod.scheduler.core.auction.cell_table import CellTable
 from diegod.scheduler.core.auction.placement_plan import PlacementPlan
 from diegod.scheduler.core.auction.run import run_auction
@@ -83,3 +86,25 @@ def test_snapshot_counts_repeated_crashes_by_cell() -> None:
             world.settle_in_time()
     seen = world.snapshot().instances_by_cell("web")
     assert seen == InstancesByCell({}, {}, {"cell-1": 2})
+
+
+@pytest.mark.parametrize(
+    ("constraint", "cells"),
+    [
+        ("tag.price < 0.25", "0.1 0.9"),
+        ("number(tag.price) < 0.25", "-1 0.1"),
+        ("number(tag.price)>=.25", "0.250 0.9"),
+        ("number(tag.price) = 0.25", "0.250"),
+        ("number(tag.price) != 0.25", "-1 0.1 0.9 free"),
+    ],
+)
+def test_versions_and_numbers_have_different_orders(constraint, cells) -> None:
+    prices = ("-1", "0.1", "0.250", "0.9", "free")
+    holds = parse_constraint(constraint).holds
+    assert [each for each in prices if holds({"tag.price": each})] == cells.split()
+
+
+@pytest.mark.parametrize("text", ["< cheap", "< 1.2.3", "< nan", "exists", "in 1, 2"])
+def test_a_numeric_constraint_needs_one_number(text) -> None:
+    with pytest.raises(ValueError, match="must compare with a number"):
+        parse_constraint(f"number(tag.price) {text}")

@@ -15,6 +15,7 @@ SAME, HARMLESS, BREAKING = "same", "harmless", "breaking"
     ("fields", "expected"),
     [
         ("runtime: runc", SAME),
+        ("runtime: io.containerd.runc.v2", SAME),
         ("runtime: nvidia", BREAKING),
         ("ipc: private", SAME),
         ("ipc: host", BREAKING),
@@ -89,3 +90,12 @@ def test_without_its_dockerfile_the_image_is_pulled(tmp_path: Path) -> None:
     assert (found.builds, definitions(found)["web"].rootfs) == ([], "docker://app")
     [error] = told(project(tmp_path, web("build: ./src, pull_policy: build")), Conversion.REFUSED)
     assert error.endswith("no such directory")
+
+
+@pytest.mark.parametrize(
+    ("runtime", "backend"),
+    [("runsc", "gvisor"), ("io.containerd.runsc.v1", "gvisor"), ("kata", "kata"), ("crun", "")],
+)
+def test_a_runtime_chooses_the_backend(tmp_path: Path, runtime: str, backend: str) -> None:
+    found = project(tmp_path, web(f"runtime: {runtime}"))
+    assert definitions(found)["web"].container.backend == backend

@@ -115,7 +115,7 @@ async def connected_shop(directory):
         ca = new_authority(CLUSTER, shop.clock.wall())
         stored = c.StoredAuthority(certificate=ca.certificate_pem, key=private_pem(ca.key))
         await bbs.done(ADMIN, save_authority=c.SaveAuthority(authority=stored))
-        await bbs.with_brain()
+        await bbs.with_brain("backend-choice")
         capacity = Resources(memory_mb=8000, disk_mb=80_000, containers=50)
         await shop.register(rootfs_providers=["docker"], capacity=capacity)
         await shop.lrp(ADMIN, web(branches.POLLER, app=""))

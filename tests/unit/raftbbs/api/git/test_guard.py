@@ -34,6 +34,7 @@ OF_ANY_WORKLOAD = [
     {"volume_mounts": [{"host_folder": "/srv", "path": "/srv"}]},
     {"volume_mounts": [{"layer": f"sha256:{'3' * 64}", "path": "/x", "read_only": True}]},
     {"container": {"privileged": True}},
+    {"container": {"backend": "gvisor"}},
     {"container": {"add_capabilities": ["SYS_ADMIN"]}},
     {"networks": ["backend"]},
     {"priority": 90},
@@ -212,3 +213,27 @@ async def test_a_preview_owns_only_what_it_has_created(shop):
     (database,) = (await shop.call(ADMIN, "DatabaseService/List")).databases
     assert database.name == f"{app}-other"
     assert "the-token" not in str(shop.connection)
+
+
+async def test_a_commit_cannot_change_the_backend_that_an_operator_has_chosen(shop):
+    gvisor, runc = ({"container": {"backend": each}} for each in ("gvisor", "runc"))
+    await shop.connect(flags={"config": {"backend": "gvisor"}})
+    await shop.lrp(ADMIN, web(**gvisor))
+    task, token = await shop.deployment()
+
+    def run(guid, **fields):
+        given = TaskDefinition(task_guid=guid, domain="shop", app="shop", rootfs=IMAGE, **fields)
+        return shop.call(task, "TaskService/Desire", definition=given, app_lock_token=token)
+
+    def release(backend):
+        given = {"app": "shop", "domain": "shop", "image": IMAGE, "config": {"backend": backend}}
+        return shop.call(task, "AppService/AddRelease", release=given, token=token, request_id="r")
+
+    for name in ("shop", "shop-worker"):
+        for fields in ({}, runc):
+            assert await is_denied(shop.desire(task, token, web(name, **fields)))
+        await shop.desire(task, token, web(name, **gvisor))
+    assert await is_denied(run("other", **runc))
+    await run("inherited", **gvisor)
+    for backend in ("", "auto", "runc"):
+        assert "change the app's backend" in (await refused(release(backend))).message

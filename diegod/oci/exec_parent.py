@@ -4,7 +4,8 @@
 
 Without `--detach`, runc reports the exit status only after every process has closed the output.
 This program relays the output until the command exits, and then exits with its status. It starts
-for each command, so it imports little.
+for each command, so it imports little. If PID_FILE is empty, the runtime does not detach, and exits
+with the command's status.
 """
 
 import ctypes
@@ -25,8 +26,10 @@ def main(pid_file: str, *arguments: str) -> int:
     at = arguments.index("--")
     cgroups, command = arguments[:at], arguments[at + 1 :]
     ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-    status, outputs = _run_runtime(command)
-    if not status:
+    runtime, outputs = _start_runtime(command)
+    if not pid_file:
+        status = _relay_until_exit(runtime.pid, outputs)
+    elif not (status := runtime.wait()):
         with open(pid_file) as file:
             status = _relay_until_exit(int(file.read()), outputs)
     for pipe, target in outputs.items():
@@ -38,16 +41,16 @@ def main(pid_file: str, *arguments: str) -> int:
     return 128 - status if status < 0 else status
 
 
-def _run_runtime(command: tuple[str, ...]) -> tuple[int, dict[int, int]]:
-    """Return its exit status, and the target of each pipe that has the command's output."""
+def _start_runtime(command: tuple[str, ...]) -> tuple["subprocess.Popen[bytes]", dict[int, int]]:
+    """Return its process, and the target of each pipe that has the command's output."""
     (output, stdout), (errors, stderr) = os.pipe(), os.pipe()
     for pipe in (0, stdout, stderr):
         if stat.S_ISFIFO(os.fstat(pipe).st_mode):
             os.fchmod(pipe, 0o666)  # any user of the container may open /dev/stdout
-    status = subprocess.call(command, stdout=stdout, stderr=stderr)
+    runtime = subprocess.Popen(command, stdout=stdout, stderr=stderr)
     os.close(stdout)
     os.close(stderr)
-    return status, {output: 1, errors: 2}
+    return runtime, {output: 1, errors: 2}
 
 
 def _relay_until_exit(pid: int, outputs: dict[int, int]) -> int:

@@ -1,0 +1,87 @@
+"""What the conformance suite does not cover: gVisor's own kernel, and hostile images."""
+
+import os
+import subprocess
+
+import pytest
+from diegod.contracts.backend import BackendError, ContainerOptions, Limits, Mount
+from diegod.contracts.exec import StandardStreams
+from diegod.rootfs.busybox import build_busybox
+
+pytestmark = [pytest.mark.root, pytest.mark.gvisor]
+
+NO_STREAMS = StandardStreams(*[subprocess.DEVNULL] * 3)
+
+
+async def test_the_hosts_kernel_has_no_socket_or_address_of_the_container(bench):
+    backend, spec = await bench.agent(), bench.spec("sh", "-c", "httpd -p 80; echo up; sleep 600")
+    started = await bench.start(backend, spec)
+    await bench.wait_for_output(spec, b"up")
+    assert [port for _, port in await backend.listeners(spec.handle)] == [80]
+    tables = "cat /proc/net/tcp /proc/net/tcp6 /proc/net/fib_trie"
+    inside = ["nsenter", "-t", str(started.pid), "-n", "sh", "-c", tables]
+    on_host = subprocess.check_output(inside, text=True)
+    assert ":0050 " not in on_host
+    assert f"-- {started.address}\n" not in on_host
+
+
+async def test_a_command_over_the_memory_limit_stops_the_container_and_reports_it(bench):
+    backend, spec = await bench.agent(), bench.spec("sleep", "600")
+    await bench.start(backend, spec)
+    command = await backend.start_exec(spec.handle, ("tail", "/dev/zero"), {}, NO_STREAMS)
+    assert (await bench.in_time(command.wait()), command.oom_killed) == (137, True)
+    assert (await backend.wait(spec.handle)).exit.oom_killed
+
+
+async def test_a_command_is_killed_with_its_container(bench):
+    backend, spec = await bench.agent(), bench.spec("sleep", "600")
+    await bench.start(backend, spec)
+    command = await backend.start_exec(spec.handle, ("sleep", "600"), {}, NO_STREAMS)
+    await backend.destroy(spec.handle)
+    assert await bench.in_time(command.wait()) == 137
+
+
+async def test_a_command_that_has_reached_the_process_limit_can_be_killed(bench):
+    limits = Limits(memory_mb=256, cpu_weight=50, max_pids=20, disk_mb=64)
+    backend, spec = await bench.agent(), bench.spec("sleep", "600", limits=limits)
+    await bench.start(backend, spec)
+    script = "(while :; do setsid sleep 600 & done); exec sleep 600"
+    with pytest.raises(TimeoutError):
+        await backend.exec(spec.handle, ("sh", "-c", script), {}, 5)
+    assert (await backend.exec(spec.handle, ("ps", "-o", "comm"), {}, 20)).output.count(
+        b"sleep"
+    ) == 1
+
+
+async def test_a_terminal_delivers_ctrl_c_and_its_size(bench):
+    backend, spec = await bench.agent(), bench.spec("sleep", "600")
+    await bench.start(backend, spec)
+    ours, theirs = os.openpty()
+    try:
+        subprocess.run(["stty", "rows", "11", "cols", "77"], stdin=theirs, check=True)
+        script = "trap 'exit 7' INT; stty size; while :; do sleep 0.1; done"
+        streams = StandardStreams(theirs, theirs, theirs, is_terminal=True)
+        command = await backend.start_exec(spec.handle, ("sh", "-c", script), {}, streams)
+        assert os.read(ours, 100).split() == [b"11", b"77"]
+        os.write(ours, b"\x03")
+        assert await bench.in_time(command.wait()) == 7
+    finally:
+        os.close(ours)
+        os.close(theirs)
+
+
+@pytest.mark.parametrize("name", ["tmp", "dev"])
+async def test_an_image_cannot_make_runsc_mount_a_directory_of_the_host(bench, tmp_path, name):
+    image = tmp_path / "image"
+    build_busybox(image)
+    (image / name).rmdir()
+    (image / name).symlink_to("/etc")
+    with pytest.raises(BackendError, match=f"/{name} is a link"):
+        await (await bench.agent()).prepare(bench.spec("true", rootfs=f"dir:{image}"))
+
+
+@pytest.mark.parametrize("path", ["/dev", "//dev/shm/x", "/tmp/../proc"])
+async def test_a_mount_in_a_directory_of_the_kernel_is_rejected(bench, path):
+    spec = bench.spec("true", options=ContainerOptions(mounts=[Mount(path)]))
+    with pytest.raises(BackendError, match="its kernel provides"):
+        await (await bench.agent()).prepare(spec)
