@@ -191,7 +191,7 @@ class HasOwnSockets(Protocol):
         """Return the address and the port of each TCP socket that listens in the container."""
 
     async def connect(self, handle: str, port: int) -> socket:
-        """Connect to a TCP port at the container's loopback address. Return a non-blocking socket.
+        """Connect to a TCP port of the container, even on loopback. Return a non-blocking socket.
 
         Raise ConnectionRefusedError if nothing listens there.
         """

@@ -30,6 +30,7 @@ VIOLATIONS = (
     ("diegod/cli/__init__.py", "import diegod.builders", "The CLI does not build"),
     ("diegod/cellruntime/core/__init__.py", "import time", "A core is pure"),
     ("plugins/runc/diegod_runc/__init__.py", "import diegod.node", "Plugins import the interfaces"),
+    ("plugins/gvisor/diegod_gvisor/runsc.py", "import diegod.oci.host", "The gvisor plugin"),
     ("plugins/docker/diegod_docker/__init__.py", "import diegod_runc", "diegod does not import"),
     ("diegod/plugins/__init__.py", "import diegod_runc", "diegod finds its plugins"),
     (

@@ -27,6 +27,6 @@ def runsc_problem() -> Finding | None:
         return Finding(f"{path} cannot be run", str(error), fix)
     # Debian 12's build prints no version.
     if RUNSC.support(RUNSC.version_in(output)) in (Support.TOO_OLD, Support.UNKNOWN):
-        why = "the gvisor backend cannot stop commands or forward ports with it"
+        why = "the gvisor backend cannot stop the processes of a command with it"
         return Finding(f"{path} is not release {RUNSC.oldest} or newer", why, fix)
     return None

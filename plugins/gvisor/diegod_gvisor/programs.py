@@ -2,7 +2,7 @@
 
 from diegod.contracts.programs import OutsideProgram
 
-#: Debian 12's version lacks port forwarding and subreapers. A version is the date of its release.
+#: Debian 12's version lacks subreapers. A version is the date of its release.
 RUNSC = OutsideProgram(
     "runsc",
     "running containers under gVisor",

@@ -1,25 +1,31 @@
 """Lists and connects to the TCP sockets of gVisor's network stack, which the host cannot see."""
 
+import asyncio
 import os
 import socket
+import subprocess
 import sys
 from ipaddress import ip_address
 from pathlib import Path
-from secrets import token_hex
 
-from diegod.backends.oci import RunningContainer
-from diegod.contracts.backend import BackendError
+from diegod.backends.oci import RunningContainer, spawn, wait_for_exit
 
 from diegod_gvisor.mounts import BUSYBOX
 from diegod_gvisor.runsc import Runsc
 
 _LISTEN = "0A"
 _NO_LOG = Path(os.devnull)
+#: The helpers have their own user, so they do not count toward the process limit of the app's.
+_AS_HELPER = ("--user=65533:65533", "--cwd=/")
+_ANY_ADDRESS = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 (it binds nothing)
+
+#: The tasks that reap the relays. The event loop has only weak references to them.
+_relays: set[asyncio.Task[int]] = set()
 
 
 async def listeners(runsc: Runsc, container: RunningContainer) -> list[tuple[str, int]]:
     script = f"{BUSYBOX} cat /proc/net/tcp /proc/net/tcp6 | {BUSYBOX} grep ' {_LISTEN} '; :"
-    command = ["--cwd=/", "--cap=CAP_SYS_RESOURCE", container.handle, BUSYBOX, "sh", "-c", script]
+    command = [*_AS_HELPER, container.handle, BUSYBOX, "sh", "-c", script]
     return parse_listeners(await runsc.run("exec", command, _NO_LOG))
 
 
@@ -39,25 +45,20 @@ def parse_listeners(table: str) -> list[tuple[str, int]]:
 
 
 async def connect(runsc: Runsc, container: RunningContainer, port: int) -> socket.socket:
-    """runsc connects to a Unix socket, and passes that connection to the container's kernel."""
-    directory = os.open(container.bundle, os.O_PATH | os.O_CLOEXEC)
-    # A socket's path has at most 107 bytes.
-    path = Path(f"/proc/{os.getpid()}/fd/{directory}/port-{token_hex(8)}")
-    try:
-        with socket.socket(socket.AF_UNIX) as server:
-            server.bind(str(path))
-            server.listen()
-            server.setblocking(False)
-            arguments = [f"--stream={path}", container.handle, str(port)]
-            try:
-                await runsc.run("port-forward", arguments, _NO_LOG)
-            except BackendError:
-                if all(number != port for _, number in await listeners(runsc, container)):
-                    raise ConnectionRefusedError from None
-                raise
-            connection, _ = server.accept()
-    finally:
-        path.unlink(missing_ok=True)
-        os.close(directory)
-    connection.setblocking(False)
-    return connection
+    """Relay through `nc`, because `runsc port-forward` drops data when a buffer is full."""
+    found = [address for address, each in await listeners(runsc, container) if each == port]
+    if not found:
+        raise ConnectionRefusedError
+    command = [BUSYBOX, "nc", _ANY_ADDRESS.get(found[0], found[0]), str(port)]
+    ours, theirs = socket.socketpair()
+    with theirs:
+        child = spawn(
+            [runsc.path, *runsc.options(_NO_LOG), "exec", *_AS_HELPER, container.handle, *command],
+            stdin=theirs.fileno(),
+            output=theirs.fileno(),
+            errors=subprocess.DEVNULL,
+        )
+    _relays.add(exiting := asyncio.create_task(wait_for_exit(child)))
+    exiting.add_done_callback(_relays.discard)
+    ours.setblocking(False)
+    return ours

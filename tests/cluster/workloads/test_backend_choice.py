@@ -1,6 +1,7 @@
 """Workloads that choose their backend, on one cell with runc, gVisor and plain processes."""
 
 import os
+import random
 import re
 import shutil
 import signal
@@ -17,6 +18,7 @@ from tests.packages.releases import PREVIOUS_RELEASE, unpack_source
 pytestmark = [pytest.mark.root, pytest.mark.gvisor, pytest.mark.timeout(300)]
 
 IMAGE = "shell:1"
+NOISE = random.Random(94).randbytes(8 << 20)
 #: gVisor's kernel reports this version on every host.
 KERNEL = 'case $(uname -v) in *"Jan 10"*2016) echo gvisor ;; *) echo linux ;; esac'
 SERVE = f"({KERNEL}) > /tmp/index.html; exec httpd -f -p 8080 -h /tmp"
@@ -58,10 +60,10 @@ def test_a_gvisor_sandbox_runs_beside_a_runc_service(dev):
         client.sandbox(IMAGE, backend="gvisor", workloads=True) as box,
     ):
         assert box.exec(f"{KERNEL}; wget -qO- web:8080").stdout == "gvisor\nlinux\n"
-        box.write("/dev/shm/index.html", "from the cell")
+        box.write("/dev/shm/index.html", NOISE)
         box.exec("httpd -p 127.0.0.1:8000 -h /dev/shm", keep_background=True, check=True)
         with box.forward(8000) as local, urlopen(local.url, timeout=60) as response:
-            assert response.read() == b"from the cell"
+            assert response.read() == NOISE
         header, *rows = dev.run("ps").succeeded().out.splitlines()
         backends = {row.split()[0]: row[header.index("BACKEND") :].split()[0] for row in rows}
         assert (backends[box.name], backends["web/0"]) == ("gvisor", "-")
