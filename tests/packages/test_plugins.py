@@ -1,6 +1,7 @@
 """A third party's plugin on packaged servers. The tests share one cluster, and run in order."""
 
 import json
+import shutil
 import zipfile
 
 import pytest
@@ -108,6 +109,17 @@ def test_a_new_backend_runs_a_container(site, laptop, m1):
     laptop.run("diegod lrp rm boxed")
     assert installed(laptop) == [("m1", "diegod-box", True)]
     assert "m1: no change" in laptop.run(f"{INSTALL} diegod-box").stderr
+
+
+def test_the_optional_gvisor_backend_is_installed_by_its_name(site, laptop, m1):
+    shutil.copy(shutil.which("runsc"), site.shared)
+    m1.run("install /mnt/shared/runsc /usr/local/bin/")
+    laptop.run(f"{INSTALL} gvisor", timeout_s=600)
+    before, restart = m1.run(f"cat {BACKENDS}").stdout, "systemctl restart diegod-cell"
+    m1.run(f"cat > {BACKENDS}; {restart}", input=before.replace('"runc"', '"runc", "gvisor"'))
+    assert "gVisor" in laptop.run("diegod task run --backend gvisor -- busybox dmesg").stdout
+    m1.run(f"cat > {BACKENDS}; {restart}", input=before)
+    laptop.run(f"{REMOVE} diegod-gvisor", timeout_s=600)
 
 
 def test_a_rejected_change_restarts_nothing_and_leaves_no_files(site, laptop, m1):

@@ -32,6 +32,7 @@ SITES = re.compile(
     r"|docs\.(docker\.com|k3s\.io|dokploy\.com)|developer\.hashicorp\.com"
     r"|kamal-deploy\.org|uncloud\.run|coolify\.io"
     r"|index\.docker\.io"  # the key under which credential helpers store the login for Docker Hub
+    r"|gvisor\.dev"  # its releases, and its list of system calls
     r"|json-schema\.org|git-lfs\.github\.com"  # they identify file formats, and are never requested
 )
 #: The strings are concatenated so that the search does not match this file.

@@ -64,6 +64,7 @@ STARTS_PROCESSES = {
     "diegod/node/supervisor/supervise.py",
     "diegod/oci/exec_parent.py",  # the agent limits its start, and kills it
     "diegod/oci/processes.py",
+    "plugins/gvisor/diegod_gvisor/prerequisites.py",  # it may import only public names
     "plugins/windows_hcs/diegod_windows_hcs/launching.py",
 }
 

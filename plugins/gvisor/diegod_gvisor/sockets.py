@@ -5,6 +5,9 @@ import os
 import socket
 import subprocess
 import sys
+from contextlib import closing, suppress
+from functools import partial
+from io import FileIO
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -14,13 +17,15 @@ from diegod_gvisor.mounts import BUSYBOX
 from diegod_gvisor.runsc import Runsc
 
 _LISTEN = "0A"
+_READ_BYTES = 1 << 16
+_Protocol = asyncio.StreamReaderProtocol
 _NO_LOG = Path(os.devnull)
 #: The helpers have their own user, so they do not count toward the process limit of the app's.
 _AS_HELPER = ("--user=65533:65533", "--cwd=/")
 _ANY_ADDRESS = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 (it binds nothing)
 
-#: The tasks that reap the relays. The event loop has only weak references to them.
-_relays: set[asyncio.Task[int]] = set()
+#: The event loop has only weak references to its tasks.
+_relays: set[asyncio.Task[None]] = set()
 
 
 async def listeners(runsc: Runsc, container: RunningContainer) -> list[tuple[str, int]]:
@@ -50,15 +55,41 @@ async def connect(runsc: Runsc, container: RunningContainer, port: int) -> socke
     if not found:
         raise ConnectionRefusedError
     command = [BUSYBOX, "nc", _ANY_ADDRESS.get(found[0], found[0]), str(port)]
+    argv = [runsc.path, *runsc.options(_NO_LOG), "exec", *_AS_HELPER, container.handle, *command]
     ours, theirs = socket.socketpair()
-    with theirs:
-        child = spawn(
-            [runsc.path, *runsc.options(_NO_LOG), "exec", *_AS_HELPER, container.handle, *command],
-            stdin=theirs.fileno(),
-            output=theirs.fileno(),
-            errors=subprocess.DEVNULL,
-        )
-    _relays.add(exiting := asyncio.create_task(wait_for_exit(child)))
-    exiting.add_done_callback(_relays.discard)
+    _relays.add(relay := asyncio.create_task(_relay(argv, theirs)))
+    relay.add_done_callback(_relays.discard)
     ours.setblocking(False)
     return ours
+
+
+async def _relay(argv: list[str], connection: socket.socket) -> None:
+    """Copy through pipes, because gVisor also drops what it writes to a full socket of the host."""
+    loop, output = asyncio.get_running_loop(), asyncio.StreamReader()
+    (stdin, to_input), (from_output, stdout) = _pipe(), _pipe()
+    with connection, to_input, from_output:
+        with stdin, stdout:
+            errors = subprocess.DEVNULL
+            child = spawn(argv, stdin=stdin.fileno(), output=stdout.fileno(), errors=errors)
+        reader, writer = await asyncio.open_connection(sock=connection)
+        reading, _ = await loop.connect_read_pipe(partial(_Protocol, output), from_output)
+        protocol = _Protocol(asyncio.StreamReader())
+        writing, _ = await loop.connect_write_pipe(lambda: protocol, to_input)
+        input_writer = asyncio.StreamWriter(writing, protocol, None, loop)
+        with closing(reading):  # if the client has left, `nc` then fails at its next write
+            await asyncio.gather(_copy(reader, input_writer), _copy(output, writer))
+    await wait_for_exit(child)
+
+
+def _pipe() -> tuple[FileIO, FileIO]:
+    reading, writing = os.pipe()
+    return FileIO(reading, "r"), FileIO(writing, "w")
+
+
+async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    with suppress(OSError):
+        with closing(writer):
+            while data := await reader.read(_READ_BYTES):
+                writer.write(data)
+                await writer.drain()
+        await writer.wait_closed()

@@ -1,5 +1,6 @@
 """What the conformance suite does not cover: gVisor's own kernel, and hostile images."""
 
+import asyncio
 import os
 import subprocess
 
@@ -85,3 +86,28 @@ async def test_a_mount_in_a_directory_of_the_kernel_is_rejected(bench, path):
     spec = bench.spec("true", options=ContainerOptions(mounts=[Mount(path)]))
     with pytest.raises(BackendError, match="its kernel provides"):
         await (await bench.agent()).prepare(spec)
+
+
+async def test_a_slow_reader_of_a_forwarded_port_gets_every_byte(bench):
+    script = "head -c 3000000 /dev/zero >/big; httpd -p 127.0.0.1:80 -h /; echo up; sleep 600"
+    backend, spec = await bench.agent(), bench.spec("sh", "-c", script)
+    await bench.start(backend, spec)
+    await bench.wait_for_output(spec, b"up")
+    reader, writer = await asyncio.open_connection(sock=await backend.connect(spec.handle, 80))
+    writer.write(b"GET /big HTTP/1.0\r\n\r\n")
+    writer.write_eof()
+    await asyncio.sleep(2)
+    assert (await bench.in_time(reader.read())).partition(b"\r\n\r\n")[2] == bytes(3_000_000)
+    writer.close()
+
+
+async def test_the_relay_of_a_port_exits_when_its_client_has_left(bench):
+    script = "nc -ll -p 80 -e cat /dev/zero & sleep 1; echo up; sleep 600"
+    backend, spec = await bench.agent(), bench.spec("sh", "-c", f"busybox {script}")
+    await bench.start(backend, spec)
+    await bench.wait_for_output(spec, b"up")
+    reader, writer = await asyncio.open_connection(sock=await backend.connect(spec.handle, 80))
+    await bench.in_time(reader.readexactly(1_000_000))
+    writer.close()
+    script = "while ps -o args | grep -q '^/dev/.diegod/busybox nc'; do sleep 0.1; done"
+    assert (await backend.exec(spec.handle, ("sh", "-c", script), {}, 20)).status == 0
