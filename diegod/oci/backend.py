@@ -21,7 +21,7 @@ from diegod.contracts.backend import (
     PublishedRange,
 )
 from diegod.models.network.container_ipv6 import ipv6_of
-from diegod.oci import etc, host, opening, standard_input, userns
+from diegod.oci import etc, host, opening, private, standard_input, userns
 from diegod.oci.container_access import OciAccess
 from diegod.oci.lifecycle import OciLifecycle
 from diegod.oci.network import nat
@@ -63,6 +63,8 @@ class OciBackend(OciPreparation, OciLifecycle, OciAccess, OciNetworking, ABC):
         runtime = self.create_runtime(self._names.runtime_root)
         ready = opening.ready(found, runtime, self._names, self._settings, resolv_conf)
         self._create_directories()
+        if runtime.stores_environment and not runtime.root.is_mount():
+            private.mount(runtime.root, "50%")
         given = self._settings.preloaded
         directories = await asyncio.to_thread(opening.preloaded, given, self._state_dir)
         self._settings = replace(self._settings, preloaded=directories)
@@ -73,15 +75,17 @@ class OciBackend(OciPreparation, OciLifecycle, OciAccess, OciNetworking, ABC):
             # no container needs the bridge, and the agent may never restart
             if not self._records.handles():
                 await self._network.sweep()
-                self._release_runtime()
+                self._release_runtime(runtime)
             raise
         ready.cgroups.hold(self._names.cgroup)
         self._kill_containers_with_truncated_input(ready.boot_id)
         self._opened = ready
         self._update_resolver()
 
-    def _release_runtime(self) -> None:
-        """Undo what `create_runtime` did on the host, unless a container needs it."""
+    def _release_runtime(self, runtime: OciRuntime) -> None:
+        """Unmount the runtime's state, unless a container needs it."""
+        if runtime.stores_environment and not runtime.handles():
+            private.remove(runtime.root)
 
     async def limit_total_memory(self, memory_mb: int) -> None:
         await asyncio.to_thread(limit_memory, self._names.cgroup, memory_mb)
@@ -140,7 +144,7 @@ class OciBackend(OciPreparation, OciLifecycle, OciAccess, OciNetworking, ABC):
         await self._ready.cgroups.remove(self._names.cgroup)
         await self._ready.cgroups.remove(self._names.conmon_cgroup)
         self._ready.cgroups.remove_if_empty(self._names.cgroup_root)
-        self._release_runtime()
+        self._release_runtime(self._ready.conmon.runtime)
         shutil.rmtree(self._names.run_dir, ignore_errors=True)
         shutil.rmtree(self._state_dir / "containers", ignore_errors=True)
         userns.remove_all(self._names.own_ids(), self._state_dir / "owners")

@@ -27,6 +27,8 @@ class OciRuntime(ABC):
     """An OCI runtime's executable and state. A subclass overrides what differs."""
 
     name: ClassVar[str]  # for messages
+    #: Its state includes each container's environment, so `OciBackend` mounts a tmpfs at `root`.
+    stores_environment: ClassVar[bool] = False
     #: Environment variables for `create`.
     create_environment: ClassVar[Mapping[str, str]] = {}
 

@@ -40,7 +40,8 @@ async def install(
         str,
         typer.Argument(
             metavar="SOURCE",
-            help="A wheel, a directory, or a Git URL with optional @REF and #subdirectory=PATH.",
+            help="A wheel, a directory, a Git URL with optional @REF and #subdirectory=PATH, or "
+            "gvisor.",
         ),
     ],
     chosen: PluginMachineFlags,

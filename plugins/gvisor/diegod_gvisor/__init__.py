@@ -8,6 +8,9 @@ from pathlib import Path
 from diegod.contracts.backend import ContainerBackend, Finding, Owner
 from diegod.plugins import BackendPlugin, hookimpl
 
+#: The settings of other OCI backends that this one rejects.
+HOST_KERNEL_SETTINGS = ("seccomp", "apparmor")
+
 
 def _create_backend(
     owner: Owner, state_dir: Path, settings: Mapping[str, object]
@@ -34,12 +37,14 @@ def diegod_backends() -> Iterator[BackendPlugin]:
 
     from diegod_gvisor.programs import RUNSC
 
+    known = SETTINGS_SCHEMA["properties"]
+    properties = {key: known[key] for key in known if key not in HOST_KERNEL_SETTINGS}
     yield BackendPlugin(
         name="gvisor",
         interface_version="1.11",
         factory=_create_backend,
         description="runs each container under its own kernel, with gVisor",
-        settings_schema=SETTINGS_SCHEMA,
+        settings_schema={**SETTINGS_SCHEMA, "properties": properties},
         platforms=("linux",),
         problems=_problems,
         programs=(RUNSC, *HOST_PROGRAMS),

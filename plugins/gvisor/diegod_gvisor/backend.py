@@ -17,10 +17,11 @@ from diegod.contracts.backend import (
     ContainerSpec,
     ExecResult,
     NetworkMode,
+    Owner,
 )
 from diegod.contracts.exec import ExecOverrides, FileAccess, StandardStreams
 
-from diegod_gvisor import commands, mounts, sockets
+from diegod_gvisor import HOST_KERNEL_SETTINGS, commands, mounts, sockets
 from diegod_gvisor.prerequisites import runsc_problem
 from diegod_gvisor.programs import REQUIRED
 from diegod_gvisor.runsc import READ_ONLY_MARKER, Runsc
@@ -28,9 +29,9 @@ from diegod_gvisor.runsc import READ_ONLY_MARKER, Runsc
 #: These options give access to the host's kernel, or gVisor's kernel does not implement them.
 _UNSUPPORTED = {
     *("privileged", "devices", "sysctls", "user_namespace", "network_owner"),
-    *("allow_new_privileges", "oom_score_adj"),
+    *("allow_new_privileges", "oom_score_adj", "deny_preallocation"),
 }
-#: A command that has just started uses about half of this.
+#: An idle container uses about half of this, and each command needs more while it starts.
 _MEMORY_OVERHEAD_MB = 32
 _OUTPUT_MAX = 64 * 1024
 
@@ -40,6 +41,11 @@ class GvisorBackend(OciBackend):
     keeps_background = True
 
     _runsc: Runsc
+
+    def __init__(self, owner: Owner, state_dir: Path, settings: Mapping[str, object]) -> None:
+        for key in sorted(settings.keys() & HOST_KERNEL_SETTINGS):
+            raise BackendError(f"gvisor: {key} does not apply to gVisor's kernel. Remove it")
+        super().__init__(owner, state_dir, settings)
 
     @property
     def capabilities(self) -> Capabilities:
@@ -89,9 +95,9 @@ class GvisorBackend(OciBackend):
             config["process"]["rlimits"] = list(rlimits.values())
 
     def host_pids(self, max_pids: int) -> int:
-        """The container's kernel enforces its limit, and would crash if it reached the host's.
+        """Return a limit that gVisor does not reach, because it would crash.
 
-        Each of the container's processes needs several threads on the host.
+        It enforces `max_pids` itself, and needs several of the host's threads for each process.
         """
         return 4 * max_pids + 256 + 4 * (os.cpu_count() or 1)
 

@@ -16,6 +16,7 @@ import shutil
 import signal as signals
 import subprocess
 import tempfile
+import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -70,15 +71,17 @@ class Command:
 
     async def wait_until_started(self) -> None:
         """Raise BackendError if the command does not start."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(_START_TIMEOUT_S):
-                while not (self._exit.done() or _pid(self._directory)):  # noqa: ASYNC110 (no event)
-                    await asyncio.sleep(_PAUSE_S)
+        await self._wait_for_pid(_START_TIMEOUT_S)
         if not _pid(self._directory):
             why = last_error(self._directory / "log") or "the command did not start"
             raise self._runsc.error(why)
         (self._directory / "process.json").unlink(missing_ok=True)
         self._exit.add_done_callback(lambda _: shutil.rmtree(self._directory, ignore_errors=True))
+
+    async def _wait_for_pid(self, timeout_s: float) -> None:
+        deadline = time.monotonic() + timeout_s
+        while not (self._exit.done() or _pid(self._directory) or time.monotonic() > deadline):
+            await asyncio.wait([self._exit], timeout=_PAUSE_S)
 
     async def wait(self) -> int:
         return await asyncio.shield(self._exit)
@@ -94,8 +97,7 @@ class Command:
         await self.signal("WINCH")
 
     async def kill(self) -> None:
-        while not (self._exit.done() or _pid(self._directory)):  # noqa: ASYNC110 (no event)
-            await asyncio.sleep(_PAUSE_S)
+        await self._wait_for_pid(_KILL_TIMEOUT_S)
         if not self._exit.done():
             await _kill(self._runsc, self._container, self._directory)
             await asyncio.wait([self._exit], timeout=_KILL_TIMEOUT_S)
@@ -121,12 +123,9 @@ async def start(
     arguments = [TINI, "-s", "-g", "--", *shell, *process["args"]]
     described = {**process, "args": arguments, "terminal": streams.is_terminal}
     (directory / "process.json").write_text(json.dumps(described))
+    parent = [runsc.busybox, "sh", "-c", _WITH_TERMINAL, "sh"] if streams.is_terminal else relay
     argv = [
-        *(
-            [runsc.busybox, "sh", "-c", _WITH_TERMINAL, "sh"]
-            if streams.is_terminal
-            else relay or ()
-        ),
+        *(parent or ()),
         *(runsc.path, *runsc.options(directory / "log"), "exec"),
         *(f"--process={directory}/process.json", f"--internal-pid-file={directory}/pid"),
         container.handle,

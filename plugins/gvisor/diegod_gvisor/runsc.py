@@ -17,7 +17,7 @@ _FLAGS = (
     # The cell reads and writes the container's files from the host, so gVisor must not cache them.
     "--overlay2=none",
     "--file-access=shared",
-    "--oci-seccomp",
+    # No --oci-seccomp: it fails clone3 with EPERM instead of ENOSYS, so glibc creates no threads.
 )
 #: Runs in the bundle. The host's own mounts stay writable, because the cell renews files in /etc.
 #: With `root.readonly`, gVisor would also apply it to the volumes, which are mounted below.
@@ -39,6 +39,7 @@ inside ip link set lo up && inside mount -t tmpfs none /proc/sys/net/core && exe
 @dataclass(frozen=True)
 class Runsc(OciRuntime):
     name: ClassVar[str] = "runsc"
+    stores_environment: ClassVar[bool] = True
 
     busybox: str
 

@@ -8,6 +8,7 @@ import pytest
 from diegod.contracts.backend import BackendError, ContainerOptions, Limits, Mount
 from diegod.contracts.exec import StandardStreams
 from diegod.rootfs.busybox import build_busybox
+from diegod.testing.backend_bench import output
 
 pytestmark = [pytest.mark.root, pytest.mark.gvisor]
 
@@ -111,3 +112,18 @@ async def test_the_relay_of_a_port_exits_when_its_client_has_left(bench):
     writer.close()
     script = "while ps -o args | grep -q '^/dev/.diegod/busybox nc'; do sleep 0.1; done"
     assert (await backend.exec(spec.handle, ("sh", "-c", script), {}, 20)).status == 0
+
+
+async def test_runsc_stores_secret_variables_only_in_memory(bench):
+    backend, secret = await bench.agent(), {"env": {"KEY": "hush"}, "secret_variables": {"KEY"}}
+    await bench.start(backend, bench.spec("sleep", "600", **secret))
+    copies = subprocess.check_output(["grep", "-rl", "KEY=hush", backend._runsc.root], text=True)
+    kinds = subprocess.check_output(["stat", "-fc", "%T", *copies.split()], text=True)
+    assert ({*kinds.split()}, backend._runsc.root.is_mount()) == ({"tmpfs"}, True)
+
+
+async def test_a_program_with_glibc_can_create_threads(bench):
+    script = "import threading; threading.Thread(target=print, args=['ran']).start()"
+    spec = bench.spec("/usr/bin/python3", "-c", script, rootfs="dir:/")
+    await bench.run(await bench.agent(), spec)
+    assert output(spec) == b"ran\n"

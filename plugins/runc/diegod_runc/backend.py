@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from diegod.backends.oci import OciBackend
+from diegod.backends.oci import OciBackend, OciRuntime
 from diegod.contracts.backend import Capabilities, ExecResult, Owner, ServicePorts, UdpPort
 from diegod.contracts.exec import ExecOverrides, StandardStreams
 from diegod.oci import apparmor
@@ -52,7 +52,7 @@ class RuncBackend(OciBackend):
     def _runtime_handles(self) -> list[str]:
         return self._runtimes.handles()
 
-    def _release_runtime(self) -> None:
+    def _release_runtime(self, runtime: OciRuntime) -> None:
         if not self._runtimes.handles():
             self._runtimes.unmount()
 
