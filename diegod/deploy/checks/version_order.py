@@ -30,14 +30,14 @@ async def warn_of_version_order(
         cells = [status.cell for status in await client.cells.list()] if texts else []
         for text in sorted(texts):
             constraint = parse_constraint(text)
-            name, operator, [value], _ = constraint
+            name, operator, values, _ = constraint
             for cell in cells:
                 if constraint.differs_as_number(attributes := attributes_of(cell)):
                     verdict = "meets" if constraint.holds(attributes) else "does not meet"
                     caller.warn(
                         f"warning: {text} compares versions, so cell {cell.cell_id} with "
                         f"{attributes[name]} {verdict} it. To compare numbers, write: "
-                        f"number({name}) {operator} {value}"
+                        f"number({name}) {operator} {values[0]}"
                     )
                     break
 

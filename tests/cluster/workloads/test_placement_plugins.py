@@ -75,6 +75,7 @@ def test_plugins_get_parameters_and_measurements_and_numbers_are_compared(termin
         warning = apply("versions", {"constraints": ["tag.price < 0.25"]}).err
         assert "with 0.9 meets it. To compare numbers, write: number(tag.price) < 0.25" in warning
         assert "warning" not in apply("numbers", {"constraints": ["number(tag.price) < 0.25"]}).err
+        assert "warning" not in apply("listed", {"constraints": ["tag.x not in <a, b>"]}).err
         for name, text in (
             ("numbers/0", "has tag.price 0.9, but the constraint is number(tag.price) < 0.25"),
             ("versions/0", "RUNNING"),

@@ -174,9 +174,10 @@ class TaskService:
         await self._handle.admit(definition)
         if definition.HasField("array"):
             require_brain_features(self._handle, {"array": TASK_ARRAYS})
-        if needs_resolving(definition.rootfs) or definition.HasField("output_image"):
+        is_build = definition.HasField("output_image")
+        if needs_resolving(definition.rootfs) or is_build:
             await self._images.pin([definition], self._images_of(definition.task_guid))
-        if definition.app and not definition.container.backend:
+        if definition.app and not (definition.container.backend or is_build):
             with self._handle.state() as state:
                 inherit_backend(state, definition)
         check_placement_support(self._handle, definition)
