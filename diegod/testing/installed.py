@@ -21,8 +21,10 @@ from diegod.testing.suite_check import CheckSuite
 from diegod.testing.suite_concurrency import ConcurrencySuite, FullCellSuite
 from diegod.testing.suite_input import InputSuite, TerminalSuite
 from diegod.testing.suite_interactive_exec import ExecOverridesSuite, InteractiveExecSuite
+from diegod.testing.suite_network import OwnSocketsSuite
 from diegod.testing.suite_placement import FilterSuite, StrategySuite
 from diegod.testing.suite_route_emitter import EmitterFactory, RouteEmitterSuite
+from diegod.testing.suite_shared_cell import SharedCellSuite
 from diegod.testing.suite_volume_driver import DriverFactory, VolumeDriverSuite
 from diegod.v1.definition_pb2 import Check, PluginCheck
 
@@ -50,6 +52,8 @@ class TestBackend(
     TerminalSuite,
     ConcurrencySuite,
     FullCellSuite,
+    OwnSocketsSuite,
+    SharedCellSuite,
 ):
     """Runs all backend suites on the selected backend."""
 

@@ -1,24 +1,20 @@
-"""Backend suite: `read_file` is safe, and `open_files` has the container's view of its files."""
+"""Backend suite: `read_file` is safe, whatever the container has put at the path."""
 
 import asyncio
 from pathlib import Path
 
 import pytest
 
-from diegod.cellruntime.container_access.files import start_archiver
 from diegod.contracts.backend import BackendError, ContainerBackend, ContainerSpec
-from diegod.contracts.exec import StandardStreams, SupportsFileAccess
 from diegod.testing.backend_bench import Bench
-from diegod.testing.capability_skips import declared
 from diegod.testing.suite_fixtures import SuiteFixtures
-from diegod.v1.container_pb2 import FileTransfer
 
 BYTES_MAX = 10 * 1024
 _SECRET = b"of the host"
 
 
 class FileSuite(SuiteFixtures):
-    """Tests of `ContainerBackend.read_file` and `open_files`."""
+    """Tests of `ContainerBackend.read_file`."""
 
     def file_of(self, spec: ContainerSpec) -> str:
         """Return a path that is unique to this container, even if containers share a file
@@ -121,27 +117,6 @@ class FileSuite(SuiteFixtures):
         for handle in (spec.handle, "t-never-was-1"):
             with pytest.raises(BackendError):
                 await asyncio.wait_for(backend.read_file(handle, "/etc/hosts", 10), 5)
-
-    @pytest.mark.parametrize("directory", ["tmp", "etc", "dev/shm", "dev"])
-    async def test_the_container_sees_what_the_cell_writes(
-        self, bench: Bench, backend: ContainerBackend, tmp_path: Path, directory: str
-    ) -> None:
-        """`open_files` includes the container's mounts. Only in /dev may it reject a write."""
-        declared(isinstance(backend, SupportsFileAccess), "open_files")
-        declared(backend.capabilities.rootfs, "separate root file systems")
-        assert isinstance(backend, SupportsFileAccess)
-        spec, path = bench.spec("sleep", "600"), f"/{directory}/diegod-test"
-        await bench.start(backend, spec)
-        content = b"from the cell"
-        (tmp_path / "content").write_bytes(content)
-        transfer = FileTransfer(path=path, write=True, content=True, size=len(content))
-        with (tmp_path / "content").open("rb") as given, (tmp_path / "errors").open("wb") as errors:
-            streams = StandardStreams(given.fileno(), errors.fileno(), errors.fileno())
-            writer = await start_archiver(await backend.open_files(spec.handle), transfer, streams)
-            has_failed = await bench.in_time(writer.wait())
-        assert not has_failed or directory == "dev", (tmp_path / "errors").read_text()
-        seen = await backend.exec(spec.handle, ("cat", path), {}, self.patience_s)
-        assert has_failed or seen.output == content, f"the container cannot see {path}"
 
 
 def _remove(path: str, backend: ContainerBackend) -> None:

@@ -2,11 +2,16 @@
 
 from pathlib import Path
 
+import pytest
+
+from diegod.cellruntime.container_access.files import start_archiver
 from diegod.contracts.backend import ContainerBackend, Exit, Limits, PortSpec
+from diegod.contracts.exec import StandardStreams, SupportsFileAccess
 from diegod.contracts.network import HOST_GATEWAY, OWN_ADDRESS, SupportsClusterNetwork
 from diegod.testing.backend_bench import Bench, connected, free_port, output
 from diegod.testing.capability_skips import declared
 from diegod.testing.suite_fixtures import SuiteFixtures
+from diegod.v1.container_pb2 import FileTransfer
 
 
 class IsolationSuite(SuiteFixtures):
@@ -94,3 +99,24 @@ class IsolationSuite(SuiteFixtures):
         assert len(set(addresses)) == 2
         for address in addresses:
             await bench.in_time(connected(address, 8080))
+
+    @pytest.mark.parametrize("directory", ["tmp", "etc", "dev/shm", "dev"])
+    async def test_the_container_sees_what_the_cell_writes(
+        self, bench: Bench, backend: ContainerBackend, tmp_path: Path, directory: str
+    ) -> None:
+        """`open_files` includes the container's mounts. Only in /dev may it reject a write."""
+        declared(isinstance(backend, SupportsFileAccess), "open_files")
+        declared(backend.capabilities.rootfs, "separate root file systems")
+        assert isinstance(backend, SupportsFileAccess)
+        spec, path = bench.spec("sleep", "600"), f"/{directory}/diegod-test"
+        await bench.start(backend, spec)
+        content = b"from the cell"
+        (tmp_path / "content").write_bytes(content)
+        transfer = FileTransfer(path=path, write=True, content=True, size=len(content))
+        with (tmp_path / "content").open("rb") as given, (tmp_path / "errors").open("wb") as errors:
+            streams = StandardStreams(given.fileno(), errors.fileno(), errors.fileno())
+            writer = await start_archiver(await backend.open_files(spec.handle), transfer, streams)
+            has_failed = await bench.in_time(writer.wait())
+        assert not has_failed or directory == "dev", (tmp_path / "errors").read_text()
+        seen = await backend.exec(spec.handle, ("cat", path), {}, self.patience_s)
+        assert has_failed or seen.output == content, f"the container cannot see {path}"

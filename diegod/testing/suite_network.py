@@ -66,24 +66,6 @@ class NetworkSuite(SuiteFixtures):
         assert b"lo" in interfaces
         assert b"eth0" not in interfaces
 
-    @pytest.mark.parametrize("mode", [NetworkMode.BRIDGE, NetworkMode.NONE])
-    async def test_a_backend_with_its_own_sockets_lists_and_connects_to_them(
-        self, bench: Bench, backend: ContainerBackend, mode: NetworkMode
-    ) -> None:
-        declared(isinstance(backend, HasOwnSockets), "listeners and connect")
-        assert isinstance(backend, HasOwnSockets)
-        if mode is not NetworkMode.BRIDGE:
-            _needs_mode(backend, mode)
-        spec = bench.spec(*self.server_argv(8080), options=ContainerOptions(network_mode=mode))
-        await bench.start(backend, spec)
-        async with asyncio.timeout(self.patience_s):
-            while not (found := await backend.listeners(spec.handle)):  # noqa: ASYNC110 (no event)
-                await asyncio.sleep(0.05)
-        assert {port for _, port in found} == {8080}
-        (await backend.connect(spec.handle, 8080)).close()
-        with pytest.raises(ConnectionRefusedError):
-            await backend.connect(spec.handle, 8081)
-
     async def test_the_host_network_is_the_agents(
         self, bench: Bench, backend: ContainerBackend
     ) -> None:
@@ -115,6 +97,28 @@ class NetworkSuite(SuiteFixtures):
         assert "eth0" not in Path(f"/proc/{of_guest.pid}/net/dev").read_text()
         with pytest.raises(BackendError):
             await bench.start(backend, bench.spec("sleep", "1000", hostname="", options=options))
+
+
+class OwnSocketsSuite(SuiteFixtures):
+    """Tests of `HasOwnSockets`."""
+
+    @pytest.mark.parametrize("mode", [NetworkMode.BRIDGE, NetworkMode.NONE])
+    async def test_a_backend_with_its_own_sockets_lists_and_connects_to_them(
+        self, bench: Bench, backend: ContainerBackend, mode: NetworkMode
+    ) -> None:
+        declared(isinstance(backend, HasOwnSockets), "listeners and connect")
+        assert isinstance(backend, HasOwnSockets)
+        if mode is not NetworkMode.BRIDGE:
+            _needs_mode(backend, mode)
+        spec = bench.spec(*self.server_argv(8080), options=ContainerOptions(network_mode=mode))
+        await bench.start(backend, spec)
+        async with asyncio.timeout(self.patience_s):
+            while not (found := await backend.listeners(spec.handle)):  # noqa: ASYNC110 (no event)
+                await asyncio.sleep(0.05)
+        assert {port for _, port in found} == {8080}
+        (await backend.connect(spec.handle, 8080)).close()
+        with pytest.raises(ConnectionRefusedError):
+            await backend.connect(spec.handle, 8081)
 
 
 def _needs_mode(backend: ContainerBackend, mode: NetworkMode) -> None:

@@ -1,55 +1,12 @@
 """Backend suite: a backend lists and removes only its own owner's containers."""
 
-from contextlib import AsyncExitStack
-from ipaddress import ip_network
-from pathlib import Path
-from tempfile import TemporaryDirectory
-
-import pytest
-
-from diegod.contracts.backend import ContainerBackend, ContainerState, HostFacts, Owner
-from diegod.contracts.network import SupportsClusterNetwork
+from diegod.contracts.backend import ContainerBackend, ContainerState
 from diegod.testing.backend_bench import NEIGHBOUR, WITNESS, Bench
-from diegod.testing.capability_skips import declared
-from diegod.testing.suite_fixtures import BackendFactory, SuiteFixtures
+from diegod.testing.suite_fixtures import SuiteFixtures
 
 
 class OwnershipSuite(SuiteFixtures):
-    """Tests of two cells that share one host, and of two backends that share one cell."""
-
-    @pytest.fixture
-    def named_factory(self) -> BackendFactory | None:
-        """Override this with a factory that uses the state directory `X/owner.host.backend_name`.
-
-        X is the same for all of them, as on a cell.
-        """
-        return None
-
-    async def test_two_backends_share_a_cell(
-        self, backend: ContainerBackend, named_factory: BackendFactory | None, tmp_path: Path
-    ) -> None:
-        """Each has its own containers and network, and a sweep of one leaves the other intact."""
-        declared(backend.capabilities.shares_cell, "two backends on one cell")
-        declared(named_factory is not None, "the fixture named_factory")
-        assert named_factory is not None
-        async with AsyncExitStack() as stack:
-            run_dir = Path(stack.enter_context(TemporaryDirectory()))
-            running = []
-            for name in ("first", "second"):
-                owner = Owner("conformance", "shared", HostFacts(name, run_dir, ""))
-                bench = Bench(named_factory, tmp_path / name, self.rootfs, self.patience_s)
-                stack.push_async_callback(bench.end)
-                agent, spec = await bench.agent(owner), bench.spec(*WITNESS, owner=owner)
-                running.append((agent, await bench.start(agent, spec)))
-            (first, of_first), (second, of_second) = running
-            assert list(await first.handles()) == [of_first.handle]
-            if isinstance(first, SupportsClusterNetwork):
-                assert isinstance(second, SupportsClusterNetwork)
-                one, other = first.bridge_network(), second.bridge_network()
-                assert one.bridge != other.bridge
-                assert not ip_network(one.subnet).overlaps(ip_network(other.subnet))
-            await first.sweep()
-            assert await second.inspect(of_second.handle) == of_second
+    """Tests of two cells that share one host."""
 
     async def test_handles_are_the_owners_own(
         self, bench: Bench, backend: ContainerBackend

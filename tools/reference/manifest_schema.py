@@ -58,7 +58,7 @@ _PROCESS = {
     **_keys("ignored", "log-rate-limit-per-second", "log-rate-limit", "user"),
 }
 _APPLICATION = {
-    **_keys("text", "name", "path", "release-command"),
+    **_keys("text", "name", "path", "release-command", "backend"),
     **_keys("texts", "buildpacks", "buildpack", "host", "hosts", "domain", "domains"),
     **_keys("switch", "no-route", "random-route", "default-route", "no-hostname"),
     **_ENVIRONMENT,

@@ -8,9 +8,6 @@ from pathlib import Path
 from diegod.contracts.backend import ContainerBackend, Finding, Owner
 from diegod.plugins import BackendPlugin, hookimpl
 
-#: The settings of other OCI backends that this one rejects.
-HOST_KERNEL_SETTINGS = ("seccomp", "apparmor")
-
 
 def _create_backend(
     owner: Owner, state_dir: Path, settings: Mapping[str, object]
@@ -35,7 +32,7 @@ def _for_settings(settings: Mapping[str, object]) -> BackendPlugin:
 def diegod_backends() -> Iterator[BackendPlugin]:
     from diegod.backends.oci_settings import HOST_PROGRAMS, SETTINGS_SCHEMA
 
-    from diegod_gvisor.programs import RUNSC
+    from diegod_gvisor.requirements import HOST_KERNEL_SETTINGS, RUNSC
 
     known = SETTINGS_SCHEMA["properties"]
     properties = {key: known[key] for key in known if key not in HOST_KERNEL_SETTINGS}

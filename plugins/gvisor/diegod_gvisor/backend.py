@@ -21,9 +21,9 @@ from diegod.contracts.backend import (
 )
 from diegod.contracts.exec import ExecOverrides, FileAccess, StandardStreams
 
-from diegod_gvisor import HOST_KERNEL_SETTINGS, commands, mounts, sockets
+from diegod_gvisor import commands, mounts, sockets
 from diegod_gvisor.prerequisites import runsc_problem
-from diegod_gvisor.programs import REQUIRED
+from diegod_gvisor.requirements import HOST_KERNEL_SETTINGS, REQUIRED
 from diegod_gvisor.runsc import READ_ONLY_MARKER, Runsc
 
 #: These options give access to the host's kernel, or gVisor's kernel does not implement them.

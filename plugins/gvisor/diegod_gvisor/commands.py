@@ -16,7 +16,6 @@ import shutil
 import signal as signals
 import subprocess
 import tempfile
-import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -79,9 +78,10 @@ class Command:
         self._exit.add_done_callback(lambda _: shutil.rmtree(self._directory, ignore_errors=True))
 
     async def _wait_for_pid(self, timeout_s: float) -> None:
-        deadline = time.monotonic() + timeout_s
-        while not (self._exit.done() or _pid(self._directory) or time.monotonic() > deadline):
-            await asyncio.wait([self._exit], timeout=_PAUSE_S)
+        for _ in range(round(timeout_s / _PAUSE_S)):
+            if self._exit.done() or _pid(self._directory):
+                return
+            await asyncio.sleep(_PAUSE_S)
 
     async def wait(self) -> int:
         return await asyncio.shield(self._exit)

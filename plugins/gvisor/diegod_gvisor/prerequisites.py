@@ -7,7 +7,7 @@ from diegod.backends.oci import find_program, host_problems
 from diegod.contracts.backend import Finding
 from diegod.contracts.programs import Support
 
-from diegod_gvisor.programs import REQUIRED, RUNSC
+from diegod_gvisor.requirements import REQUIRED, RUNSC
 
 _TIMEOUT_S = 10.0
 

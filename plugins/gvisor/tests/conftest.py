@@ -10,7 +10,7 @@ import pytest_asyncio
 from diegod.testing.backend_bench import Bench
 
 from diegod_gvisor.backend import GvisorBackend
-from diegod_gvisor.programs import REQUIRED
+from diegod_gvisor.requirements import REQUIRED
 
 
 @pytest.fixture

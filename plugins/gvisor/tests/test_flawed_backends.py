@@ -2,8 +2,8 @@
 
 import pytest
 from diegod.contracts.exec import ExecOverrides
-from diegod.testing.suite_files import FileSuite
 from diegod.testing.suite_interactive_exec import InteractiveExecSuite
+from diegod.testing.suite_isolation import IsolationSuite
 
 from diegod_gvisor.backend import GvisorBackend
 
@@ -30,6 +30,6 @@ async def test_a_file_that_the_container_cannot_see_is_detected(bench, monkeypat
         shm.update(type="tmpfs", source="tmpfs", options=[])
 
     monkeypatch.setattr(GvisorBackend, "configure", configure)
-    check = FileSuite().test_the_container_sees_what_the_cell_writes
+    check = IsolationSuite().test_the_container_sees_what_the_cell_writes
     with pytest.raises(AssertionError, match="cannot see"):
         await check(bench, await bench.agent(), tmp_path, "dev/shm")

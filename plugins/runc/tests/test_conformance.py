@@ -6,6 +6,7 @@ from diegod.testing.backend_suite import BackendFactory, BackendSuite
 from diegod.testing.suite_concurrency import ConcurrencySuite
 from diegod.testing.suite_input import InputSuite, TerminalSuite
 from diegod.testing.suite_interactive_exec import ExecOverridesSuite, InteractiveExecSuite
+from diegod.testing.suite_shared_cell import SharedCellSuite
 
 
 @pytest.mark.root
@@ -16,6 +17,7 @@ class TestRunc(
     InputSuite,
     TerminalSuite,
     ConcurrencySuite,
+    SharedCellSuite,
 ):
     @pytest_asyncio.fixture
     async def backend_factory(self, make_backend: BackendFactory) -> BackendFactory:

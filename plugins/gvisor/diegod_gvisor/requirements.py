@@ -1,4 +1,4 @@
-"""The external commands that this backend runs, besides those of every OCI backend."""
+"""How the programs and the settings of this backend differ from those of every OCI backend."""
 
 from diegod.contracts.programs import OutsideProgram
 
@@ -13,3 +13,5 @@ RUNSC = OutsideProgram(
 )
 #: Each required program, with its Debian package. The last two also run in containers.
 REQUIRED = {"runsc": "runsc", "busybox": "busybox-static", "tini-static": "tini"}
+#: The settings of other OCI backends that this one rejects.
+HOST_KERNEL_SETTINGS = ("seccomp", "apparmor")
