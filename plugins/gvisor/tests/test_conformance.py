@@ -1,6 +1,8 @@
 """The conformance suite of container backends, on gVisor."""
 
 import pytest
+from diegod.contracts.backend import ContainerOptions
+from diegod.testing.backend_bench import output
 from diegod.testing.backend_suite import BackendSuite
 from diegod.testing.suite_concurrency import ConcurrencySuite
 from diegod.testing.suite_input import InputSuite, TerminalSuite
@@ -42,3 +44,9 @@ class TestGvisor(
     test_a_shared_network_is_disconnected_with_its_owner = None
     test_root_of_a_user_namespace_is_nobody_on_the_host = None
     test_hard_ulimits_and_the_oom_score_are_set = None
+
+    async def test_hard_ulimits_are_set(self, bench, backend):
+        options = ContainerOptions(ulimits={"nofile": 77}, hard_ulimits={"nofile": 99})
+        spec = bench.spec("/bin/sh", "-c", "ulimit -Sn; ulimit -Hn", options=options)
+        await bench.run(backend, spec)
+        assert output(spec).splitlines() == [b"77", b"99"]
