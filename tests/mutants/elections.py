@@ -52,10 +52,9 @@ def _unheard(leader_id: Any, elections: Any, now: float) -> str:
     return leader
 
 
-def _half_a_minute(conf: Any, timing: Any) -> Any:
-    made = conf(timing)
-    made.leaderFallbackTimeout = 30.0
-    return made
+def _half_a_minute(set_timeouts: Any, adapter: Any, *timing: Any) -> None:
+    set_timeouts(adapter, *timing)
+    adapter._core.conf.leaderFallbackTimeout = 30.0
 
 
 def _without_noop(wait: Any, confirmations: Any, *waiting: Any) -> None:
@@ -173,7 +172,9 @@ ELECTIONS = (
         "check-quorum",
         "M7",
         "a partitioned leader stays the leader for half a minute (F8)",
-        around("raftbbs.raft.pysyncobj_adapter:_conf", _half_a_minute),
+        around(
+            "raftbbs.raft.pysyncobj_adapter:PySyncObjAdapter.set_election_timeouts", _half_a_minute
+        ),
         (
             "raft/test_elections.py::test_partitioned_leader_steps_down",
             "raft/test_engine.py::test_two_member_cluster_cannot_commit_while_partitioned",
