@@ -48,6 +48,14 @@ def volume_of(db, name):
     return f"db_{name}_{domain}"
 
 
+def data_directory(db, name):
+    """Return the host's directory of the volume. Other tests leave volumes next to it."""
+    shown = db.cluster.run("volume", "show", volume_of(db, name), "-o", "json").out
+    (folder,) = json.loads(shown)["volume"]["folders"]
+    (data,) = db.cluster.dev.directory.glob(f"parts/*/data/volumes/{folder['folder_id']}/data")
+    return data
+
+
 def in_volume(db, name, script):
     flags = ("--rm", "--image", BASE_IMAGE, "-v", f"{volume_of(db, name)}:/data", "-w", "/data")
     db.cluster.run("task", "run", *flags, "--", "sh", "-ec", script)

@@ -11,6 +11,7 @@ import pytest
 from diegod.database_tools.layout import REPORT_NAME
 from diegod.models.databases.names import trial_name
 from tests.cluster.waiting import until
+from tests.databases.recovery import data_directory
 from tests.small_disk import ext4
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.timeout(1800)]
@@ -63,9 +64,9 @@ def run_fix(db, alarm):
 
 @contextmanager
 def on_small_disk(db, name, copy):
-    """Move the only database to a file system of about 400 MB, and yield its directory."""
-    (report,) = db.cluster.dev.directory.glob(f"parts/*/data/volumes/*/data/{REPORT_NAME}")
-    data, owner = report.parent, report.stat()
+    """Move a database to a file system of about 400 MB, and yield its directory."""
+    data = data_directory(db, name)
+    owner = (data / REPORT_NAME).stat()
     db.cluster.run("lrp", "stop", name)
     shutil.move(data, copy)
     with ext4(data, 450):  # the files of a tmpfs would use the server's memory

@@ -15,7 +15,7 @@ from tests.cluster.dev import add_operator
 from tests.cluster.terminal import ended
 from tests.cluster.waiting import until
 from tests.databases.databases import Databases
-from tests.databases.recovery import in_server
+from tests.databases.recovery import data_directory, in_server
 from tests.databases.test_alarms import alarms, await_alarm, on_small_disk, run_fix, show
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.timeout(1800)]
@@ -202,9 +202,9 @@ class TestValkey:
     )
     def test_a_damaged_file_is_repaired_on_request_and_retained(self, db, tail, verdict):
         self.call(db, "set", "kept", verdict)
-        (report,) = db.cluster.dev.directory.glob(f"parts/*/data/volumes/*/data/{REPORT_NAME}")
+        data = data_directory(db, "shop")
         db.cluster.run("lrp", "stop", "shop")
-        (file,) = report.parent.glob(f"{VALKEY_DIRECTORY.rpartition('/')[2]}/*/*.incr.aof")
+        (file,) = data.glob(f"{VALKEY_DIRECTORY.rpartition('/')[2]}/*/*.incr.aof")
         file.write_bytes(damaged := file.read_bytes() + tail)
         db.cluster.dev.run("lrp", "start", "shop", "--detach").succeeded()
         await_state(db, "crashed")
@@ -214,7 +214,7 @@ class TestValkey:
 
         run_fix(db, alarm)
         assert self.call(db, "get", "kept") == verdict
-        kept = (report.parent / DAMAGED_DIRECTORY.rpartition("/")[2]).iterdir()
+        kept = (data / DAMAGED_DIRECTORY.rpartition("/")[2]).iterdir()
         assert damaged in [each.read_bytes() for each in kept]
         await_gone(db, "damage")
 
