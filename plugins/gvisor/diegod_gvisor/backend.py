@@ -43,7 +43,7 @@ class GvisorBackend(OciBackend):
     _runsc: Runsc
 
     def __init__(self, owner: Owner, state_dir: Path, settings: Mapping[str, object]) -> None:
-        for key in sorted(settings.keys() & HOST_KERNEL_SETTINGS):
+        if key := min(settings.keys() & HOST_KERNEL_SETTINGS, default=None):
             raise BackendError(f"gvisor: {key} does not apply to gVisor's kernel. Remove it")
         super().__init__(owner, state_dir, settings)
 
