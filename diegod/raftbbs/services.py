@@ -26,11 +26,9 @@ from diegod.raftbbs.api.cluster.service import ClusterService
 from diegod.raftbbs.api.cluster.settings import PluginValueCheck, SettingService
 from diegod.raftbbs.api.cluster.settings_rollout import SettingsRollout
 from diegod.raftbbs.api.git.connections import GitConnections
-from diegod.raftbbs.api.git.follower import GitFollower
 from diegod.raftbbs.api.git.guard import DeploymentGuard
 from diegod.raftbbs.api.git.service import GitService
 from diegod.raftbbs.api.git.task_service import GitTaskService
-from diegod.raftbbs.api.history.failing_sites import FailingSiteWatch
 from diegod.raftbbs.api.history.service import HistoryService
 from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.internal.certificates import CertificateService
@@ -71,6 +69,8 @@ from diegod.raftbbs.api.workloads.stories import StoryService
 from diegod.raftbbs.api.workloads.tasks import TaskService
 from diegod.raftbbs.api.workloads.watch import EventService
 from diegod.raftbbs.backup.automatic import Backups
+from diegod.raftbbs.controllers.failing_sites import FailingSiteWatch
+from diegod.raftbbs.controllers.git.follower import GitFollower
 from diegod.raftbbs.isolation_loops import report_isolation_setting, review_cells
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.monitor.probes import PROBE, MemberProbes
@@ -170,7 +170,9 @@ class MemberServices:
             **AccessLogRelay(MemberHandle(member), self._routers).handlers(),
             **HistoryService(MemberHandle(member), dialer, self._routers, clock).handlers(),
             **NetworkStatusService(MemberHandle(member), clock.monotonic, dialer).handlers(),
-            **GitService(self._git, clock, ids).handlers(),
+            **GitService(
+                self._git.connections, self._git.polling, self._git.poll_soon, clock, ids
+            ).handlers(),
             **GitTaskService(self._git.connections).handlers(),
         }
 

@@ -1,1 +1,1 @@
-"""Deployment from Git on a member. Git itself runs in containers (`diegod.git_runner`)."""
+"""The API of Git connections, and the limits of a deployment's credential."""

@@ -10,7 +10,7 @@ from diegod.raftbbs.api.auth.other_domains import hide_rows
 from diegod.raftbbs.api.git.app_limits import AppLimits, require
 from diegod.raftbbs.api.git.connections import GitConnections
 from diegod.raftbbs.api.git.credentials import GitScope, deployment_scope
-from diegod.raftbbs.api.git.preview_removal import owned_record
+from diegod.raftbbs.api.git.preview_records import owned_record
 from diegod.raftbbs.api.git.request_rules import (
     ROLLOUT_WRITES,
     UNCHECKED,

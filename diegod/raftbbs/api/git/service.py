@@ -1,6 +1,7 @@
 """The methods of GitService that users and the dashboard call."""
 
 import hmac
+from collections.abc import Callable
 from copy import deepcopy
 from typing import Any
 
@@ -12,9 +13,9 @@ from diegod.models.git.remotes import connection_problems, git_server, preview_p
 from diegod.models.lifecycle.apps import app_key
 from diegod.models.settings.keys import DASHBOARD_HOST
 from diegod.raftbbs.api.auth.user_certificates import certificate_of
-from diegod.raftbbs.api.git.connections import find_connection
+from diegod.raftbbs.api.git.connections import GitConnections, find_connection
 from diegod.raftbbs.api.git.credentials import NO_CA, access_obstacle, preview_obstacle
-from diegod.raftbbs.api.git.follower import GitFollower
+from diegod.raftbbs.api.git.polls import Polls
 from diegod.raftbbs.api.git.preview_protection import access_note
 from diegod.raftbbs.api.member_handle import invalid
 from diegod.raftbbs.api.workloads.apps import key_fields
@@ -32,9 +33,16 @@ _SERVICE = "diegod.v1.GitService"
 
 
 class GitService:
-    def __init__(self, follower: GitFollower, clock: Clock, ids: Ids) -> None:
-        self._follower, self._clock, self._ids = follower, clock, ids
-        self._connections, self._handle = follower.connections, follower.connections.handle
+    def __init__(
+        self,
+        connections: GitConnections,
+        polls: Polls,
+        poll_soon: Callable[[str, str], None],
+        clock: Clock,
+        ids: Ids,
+    ) -> None:
+        self._connections, self._handle = connections, connections.handle
+        self._polls, self._poll_soon, self._clock, self._ids = polls, poll_soon, clock, ids
 
     def handlers(self) -> Handlers:
         return {
@@ -111,7 +119,7 @@ class GitService:
                 connection.previews.CopyFrom(request.previews)
                 connection.previews.enabled_by.CopyFrom(_user(caller))
                 self._check_previews(connection)
-        self._follower.poll_soon(*key)
+        self._poll_soon(*key)
         return self._reply(*key)
 
     def _check_previews(self, connection: api.GitConnection) -> None:
@@ -133,7 +141,7 @@ class GitService:
         before = self._reply(*key)
         if why := before.obstacle or (request.branch and before.preview_obstacle):
             raise DomainError(Reason.RESOURCE_CONFLICT, f"{request.name} is not deployed: {why}")
-        await self._follower.polling.poll([self._connected(*key)])
+        await self._polls.poll([self._connected(*key)])
         if not request.HasField("request"):
             return self._reply(*key)
         if why := self._reply(*key).poll_error:
@@ -161,7 +169,7 @@ class GitService:
         is_valid = hmac.compare_digest(signature, given)
         if not (secret and (is_valid or hmac.compare_digest(secret, request.token.encode()))):
             raise DomainError(Reason.PERMISSION_DENIED, "the webhook's URL or secret is wrong")
-        self._follower.poll_soon(*key)
+        self._poll_soon(*key)
         return api.NotifyGitReply()
 
     async def _key(self, request: Any) -> tuple[str, str]:
@@ -176,7 +184,7 @@ class GitService:
     def _reply(self, domain: str, name: str) -> api.GitReply:
         connection = self._connected(domain, name)
         connection.remote.ssh_key = connection.remote.token = ""
-        status = self._follower.polling.status(connection)
+        status = self._polls.status(connection)
         with self._handle.state() as state:
             host = setting_value(state, DASHBOARD_HOST)
             reply = api.GitReply(

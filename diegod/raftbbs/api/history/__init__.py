@@ -1,1 +1,1 @@
-"""Merges the history of metrics from cells and routers, and detects failing sites."""
+"""Merges the history of metrics from cells and routers."""

@@ -7,13 +7,13 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.ring_pb2 import ReadSecretsRequest
 from diegod.models.git import branches
 from diegod.raftbbs.api.cluster.certificate_retries import CertificateRetries
-from diegod.raftbbs.api.git.alarms import git_alarms
 from diegod.raftbbs.api.git.connections import GitConnections
-from diegod.raftbbs.api.git.follower import GitFollower
 from diegod.raftbbs.api.git.guard import DeploymentGuard
-from diegod.raftbbs.api.git.polling import PollStatus
+from diegod.raftbbs.api.git.polls import PollStatus
 from diegod.raftbbs.api.git.service import GitService
 from diegod.raftbbs.api.git.task_service import GitTaskService
+from diegod.raftbbs.controllers.git.alarms import git_alarms
+from diegod.raftbbs.controllers.git.follower import GitFollower
 from diegod.raftbbs.services import handlers
 from diegod.security.authority import new_authority
 from diegod.security.credential_identity import load_credential
@@ -44,7 +44,13 @@ class Connected(Teams):
         self.follower = GitFollower(self.connections, None, self.clock, RandomIds())
         self.api = {
             **handlers(bbs.member, None, lambda _: True, 10.0, self.clock.wall),
-            **GitService(self.follower, self.clock, RandomIds()).handlers(),
+            **GitService(
+                self.connections,
+                self.follower.polling,
+                self.follower.poll_soon,
+                self.clock,
+                RandomIds(),
+            ).handlers(),
             **GitTaskService(self.connections).handlers(),
             **CertificateRetries(bbs.handle, _no_routers, self.clock.wall).handlers(),
         }

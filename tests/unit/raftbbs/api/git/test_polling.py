@@ -3,7 +3,7 @@
 import pytest
 
 from diegod.models.errors import DomainError, Reason
-from diegod.raftbbs.api.git import polling
+from diegod.raftbbs.controllers.git import polling
 from diegod.v1.container_pb2 import ExecReply
 from diegod.v1.git_pb2 import GitPoll, GitPolls
 from diegod.v1.record_pb2 import Cell

@@ -11,9 +11,9 @@ from diegod.internal.v1.node_history_pb2 import ListHistoryEventsRequest
 from diegod.models.errors import Reason
 from diegod.models.history.samples import ROUTER_COLUMNS
 from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
-from diegod.raftbbs.api.history.failing_sites import FailingSiteWatch
 from diegod.raftbbs.api.history.service import HistoryService
 from diegod.raftbbs.api.relays import router_streams
+from diegod.raftbbs.controllers.failing_sites import FailingSiteWatch
 from diegod.router.access_log.serving import serve_queries
 from diegod.security.identity import Principal, Role
 from diegod.telemetry.history.recorder import HistoryRecorder

@@ -7,7 +7,7 @@ from diegod.database_tools.layout import REPOSITORY_DIRECTORY_KEY as DIRECTORY
 from diegod.database_tools.layout import REPOSITORY_KEY
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import DomainError, Reason
-from diegod.raftbbs.api.git.preview_removal import remove_owned
+from diegod.raftbbs.controllers.git.preview_removal import remove_owned
 from diegod.specs.databases.postgres import POSTGRES
 from diegod.v1.git_pb2 import GitBranch
 from tests.unit.raftbbs.api.teams import BLOG, SHOP, two_teams

@@ -5,7 +5,6 @@ The results are in memory. Only a changed branch is stored, so an idle poll writ
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
-from dataclasses import dataclass
 
 from google.protobuf.message import DecodeError
 
@@ -16,6 +15,7 @@ from diegod.models.git.branches import POLLER, observe
 from diegod.models.git.remotes import COMMIT_ID, is_branch_name
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.raftbbs.api.git.connections import GitConnections
+from diegod.raftbbs.api.git.polls import PollStatus
 from diegod.raftbbs.api.relays.container_location import locate_container
 from diegod.raftbbs.core.resources.scoped_names import lrp_in
 from diegod.rpc.dialer import Dialer
@@ -29,15 +29,6 @@ from diegod.world import Clock, Ids
 _BATCH = 20
 _TIMEOUT_S = 100.0
 _OUTPUT_BYTES_MAX = 8 << 20
-
-
-@dataclass
-class PollStatus:
-    started: float = -1.0  # monotonic: when the poll with this result started
-    at: float = 0.0
-    error: str = ""
-    failing_since: float = 0.0
-    is_readable: bool = False
 
 
 class GitPolling:

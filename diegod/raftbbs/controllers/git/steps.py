@@ -12,7 +12,7 @@ from diegod.models.validation import admission
 from diegod.raftbbs.api.git.app_limits import AppLimits
 from diegod.raftbbs.api.git.credentials import GitScope, access_obstacle, preview_obstacle
 from diegod.raftbbs.api.git.jobs import usable_config
-from diegod.raftbbs.api.git.preview_removal import owned_record
+from diegod.raftbbs.api.git.preview_records import owned_record
 from diegod.raftbbs.api.workloads.lrps import latest_definition
 from diegod.raftbbs.core.apps import records
 from diegod.raftbbs.core.apps.git import is_connected

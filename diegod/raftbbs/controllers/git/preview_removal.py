@@ -3,10 +3,8 @@
 from typing import Any
 
 from diegod.internal.v1.command_pb2 import StoredSecret
+from diegod.raftbbs.api.git.preview_records import owned_record
 from diegod.raftbbs.api.member_handle import MemberHandle
-from diegod.raftbbs.core.apps.records import find_app
-from diegod.raftbbs.core.resources.scoped_names import lrp_in
-from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.v1.app_pb2 import RemoveAppRequest
@@ -15,19 +13,6 @@ from diegod.v1.lrp_pb2 import RemoveLrpRequest
 from diegod.v1.record_pb2 import App, DesiredLrp, Volume
 from diegod.v1.secret_pb2 import RemoveSecretRequest
 from diegod.v1.volume_pb2 import RemoveVolumeRequest
-
-
-def owned_record(
-    state: StateView, domain: str, record: str
-) -> App | DesiredLrp | Volume | StoredSecret | None:
-    """Look up a record of a preview. `record` is KIND/NAME."""
-    kind, _, name = record.partition("/")
-    if kind == "volume":
-        volume = state.volume(name)
-        return volume if volume and volume.domain == domain else None
-    if kind == "secret":
-        return state.secret(domain, name)
-    return find_app(state, domain, name) if kind == "app" else lrp_in(state, domain, name)
 
 
 async def remove_owned(

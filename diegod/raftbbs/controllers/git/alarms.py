@@ -6,7 +6,7 @@ from diegod.models.cluster.alarms import DEPLOYMENT_KIND
 from diegod.models.git.branches import last_attempt
 from diegod.models.lifecycle.apps import app_key
 from diegod.raftbbs.api.git.credentials import access_obstacle, preview_obstacle
-from diegod.raftbbs.api.git.polling import PollStatus
+from diegod.raftbbs.api.git.polls import PollStatus
 from diegod.raftbbs.api.git.preview_protection import protection_updates
 from diegod.raftbbs.core.apps import records
 from diegod.raftbbs.store.state import StateView

@@ -9,14 +9,14 @@ import structlog
 from diegod.internal.v1.command_pb2 import Command
 from diegod.models.errors import DomainError, Reason
 from diegod.models.git.branches import all_branches, running_deployment
-from diegod.raftbbs.api.git import steps
-from diegod.raftbbs.api.git.alarms import git_alarms
 from diegod.raftbbs.api.git.connections import GitConnections
 from diegod.raftbbs.api.git.credentials import access_obstacle
-from diegod.raftbbs.api.git.polling import GitPolling
 from diegod.raftbbs.api.git.preview_protection import protection_updates
-from diegod.raftbbs.api.git.preview_removal import remove_owned
 from diegod.raftbbs.api.member_handle import unhurried
+from diegod.raftbbs.controllers.git import steps
+from diegod.raftbbs.controllers.git.alarms import git_alarms
+from diegod.raftbbs.controllers.git.polling import GitPolling
+from diegod.raftbbs.controllers.git.preview_removal import remove_owned
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role

@@ -1,0 +1,1 @@
+"""Follows Git repositories. Git itself runs in containers (`diegod.git_runner`)."""
