@@ -561,12 +561,16 @@ class BuildConfig(_message.Message):
     TIMEOUT_MS_FIELD_NUMBER: _builtins.int
     BUILDPACKS_FIELD_NUMBER: _builtins.int
     OWN_VARIABLES_FIELD_NUMBER: _builtins.int
+    USES_DATABASES_FIELD_NUMBER: _builtins.int
+    STEPS_FIELD_NUMBER: _builtins.int
     builder: _builtins.str
     """Empty: detect it"""
     base_image: _builtins.str
     """Empty: the builder's base image"""
     memory_mb: _builtins.int
     timeout_ms: _builtins.int
+    uses_databases: _builtins.bool
+    """Builds get the variables of the app's database bindings"""
     @_builtins.property
     def environment_variables(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """Variables that only the build receives"""
@@ -583,6 +587,10 @@ class BuildConfig(_message.Message):
     def own_variables(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """As in AppConfig"""
 
+    @_builtins.property
+    def steps(self) -> Global___BuildSteps:
+        """From the manifest of this push"""
+
     def __init__(
         self,
         *,
@@ -594,21 +602,73 @@ class BuildConfig(_message.Message):
         timeout_ms: _builtins.int | None = ...,
         buildpacks: _abc.Iterable[_builtins.str] | None = ...,
         own_variables: _abc.Iterable[_builtins.str] | None = ...,
+        uses_databases: _builtins.bool | None = ...,
+        steps: Global___BuildSteps | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb", "_timeout_ms", b"_timeout_ms", "memory_mb", b"memory_mb", "timeout_ms", b"timeout_ms"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb", "_timeout_ms", b"_timeout_ms", "_uses_databases", b"_uses_databases", "memory_mb", b"memory_mb", "steps", b"steps", "timeout_ms", b"timeout_ms", "uses_databases", b"uses_databases"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb", "_timeout_ms", b"_timeout_ms", "base_image", b"base_image", "builder", b"builder", "buildpacks", b"buildpacks", "environment_variables", b"environment_variables", "memory_mb", b"memory_mb", "own_variables", b"own_variables", "secrets", b"secrets", "timeout_ms", b"timeout_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb", "_timeout_ms", b"_timeout_ms", "_uses_databases", b"_uses_databases", "base_image", b"base_image", "builder", b"builder", "buildpacks", b"buildpacks", "environment_variables", b"environment_variables", "memory_mb", b"memory_mb", "own_variables", b"own_variables", "secrets", b"secrets", "steps", b"steps", "timeout_ms", b"timeout_ms", "uses_databases", b"uses_databases"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__memory_mb: _TypeAlias = _typing.Literal["memory_mb"]  # noqa: Y015
     _WhichOneofArgType__memory_mb: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb"]  # noqa: Y015
     _WhichOneofReturnType__timeout_ms: _TypeAlias = _typing.Literal["timeout_ms"]  # noqa: Y015
     _WhichOneofArgType__timeout_ms: _TypeAlias = _typing.Literal["_timeout_ms", b"_timeout_ms"]  # noqa: Y015
+    _WhichOneofReturnType__uses_databases: _TypeAlias = _typing.Literal["uses_databases"]  # noqa: Y015
+    _WhichOneofArgType__uses_databases: _TypeAlias = _typing.Literal["_uses_databases", b"_uses_databases"]  # noqa: Y015
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__memory_mb) -> _WhichOneofReturnType__memory_mb | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__timeout_ms) -> _WhichOneofReturnType__timeout_ms | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__uses_databases) -> _WhichOneofReturnType__uses_databases | None: ...
 
 Global___BuildConfig: _TypeAlias = BuildConfig  # noqa: Y015
+
+@_typing.final
+class BuildSteps(_message.Message):
+    """The keys of a manifest's `build` that depend on the source, so that no later push retains them."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    COMMAND_FIELD_NUMBER: _builtins.int
+    PACKAGES_FIELD_NUMBER: _builtins.int
+    EXTRAS_FIELD_NUMBER: _builtins.int
+    DOCKERFILE_FIELD_NUMBER: _builtins.int
+    TARGET_FIELD_NUMBER: _builtins.int
+    CONTEXT_FIELD_NUMBER: _builtins.int
+    command: _builtins.str
+    """A shell command. It replaces the build scripts in package.json"""
+    dockerfile: _builtins.str
+    """Relative to the app's directory. Empty: Dockerfile"""
+    target: _builtins.str
+    """The Dockerfile's stage. Empty: the last one"""
+    context: _builtins.str
+    """The directory that the build gets: ".", or a directory above the app's, such as "../.." """
+    @_builtins.property
+    def packages(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Debian packages, in addition to those in Aptfile"""
+
+    @_builtins.property
+    def extras(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """A Python project's extras or dependency groups"""
+
+    def __init__(
+        self,
+        *,
+        command: _builtins.str = ...,
+        packages: _abc.Iterable[_builtins.str] | None = ...,
+        extras: _abc.Iterable[_builtins.str] | None = ...,
+        dockerfile: _builtins.str = ...,
+        target: _builtins.str = ...,
+        context: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["command", b"command", "context", b"context", "dockerfile", b"dockerfile", "extras", b"extras", "packages", b"packages", "target", b"target"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___BuildSteps: _TypeAlias = BuildSteps  # noqa: Y015
 
 @_typing.final
 class LockAppRequest(_message.Message):

@@ -797,6 +797,7 @@ class GetStatusReply(_message.Message):
     STALE_DOMAINS_FIELD_NUMBER: _builtins.int
     NOTICES_FIELD_NUMBER: _builtins.int
     FAILING_SCHEDULES_FIELD_NUMBER: _builtins.int
+    HUNG_SCHEDULES_FIELD_NUMBER: _builtins.int
     FULL_DOMAINS_FIELD_NUMBER: _builtins.int
     STANDSTILLS_FIELD_NUMBER: _builtins.int
     COLLISIONS_FIELD_NUMBER: _builtins.int
@@ -857,6 +858,10 @@ class GetStatusReply(_message.Message):
         """Schedules whose last slot failed and will not be retried, at most 100"""
 
     @_builtins.property
+    def hung_schedules(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Schedules whose runs are skipped because an earlier one does not finish, at most 100"""
+
+    @_builtins.property
     def full_domains(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Domains with tasks that wait for quota, at most 100"""
 
@@ -909,6 +914,7 @@ class GetStatusReply(_message.Message):
         stale_domains: _abc.Iterable[_builtins.str] | None = ...,
         notices: _abc.Iterable[Global___CellNotice] | None = ...,
         failing_schedules: _abc.Iterable[_builtins.str] | None = ...,
+        hung_schedules: _abc.Iterable[_builtins.str] | None = ...,
         full_domains: _abc.Iterable[_builtins.str] | None = ...,
         standstills: _abc.Iterable[_event_pb2.Standstill] | None = ...,
         collisions: _abc.Iterable[Global___NameCollision] | None = ...,
@@ -922,7 +928,7 @@ class GetStatusReply(_message.Message):
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "failover", b"failover", "mass_loss", b"mass_loss", "oldest_ended_task", b"oldest_ended_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "brain_id", b"brain_id", "cells", b"cells", "collected_tasks", b"collected_tasks", "collisions", b"collisions", "failing_schedules", b"failing_schedules", "failover", b"failover", "full_domains", b"full_domains", "instances", b"instances", "loopback_lrps", b"loopback_lrps", "lrps", b"lrps", "maintenance", b"maintenance", "mass_loss", b"mass_loss", "notices", b"notices", "oldest_ended_task", b"oldest_ended_task", "open_lrps", b"open_lrps", "revision", b"revision", "rollouts", b"rollouts", "routed_lrps", b"routed_lrps", "short_lrps", b"short_lrps", "short_lrps_total", b"short_lrps_total", "ssh_destinations", b"ssh_destinations", "stale_domains", b"stale_domains", "standstills", b"standstills", "tasks", b"tasks"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "brain_id", b"brain_id", "cells", b"cells", "collected_tasks", b"collected_tasks", "collisions", b"collisions", "failing_schedules", b"failing_schedules", "failover", b"failover", "full_domains", b"full_domains", "hung_schedules", b"hung_schedules", "instances", b"instances", "loopback_lrps", b"loopback_lrps", "lrps", b"lrps", "maintenance", b"maintenance", "mass_loss", b"mass_loss", "notices", b"notices", "oldest_ended_task", b"oldest_ended_task", "open_lrps", b"open_lrps", "revision", b"revision", "rollouts", b"rollouts", "routed_lrps", b"routed_lrps", "short_lrps", b"short_lrps", "short_lrps_total", b"short_lrps_total", "ssh_destinations", b"ssh_destinations", "stale_domains", b"stale_domains", "standstills", b"standstills", "tasks", b"tasks"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -411,12 +411,15 @@ class GitResult(_message.Message):
     RELEASE_FIELD_NUMBER: _builtins.int
     URLS_FIELD_NUMBER: _builtins.int
     NEEDS_BUILDER_FIELD_NUMBER: _builtins.int
+    TREE_FIELD_NUMBER: _builtins.int
     state: Global___GitDeployment.State.ValueType
     """As the task has reported it"""
     failure_reason: _builtins.str
     release: _builtins.int
     needs_builder: _builtins.bool
     """It failed because no cell may build its Dockerfile"""
+    tree: _builtins.str
+    """The hash of all that the build depends on, which can be more than the app's directory"""
     @_builtins.property
     def urls(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     def __init__(
@@ -427,14 +430,98 @@ class GitResult(_message.Message):
         release: _builtins.int = ...,
         urls: _abc.Iterable[_builtins.str] | None = ...,
         needs_builder: _builtins.bool = ...,
+        tree: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["failure_reason", b"failure_reason", "needs_builder", b"needs_builder", "release", b"release", "state", b"state", "urls", b"urls"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["failure_reason", b"failure_reason", "needs_builder", b"needs_builder", "release", b"release", "state", b"state", "tree", b"tree", "urls", b"urls"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___GitResult: _TypeAlias = GitResult  # noqa: Y015
+
+@_typing.final
+class GitStatusSettings(_message.Message):
+    """How the cluster posts commit statuses. The token's format selects GitHub, GitLab or Gitea."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    TOKEN_FIELD_NUMBER: _builtins.int
+    SERVER_URL_FIELD_NUMBER: _builtins.int
+    token: _builtins.str
+    """Replies omit it, and no deployment's task receives it"""
+    server_url: _builtins.str
+    """The web address of the repository's host. Empty: derived from the repository's URL"""
+    def __init__(
+        self,
+        *,
+        token: _builtins.str = ...,
+        server_url: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["server_url", b"server_url", "token", b"token"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___GitStatusSettings: _TypeAlias = GitStatusSettings  # noqa: Y015
+
+@_typing.final
+class GitCommitStatus(_message.Message):
+    """A status that the cluster has yet to post."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    class _State:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _StateEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[GitCommitStatus._State.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        WAITING: GitCommitStatus._State.ValueType  # 0
+        RUNNING: GitCommitStatus._State.ValueType  # 1
+        DEPLOYED: GitCommitStatus._State.ValueType  # 2
+        UNCHANGED: GitCommitStatus._State.ValueType  # 3
+        FAILED: GitCommitStatus._State.ValueType  # 4
+        HELD: GitCommitStatus._State.ValueType  # 5
+        SKIPPED: GitCommitStatus._State.ValueType  # 6
+
+    class State(_State, metaclass=_StateEnumTypeWrapper): ...
+    WAITING: GitCommitStatus.State.ValueType  # 0
+    RUNNING: GitCommitStatus.State.ValueType  # 1
+    DEPLOYED: GitCommitStatus.State.ValueType  # 2
+    UNCHANGED: GitCommitStatus.State.ValueType  # 3
+    FAILED: GitCommitStatus.State.ValueType  # 4
+    HELD: GitCommitStatus.State.ValueType  # 5
+    SKIPPED: GitCommitStatus.State.ValueType  # 6
+
+    COMMIT_FIELD_NUMBER: _builtins.int
+    BRANCH_FIELD_NUMBER: _builtins.int
+    IS_PREVIEW_FIELD_NUMBER: _builtins.int
+    STATE_FIELD_NUMBER: _builtins.int
+    URL_FIELD_NUMBER: _builtins.int
+    commit: _builtins.str
+    branch: _builtins.str
+    is_preview: _builtins.bool
+    state: Global___GitCommitStatus.State.ValueType
+    url: _builtins.str
+    """Of the app. Empty: the status links to the dashboard"""
+    def __init__(
+        self,
+        *,
+        commit: _builtins.str = ...,
+        branch: _builtins.str = ...,
+        is_preview: _builtins.bool = ...,
+        state: Global___GitCommitStatus.State.ValueType = ...,
+        url: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["branch", b"branch", "commit", b"commit", "is_preview", b"is_preview", "state", b"state", "url", b"url"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___GitCommitStatus: _TypeAlias = GitCommitStatus  # noqa: Y015
 
 @_typing.final
 class GitBranch(_message.Message):
@@ -518,6 +605,8 @@ class GitConnection(_message.Message):
     LAST_DEPLOYMENT_FIELD_NUMBER: _builtins.int
     EPOCH_FIELD_NUMBER: _builtins.int
     REVISION_FIELD_NUMBER: _builtins.int
+    STATUSES_FIELD_NUMBER: _builtins.int
+    UNPOSTED_STATUSES_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
     app: _builtins.str
     public_key: _builtins.str
@@ -548,6 +637,14 @@ class GitConnection(_message.Message):
 
     @_builtins.property
     def preview_branches(self) -> _containers.RepeatedCompositeFieldContainer[Global___GitBranch]: ...
+    @_builtins.property
+    def statuses(self) -> Global___GitStatusSettings:
+        """Unset: commits get no status"""
+
+    @_builtins.property
+    def unposted_statuses(self) -> _containers.RepeatedCompositeFieldContainer[Global___GitCommitStatus]:
+        """Oldest first"""
+
     def __init__(
         self,
         *,
@@ -565,10 +662,12 @@ class GitConnection(_message.Message):
         last_deployment: _builtins.int = ...,
         epoch: _builtins.int = ...,
         revision: _builtins.int = ...,
+        statuses: Global___GitStatusSettings | None = ...,
+        unposted_statuses: _abc.Iterable[Global___GitCommitStatus] | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["branch", b"branch", "connected_by", b"connected_by", "flags", b"flags", "previews", b"previews", "remote", b"remote", "source", b"source"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["branch", b"branch", "connected_by", b"connected_by", "flags", b"flags", "previews", b"previews", "remote", b"remote", "source", b"source", "statuses", b"statuses"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "branch", b"branch", "connected_by", b"connected_by", "domain", b"domain", "epoch", b"epoch", "flags", b"flags", "last_deployment", b"last_deployment", "preview_branches", b"preview_branches", "previews", b"previews", "public_key", b"public_key", "remote", b"remote", "revision", b"revision", "source", b"source", "webhook_secret", b"webhook_secret"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "branch", b"branch", "connected_by", b"connected_by", "domain", b"domain", "epoch", b"epoch", "flags", b"flags", "last_deployment", b"last_deployment", "preview_branches", b"preview_branches", "previews", b"previews", "public_key", b"public_key", "remote", b"remote", "revision", b"revision", "source", b"source", "statuses", b"statuses", "unposted_statuses", b"unposted_statuses", "webhook_secret", b"webhook_secret"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -587,12 +686,16 @@ class ConnectGitRequest(_message.Message):
     REQUEST_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
     CHECK_ONLY_FIELD_NUMBER: _builtins.int
+    STATUSES_FIELD_NUMBER: _builtins.int
+    DISABLE_STATUSES_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     domain: _builtins.str
     name: _builtins.str
     cause: _builtins.str
     check_only: _builtins.bool
     """Only check that the caller could connect with these settings"""
+    disable_statuses: _builtins.bool
+    """Delete the token for statuses"""
     @_builtins.property
     def remote(self) -> Global___GitRemote:
         """While the URL is the same, an empty field is unchanged"""
@@ -607,6 +710,10 @@ class ConnectGitRequest(_message.Message):
     def request(self) -> Global___GitRequest:
         """Set: deploy even if nothing has changed"""
 
+    @_builtins.property
+    def statuses(self) -> Global___GitStatusSettings:
+        """While the URL is the same, an empty field is unchanged"""
+
     def __init__(
         self,
         *,
@@ -619,10 +726,12 @@ class ConnectGitRequest(_message.Message):
         request: Global___GitRequest | None = ...,
         cause: _builtins.str = ...,
         check_only: _builtins.bool = ...,
+        statuses: Global___GitStatusSettings | None = ...,
+        disable_statuses: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["flags", b"flags", "remote", b"remote", "request", b"request", "source", b"source"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["flags", b"flags", "remote", b"remote", "request", b"request", "source", b"source", "statuses", b"statuses"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "check_only", b"check_only", "domain", b"domain", "flags", b"flags", "name", b"name", "remote", b"remote", "request", b"request", "request_id", b"request_id", "source", b"source"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "check_only", b"check_only", "disable_statuses", b"disable_statuses", "domain", b"domain", "flags", b"flags", "name", b"name", "remote", b"remote", "request", b"request", "request_id", b"request_id", "source", b"source", "statuses", b"statuses"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -698,12 +807,15 @@ class DeployGitRequest(_message.Message):
     BRANCH_FIELD_NUMBER: _builtins.int
     REQUEST_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
+    CHECK_BRANCH_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     domain: _builtins.str
     name: _builtins.str
     branch: _builtins.str
     """Empty: the app's own branch"""
     cause: _builtins.str
+    check_branch: _builtins.str
+    """Only check this name: fail if the repository is readable, and has no such branch"""
     @_builtins.property
     def request(self) -> Global___GitRequest:
         """Unset: only poll, which deploys the new commits"""
@@ -717,10 +829,11 @@ class DeployGitRequest(_message.Message):
         branch: _builtins.str = ...,
         request: Global___GitRequest | None = ...,
         cause: _builtins.str = ...,
+        check_branch: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["request", b"request"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["branch", b"branch", "cause", b"cause", "domain", b"domain", "name", b"name", "request", b"request", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["branch", b"branch", "cause", b"cause", "check_branch", b"check_branch", "domain", b"domain", "name", b"name", "request", b"request", "request_id", b"request_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -760,6 +873,7 @@ class GitReply(_message.Message):
     WEBHOOK_URL_FIELD_NUMBER: _builtins.int
     IS_READABLE_FIELD_NUMBER: _builtins.int
     PREVIEW_ACCESS_FIELD_NUMBER: _builtins.int
+    STATUS_ERROR_FIELD_NUMBER: _builtins.int
     poll_error: _builtins.str
     obstacle: _builtins.str
     """Why no deployment can start"""
@@ -771,6 +885,8 @@ class GitReply(_message.Message):
     """The last poll has listed the repository, even if that lacks the branch"""
     preview_access: _builtins.str
     """Why the previews reject clients. Empty: the app is open to all"""
+    status_error: _builtins.str
+    """Why the last commit status was not posted"""
     @_builtins.property
     def connection(self) -> Global___GitConnection: ...
     @_builtins.property
@@ -788,10 +904,11 @@ class GitReply(_message.Message):
         webhook_url: _builtins.str = ...,
         is_readable: _builtins.bool = ...,
         preview_access: _builtins.str = ...,
+        status_error: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["connection", b"connection", "polled_at", b"polled_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["connection", b"connection", "is_readable", b"is_readable", "obstacle", b"obstacle", "poll_error", b"poll_error", "polled_at", b"polled_at", "preview_access", b"preview_access", "preview_obstacle", b"preview_obstacle", "webhook_url", b"webhook_url"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["connection", b"connection", "is_readable", b"is_readable", "obstacle", b"obstacle", "poll_error", b"poll_error", "polled_at", b"polled_at", "preview_access", b"preview_access", "preview_obstacle", b"preview_obstacle", "status_error", b"status_error", "webhook_url", b"webhook_url"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -922,7 +1039,7 @@ class GitJob(_message.Message):
     preview_of: _builtins.str
     """For a preview: the connected app"""
     unchanged_tree: _builtins.str
-    """Deploy nothing if the app's directory has this hash"""
+    """Deploy nothing if the result's `tree` would be this hash"""
     @_builtins.property
     def remote(self) -> Global___GitRemote: ...
     @_builtins.property
@@ -1047,20 +1164,81 @@ class GitPolls(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     POLLS_FIELD_NUMBER: _builtins.int
+    POSTS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def polls(self) -> _containers.RepeatedCompositeFieldContainer[Global___GitPoll]: ...
+    @_builtins.property
+    def posts(self) -> _containers.RepeatedCompositeFieldContainer[Global___GitPost]: ...
     def __init__(
         self,
         *,
         polls: _abc.Iterable[Global___GitPoll] | None = ...,
+        posts: _abc.Iterable[Global___GitPost] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["polls", b"polls"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["polls", b"polls", "posts", b"posts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___GitPolls: _TypeAlias = GitPolls  # noqa: Y015
+
+@_typing.final
+class GitPost(_message.Message):
+    """An HTTPS request with a JSON body. The output has only `status` or `error`, and ends after the first `error`."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class HeadersEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    URL_FIELD_NUMBER: _builtins.int
+    HEADERS_FIELD_NUMBER: _builtins.int
+    BODY_FIELD_NUMBER: _builtins.int
+    CA_PEM_FIELD_NUMBER: _builtins.int
+    STATUS_FIELD_NUMBER: _builtins.int
+    ERROR_FIELD_NUMBER: _builtins.int
+    url: _builtins.str
+    body: _builtins.str
+    ca_pem: _builtins.str
+    status: _builtins.int
+    error: _builtins.str
+    @_builtins.property
+    def headers(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]: ...
+    def __init__(
+        self,
+        *,
+        url: _builtins.str = ...,
+        headers: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        body: _builtins.str = ...,
+        ca_pem: _builtins.str = ...,
+        status: _builtins.int = ...,
+        error: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["body", b"body", "ca_pem", b"ca_pem", "error", b"error", "headers", b"headers", "status", b"status", "url", b"url"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___GitPost: _TypeAlias = GitPost  # noqa: Y015
 
 @_typing.final
 class GitPoll(_message.Message):

@@ -3788,6 +3788,7 @@ class AppSchedule(_message.Message):
     CRON_FIELD_NUMBER: _builtins.int
     TIME_ZONE_FIELD_NUMBER: _builtins.int
     COMMAND_FIELD_NUMBER: _builtins.int
+    TIMEOUT_MS_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     """Unique in the app, of the characters [A-Za-z0-9_-]"""
     cron: _builtins.str
@@ -3796,6 +3797,8 @@ class AppSchedule(_message.Message):
     """The IANA time zone of the cron expression. Empty: UTC"""
     command: _builtins.str
     """A shell command. It has the memory limit, volumes and networks of the first process type"""
+    timeout_ms: _builtins.int
+    """A run is stopped, and fails, after this time. 0: no limit"""
     def __init__(
         self,
         *,
@@ -3803,10 +3806,11 @@ class AppSchedule(_message.Message):
         cron: _builtins.str = ...,
         time_zone: _builtins.str = ...,
         command: _builtins.str = ...,
+        timeout_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["command", b"command", "cron", b"cron", "name", b"name", "time_zone", b"time_zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["command", b"command", "cron", b"cron", "name", b"name", "time_zone", b"time_zone", "timeout_ms", b"timeout_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

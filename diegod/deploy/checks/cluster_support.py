@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none
-from diegod.models.definitions.field_formats import newer_fields
+from diegod.models.definitions.field_formats import NewerFields, newer_fields
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.exposure import EXPOSURE_FORMAT
 from diegod.models.network.name_support import cell_obstacle, format_obstacle
@@ -28,7 +28,10 @@ async def names_obstacle(client: "Client") -> str:
 
 async def check_format(client: "Client", definitions: Collection[Definition]) -> None:
     """Raise DeployError if the BBS would ignore a field of these definitions."""
-    newer = max(filter(None, map(newer_fields, definitions)), default=None)
+    await require_format(client, max(filter(None, map(newer_fields, definitions)), default=None))
+
+
+async def require_format(client: "Client", newer: NewerFields | None) -> None:
     if newer and (await client.bbs_status()).cluster_format < newer.cluster_format:
         raise DeployError(Reason.RESOURCE_CONFLICT, str(newer))
 

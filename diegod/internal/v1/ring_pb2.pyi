@@ -1268,13 +1268,15 @@ Global___WatchServicesReply: _TypeAlias = WatchServicesReply  # noqa: Y015
 
 @_typing.final
 class DomainMaintenance(_message.Message):
-    """All of a domain's routes that are in maintenance mode. It replaces the earlier list."""
+    """All of a domain's routes that are in maintenance mode, and whether it is confined. It replaces the earlier message."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
     DOMAIN_FIELD_NUMBER: _builtins.int
     ROUTES_FIELD_NUMBER: _builtins.int
+    CONFINED_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
+    confined: _builtins.bool
     @_builtins.property
     def routes(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.RouteMaintenance]: ...
     def __init__(
@@ -1282,10 +1284,11 @@ class DomainMaintenance(_message.Message):
         *,
         domain: _builtins.str = ...,
         routes: _abc.Iterable[_record_pb2.RouteMaintenance] | None = ...,
+        confined: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "routes", b"routes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["confined", b"confined", "domain", b"domain", "routes", b"routes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -57,6 +57,8 @@ class NewerFields(NamedTuple):
 APP_SETTINGS = NewerFields(6, "an app's volumes, schedules, route options and update settings")
 CERTIFIED_REDIRECTS = NewerFields(7, "values for https_redirect_when_certified")
 BACKENDS = NewerFields(7, "values for backend")
+SCHEDULE_TIMEOUTS = NewerFields(7, "time limits of an app's schedules")
+COMMIT_STATUSES = NewerFields(7, "commit statuses")
 
 
 def _lrp_only(is_used: Callable[[LrpDefinition], object]) -> Callable[[Definition], object]:

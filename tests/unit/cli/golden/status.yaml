@@ -75,6 +75,7 @@ stale_domains:
 - shop
 notices: []
 failing_schedules: []
+hung_schedules: []
 full_domains: []
 standstills: []
 collisions: []
