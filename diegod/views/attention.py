@@ -59,6 +59,9 @@ def blocked_concerns(
     if reply.failing_schedules:
         text = f"schedules {listed(reply.failing_schedules)}  "
         yield Concern("failing", text, "diegod task schedule ls")
+    if reply.hung_schedules:
+        text = f"schedules {listed(reply.hung_schedules)} skip runs, because one does not finish  "
+        yield Concern("hung", text, "diegod task schedule ls")
     if reply.rollouts:
         yield Concern("rollouts", f"{listed(reply.rollouts)}  ", "diegod explain NAME")
     if reply.HasField("mass_loss"):

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from diegod.models.definitions.actions import text_of
+from diegod.models.network.route_option_text import duration_text
 from diegod.models.quantities import age
 from diegod.models.schedules.slots import next_slot
 from diegod.models.timestamps import seconds
@@ -93,6 +94,10 @@ def schedule_view(now: float) -> RecordView[TaskSchedule]:
     )
 
 
+def _timeout(schedule: TaskSchedule) -> str:
+    return duration_text(limit_ms) if (limit_ms := schedule.app_schedule.timeout_ms) else ""
+
+
 def app_schedule_view(now: float) -> RecordView[TaskSchedule]:
     return RecordView(
         columns=[
@@ -100,6 +105,7 @@ def app_schedule_view(now: float) -> RecordView[TaskSchedule]:
             Column("WHEN", when_text),
             Column("NEXT RUN", lambda s: "paused" if s.paused else _next(s, now)),
             Column("COMMAND", lambda s: s.app_schedule.command),
+            Column("TIMEOUT", _timeout, wide=True, needed_by=lambda s: bool(_timeout(s))),
             Column("LAST TASK", lambda s: s.last_task_guid),
             Column("OUTCOME", lambda s: outcome_now(s, now)),
             Column("NOTE", lambda s: s.last_failure or s.last_skip_reason, wide=True),

@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.apps.group import AppArgument, CommandAfterDashes, app
+from diegod.cli.terminal.durations import duration_ms
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
@@ -39,6 +40,12 @@ class ScheduleFlags:
             "--tz", metavar="ZONE", help="Time zone, such as Europe/Berlin (default: UTC)."
         ),
     ] = ""
+    timeout: Annotated[
+        str,
+        typer.Option(
+            "--timeout", metavar="DURATION", help="Stop a run after this time (default: no limit)."
+        ),
+    ] = ""
     remove: Annotated[bool, typer.Option("--rm", help="Remove the schedule.")] = False
 
 
@@ -58,7 +65,8 @@ async def schedule(
     """List, add or remove the cron jobs of an app.
 
     Each run is a task with the image, variables, secrets and volumes that the app has at that time.
-    A run is skipped while the previous one continues. The schedules pause while the app is stopped.
+    A run is skipped while the previous one continues, and `diegod status` reports a run that hangs.
+    The schedules pause while the app is stopped.
 
     Examples:
         # Run a command every night
@@ -70,7 +78,7 @@ async def schedule(
         # Remove one
         diegod app schedule shop cleanup --rm
     """
-    adds = bool(command or flags.cron or flags.zone)
+    adds = bool(command or flags.cron or flags.zone or flags.timeout)
     if (adds or flags.remove) and not job:
         name, job = "", name
     if flags.remove and (adds or not job):
@@ -82,6 +90,7 @@ async def schedule(
         if command:
             line = command[0] if len(command) == 1 else shlex.join(command)
             new = AppSchedule(name=job, cron=flags.cron, time_zone=flags.zone, command=line)
+            new.timeout_ms = duration_ms("--timeout", flags.timeout) if flags.timeout else 0
             row = await set_schedule(session, client, name, new)
             session.say(f"schedule {job} is stored. To run it now: diegod task dispatch {row.name}")
         elif flags.remove:

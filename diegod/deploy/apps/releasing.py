@@ -14,9 +14,11 @@ from diegod.deploy.apps.sizing import check_release_task, check_sizes, process_m
 from diegod.deploy.apps.tasks import new_task_guid, run_task
 from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.apps.volumes import check_volumes, create_volumes
+from diegod.deploy.checks.cluster_support import require_format
 from diegod.deploy.databases.lock_waits import lock_waits_reported
 from diegod.deploy.errors import DeployError, as_deploy_error
 from diegod.deploy.texts import failure_text
+from diegod.models.definitions.field_formats import SCHEDULE_TIMEOUTS
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.release_rules import config_problems
@@ -53,6 +55,8 @@ class Deployment:
             raise DeployError(Reason.INVALID_REQUEST, "nothing was deployed", problems)
         if has_app_settings(self.release.config):
             self.app.require_settings()
+        if any(each.timeout_ms for each in self.release.config.schedules):
+            await require_format(self.app.client, SCHEDULE_TIMEOUTS)
         async with self.app.client.cached_reads(self._reads) as cached:
             app = replace(self.app, client=cached)
             present = await app.lrps()

@@ -57,6 +57,7 @@ def schedule_problems(schedule: AppSchedule) -> Iterator[Problem]:
     yield from too_long or rules.guid("name", schedule.name)
     missing = [*rules.required("cron", schedule.cron)]
     yield from missing or cron.problems(schedule.cron, schedule.time_zone)
+    yield from rules.between("timeout", schedule.timeout_ms, 0, limits.EXECUTION_TIMEOUT_MS_MAX)
     command = schedule.command
     yield from rules.required("command", command.strip())
     too_long = [*rules.at_most_bytes("command", command, limits.APP_SCHEDULE_COMMAND_BYTES_MAX)]

@@ -12,6 +12,7 @@ from typing import TypeVar
 from diegod.node.metrics.volume_metrics import volume_metrics
 from diegod.scheduler.core.alerts.problems import (
     LastRunOutcome,
+    hung_run,
     is_looping,
     last_run_outcome,
     missing_instances,
@@ -90,6 +91,12 @@ class ClusterFigures:
                 "schedule_failed",
                 float(outcome is LastRunOutcome.FAILED),
                 "1 if a schedule's last run failed",
+                {"schedule": name},
+            )
+            yield Figure(
+                "schedule_hung",
+                float(hung_run(snapshot, schedule) is not None),
+                "1 if a schedule skips its runs, because an earlier one does not finish",
                 {"schedule": name},
             )
 

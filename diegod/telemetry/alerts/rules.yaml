@@ -268,6 +268,13 @@ groups:
           summary: "the last run of schedule {{ $labels.schedule }} failed"
           runbook: diegod alerts show DiegodScheduleFailed
 
+      - alert: DiegodScheduleHung
+        expr: max by (job, schedule) (diegod_schedule_hung) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "schedule {{ $labels.schedule }} skips its runs, because one does not finish"
+          runbook: diegod alerts show DiegodScheduleHung
+
       - alert: DiegodMemoryNearLimit
         expr: >-
           container_memory_working_set_bytes{lrp!=""}

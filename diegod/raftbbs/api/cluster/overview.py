@@ -11,6 +11,7 @@ from diegod.models.lifecycle.instance_health import state_name
 from diegod.models.network.collisions import Collisions
 from diegod.models.network.exposure import depends_on_publish_all, has_public_address
 from diegod.models.network.maintenance import target_of
+from diegod.models.schedules.hung_runs import hung_task, last_task_guids
 from diegod.models.timestamps import NS_PER_S, nanoseconds
 from diegod.raftbbs.api.instance_index import InstanceIndex, InstanceSummary
 from diegod.raftbbs.api.member_handle import unhurried
@@ -71,7 +72,9 @@ async def overview(state: StateView, index: InstanceIndex | None = None) -> GetS
         is_retried = schedule.HasField("next_retry_at")
         if schedule.last_outcome == TaskSchedule.FAILED and not is_retried:
             reply.failing_schedules.append(schedule.name)
-    del reply.failing_schedules[_FAILING_MAX:]
+        if hung_task(schedule, map(state.task, last_task_guids(schedule))):
+            reply.hung_schedules.append(schedule.name)
+    del reply.failing_schedules[_FAILING_MAX:], reply.hung_schedules[_FAILING_MAX:]
     closed = (each for domain in state.scan(Domain) for each in domain.maintenance)
     reply.maintenance.extend(islice(map(target_of, closed), _MAINTENANCE_MAX))
     lock = state.lock(BRAIN_LOCK)

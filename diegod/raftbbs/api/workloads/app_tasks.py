@@ -38,6 +38,8 @@ def fill_app_schedule(state: StateView, schedule: TaskSchedule) -> int:
     definition.name, definition.domain = schedule.name, schedule.domain
     definition.cron, definition.time_zone = schedule.cron, schedule.time_zone
     definition.task.CopyFrom(scheduled_task(release, schedule.app_schedule.command, like=like))
+    if schedule.app_schedule.timeout_ms:
+        definition.task.execution_timeout_ms = schedule.app_schedule.timeout_ms
     definition.task.ClearField("app")  # only its tasks have it
     admission.fill_defaults(definition)
     if admission.problems(definition):

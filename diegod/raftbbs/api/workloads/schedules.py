@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Iterator, Mapping
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.schedules.hung_runs import last_task_guids
 from diegod.models.schedules.retries import next_retry_at
 from diegod.models.schedules.steps import slot_dependencies, without_steps
 from diegod.models.timestamps import NS_PER_S
@@ -208,8 +209,7 @@ def fill_outcome(state: StateView, schedule: TaskSchedule) -> None:
             schedule.last_skip_reason,
         )
         return
-    guids = schedule.last_task_guids or [schedule.last_task_guid]
-    rows = [state.task(guid) for guid in guids if guid]
+    rows = [state.task(guid) for guid in last_task_guids(schedule)]
     if (retry_at := next_retry_at(schedule, rows)) is not None:
         schedule.next_retry_at.FromNanoseconds(round(retry_at * NS_PER_S))
     tasks = [task for task in rows if task is not None]

@@ -23,6 +23,7 @@ from diegod.models.network.certificate_states import ALARMING
 from diegod.models.timestamps import NS_PER_S, seconds, stamp
 from diegod.scheduler.core.alerts.problems import (
     LastRunOutcome,
+    hung_run,
     is_looping,
     last_run_outcome,
     why_failed,
@@ -83,6 +84,9 @@ def find_problems(
         if last_run_outcome(snapshot, schedule)[0] is LastRunOutcome.FAILED:
             why = why_failed(snapshot, schedule)
             found[AlertKey("DiegodScheduleFailed", name)] = f"schedule {name} has failed: {why}"
+        if task := hung_run(snapshot, schedule):
+            what = f"schedule {name} skips its runs, because task {task.task_guid} does not finish"
+            found[AlertKey("DiegodScheduleHung", name)] = what
     for name, alarm in volume_alerts(snapshot, now):
         found[AlertKey(name, alarm.about)] = _short_text(alarm)
     for member in members:

@@ -6,6 +6,7 @@ The repairs are in `lrps` and `convergence.schedules`, and the notifications are
 from collections.abc import Sequence
 from enum import Enum
 
+from diegod.models.schedules.hung_runs import hung_task, last_task_guids
 from diegod.models.timestamps import seconds
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -67,6 +68,9 @@ def why_failed(snapshot: ClusterSnapshot, schedule: TaskSchedule) -> str:
     return next(reasons, "")
 
 
+def hung_run(snapshot: ClusterSnapshot, schedule: TaskSchedule) -> Task | None:
+    return hung_task(schedule, _last_tasks(snapshot, schedule))
+
+
 def _last_tasks(snapshot: ClusterSnapshot, schedule: TaskSchedule) -> Sequence[Task]:
-    guids = schedule.last_task_guids or [schedule.last_task_guid]
-    return [snapshot.tasks[guid] for guid in guids if guid in snapshot.tasks]
+    return [snapshot.tasks[guid] for guid in last_task_guids(schedule) if guid in snapshot.tasks]

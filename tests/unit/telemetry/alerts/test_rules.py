@@ -176,6 +176,11 @@ CASES = {
         {'diegod_schedule_failed{schedule="s"}': "0x9"},
         1,
     ),
+    "DiegodScheduleHung": Case(
+        {'diegod_schedule_hung{schedule="s"}': "1x9"},
+        {'diegod_schedule_hung{schedule="s"}': "0x9"},
+        1,
+    ),
     "DiegodMemoryNearLimit": Case(
         {
             'container_memory_working_set_bytes{lrp="web"}': "99x20",

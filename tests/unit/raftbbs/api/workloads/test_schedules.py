@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from diegod.internal.v1.command_pb2 import FailTask, FireSchedule, RetrySlot
+from diegod.internal.v1.command_pb2 import FailTask, FireSchedule, RetrySlot, SkipSlots
 from diegod.models.errors import DomainError, Reason
 from diegod.models.timestamps import NS_PER_S
 from diegod.raftbbs.api.cluster.service import ClusterService
@@ -10,6 +10,7 @@ from diegod.v1 import task_pb2 as api
 from diegod.v1.cluster_pb2 import GetStatusRequest
 from diegod.v1.definition_pb2 import TaskParameter, TaskScheduleDefinition
 from diegod.v1.record_pb2 import Task, TaskSchedule
+from diegod.views.attention import blocked_concerns
 from tests.unit.raftbbs.bbs import ANN, BRAIN, Bbs, a_task, collected, refused, running
 
 PARAMETERS = [
@@ -221,6 +222,22 @@ async def test_the_outcome_of_the_last_slot_is_reported(tmp_path: Path) -> None:
         told = (await service.get(api.GetScheduleRequest(name="nightly"), ANN)).schedule
         assert told.last_outcome == TaskSchedule.FAILED
         assert told.last_failure.startswith(f"{guid}: ")
+
+
+async def test_the_status_reports_a_schedule_whose_run_hangs(tmp_path: Path) -> None:
+    async with running(tmp_path / "m1") as bbs:
+        await bbs.with_brain()
+        row = (await _desire(bbs, a_schedule())).schedule
+        slot_ns = (row.created_at.seconds + 60) * NS_PER_S
+        fire = FireSchedule(name="nightly", row_revision=row.provenance.revision, slot_ns=slot_ns)
+        revision = (await bbs.done(BRAIN, fire_schedule=fire)).task_schedule.provenance.revision
+        service = ClusterService(bbs.handle, lambda _: True)
+        assert not (await service.get_status(GetStatusRequest(), ANN)).hung_schedules
+        next_day_ns = slot_ns + 86_400 * NS_PER_S
+        skip = SkipSlots(name="nightly", row_revision=revision, slot_ns=next_day_ns, count=1)
+        await bbs.done(BRAIN, skip_slots=skip)
+        [concern] = blocked_concerns(await service.get_status(GetStatusRequest(), ANN), [], 0)
+        assert "nightly skip runs" in concern.text
 
 
 async def test_a_pending_retry_is_reported_without_an_alarm(tmp_path: Path) -> None:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from diegod.scheduler.core.alerts.alerting import find_problems
 from diegod.scheduler.core.alerts.problems import (
     RECOVERED_AFTER_S,
     LastRunOutcome,
@@ -69,6 +70,28 @@ def test_schedule_failure_reason_comes_from_the_first_failed_step() -> None:
     ended = {"state": Task.COMPLETED, "completed_at": at(NOW)}
     rows = a_task("a", **ended), a_task("b", failed=True, failure_reason="no disk", **ended)  # type: ignore[arg-type]
     assert why_failed(a_snapshot(schedule, *rows), schedule) == "no disk"
+
+
+@pytest.mark.parametrize(
+    ("cron", "skipped_after_s", "state", "is_hung"),
+    [
+        ("* * * * *", 120, Task.RUNNING, False),
+        ("* * * * *", 180, Task.RUNNING, True),
+        ("* * * * *", 180, Task.PENDING, True),
+        ("* * * * *", 180, Task.COMPLETED, False),
+        ("*/10 * * * *", 1200, Task.RUNNING, False),
+        ("@hourly", 3600, Task.RUNNING, True),
+        ("@hourly", -3600, Task.RUNNING, False),
+    ],
+)
+def test_a_run_that_blocks_its_schedule_causes_an_alert(cron, skipped_after_s, state, is_hung):
+    slot = NOW // 3600 * 3600
+    skipped = at(slot + skipped_after_s)
+    schedule = TaskSchedule(name="job", cron=cron, last_task_guid="n1", last_skipped_slot=skipped)
+    snapshot = a_snapshot(
+        schedule, a_task("n1", state=state, slot=at(slot), created_at=at(slot + 1))
+    )
+    assert (("DiegodScheduleHung", "job") in find_problems(snapshot, NOW, [])) == is_hung
 
 
 def test_lrp_with_only_standbys_counts_as_missing_one_instance() -> None:
