@@ -179,9 +179,11 @@ class Router:
     def _host_names(self) -> HostNames:
         directory = self._feed.directory
         naming = self._tables.naming(directory)
-        names = host_names(directory.services.values(), self._https.domain, naming)
+        names = host_names(
+            directory.services.values(), self._https.domain, naming, directory.confined
+        )
         own = {directory.dashboard_host} - {""}
-        return HostNames(names.routed | own, names.automatic - own)
+        return HostNames(names.routed | own, names.automatic - own, names.confined - own)
 
     async def run(self) -> None:
         """Run until cancelled. Emitters wait until services and certificates are known."""

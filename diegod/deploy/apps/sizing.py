@@ -28,7 +28,9 @@ async def process_memory(client: "Client", release: Release) -> AppMemory:
         return AppMemory()
     has_quota = bool((await client.domains.quota(release.domain)).memory_mb)
     largest_mb = max(each.cell.capacity.memory_mb for each in cells)
-    return default_memory(release.builder, largest_mb, has_quota=has_quota)
+    domains = await client.domains.list() if has_quota else ()
+    is_confined = any(x.domain.confined for x in domains if x.domain.domain == release.domain)
+    return default_memory(release.builder, largest_mb, has_quota=has_quota, is_confined=is_confined)
 
 
 def build_with_limit(build: BuildConfig, cells: Sequence[CellStatus]) -> BuildConfig:

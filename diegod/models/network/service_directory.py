@@ -66,6 +66,7 @@ class _Update:
     tasks: dict[str, TaskAddress | None] = field(default_factory=dict)
     peers: dict[str, NetworkPeer | None] = field(default_factory=dict)
     maintenance: dict[str, list[RouteMaintenance] | None] = field(default_factory=dict)
+    confined: dict[str, bool | None] = field(default_factory=dict)
     policy: NetworkPolicy | None = None
     served: frozenset[str] | None = None
     is_private_by_default: bool | None = None
@@ -97,6 +98,7 @@ class ServiceDirectory:
         self.peers_version = self.hosts_version = 0
         self.policy = NetworkPolicy()
         self.maintenance: dict[str, list[RouteMaintenance]] = {}  # by domain; only for routers
+        self.confined: dict[str, bool] = {}  # the keys are confined domains; only for routers
         self.is_private_by_default = False  # only for routers
         self.dashboard_host = ""  # only for routers
         self._served: frozenset[str] | None = None  # None: the BBS sends all services
@@ -125,6 +127,7 @@ class ServiceDirectory:
         _remove_absent(update.tasks, self.tasks)
         _remove_absent(update.peers, self.peers)
         _remove_absent(update.maintenance, self.maintenance)
+        _remove_absent(update.confined, self.confined)
         update.policy = update.policy or NetworkPolicy()
         self._served, self.has_snapshot = None, True
         self._apply(update)
@@ -168,6 +171,7 @@ class ServiceDirectory:
             update.peers[peer.cell_id] = peer if peer.HasField("node") else None
         for each in reply.maintenance:
             update.maintenance[each.domain] = list(each.routes) or None
+            update.confined[each.domain] = each.confined or None
         if reply.HasField("policy"):
             update.policy = reply.policy
         if reply.HasField("served"):
@@ -185,6 +189,7 @@ class ServiceDirectory:
             {guid for guid, _, _ in _store(self.tasks, update.tasks)},
             {domain for domain, _, _ in _store(self.maintenance, update.maintenance)},
         )
+        changes.maintenance.update(key for key, _, _ in _store(self.confined, update.confined))
         self._store_peers(update.peers)
         if update.policy is not None and update.policy != self.policy:
             self.policy = update.policy

@@ -19,10 +19,15 @@ _TAKEOVER_S_MAX = 86_400.0
 class HostNames:
     routed: frozenset[str] = frozenset()
     automatic: frozenset[str] = frozenset()  # below `[router] domain`
+    #: The names of both kinds that only confined domains have, such as those of previews.
+    confined: frozenset[str] = frozenset()
 
 
 def host_names(
-    services: Iterable[Service], domain: str, naming: "IngressRouter.Naming.ValueType"
+    services: Iterable[Service],
+    domain: str,
+    naming: "IngressRouter.Naming.ValueType",
+    confined_domains: Collection[str] = (),
 ) -> HostNames:
     """Collect the host names that need a certificate.
 
@@ -31,17 +36,27 @@ def host_names(
     routed: set[str] = set()
     automatic: set[str] = set()
     passthrough: set[str] = set()
+    confined: set[str] = set()
+    unconfined: set[str] = set()
     for service in services:
+        own = confined if service.domain in confined_domains else unconfined
         routes = service.routes.http
         routed.update(each.hostname for each in routes)
+        own.update(each.hostname for each in routes)
         passthrough.update(each.hostname for each in routes if each.protocol == HttpRoute.TLS)
         tls_ports = {each.port for each in routes if each.protocol == HttpRoute.TLS}
         is_named = domain and has_automatic_hostname(service, naming)
         if is_named and service.ports[0].container_port not in tls_ports:
             names = automatic_names(service.process_guid, service.name, service.domain)
             # A service with a name has a generated guid, which users do not visit.
-            automatic.update(f"{name}.{domain}" for name in (names[-1:] if service.name else names))
-    return HostNames(frozenset(routed - passthrough), frozenset(automatic - routed))
+            hostnames = [f"{name}.{domain}" for name in (names[-1:] if service.name else names)]
+            automatic.update(hostnames)
+            own.update(hostnames)
+    return HostNames(
+        frozenset(routed - passthrough),
+        frozenset(automatic - routed),
+        frozenset(confined - unconfined),
+    )
 
 
 def for_acme(names: HostNames, files: Iterable[CertificateFacts], now: float) -> HostNames:

@@ -6,7 +6,7 @@ get certificates in every zone that the DNS credentials control.
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from math import inf
+from math import ceil, inf
 
 from diegod.models.backoff import backoff_s
 from diegod.models.network.certificate_states import alarm_time, wildcard_for
@@ -41,7 +41,7 @@ class AcmePolicy:
 class PlannedOrder:
     stored: StoredOrder
     due_s: float  # 0: now; inf: never
-    is_automatic: bool = False
+    is_automatic: bool = False  # it counts against the weekly limit
     obstacle: str = ""  # why this router does not start it
 
 
@@ -63,7 +63,15 @@ def plan_orders(
         for each in stored.values()
         if each.server == policy.server and each.automatic_since_s > now - WEEK_S
     )
-    return [_limited(each, recent, policy.automatic_per_week) for each in planned.values()]
+    per_week = policy.automatic_per_week
+    # Without automatic certificates, the routes of previews still get theirs.
+    if_confined = ceil((per_week or AcmePolicy.automatic_per_week) / 2)
+    return [
+        _limited(replace(order, is_automatic=True), recent, if_confined, "previews")
+        if name in names.confined and not order.obstacle
+        else _limited(order, recent, per_week, "automatic host names")
+        for name, order in planned.items()
+    ]
 
 
 def due_time(order: StoredOrder, server: str) -> float:
@@ -120,15 +128,16 @@ def _has_failed(order: StoredOrder, now: float) -> bool:
     return bool(order.problem) and not is_usable
 
 
-def _limited(order: PlannedOrder, recent: list[float], per_week: int) -> PlannedOrder:
+def _limited(order: PlannedOrder, recent: list[float], per_week: int, kind: str) -> PlannedOrder:
     """Postpone an order for an automatic host name if the weekly limit is reached.
 
-    Automatic names must not use up the CA's weekly limit, which routes also need.
+    Automatic names must not use up the CA's weekly limit, which routes also need. Previews stop at
+    half of the limit, so that they leave the rest to production.
     """
     if not order.is_automatic or order.stored.version or len(recent) < per_week:
         return order
     why = (
-        f"the limit of {per_week} new certificates a week for automatic host names is reached: "
+        f"the limit of {per_week} new certificates a week for {kind} is reached: "
         "use DNS-01, or raise automatic_per_week under [router.acme]"
     )
     return replace(order, due_s=recent[-per_week] + WEEK_S, obstacle=why)

@@ -10,6 +10,8 @@ from diegod.models.definitions.resource_limits import Definition
 
 APP_MEMORY_MB = 512
 _STATIC_SITE_MB = 16
+#: In a confined domain, such as that of previews. Production needs more for many downloads.
+_STATIC_PREVIEW_MB = 32
 #: The reservation if no cell has this much memory: servers with 1 GB and with 2 GB.
 _RESERVED_MB_BELOW = {1024: 32, 3072: 128}
 #: The resulting score is 200. On a full cell, the kernel kills a build (1000) before an app, and
@@ -34,8 +36,12 @@ class AppMemory(NamedTuple):
             self.apply(definition)
 
 
-def default_memory(builder: str, largest_cell_mb: int, *, has_quota: bool) -> AppMemory:
+def default_memory(
+    builder: str, largest_cell_mb: int, *, has_quota: bool, is_confined: bool = False
+) -> AppMemory:
     """Return the default memory. A domain with a memory quota must reserve the full limit."""
+    if has_quota and is_confined and builder == "static":
+        return AppMemory(_STATIC_PREVIEW_MB, _STATIC_PREVIEW_MB, has_quota=True)
     if has_quota:
         size_mb = APP_MEMORY_MB if largest_cell_mb >= 2 * APP_MEMORY_MB else APP_MEMORY_MB // 2
         return AppMemory(size_mb, size_mb, has_quota=True)

@@ -5,15 +5,18 @@ from math import inf
 
 import pytest
 
-from diegod.internal.v1.ring_pb2 import Service, SharedCertificate
+from diegod.internal.v1.ring_pb2 import Service, SharedCertificate, WatchServicesReply
 from diegod.models.network.certificate_states import is_public
+from diegod.models.network.service_directory import ServiceDirectory
 from diegod.models.validation.secret_rules import secret_name
+from diegod.raftbbs.api.service_feed.rows import add_proxy_rows
 from diegod.router.https.needs import HostNames, for_acme, host_names
 from diegod.router.https.plan import WEEK_S, AcmePolicy, plan_orders, retry_delay_s
 from diegod.router.https.stored import order_for, stored_order
 from diegod.security.https_certificates import facts_of
 from diegod.v1.definition_pb2 import HttpRoute, PortMapping, Routes
 from diegod.v1.ingress_pb2 import IngressRouter
+from diegod.v1.record_pb2 import Change
 from tests.unit.router.self_signed import self_signed
 
 CA = "https://ca.example.com/dir"
@@ -127,6 +130,37 @@ def test_the_weekly_limit_delays_only_new_automatic_names():
     due = {name: each.due_s for name, each in planned.items()}
     assert due == {"a.test": 0, "old.apps.test": 0, "new.apps.test": since_s + WEEK_S}
     assert list(plan(AcmePolicy(CA, automatic_per_week=0), *names)) == ["a.test"]
+
+
+@pytest.mark.parametrize(
+    ("per_week", "issued", "is_due"), [(4, 1, True), (4, 2, False), (0, 2, True)]
+)
+def test_previews_count_and_leave_half_of_the_weekly_limit(per_week, issued, is_due):
+    directory, feed = ServiceDirectory(), WatchServicesReply(rows_end=True)
+    add_proxy_rows(
+        feed, Change(verb=Change.CREATED, domain={"domain": "previews", "confined": True})
+    )
+    for domain in ("shop", "previews"):
+        routes = {"http": [{"hostname": f"{domain}.test"}]}
+        ports = [{"container_port": 80}]
+        feed.services.add(
+            process_guid=domain,
+            domain=domain,
+            virtual_address="10.0.0.1",
+            ports=ports,
+            routes=routes,
+        )
+    directory.take(feed)
+    names = host_names(
+        directory.services.values(), "apps.test", IngressRouter.ALL, directory.confined
+    )
+    known, now = {}, time.time()
+    for number in range(issued):
+        known |= stored(f"{number}.test", server=CA, automatic_since=int(now))
+    planned = plan_orders(names, known, AcmePolicy(CA, automatic_per_week=per_week), now)
+    assert all(each.is_automatic for each in planned if "previews" in each.stored.hostname)
+    for each in planned:
+        assert (each.due_s == 0) == (is_due or "previews" not in each.stored.hostname)
 
 
 def test_every_host_name_has_its_own_valid_secret_name():

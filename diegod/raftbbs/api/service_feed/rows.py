@@ -45,8 +45,8 @@ def add_proxy_rows(reply: WatchServicesReply, change: Change) -> None:
             reply.instances.append(instance)
     elif change.HasField("domain"):
         row = change.domain
-        if row.maintenance or change.verb == Change.CHANGED:  # a change may have turned it off
-            reply.maintenance.add(domain=row.domain, routes=row.maintenance)
+        if row.maintenance or row.confined or change.verb == Change.CHANGED:  # it may be off now
+            reply.maintenance.add(domain=row.domain, routes=row.maintenance, confined=row.confined)
 
 
 def network_service(row: DesiredLrp) -> Service | None:

@@ -155,6 +155,11 @@ def test_only_a_new_process_is_fitted_to_the_cells(builder, cell_mb, has_quota, 
     assert sizes(updated(web_of(new), new, new, memory=memory)) == (512, 0)
 
 
+def test_the_preview_of_a_static_site_is_small():
+    web = web_of(release(), memory=default_memory("static", 8000, has_quota=True, is_confined=True))
+    assert (web.memory_mb, web.container.HasField("memory_limit_mb")) == (32, False)
+
+
 def test_a_later_quota_restores_the_complete_reservation():
     web = web_of(release(), memory=default_memory("static", 8000, has_quota=False))
     memory = default_memory("static", 8000, has_quota=True)
