@@ -7,7 +7,9 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
+from diegod.builders.workspace import Workspace
 from diegod.contracts.builder import APP_DIRECTORY, BuildError, Source
+from diegod.v1.app_pb2 import BuildSteps
 
 _PROCFILE = "Procfile"
 
@@ -23,6 +25,8 @@ class AppSource:
     name: str = "APP"
     directory: str = APP_DIRECTORY  # where the source is in the image
     volume_paths: Sequence[str] = ()  # where the app's volumes are mounted
+    steps: BuildSteps = field(default_factory=BuildSteps)  # from the manifest's `build`
+    workspace: Workspace | None = None
     #: The files and version manager tools that a builder has looked up.
     consulted: set[str] = field(default_factory=set, init=False)
 
@@ -42,9 +46,32 @@ class AppSource:
         return dict.fromkeys([*paths, _PROCFILE]).keys() if self.commands else paths
 
 
+@dataclass
+class DirectorySource:
+    """Implements `Source` for a directory of another source."""
+
+    files: Source
+    prefix: str  # empty, or ending in a slash
+
+    def paths(self) -> Collection[str]:
+        return self._paths
+
+    def read_text(self, path: str) -> str | None:
+        return self.files.read_text(self.prefix + path)
+
+    @cached_property
+    def _paths(self) -> Collection[str]:
+        inside = (path for path in self.files.paths() if path.startswith(self.prefix))
+        return dict.fromkeys(path.removeprefix(self.prefix) for path in inside).keys()
+
+
 def app_source(source: Source) -> AppSource:
     """Wrap a plain source, which has no manifest and no variables, in an `AppSource`."""
     return source if isinstance(source, AppSource) else AppSource(source)
+
+
+def build_command(source: Source) -> str:
+    return app_source(source).steps.command
 
 
 def procfile_commands(source: Source) -> dict[str, str]:

@@ -1,8 +1,10 @@
-"""Reads the Aptfile, which lists the Debian packages that an app needs. Pure."""
+"""Reads the Debian packages that an app needs, from its Aptfile and its manifest. Pure."""
 
 import re
+from itertools import filterfalse
 
-from diegod.contracts.builder import BuildError
+from diegod.builders.app_source import app_source
+from diegod.contracts.builder import BuildError, Source
 from diegod.models import limits
 from diegod.models.hints.invisible_characters import in_one_line
 
@@ -14,6 +16,20 @@ _PACKAGE = re.compile(
 
 def is_package(text: str) -> bool:
     return _PACKAGE.fullmatch(text) is not None
+
+
+def has_packages(source: Source) -> bool:
+    return "Aptfile" in source.paths() or bool(app_source(source).steps.packages)
+
+
+def listed_packages(source: Source) -> list[str]:
+    """Return the packages in Aptfile and in the manifest. Raises BuildError."""
+    declared = app_source(source).steps.packages
+    for word in filterfalse(is_package, declared):
+        raise BuildError(f"the manifest's build.packages: {_problem(word)}")
+    if len(declared) > limits.SYSTEM_PACKAGES_MAX:
+        raise BuildError(f"build.packages lists more than {limits.SYSTEM_PACKAGES_MAX} packages")
+    return [*parse_aptfile(source.read_text("Aptfile") or ""), *declared]
 
 
 def parse_aptfile(text: str) -> list[str]:

@@ -26,6 +26,9 @@ _BUILDERS = {
 }
 
 
+NAMES = tuple(_BUILDERS)
+
+
 def _make(name: str) -> Builder:
     """Import and create a builder. The import is lazy, because only a push needs it."""
     module = import_module(f"diegod.builders.{name}.builder")

@@ -5,7 +5,8 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from fnmatch import fnmatchcase
 
-from diegod.builders.app_source import has_processes, procfile_commands
+from diegod.builders.app_source import build_command, has_processes, procfile_commands
+from diegod.builders.aptfile import has_packages
 from diegod.builders.commands import program_name, simple_commands
 from diegod.builders.node.assets import with_assets
 from diegod.builders.shell_scripts import read_script, shell_assignments
@@ -26,8 +27,8 @@ def compiled_plan(source: Source, plan: BuildPlan, toolchain: Collection[str]) -
                 f"the process type {process} runs {program}, but the app's image has only the "
                 f"compiled app. Use a command such as: {plan.processes.get('web', './APP')}"
             )
-    if "Aptfile" in source.paths() and plan.run_image != plan.build_image:
-        note = "The app runs on the large build image, because that gets the packages in Aptfile."
+    if has_packages(source) and plan.run_image != plan.build_image:
+        note = "The app runs on the large build image, because that gets the system packages."
         plan = replace(plan, run_image=None, notes=[*plan.notes, note])
     return with_assets(source, plan)
 
@@ -36,8 +37,12 @@ def native_plan(
     source: Source, plan: BuildPlan, toolchain: str, directory: str, executables: Sequence[str]
 ) -> BuildPlan:
     """Complete the plan of a language whose script writes `executables` to `directory`."""
-    _check_web_command(source, directory, executables)
-    is_small = "Aptfile" not in source.paths()
+    program = ""
+    if build_command(source):
+        program = _web_program(source, plan, directory)
+    else:
+        _check_web_command(source, directory, executables)
+    is_small = not has_packages(source)
     libraries = shell_assignments({"executables": directory}) + read_script("scripts/libraries.sh")
     environment = {
         "PATH": f"{APP_DIRECTORY}/{directory}:${{PATH}}",
@@ -45,7 +50,9 @@ def native_plan(
     }
     plan = replace(
         plan,
-        script=plan.script + (libraries if is_small else ""),
+        script=shell_assignments({"program": program})
+        + plan.script
+        + (libraries if is_small else ""),
         run_image=SMALL_IMAGE,
         environment={**environment, **plan.environment},
     )
@@ -66,14 +73,23 @@ def web_executable(source: Source, commands: Mapping[str, str], *preferred: str)
     )
 
 
+def _web_program(source: Source, plan: BuildPlan, directory: str) -> str:
+    """Return the path of the web process's executable, or "" if it is unknown."""
+    for command in (procfile_commands(source).get("web", ""), plan.processes.get("web", "")):
+        for name, *_ in [*simple_commands(command)][-1:]:
+            path = name.removeprefix(f"{APP_DIRECTORY}/") if "/" in name else f"{directory}/{name}"
+            is_built = name not in _SYSTEM_PROGRAMS and not path.startswith("/")
+            if is_built and posixpath.normpath(path) not in source.paths():
+                return f"./{posixpath.normpath(path)}"
+    return ""
+
+
 def _check_web_command(source: Source, directory: str, executables: Sequence[str]) -> None:
     """Raise BuildError if the web command runs a file that the image will not have."""
     *earlier, last = [*simple_commands(procfile_commands(source).get("web", ""))] or [["sh"]]
     path = posixpath.normpath(last[0].removeprefix(f"{APP_DIRECTORY}/"))
     known = (*executables, *(f"{directory}/{name}" for name in executables), *_SYSTEM_PROGRAMS)
-    is_elsewhere = (
-        path[0] in "/$" or "Aptfile" in source.paths() or ["cd"] in (w[:1] for w in earlier)
-    )
+    is_elsewhere = path[0] in "/$" or has_packages(source) or ["cd"] in (w[:1] for w in earlier)
     is_toolchain = path in ("go", "cargo")  # `compiled_plan` has a better message
     is_known = path in source.paths() or any(fnmatchcase(name, path) for name in known)
     if not (is_elsewhere or is_toolchain or is_known) or (

@@ -1,13 +1,16 @@
 """Chooses the builder for a source, and returns its plan."""
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 from diegod.builders import builtin, priorities
 from diegod.builders.app_source import AppSource, app_source
-from diegod.builders.aptfile import parse_aptfile
+from diegod.builders.aptfile import listed_packages
+from diegod.builders.build_command import with_command
 from diegod.builders.detection import weigh_evidence
+from diegod.builders.omitted_steps import omitted_steps
 from diegod.builders.plan_rules import plan_problems
 from diegod.builders.platform_files import unapplied_settings
 from diegod.builders.server_signs import server_signs
@@ -15,6 +18,8 @@ from diegod.builders.unsupported import unsupported_project
 from diegod.contracts.builder import BuildError, BuildPlan, Detection, Source
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.plugins import Plugins, load_plugins
+
+_DOCKERFILE = re.compile(r"([\w-]+/){0,2}([\w-]+\.)?(Docker|Container)file(\.[\w-]+)?")
 
 
 @dataclass(frozen=True)
@@ -51,16 +56,17 @@ def choose_builder(
     if plan.output_directory == ".":  # the image has the scripts, so the commands read them
         app.consulted.update(path for path in source.paths() if path.startswith(".profile"))
     notes += _other_matches(source, name, plan, found)
-    packages = parse_aptfile(source.read_text("Aptfile") or "")
+    plan = with_command(app, plan, name)
+    packages = listed_packages(app)
     if packages and plan.run_image not in (None, plan.build_image):
         notes.append(
-            "The packages in Aptfile are installed only for the build, "
+            "The system packages are installed only for the build, "
             "because the app runs on another image."
         )
     plan = replace(
         plan,
         system_packages=sorted({*plan.system_packages, *packages}),
-        notes=(*notes, *plan.notes, *unapplied_settings(app)),
+        notes=(*notes, *plan.notes, *omitted_steps(app, name), *unapplied_settings(app)),
     )
     return BuilderChoice(name, reason, plan)
 
@@ -108,6 +114,8 @@ def _undetected(source: Source, plugins: Plugins) -> Iterator[str]:
             yield f"  {entry.name} cannot be used: {entry.reason}"
     if sign := next(server_signs(source), ""):
         yield f"{in_one_line(sign, 100)} belongs to a server."
+    if path := min(filter(_DOCKERFILE.fullmatch, source.paths()), key=len, default=""):
+        yield f"To build {in_one_line(path, 100)}, set `build.dockerfile` in manifest.yml."
     yield "Push the app's top directory, add a Dockerfile, or specify a builder with --builder NAME"
 
 

@@ -17,4 +17,5 @@ def shell_assignments(values: Mapping[str, str]) -> str:
 
 def plan_script(path: str, /, **parameters: str) -> str:
     """Return a builder's script, after its parameters and the functions of common.sh."""
-    return shell_assignments(parameters) + read_script("scripts/common.sh") + read_script(path)
+    scripts = ("scripts/command.sh", "scripts/common.sh", path)
+    return shell_assignments(parameters) + "".join(map(read_script, scripts))

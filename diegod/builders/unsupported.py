@@ -72,7 +72,8 @@ def _unbuilt_site(source: Source) -> UnsupportedProject | None:
             return UnsupportedProject(
                 found[name],
                 f"this is the source of a {name} site ({found[name]}), and no builder runs {name}. "
-                f"Run `{command}`, and then `diegod push {output} --name APP`. Or add a Dockerfile",
+                f"Run `{command}`, and then `diegod push {output} --name APP`. Or set "
+                "`build.builder: static` and `build.command` in manifest.yml, or add a Dockerfile",
                 priority,
             )
     return None

@@ -61,7 +61,9 @@ def version_pins(source: Source, tool: str, *own_files: str) -> list[VersionPin]
         versions = (x for x in lines if x and not (has_settings and "=" in x.lstrip("<>=")))
         if text := next(versions, ""):
             pins.append(VersionPin(text, path))
-    return pins + [pin for name, pin in managed_tools(source) if name == tool]
+    pins += (pin for name, pin in managed_tools(source) if name == tool)
+    workspace = app_source(source).workspace
+    return version_pins(workspace.files, tool, *own_files) if workspace and not pins else pins
 
 
 def first_pin(pins: Sequence[VersionPin], notes: list[str]) -> VersionPin | None:

@@ -8,7 +8,8 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
-#: Where the source is during the build, and where the app is in its image.
+#: Where the source is during the build, and where the app is in its image. For an app in a
+#: workspace, it is a symbolic link to the app's directory in that workspace.
 APP_DIRECTORY = "/app"
 
 

@@ -1,6 +1,7 @@
 """An operator of one domain pushes Dockerfiles, to a builder cell and with a local buildah."""
 
 import json
+import shutil
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -16,11 +17,12 @@ from tests.cluster.interactive import on_a_terminal
 from tests.cluster.terminal import PROGRAM, Done, Terminal, ended
 from tests.cluster.waiting import until
 from tests.images import buildah, registry
-from tests.images.packing import pack
+from tests.images.packing import pack, run
 from tests.push import base_images
 from tests.push.cluster import PushCluster, push_cluster
 from tests.push.forge import dev_forge
 from tests.push.git_app import GitApp
+from tests.push.workspaces import manifest
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
@@ -147,6 +149,34 @@ def test_a_dockerfile_is_built_changed_and_built_from_the_cache(shop):
     assert failed.status == 1
     assert "no step stores the secret" in failed.err
     assert shop.text("/page") == "two"
+
+
+def test_a_stage_is_built_in_a_wider_context_and_knows_its_commit(shop):
+    dockerfile = (
+        "FROM busybox:1 AS production\n"
+        "RUN mkdir /www; cat /proc/sys/kernel/random/uuid >/www/layer-id\n"
+        "COPY packages/page /www/\nARG SOURCE_VERSION\nRUN echo $SOURCE_VERSION >/www/built\n"
+        "CMD echo $SOURCE_VERSION >/www/running; exec httpd -f -p $PORT -h /www\n"
+        "FROM 127.0.0.1:1/unused AS development\n"
+    )
+    build = {"dockerfile": "docker/Dockerfile", "target": "production", "context": "../.."}
+    files = {"apps/web/docker/Dockerfile": dockerfile, "packages/page": "shared"}
+    top = shop.cluster.write(
+        "wide", files | {"apps/web/manifest.yml": manifest("web", build=build)}
+    )
+    git, layer_ids = (
+        ("git", "-C", str(top), "-c", "user.name=a", "-c", "user.email=a@a.test"),
+        set(),
+    )
+    run(*git, "init", "-q")
+    for subject in ("first", "second"):
+        run(*git, "commit", "-qm", subject, "--allow-empty")
+        arguments = ("push", str(top / "apps/web"), "-d", "shop", "--route", "web.localhost")
+        shop.operator.run(*arguments, timeout_s=600).succeeded()
+        assert shop.text("/built") == shop.text("/running") == run(*git, "rev-parse", "HEAD")
+        layer_ids.add(shop.text("/layer-id"))
+    assert (shop.text("/page"), len(layer_ids)) == ("shared", 1)
+    shutil.rmtree(top)
 
 
 @ON_A_CELL

@@ -87,6 +87,10 @@ _OPTIONS = {
 _VOLUME = _keys("text", "name", "path", "subpath") | _keys("switch", *MOUNT_SWITCHES)
 _VOLUME |= {"size": _ref("size"), "replicas": _ref("count"), "max-loss": _ref("duration")}
 _BUILD = {"base-image": _ref("text"), "memory": _ref("size"), "timeout": _ref("duration")}
+_STEPS = {
+    **{key: _ref("text") for key in ("command", "dockerfile", "target", "context")},
+    **{key: _list(_ref("text"), "string") for key in ("packages", "extras")},
+}
 _ROUTE = {
     "route": _ref("text"),
     "protocol": _choice("http1", "http2", "tcp"),
@@ -116,10 +120,12 @@ SCHEMA: Schema = {
         "autoscale": _mapping(
             _AUTOSCALE | {"target-rps": _scalar("[0-9.]+", "number")}, "max-instances"
         ),
-        "build": _mapping(_BUILD | _ENVIRONMENT | {"builder": _ref("text")}),
+        "build": _mapping(_BUILD | _STEPS | _ENVIRONMENT | {"builder": _ref("text")}),
         "options": _mapping(_OPTIONS),
         "route": _mapping(_ROUTE, "route", type=["object", "string"]),
-        "schedule": _mapping(_SCHEDULE | {"time-zone": _ref("text")}, *_SCHEDULE),
+        "schedule": _mapping(
+            _SCHEDULE | {"time-zone": _ref("text"), "timeout": _ref("duration")}, *_SCHEDULE
+        ),
         "service": _mapping(_SERVICE, "name", type=["object", "string"]),
         "sidecar": _mapping(_SIDECAR | {"memory": _ref("ignored")}, *_SIDECAR),
         "volumes": {"type": ["array", "string"], "items": _ref("volume")},

@@ -6,8 +6,9 @@ import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from diegod.builders.app_source import AppSource, readable_text
+from diegod.builders.app_source import AppSource
 from diegod.builders.dockerfile.instructions import Instruction, expand
+from diegod.builders.dockerfile.recipe import Recipe
 from diegod.builders.dockerfile.stages import Stage, image_stages, needed_stages, parse_stages
 from diegod.builders.node.sqlite import sqlite_advice
 from diegod.builders.php.laravel import laravel_advice
@@ -36,10 +37,10 @@ class _Image:
 
 
 def dockerfile_advice(
-    app: AppSource, arguments: Mapping[str, str], is_uploaded: Callable[[str], bool]
+    app: AppSource, recipe: Recipe, arguments: Mapping[str, str], is_uploaded: Callable[[str], bool]
 ) -> Iterator[str]:
     try:
-        stages = parse_stages("Dockerfile", readable_text(app, "Dockerfile"), arguments, "amd64")
+        stages = parse_stages(recipe.path, recipe.text, arguments, "amd64")
     except BuildError:  # the build reports it
         return
     image = _final_image(stages)
@@ -103,8 +104,9 @@ def _missing_sources(stages: Sequence[Stage], is_uploaded: Callable[[str], bool]
             if not is_uploaded(posixpath.normpath(f"/{path}").lstrip("/")):
                 yield (
                     f"Dockerfile:{each.line}: {each.keyword} will fail, because {path} is missing "
-                    "or not uploaded. Create it before the push, check the ignore files, or "
-                    "specify --builder NAME to build without the Dockerfile."
+                    "or not uploaded. Create it before the push, check the ignore files, set "
+                    "`build.context` in manifest.yml, or specify --builder NAME "
+                    "to build without the Dockerfile."
                 )
 
 

@@ -91,8 +91,10 @@ run_buildah() {
     for name in .containerignore .dockerignore "$dockerfile.dockerignore"; do
         if [[ -f /diegod/source/$name ]]; then ignore_file=/diegod/source/$name; fi
     done
+    # The build ends with the selected stage, and then sets the commit's variable.
+    { head -n "${last_line_number:--0}" "/diegod/source/$dockerfile" && printf '\n%s\n' "$suffix"; } >"$work/Dockerfile"
     buildah build --layers --force-rm --format=docker --pull-never --tag="$result" \
-        --ignorefile="$ignore_file" --file="/diegod/source/$dockerfile" \
+        --ignorefile="$ignore_file" --file="$work/Dockerfile" \
         "${contexts[@]}" "${options[@]}" "$context" 2>&1
 }
 
@@ -146,7 +148,7 @@ remove_unused_layers() {
     done
 }
 
-for command in buildah cut grep sha256sum sort tee tr; do
+for command in buildah cut grep head sha256sum sort tee tr; do
     command -v "$command" >/dev/null ||
         fail "the build image has no $command. Check the cluster setting base-image.buildah"
 done

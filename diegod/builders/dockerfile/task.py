@@ -3,6 +3,7 @@
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
 
+from diegod.builders.dockerfile.recipe import Recipe
 from diegod.builders.dockerfile.secret_ids import secrets_by_id
 from diegod.builders.dockerfile.stages import ImageUse
 from diegod.builders.shell_scripts import read_script
@@ -24,7 +25,7 @@ def buildah_rootfs(base_images: Mapping[str, str]) -> str:
 
 
 def buildah_task(
-    dockerfile: str,
+    recipe: Recipe,
     images: Mapping[ImageUse, str],
     *,
     rootfs: str,
@@ -34,6 +35,7 @@ def buildah_task(
     build: BuildConfig,
     preferred_cell_id: str = "",
     clear_cache: bool = False,
+    commit: str = "",
 ) -> d.TaskDefinition:
     """Return the definition, without a `task_guid`. Raises BuildError.
 
@@ -52,7 +54,9 @@ def buildah_task(
     # buildah mounts overlays here, which the container's own overlay file system cannot hold.
     task.volume_mounts.add(path="/var/tmp", ephemeral=True)  # noqa: S108
     parameters = {
-        "dockerfile": [dockerfile],
+        "dockerfile": [recipe.path],
+        "last_line_number": [str(recipe.text.count("\n") + 1) if recipe.is_cut else ""],
+        "suffix": [recipe.suffix(commit)],
         "clear_cache": ["yes" if clear_cache else ""],
         "images": _mount_images(task, images),
         "contexts": sorted(set(_contexts(images))),

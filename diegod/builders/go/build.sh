@@ -7,6 +7,7 @@ export GOTOOLCHAIN=auto
 [ "$DIEGOD_MEMORY_MB" = 0 ] || export GOMEMLIMIT="$((DIEGOD_MEMORY_MB * 6 / 10))MiB"
 app=$PWD
 build_assets
+if is_compiled; then packages=; fi
 run_hook bin/go-pre-compile
 if [ -n "$gopath_name" ]; then
     export GO111MODULE=off GOPATH="/tmp/gopath:$app/Godeps/_workspace"
@@ -17,7 +18,7 @@ fi
 # Debug information costs time, memory and space. Stack traces do not need it.
 set -- -gcflags=all=-dwarf=false -ldflags "-s -w${GO_LINKER_SYMBOL:+ -X $GO_LINKER_SYMBOL=${GO_LINKER_VALUE:-}}"
 case ${GOFLAGS:-} in *-ldflags* | *-gcflags*) set -- ;; esac
-while IFS=/ read -r name directory; do
+while IFS=/ read -r name directory && [ -n "$name" ]; do
     step "Compiling bin/$name with $(go version | cut -d' ' -f3)"
     go build -trimpath "$@" -o "$app/bin/$name" "./$directory" ||
         fail $? "go cannot build ./$directory"

@@ -40,7 +40,7 @@ class GoBuilder:
 
     def plan(self, source: Source) -> BuildPlan:
         notes: list[str] = []
-        version = _version(source, notes)
+        version = go_version(source, notes)
         directories = _selected_packages(source)
         names = {each: packages.executable_name(source, each) for each in directories}
         if names.get("") == "":
@@ -68,7 +68,7 @@ class GoBuilder:
         return native_plan(source, plan, "go", "bin", list(commands))
 
 
-def _version(source: Source, notes: list[str]) -> str:
+def go_version(source: Source, notes: list[str]) -> str:
     """Choose the Go version.
 
     The go.mod file has only a minimum, and newer versions compile such a module with its old rules.

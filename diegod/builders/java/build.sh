@@ -10,21 +10,17 @@ run_tool() {
 
 # shellcheck disable=SC2086  # the variables have several words
 build_with_maven() {
-    # The official image sets MAVEN_CONFIG to a directory, which older wrappers pass as a goal.
-    unset MAVEN_CONFIG
-    export MAVEN_USER_HOME="$cache/maven" MAVEN_OPTS="-XX:MaxRAMPercentage=60.0 ${MAVEN_OPTS:-}"
     find . -name pom.xml -execdir rm -rf target \; 2>/dev/null || true
     set --
     settings=${MAVEN_SETTINGS_PATH:-settings.xml}
     if [ -f "$settings" ]; then set -- --settings "$settings"; fi
-    run_tool --batch-mode "$@" "-Dmaven.repo.local=$cache/maven/repository" \
+    run_tool --batch-mode "$@" \
         -Dorg.slf4j.simpleLogger.log.org.apache.maven.cli.transfer.Slf4jMavenTransferListener=warn \
         ${MAVEN_CUSTOM_OPTS:--DskipTests} ${MAVEN_CUSTOM_GOALS:-package}
 }
 
 # shellcheck disable=SC2086
 build_with_gradle() {
-    export GRADLE_USER_HOME="$cache/gradle"
     find . -name 'build.gradle*' -execdir rm -rf build/libs build/install \; 2>/dev/null || true
     run_tool --no-daemon --console=plain --build-cache "--max-workers=$DIEGOD_JOBS" \
         -Pkotlin.compiler.execution.strategy=in-process ${GRADLE_TASK:-$tasks}
@@ -43,8 +39,14 @@ jars_with() {
 }
 
 app=$PWD
+# The official image sets MAVEN_CONFIG to a directory, which older wrappers pass as a goal.
+unset MAVEN_CONFIG
+export GRADLE_USER_HOME="$cache/gradle" MAVEN_USER_HOME="$cache/maven" \
+    MAVEN_OPTS="-XX:MaxRAMPercentage=60.0 ${MAVEN_OPTS:-} -Dmaven.repo.local=$cache/maven/repository"
+started=$(mktemp)
 build_assets
-"build_with_$tool"
+program=$(find . -type f -newer "$started" -regex '.*/\(target\|build/libs\)/[^/]*\.[jw]ar' -print -quit)
+if [ -z "${DIEGOD_BUILD_COMMAND:-}" ] || ! is_compiled; then "build_with_$tool"; fi
 find . -name '*.[jw]ar.original' -delete
 case $link in
 app.jar)

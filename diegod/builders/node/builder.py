@@ -8,7 +8,7 @@ from diegod.builders.app_source import app_source, has_processes
 from diegod.builders.commands import command_languages
 from diegod.builders.node.frameworks import needed_adapter
 from diegod.builders.node.package_json import Package, read_package
-from diegod.builders.node.project import TOOLS, read_project
+from diegod.builders.node.project import TOOLS, bin_directories, read_project
 from diegod.builders.node.sqlite import sqlite_advice
 from diegod.builders.node.start_command import (
     detect_start,
@@ -19,7 +19,7 @@ from diegod.builders.node.start_command import (
     start_problem,
     starts_development_server,
 )
-from diegod.contracts.builder import APP_DIRECTORY, BuildError, BuildPlan, Detection, Source
+from diegod.contracts.builder import BuildError, BuildPlan, Detection, Source
 
 
 class NodeBuilder:
@@ -65,7 +65,7 @@ class NodeBuilder:
             environment={
                 "NODE_ENV": "production",
                 "HOST": "0.0.0.0",  # noqa: S104 - Astro and others listen on localhost otherwise
-                "PATH": f"{TOOLS}/bin:{APP_DIRECTORY}/node_modules/.bin:${{PATH}}",
+                "PATH": f"{TOOLS}/bin:{bin_directories(source)}:${{PATH}}",
             },
             processes={"web": start} if start else {},
             notes=notes,

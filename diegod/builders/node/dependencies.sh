@@ -3,6 +3,9 @@
 cache=$DIEGOD_CACHE/node
 scratch=$(mktemp -d)
 mkdir -p "$cache"
+# The dependencies are installed in `project_root`, which is a workspace's root or the app's directory.
+app=$PWD
+member=${app#"$(cd "$project_root" && pwd)"}
 
 configure_registry() {
   registry=${NPM_CONFIG_REGISTRY:-${npm_config_registry:-}}
@@ -11,7 +14,7 @@ configure_registry() {
   fi
   # Recent versions of pnpm expand variables only in the user's .npmrc.
   user_npmrc=${NPM_CONFIG_USERCONFIG:-${HOME:-/root}/.npmrc}
-  for file in "$user_npmrc" .npmrc; do
+  for file in "$user_npmrc" .npmrc ${member:+"$app/.npmrc"}; do
     if [ -f "$file" ]; then cat "$file"; echo; fi
   done >"$scratch/npmrc"
   if [ -n "${NPM_TOKEN:-}" ] && ! grep -qs NPM_TOKEN .npmrc .yarnrc.yml; then
@@ -71,7 +74,7 @@ prepare_node() {
   # The script can change the settings and the dependencies, so it runs before they are read.
   run_heroku_script heroku-prebuild
   choose_manager
-  description=$(node -e "$inspect_js" -- "$spec" "$1" "$DIEGOD_BASE_ID")
+  description=$(node -e "$inspect_js" -- "$spec" "$1" "$DIEGOD_BASE_ID" "$members")
   eval "$description"
   configure_registry
   export npm_config_cache="$cache/npm" npm_config_logs_max=0 npm_config_update_notifier=false \
@@ -100,6 +103,19 @@ run_heroku_script() {
   npm run --force --loglevel error "$1"
 }
 
+# Runs a command of npm or pnpm for the app and the members that it needs, and not for other apps.
+for_members() {
+  if [ -n "$members" ]; then
+    if [ "$flavor" = npm ]; then set -- "$@" --include-workspace-root; else set -- "$@" --filter=.; fi
+    while IFS= read -r path; do
+      if [ "$flavor" = npm ]; then set -- "$@" "--workspace=./$path"; else set -- "$@" "--filter=./$path"; fi
+    done <<END
+$members
+END
+  fi
+  "$@"
+}
+
 # Installs all dependencies, or with the argument `production`, all except the dev dependencies.
 install_dependencies() {
   echo "-----> Installing dependencies with $manager"
@@ -107,11 +123,11 @@ install_dependencies() {
   case $flavor in
     npm)
       if [ -n "$lock_file" ]; then verb=ci; else verb=install; fi
-      npm "$verb" --prefer-offline "$npm_flag" ;;
+      for_members npm "$verb" --prefer-offline "$npm_flag" ;;
     pnpm)
       if [ -n "$lock_file" ]; then frozen=--frozen-lockfile; else frozen=--no-frozen-lockfile; fi
-      if $only; then CI=true pnpm install "$frozen" --prod
-      else CI=true NODE_ENV=development pnpm install "$frozen"; fi ;;
+      if $only; then for_members env CI=true pnpm install "$frozen" --prod
+      else for_members env CI=true NODE_ENV=development pnpm install "$frozen"; fi ;;
     yarn) yarn install --non-interactive --prefer-offline --production="$only" ${lock_file:+--frozen-lockfile} ;;
     berry) if [ -n "$lock_file" ]; then yarn install --immutable; else yarn install --no-immutable; fi ;;
     bun) if $only; then set -- --omit=dev; else set --; fi
@@ -134,8 +150,24 @@ run_install_hooks() {
   done
 }
 
-run_build_script() {
-  [ -n "$build_script" ] || return 0
-  echo "-----> Running $manager run $build_script"
-  "$manager" run "$build_script"
-}
+# Builds the members that the app needs, and the app. The working directory is the project's root.
+run_build_script() (
+  while IFS= read -r path && [ -n "$path" ]; do
+    echo "-----> Running $manager run build in $path"
+    (cd "./$path" && "$manager" run build </dev/null) || exit
+  done <<END
+$built_members
+END
+  modules=$PWD/node_modules
+  cd "$1" || exit
+  if [ -n "${DIEGOD_BUILD_COMMAND:-}" ]; then
+    # The command may install the dependencies again, and needs the dev dependencies.
+    export npm_config_include=dev PATH="$PWD/node_modules/.bin:$modules/.bin:$PATH"
+    [ "$flavor" != yarn ] || export YARN_PRODUCTION=false
+    [ "$flavor" != pnpm ] || export npm_config_production=false
+    run_build_command
+  elif [ -n "$build_script" ]; then
+    echo "-----> Running $manager run $build_script"
+    "$manager" run "$build_script"
+  fi
+)

@@ -58,7 +58,10 @@ def needed_adapter(source: Source, package: Package) -> str:
 
 def is_exported(source: Source, package: Package) -> bool:
     """Whether a framework that has a server is configured to write a static site."""
-    if re.search(r"\bnux[ti] generate\b", package.scripts.get(package.build_script, "")):
+    if re.search(
+        r"\bnux[ti] generate\b",
+        package.build_command or package.scripts.get(package.build_script, ""),
+    ):
         return True
     return (
         _has_setting(source, "next", r"""output: ?["']export["']""")

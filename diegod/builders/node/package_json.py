@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from diegod.builders.app_source import list_at, read_json, table_at, text_at
+from diegod.builders.app_source import build_command, list_at, read_json, table_at, text_at
 from diegod.builders.version_files import VersionPin
 from diegod.contracts.builder import BuildError, Source
 
@@ -19,6 +19,11 @@ class Package:
     dev_dependencies: Mapping[str, str]
     has_workspaces: bool
     pins: Mapping[str, list[VersionPin]]  # of Volta and devEngines, by tool
+    build_command: str = ""  # of the manifest
+
+    @property
+    def is_built(self) -> bool:
+        return bool(self.build_script or self.build_command)
 
     @property
     def build_script(self) -> str:
@@ -45,6 +50,7 @@ def read_package(source: Source) -> Package:
         dev_dependencies=_strings(fields, "devDependencies"),
         has_workspaces=bool(fields.get("workspaces")) or "pnpm-workspace.yaml" in source.paths(),
         pins=_tool_pins(fields),
+        build_command=build_command(source),
     )
 
 

@@ -30,8 +30,8 @@ remove_modules() {
 prune_dev_dependencies() {
   echo "-----> Removing dev dependencies"
   case $flavor in
-    npm) npm prune --omit=dev --ignore-scripts --prefer-offline ;;
-    pnpm) CI=true pnpm install --prod --frozen-lockfile --ignore-scripts --prefer-offline ;;
+    npm) for_members npm prune --omit=dev --ignore-scripts --prefer-offline ;;
+    pnpm) for_members env CI=true pnpm install --prod --config.modules-cache-max-age=0 --frozen-lockfile --ignore-scripts --prefer-offline ;;
     bun) retain_only bun install --omit=dev --ignore-scripts ;;
     yarn) retain_only yarn install --non-interactive --production=true --frozen-lockfile --ignore-scripts --prefer-offline ;;
     berry)
@@ -68,6 +68,9 @@ install_wrappers() {
   if [ "$use" = processes ]; then
     cp -a "$DIEGOD_TOOLS/node/usr/local/." "$directory/runtime"
     rm -rf "$directory/runtime/include" "$directory/runtime/share"
+    # The app's image can be smaller than that of the build, which has installed this library.
+    ldd "$directory/runtime/bin/node" | awk '$1 ~ /^libatomic/ && $3 ~ /^\/(usr\/)?lib/ { print $3 }' |
+      while IFS= read -r library; do install -D -m 644 "$library" "$DIEGOD_IMAGE_ROOT/usr/lib/${library##*/}"; done
   fi
   printf '%s' "$run_script_js" >"$directory/run_script.cjs"
   for name in npm npx "$manager" ${bun_spec:+bun}; do
@@ -87,38 +90,46 @@ case ${NODE_ENV:-production}:${NPM_CONFIG_PRODUCTION:-}:${YARN_PRODUCTION:-} in
   production:*) ;;
   *) retain_dev=1 ;;
 esac
+cd "$project_root" || exit
 if [ "$use" != server ]; then
   PATH=$DIEGOD_TOOLS/node/usr/local/bin:$PATH
   node -v >/dev/null || { echo "error: Node.js does not run on this image. Use Debian-based images"; exit 1; }
   [ -f package.json ] || echo '{}' >package.json
 fi
 remove_modules
+given_node_env=${NODE_ENV:-}
 prepare_node "$retain_dev"
 scope=all
-if [ -z "$build_script$hooks$retain_dev$heroku_scripts$*" ] && [ -n "$reusable" ] && [ "$flavor" != berry ]; then
+if [ -z "$installs" ]; then
+  scope=none
+  # With this variable, the command's own installation would omit the dev dependencies.
+  [ -n "$given_node_env" ] || unset NODE_ENV
+elif [ -z "$build_script$built_members${DIEGOD_BUILD_COMMAND:-}$hooks$retain_dev$heroku_scripts$*" ] &&
+  [ -n "$reusable" ] && [ "$flavor" != berry ]; then
   scope=production
 fi
-if [ -n "$reusable" ] && [ -f "$cache/modules-$key.tar" ]; then
+if [ -n "$installs" ] && [ -n "$reusable" ] && [ -f "$cache/modules-$key.tar" ]; then
   # If no script needs the dependencies, they go directly into the image.
   if [ "$scope" = production ]; then target=$DIEGOD_IMAGE_ROOT$PWD; else target=.; fi
   mkdir -p "$target"
   tar -C "$target" -xf "$cache/modules-$key.tar"
   run_install_hooks
-else
+elif [ -n "$installs" ]; then
   install_dependencies "$scope"
   [ -z "$reusable" ] || save_dependencies
 fi
-if [ -d "$cache/next" ]; then mkdir -p .next; rm -rf .next/cache; mv "$cache/next" .next/cache; fi
-run_build_script
-if [ -d .next/cache ]; then
+if [ -d "$cache/next" ]; then mkdir -p "$app/.next"; rm -rf "$app/.next/cache"; mv "$cache/next" "$app/.next/cache"; fi
+run_build_script "$app"
+if [ -d "$app/.next/cache" ]; then
   rm -rf "$cache/next-new"
-  mv .next/cache "$cache/next-new"
+  mv "$app/.next/cache" "$cache/next-new"
   mv "$cache/next-new" "$cache/next"
 fi
-"$@"
+(cd "$app" && "$@")
 if [ "$use" != assets ] && [ "$scope" = all ] && [ -z "$retain_dev" ]; then prune_dev_dependencies; fi
 run_heroku_script heroku-cleanup
-rm -rf node_modules/.cache
+rm -rf node_modules/.cache "$app/node_modules/.cache"
+case $project_root in ./*) cd "$app" || exit ;; esac
 # Registry credentials must not reach the image. A read-only file is a mounted secret, which is not copied.
 find . -name node_modules -prune -o -type f \( -name .npmrc -o -name .yarnrc -o -name .yarnrc.yml \) \
   -exec test -w {} \; -exec sed -i -E '/_auth|_password|npmAuth|[$][{]|:\/\/[^/]*@/d' {} +

@@ -4,7 +4,7 @@ import posixpath
 import re
 import shlex
 
-from diegod.builders.app_source import first_path, procfile_commands
+from diegod.builders.app_source import app_source, first_path, procfile_commands
 from diegod.builders.commands import expanded_commands
 from diegod.builders.node.frameworks import (
     SITE_GENERATORS,
@@ -12,7 +12,7 @@ from diegod.builders.node.frameworks import (
     is_exported,
     needed_adapter,
 )
-from diegod.builders.node.package_json import Package
+from diegod.builders.node.package_json import Package, read_package
 from diegod.builders.server_signs import is_server_code
 from diegod.contracts.builder import Source
 
@@ -46,7 +46,7 @@ def is_static_site(source: Source, package: Package) -> bool:
         return False
     if "start" not in package.scripts and any(name in paths for name in _SERVER_FILES):
         return False
-    if package.build_script and any(map(package.depends_on, SITE_GENERATORS)):
+    if package.is_built and any(map(package.depends_on, SITE_GENERATORS)):
         return True
     if has_server(source, package):
         return False
@@ -80,13 +80,15 @@ def start_problem(source: Source, package: Package) -> str:
         return ""
     if adapter := needed_adapter(source, package):
         return f'{adapter}, or add a "start" script that runs the server'
-    if (command := framework_server(source, package)) and not package.build_script:
-        return f'package.json has no "build" script, which `{command}` needs. Add one'
+    if (command := framework_server(source, package)) and not package.is_built:
+        fix = "Add one, or set `build.command` in manifest.yml"
+        return f'package.json has no "build" script, which `{command}` needs. {fix}'
     if detect_start(source, package, "npm"):
         return ""
     return (
-        'package.json has no "start" script, and there is no server.js. Add one of them or a '
-        "Procfile. For a static site, add an empty file named Staticfile"
+        'package.json has no "start" script, and there is no server.js. Add one of them, a '
+        "Procfile or `command` in manifest.yml. For a static site, add an empty file named "
+        "Staticfile"
     )
 
 
@@ -98,7 +100,7 @@ def starts_development_server(source: Source, package: Package) -> bool:
 
 def _entry_file(source: Source, package: Package) -> str:
     main = posixpath.normpath(package.main) if package.main.isprintable() else "."
-    is_built = bool(package.build_script) and main.startswith(("dist/", "build/", "lib/", "out/"))
+    is_built = package.is_built and main.startswith(("dist/", "build/", "lib/", "out/"))
     is_bun = bool(first_path(source, "bun.lock", "bun.lockb", "bunfig.toml"))
     names = (
         *_SERVER_FILES,
@@ -122,7 +124,9 @@ def dev_tool_at_run_time(source: Source, package: Package) -> str:
         words |= _words(" ".join(package.scripts.get(name, "") for name in names))
     if package.depends_on("next") and first_path(source, "next.config.ts", "next.config.mts"):
         words.add("typescript")  # otherwise, Next.js installs it at each start
-    needed = words & (package.dev_dependencies.keys() - package.dependencies.keys())
+    workspace = app_source(source).workspace
+    shared = read_package(workspace.files).dev_dependencies if workspace and workspace.node else {}
+    needed = words & ({*package.dev_dependencies, *shared} - package.dependencies.keys())
     return min((name for name in needed if name.isprintable()), default="")
 
 
@@ -137,5 +141,5 @@ def _start_script(package: Package) -> str:
     for name in package.scripts:  # Angular's server
         if name.startswith("serve:ssr") and name.isprintable() and "ng serve" in start:
             return name
-    is_replaced = package.build_script and _DEVELOPMENT_SERVER.search(start)
+    is_replaced = package.is_built and _DEVELOPMENT_SERVER.search(start)
     return "start" if start and not is_replaced else ""

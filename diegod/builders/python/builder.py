@@ -16,12 +16,15 @@ from diegod.builders.python.dependencies import (
     editable_layout,
     find_dependencies,
     uses_pipenv,
+    workspace_dependencies,
 )
+from diegod.builders.python.extras import apply_extras, omitted_extras
 from diegod.builders.python.pyproject import Pyproject
 from diegod.builders.python.start_command import manage_file, start_command
 from diegod.builders.python.versions import python_version
 from diegod.builders.shell_scripts import plan_script, read_script
 from diegod.builders.version_files import tool_version
+from diegod.builders.workspace import Workspace
 from diegod.contracts.builder import BaseImage, BuildPlan, Detection, Source
 
 _DEPENDENCY_FILES = ("uv.lock", "poetry.lock", "requirements.txt", "Pipfile", "setup.py")
@@ -59,8 +62,17 @@ class PythonBuilder:
     def plan(self, source: Source) -> BuildPlan:
         project = Pyproject(source)
         notes: list[str] = []
-        version = python_version(source, project, notes)
-        dependencies, manage = find_dependencies(source, project), manage_file(source)
+        workspace = app_source(source).workspace
+        workspace = workspace if workspace and workspace.python else None
+        version, manage = python_version(source, project, notes), manage_file(source)
+        dependencies = (
+            workspace_dependencies(workspace.files)
+            if workspace
+            else find_dependencies(source, project)
+        )
+        if not (extras := app_source(source).steps.extras):
+            notes += omitted_extras(project, dependencies)
+        options = apply_extras(project, dependencies, extras)
         procfile, start = readable_text(source, "Procfile"), start_command(source)
         server = _server(procfile, start.server if start else "")
         settings = django_settings.settings_text(source) if manage else ""
@@ -73,7 +85,8 @@ class PythonBuilder:
             source.read_text(hook)  # the script runs it
         script = read_script("python/install.sh")
         parameters = {
-            **_install_parameters(source, project, dependencies, script),
+            **_install_parameters(source, workspace, dependencies, [script, *options]),
+            "extras": " ".join(options),
             "version": version.number,
             "version_origin": version.origin,
             "server": server,
@@ -118,10 +131,15 @@ def _has_release_command(source: Source, procfile: str) -> bool:
 
 
 def _install_parameters(
-    source: Source, project: Pyproject, dependencies: Dependencies, script: str
+    source: Source, workspace: Workspace | None, dependencies: Dependencies, recipe: list[str]
 ) -> dict[str, str]:
-    layout = editable_layout(source, dependencies)
-    key = hashlib.sha256(repr((script, layout, dependencies.installs_project)).encode())
+    """`recipe`: the other texts that decide what is installed."""
+    way_up = ""
+    if workspace:
+        source, way_up, recipe = workspace.files, f"{workspace.way_up}/", [*recipe, workspace.app]
+    project, layout = Pyproject(source), editable_layout(source, dependencies)
+    installed = (dependencies.requirements, dependencies.installs_project)
+    key = hashlib.sha256(repr((recipe, layout, installed)).encode())
     tool_versions = {
         "pip": "",
         "uv": project.get("tool.uv.required-version", ">=0.6,<1"),
@@ -137,7 +155,7 @@ def _install_parameters(
         "origin": dependencies.origin,
         "requirements": "\n".join(dependencies.requirements),
         "installs_project": "yes" if dependencies.installs_project else "",
-        "inputs": "\n".join(sorted(dependencies.inputs)),
+        "inputs": "\n".join(way_up + each for each in sorted(dependencies.inputs)),
         "plan_key": "" if layout is None else key.hexdigest(),
     }
 

@@ -49,6 +49,8 @@ def find_dependencies(source: Source, project: Pyproject) -> Dependencies:
         return _requirements(source)
     if uses_pipenv(source):
         return _pipfile(source)
+    if project.has("tool.uv.workspace"):  # pip would request its members from a registry
+        return workspace_dependencies(source)
     if project.has("tool.poetry"):
         return _locked(source, project, "poetry", "pyproject.toml")
     if project.has("project") or "setup.py" in paths:
@@ -59,6 +61,16 @@ def find_dependencies(source: Source, project: Pyproject) -> Dependencies:
             "requirements.txt, or add a Dockerfile"
         )
     return Dependencies("pip")
+
+
+def workspace_dependencies(root: Source) -> Dependencies:
+    """The paths in the result are relative to the workspace's root."""
+    origin = first_path(root, "uv.lock", "pyproject.toml")
+    found = _locked(root, Pyproject(root), "uv", origin)
+    found.inputs.update(each for each in root.paths() if each.endswith("/pyproject.toml"))
+    if origin != "uv.lock":  # the members that it installs are unknown
+        found.inputs.add(".")
+    return found
 
 
 def uses_pipenv(source: Source) -> bool:

@@ -66,14 +66,17 @@ install_with_pip() {
 install_with_uv() {
     find_tool
     export UV_PROJECT_ENVIRONMENT="$venv" UV_PYTHON="$venv/bin/python"
-    "$tool_path" sync --locked --no-default-groups || installation_failed $?
+    case $origin:${UV_FROZEN:-0} in uv.lock:0 | uv.lock:false) set -- --locked ;; esac
+    # shellcheck disable=SC2086  # one argument for each option
+    "$tool_path" sync "$@" --no-default-groups $extras || installation_failed $?
 }
 
 install_with_poetry() {
     find_tool
     set -- --no-root
     if [ -n "$installs_project" ]; then set --; fi
-    VIRTUAL_ENV=$venv PATH=$venv/bin:$PATH "$tool_path" install --only main --no-interaction \
+    # shellcheck disable=SC2086  # one argument for each option
+    VIRTUAL_ENV=$venv PATH=$venv/bin:$PATH "$tool_path" install --only main $extras --no-interaction \
         --no-ansi "$@" || installation_failed $?
 }
 
@@ -89,8 +92,9 @@ installation_failed() {
     case $origin in
     *.lock) echo "If $origin does not match the declared dependencies or the package index, run: $tool lock" ;;
     esac
+    [ "$origin" != uv.lock ] || echo "To install uv.lock as it is, pass --build-env UV_FROZEN=1."
     command -v cc >/dev/null ||
-        echo "If a package needs a compiler, add build-essential to Aptfile: the base image has none."
+        echo "If a package needs a compiler, add build-essential to Aptfile or build.packages: the base image has none."
     fail "$1" "$tool cannot install the dependencies in $origin"
 }
 
@@ -169,12 +173,13 @@ for name in uv poetry pipenv pdm; do
     [ -e "$file" ] || { printf '%s' "$run_sh" >"$file" && chmod 755 "$file"; }
 done
 
-# What the hook installs must reach the image.
-if [ ! -L "$venv" ] && [ -f bin/post_compile ]; then
+# What the hook or the command installs must reach the image.
+if [ ! -L "$venv" ] && { [ -f bin/post_compile ] || [ -n "${DIEGOD_BUILD_COMMAND:-}" ]; }; then
     rm -rf "$venv"
     ln -s "$DIEGOD_IMAGE_ROOT$venv" "$venv"
 fi
-export VIRTUAL_ENV="$venv" PATH="$venv/bin:$PATH"
+# The environment has no pip, so the image's pip installs into it.
+export VIRTUAL_ENV="$venv" PATH="$venv/bin:$PATH" PIP_PYTHON="$venv/bin/python"
 if [ -n "$collects_static" ] && [ "${DISABLE_COLLECTSTATIC:-0}" = 0 ]; then
     # shellcheck disable=SC2016  # the inner shell expands it
     build_assets sh -c 'echo "-----> Running python $0 collectstatic"; python "$0" collectstatic --noinput' "$collects_static" ||
@@ -188,6 +193,4 @@ if [ -n "$collects_static" ] && [ "${DISABLE_COLLECTSTATIC:-0}" = 0 ]; then
 else
     build_assets
 fi
-# The environment has no pip, so the image's pip installs into it.
-export PIP_PYTHON="$venv/bin/python"
 run_hook bin/post_compile

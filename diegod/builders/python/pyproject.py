@@ -1,5 +1,6 @@
 """Reads pyproject.toml, and reports values of the wrong type as build errors."""
 
+import re
 from typing import TypeVar
 
 from diegod.builders.app_source import read_toml, value_at
@@ -7,6 +8,11 @@ from diegod.contracts.builder import BuildError, Source
 
 T = TypeVar("T")
 _TYPE_NAMES = {str: "a string", list: "an array", dict: "a table", bool: "true or false"}
+
+
+def package_name(requirement: str) -> str:
+    """Return the normalized name at the start of a requirement, or the name of an extra."""
+    return re.sub(r"[-_.]+", "-", re.split(r"[^\w.-]", requirement.strip())[0]).lower()
 
 
 class Pyproject:

@@ -17,24 +17,41 @@ fi
 CARGO_TARGET_DIR=$(keyed_directory rust-target "$(rustc -V)")
 export CARGO_TARGET_DIR CARGO_HOME="$DIEGOD_CACHE/cargo" CARGO_BUILD_JOBS="${CARGO_BUILD_JOBS:-$DIEGOD_JOBS}" \
     CARGO_PROFILE_RELEASE_STRIP="${CARGO_PROFILE_RELEASE_STRIP:-debuginfo}" SQLX_OFFLINE="${SQLX_OFFLINE:-true}"
+
+compile() {
+    # Cargo detects changes by modification times, which are the same in every upload.
+    find . -path ./vendor -prune -o -type f -writable -exec touch {} +
+    # Without Cargo.lock, the versions of the last build are retained.
+    lock=$CARGO_TARGET_DIR/Cargo.lock
+    if [ -z "$is_locked" ] && [ -f "$lock" ]; then cp "$lock" .; fi
+    step "Compiling with $(rustc -V | cut -d' ' -f1,2)"
+    messages=$(mktemp)
+    if grep -qs '^default-members' Cargo.toml; then set --; else set -- --workspace; fi
+    cargo build --release --bins "$@" ${is_locked:+--locked} --message-format=json-render-diagnostics >"$messages" ||
+        fail $? "cargo cannot build the app"
+    cp Cargo.lock "$lock"
+    mkdir -p target/release
+    sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' "$messages" | while IFS= read -r file; do
+        cp "$file" target/release/
+    done
+    for name in $names; do
+        [ -f "target/release/$name" ] || fail 1 "cargo did not build $name"
+    done
+}
+
+rm -rf target
+if [ -n "$program" ]; then
+    # If the command runs Cargo, it finds the output in the usual place, and no earlier executable.
+    find . -path ./vendor -prune -o -type f -writable -exec touch {} +
+    mkdir -p "$CARGO_TARGET_DIR/release"
+    find "$CARGO_TARGET_DIR/release" -maxdepth 1 -type f -delete
+    ln -s "$CARGO_TARGET_DIR" target
+fi
 build_assets
 rm -rf target
-# Cargo detects changes by modification times, which are the same in every upload.
-find . -path ./vendor -prune -o -type f -writable -exec touch {} +
-# Without Cargo.lock, the versions of the last build are retained.
-lock=$CARGO_TARGET_DIR/Cargo.lock
-if [ -z "$is_locked" ] && [ -f "$lock" ]; then cp "$lock" .; fi
-step "Compiling with $(rustc -V | cut -d' ' -f1,2)"
-messages=$(mktemp)
-if grep -qs '^default-members' Cargo.toml; then set --; else set -- --workspace; fi
-cargo build --release --bins "$@" ${is_locked:+--locked} --message-format=json-render-diagnostics >"$messages" ||
-    fail $? "cargo cannot build the app"
-cp Cargo.lock "$lock"
-mkdir -p target/release
-sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' "$messages" | while IFS= read -r file; do
-    cp "$file" target/release/
-done
-for name in $names; do
-    [ -f "target/release/$name" ] || fail 1 "cargo did not build $name"
-done
+if [ -n "$program" ]; then
+    mkdir -p target/release
+    find "$CARGO_TARGET_DIR/release" -maxdepth 1 -type f -perm -100 -exec cp {} target/release/ \;
+fi
+if ! is_compiled; then compile; fi
 if grep -qs vendor .cargo/config.toml; then rm -rf vendor; fi

@@ -16,6 +16,22 @@ apt_get() {
         -o APT::Cmd::Pattern-Only=true -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confold "$@"
 }
 
+# Debian stops renewing the index of a retired release, and later removes it from its mirrors.
+apt_failed() {
+    release=$(cut -d. -f1 /etc/debian_version 2>/dev/null || true)
+    case $release in
+    [0-9] | 1[01])
+        fail "apt cannot install the packages. $build_image is based on Debian $release, which is retired:" \
+            "its package index has expired or was removed. Select a newer version of the language, or a --base-image"
+        ;;
+    esac
+    if ! apt_get update >/dev/null 2>&1 && apt_get -o Acquire::Check-Valid-Until=false update >/dev/null 2>&1; then
+        fail "the package index of $build_image has expired: its release is retired, or the mirror is" \
+            "outdated. Select a newer version of the language, or a --base-image"
+    fi
+    fail "$1"
+}
+
 # The change time is omitted, because it also changes when the cell links to a file of the image.
 list_files() {
     set -- -path ./diegod
@@ -41,14 +57,14 @@ install() {
     list_files >/tmp/diegod-before-apt
     # By default, apt only warns about an unreachable source, such as that of the security updates.
     apt_get update ${upgrades_base:+--error-on=any} ||
-        fail "apt-get update failed. Check that the cell can reach the package mirror"
+        apt_failed "apt-get update failed. Check that the cell can reach the package mirror"
     if [ -n "${upgrades_base:-}" ]; then
         apt_get upgrade --with-new-pkgs --no-install-recommends ||
             fail "apt cannot upgrade the packages of $build_image. $apt_hint"
     fi
     # shellcheck disable=SC2086  # one argument for each package
     apt_get install --no-install-recommends $packages ||
-        fail "apt cannot install the packages. ${apt_hint:-Check that the names in Aptfile exist in $build_image}"
+        apt_failed "apt cannot install the packages. ${apt_hint:-Check that the names in Aptfile or build.packages exist in $build_image}"
     apt_get autoclean >/dev/null
     find "$cache" -maxdepth 1 -name '*.tar' -delete
     changed_paths /tmp/diegod-before-apt >/tmp/diegod-changed

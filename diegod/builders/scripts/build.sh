@@ -1,5 +1,6 @@
 # The steps that all builders share: copies the source to /app, installs the system packages, runs
-# the plan's script, and assembles the image's layer.
+# the plan's script, and assembles the image's layer. For an app in a workspace, the source is the
+# workspace `top`, and /app links to its directory `member`.
 # shellcheck disable=SC2154,SC1091  # parameters.sh is generated, and sets the variables
 set -eu
 scripts=/diegod/scripts
@@ -18,12 +19,12 @@ base_id() {
     } | sha256sum | sed 's/ .*//'
 }
 
-# copy_tree FROM TO: copies a directory's contents, without the secret files that are mounted in /app.
+# copy_tree FROM TO: copies a directory's contents, without the secret files that are mounted in it.
 copy_tree() {
     mkdir -p "$2"
     case $secret_paths in
-    */app/*)
-        printf '%s\n' "$secret_paths" | sed -n "s|^/app/|./|p" >/tmp/diegod-excluded
+    *"$top"/*)
+        printf '%s\n' "$secret_paths" | sed -n "s|^$top/|./|p" >/tmp/diegod-excluded
         tar -C "$1" -X /tmp/diegod-excluded -cf /tmp/diegod-copy.tar .
         tar -C "$2" -xpf /tmp/diegod-copy.tar
         rm /tmp/diegod-copy.tar
@@ -49,7 +50,7 @@ report_failure() {
         echo "A build process was killed, probably at the memory limit. Raise it with --build-memory."
     elif [ -n "$withheld" ]; then
         echo "note: the build does not receive the app's secrets ($withheld). If it needs one," \
-            "pass a placeholder with --build-env, or the secret with --build-secret."
+            "pass a placeholder with --build-env, the secret with --build-secret, or its databases with --build-db."
     fi
     exit "$1"
 }
@@ -61,16 +62,25 @@ if [ -n "$packages" ]; then
     DIEGOD_BASE_ID=$(base_id)
 fi
 [ -z "$tools" ] || sh "$scripts/tools.sh"
-copy_tree /diegod/source /app
-chown 0:0 /app
-cd /app
+copy_tree /diegod/source "$top"
+chown 0:0 "$top"
+if [ -n "$member" ]; then
+    rm -rf /app
+    ln -s "${top#/}/$member" /app
+fi
+cd -P /app
 sh -e "$scripts/plan.sh" || report_failure $?
 
 if [ ! -d "/app/$output_directory" ]; then
     echo "error: the build did not create the directory $output_directory"
     exit 1
 fi
-copy_tree "/app/$output_directory" "$DIEGOD_IMAGE_ROOT/app"
-chown -hR "$app_user" "$DIEGOD_IMAGE_ROOT/app"
-chmod 755 "$DIEGOD_IMAGE_ROOT/app"
+output=/app/$output_directory target=$DIEGOD_IMAGE_ROOT/app
+if [ -n "$member" ] && [ "$output_directory" = . ]; then
+    output=$top target=$DIEGOD_IMAGE_ROOT$top
+    cp -P /app "$DIEGOD_IMAGE_ROOT/app"
+fi
+copy_tree "$output" "$target"
+chown -hR "$app_user" "$target"
+chmod 755 "$target"
 if [ -n "$runs_on_build_image" ]; then add_app_user; fi

@@ -46,7 +46,13 @@ run_hook() {
     run_file "$1" || fail $? "$1 failed"
 }
 
-# Runs the Node.js step, if the app has one, and then the arguments while node_modules exists.
+# Runs the Node.js step and build.command, if the app has them, and then the arguments while
+# node_modules exists.
 build_assets() {
-    if [ -n "${assets_script:-}" ]; then sh -ec "$assets_script" sh "$@"; else "$@"; fi
+    if [ -n "${assets_script:-}" ]; then sh -ec "$assets_script" sh "$@"; else run_build_command && "$@"; fi
+}
+
+# Whether build.command has created the web process's program, so that no compiler has to run.
+is_compiled() {
+    [ -f "${program:-}" ] && step "The command has built $program"
 }

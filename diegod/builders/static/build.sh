@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2154,SC2034
-# Builds a site with Node.js, and sets `root` to the build's output. It follows dependencies.sh.
+# Builds a site with Node.js, and enters the app's directory in the build. It follows dependencies.sh.
 # The build runs in the cache, so that node_modules never has to be copied.
+cd "$project_root" || exit
 find . -name node_modules -prune -exec rm -rf {} +
 prepare_node site
 work=$cache/site
@@ -21,29 +22,13 @@ tar -X "$scratch/secrets" -cf "$scratch/source.tar" .
 tar -C "$work" -xmof "$scratch/source.tar"
 rm "$scratch/source.tar"
 while IFS= read -r path; do ln -s "$PWD/$path" "$work/$path"; done <"$scratch/secrets"
-source_directory=$PWD
+source_directory=$app
 cd "$work" || exit
 if [ -n "$installed" ]; then run_install_hooks; else install_dependencies all; fi
-touch "$scratch/started"
+started=$(mktemp)
 status=0
-run_build_script || status=$?
+run_build_script ".$member" || status=$?
 [ "$status" -ge 128 ] || echo "$key" >"$cache/site-key"
 [ "$status" = 0 ] || exit "$status"
 run_heroku_script heroku-cleanup
-
-if [ -z "$root" ]; then
-  # The output is the highest directory in which the build wrote an index.html.
-  root=$(find . \( -name node_modules -o -name '.?*' ! -name .output ! -name .vitepress ! -name .vuepress \) -prune \
-    -o -name index.html -newer "$scratch/started" -print |
-    awk -F/ '{ sub(/\/index.html$/, ""); print NF, $0 }' | sort -n |
-    awk 'NR == 1 { depth = $1 } $1 == depth { sub(/^[0-9]+ /, ""); print }')
-  for name in dist build out _site; do
-    if [ -z "$root" ] && [ -f "$name/index.html" ]; then root=$name; fi
-  done
-  if [ -z "$root" ] && [ -f "$source_directory/$source_root/index.html" ]; then root=$source_root; fi
-  if [ -z "$root" ] || [ "$(echo "$root" | wc -l)" -gt 1 ]; then
-    echo "The build wrote index.html to no directory, or to several. Add a file named Staticfile with the line 'root: DIRECTORY'." >&2
-    exit 1
-  fi
-fi
-if [ -z "$pushstate" ] && [ ! -f "$root/404.html" ]; then pushstate=on; fi
+cd ".$member" || exit

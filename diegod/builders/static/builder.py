@@ -6,14 +6,15 @@ from contextlib import suppress
 from typing import ClassVar
 
 from diegod.builders import priorities
-from diegod.builders.app_source import first_path, procfile_commands
+from diegod.builders.app_source import app_source, first_path, procfile_commands
+from diegod.builders.node.assets import with_assets
 from diegod.builders.node.frameworks import MULTI_PAGE_GENERATORS, SITE_GENERATORS, needed_adapter
 from diegod.builders.node.package_json import read_package
 from diegod.builders.node.project import read_project
 from diegod.builders.node.start_command import INDEX_FILES, is_static_site
 from diegod.builders.server_configs import HTACCESS, OTHER_SERVERS, foreign_config_notes
 from diegod.builders.server_signs import server_signs
-from diegod.builders.shell_scripts import read_script, shell_assignments
+from diegod.builders.shell_scripts import plan_script, read_script, shell_assignments
 from diegod.builders.static.staticfile import read_staticfile
 from diegod.contracts.builder import (
     APP_DIRECTORY,
@@ -48,7 +49,7 @@ class StaticBuilder:
             package = read_package(source)
         except BuildError:
             return None  # The Node.js builder reports the error.
-        priority = priorities.BUILT_SITE if package.build_script else priorities.PAGE
+        priority = priorities.BUILT_SITE if package.is_built else priorities.PAGE
         if is_static_site(source, package):
             return Detection("package.json without a server", priority)
         # Such a framework can be configured to write only pages, as an earlier push may have shown.
@@ -63,35 +64,43 @@ class StaticBuilder:
                 "the app has a web command, but the image of a static site has only nginx and the "
                 "site's files. Remove the command, or use another builder or a Dockerfile"
             )
-        project = read_project(source) if read_package(source).build_script else None
+        package, workspace = read_package(source), app_source(source).workspace
+        has_project = package.is_built and "package.json" in source.paths()
+        project = read_project(source) if has_project else None
         has_pages = project and any(map(project.package.depends_on, MULTI_PAGE_GENERATORS))
         advice = "Use route options for access rules, redirects and headers"
         configs = foreign_config_notes(source, f"{OTHER_SERVERS}|{HTACCESS}", advice)
-        if not project and settings.root not in ("", "."):
+        if not package.is_built and settings.root not in ("", "."):
             _require_directory(source, settings.root)
         variables = {
             "root": settings.root,
             "source_root": _source_root(source),
             "pushstate": settings.pushstate or ("off" if has_pages else ""),
             "output": _OUTPUT,
+            "app_member": workspace.app if workspace else "",
             "nginx_conf": read_script("static/nginx.conf"),
             "start_sh": read_script("static/start.sh"),
             "graceful_server_sh": read_script("scripts/graceful_server.sh"),
         }
-        build = project.install_functions() + read_script("static/build.sh") if project else ""
-        return BuildPlan(
+        build = ""
+        if project:
+            build = project.install_functions() + read_script("static/build.sh")
+        elif package.build_command:
+            build = plan_script("static/command.sh")
+        plan = BuildPlan(
             summary="Static site" + (f", built by {project.summary}" if project else ""),
             build_image=project.image if project else _NGINX,
             run_image=_NGINX,
             script=shell_assignments(variables)
             + "site=$PWD/$output\n"
-            + build
+            + (build and build + read_script("static/output.sh"))
             + read_script("static/publish.sh"),
             output_directory=_OUTPUT,
             environment={"PATH": f"{APP_DIRECTORY}/bin:${{PATH}}"},
             processes={"web": f"{APP_DIRECTORY}/start"},
             notes=[*settings.notes, *configs, *(project.notes if project else ())],
         )
+        return with_assets(source, plan) if build and not project else plan
 
 
 def published_server_files(source: Source) -> list[str]:

@@ -1,6 +1,11 @@
 # shellcheck shell=sh disable=SC2154
 # Copies the directory `root` and the configuration of nginx to `site`, which becomes the image's /app.
 root=${root:-$source_root}
+# The other files of a workspace are not part of the site.
+[ -z "$app_member" ] || find . -name node_modules -prune -o -type l -exec sh -c '
+  for link; do
+    case $(realpath -m "$link")/ in "$0"/*) ;; *) echo "Not published, because it leaves the app: ${link#./}"; rm "$link" ;; esac
+  done' "$(pwd -P)" {} +
 if [ ! -d "$root" ]; then
   echo "Staticfile: the root directory '$root' does not exist after the build. Correct its name." >&2
   exit 1

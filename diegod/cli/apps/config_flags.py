@@ -183,6 +183,14 @@ class BuildFlags:
             "the log.",
         ),
     ] = None
+    build_db: Annotated[
+        bool | None,
+        typer.Option(
+            "--build-db/--no-build-db",
+            help="Give builds the variables of the app's databases. A preview gets its own "
+            "(default: unchanged, or no).",
+        ),
+    ] = None
     build_memory: Annotated[
         str,
         typer.Option(
@@ -207,6 +215,8 @@ class BuildFlags:
             environment(self.build_env or (), (), session.environ, session.say, "--build-env")
         )
         build.secrets.extend(secret_reference(x, "--build-secret") for x in self.build_secret or ())
+        if self.build_db is not None:
+            build.uses_databases = self.build_db
         if self.build_memory:
             build.memory_mb = memory_of(self.build_memory, "--build-memory")
         if self.build_timeout:

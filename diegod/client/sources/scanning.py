@@ -36,11 +36,13 @@ def scan_source(
     for_dockerfile: bool = False,
     dockerfile: str = DOCKERFILE,
     private: Collection[Path] = (),
+    skipped: Collection[Path] = (),
 ) -> SourceTree:
     """List the files to upload. Raises SourceError.
 
     With `for_dockerfile`, they are the build context of `dockerfile`, which is a relative path.
-    The files in `private` are never uploaded.
+    The files in `private` are never uploaded. Neither are the real paths in `skipped`, for which
+    there is no note.
     """
     top = Path(os.path.realpath(directory))
     if is_java_archive(top):
@@ -51,12 +53,14 @@ def scan_source(
     if not os.path.isdir(top):
         hint = ". Build it first" if top.suffix in (".jar", ".war") else ""
         raise SourceError(f"{directory} {'does not exist' if hint else 'is not a directory'}{hint}")
-    return _Scan(top, dockerfile if for_dockerfile else "", private).run()
+    return _Scan(top, dockerfile if for_dockerfile else "", private, skipped).run()
 
 
 class _Scan:
-    def __init__(self, top: Path, dockerfile: str, private: Collection[Path]) -> None:
-        self._top = top
+    def __init__(
+        self, top: Path, dockerfile: str, private: Collection[Path], skipped: Collection[Path]
+    ) -> None:
+        self._top, self._skipped = top, {*map(str, skipped)}
         self._private = {os.path.realpath(each) for each in private}
         self._notes = Notes()
         self._checkout_problems = Notes()
@@ -101,6 +105,8 @@ class _Scan:
         self, path: str, local_path: str, outer: IgnoreScope
     ) -> list[tuple[str, str, IgnoreScope]]:
         """Add the entry if it is selected, and return its children."""
+        if local_path in self._skipped:
+            return []
         found = os.lstat(local_path)
         is_link = (
             stat.S_ISLNK(found.st_mode) or getattr(found, "st_reparse_tag", 0) == _JUNCTION_TAG

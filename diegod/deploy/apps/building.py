@@ -7,10 +7,10 @@ from diegod.builders.base_images import configured_images, tool_images
 from diegod.builders.staging import staging_task
 from diegod.client.file_layers import PackingError
 from diegod.client.sources import SourceTree, pack_source
-from diegod.client.sources.scanning import DOCKERFILE
-from diegod.contracts.builder import BuildError, BuildPlan
+from diegod.contracts.builder import BuildError
 from diegod.deploy.apps import dockerfile
 from diegod.deploy.apps.locked_app import LockedApp
+from diegod.deploy.apps.preparation import PreparedPush
 from diegod.deploy.apps.sizing import build_with_limit
 from diegod.deploy.apps.tasks import new_task_guid, run_task
 from diegod.deploy.checks.capacity import fit_task, image_cells
@@ -18,6 +18,7 @@ from diegod.deploy.errors import DeployError
 from diegod.deploy.texts import failure_text
 from diegod.models.errors import DomainError, Reason
 from diegod.models.quantities import amount
+from diegod.specs.apps.bindings import with_databases
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
@@ -32,15 +33,15 @@ _HINTS = {
 }
 
 
-async def build_app(
-    app: LockedApp, source: SourceTree, plan: BuildPlan | None, config: AppConfig, *, no_cache: bool
-) -> str:
+async def build_app(app: LockedApp, prepared: PreparedPush, commit: str, *, no_cache: bool) -> str:
     """Return the image's rootfs. Without a plan, build the Dockerfile. Raises DeployError."""
+    source, plan, config = prepared.source, prepared.plan, prepared.config
+    assert source is not None
     try:
         if plan is None:
-            return await _build_dockerfile(app, source, config, no_cache=no_cache)
+            return await _build_dockerfile(app, prepared, commit, no_cache=no_cache)
         cells = image_cells(await app.client.cells.list())
-        build = build_with_limit(config.build, cells)
+        build = build_with_limit(with_databases(config, app.name), cells)
         configured = configured_images(await app.client.settings.list())
         tools = {
             name: await app.client.images.resolve(rootfs, domain=app.domain)
@@ -57,6 +58,8 @@ async def build_app(
             config=config,
             preferred_cell_id=app.lock.app.staging_cell_id,
             clear_cache=no_cache,
+            member=prepared.member,
+            commit=commit,
         )
         await fit_task(app.client, cells, "the build", definition)
         app.step(f"Building on {definition.rootfs.removeprefix('docker://')}")
@@ -84,27 +87,33 @@ async def wait_for_second_copy(app: LockedApp, image: str) -> None:
 
 
 async def _build_dockerfile(
-    app: LockedApp, source: SourceTree, config: AppConfig, *, no_cache: bool
+    app: LockedApp, prepared: PreparedPush, commit: str, *, no_cache: bool
 ) -> str:
+    source, recipe, config = prepared.source, prepared.recipe, prepared.config
+    assert source is not None
+    assert recipe is not None
+    build = with_databases(config, app.name)
+    build.environment_variables.update({**recipe.arguments(commit), **build.environment_variables})
     if not await dockerfile.has_builder_cell(app.caller, app.domain):
         app.step("Building the Dockerfile on this machine, because no builder cell is available")
         return await dockerfile.build_on_client(
             app.caller,
             source,
-            dockerfile=DOCKERFILE,
+            recipe=recipe,
+            commit=commit,
             app=app.name,
             domain=app.domain,
-            build=config.build,
+            build=build,
             clear_cache=no_cache,
         )
     definition = await dockerfile.dockerfile_task(
         app.caller,
-        source,
-        dockerfile=DOCKERFILE,
+        recipe=recipe,
+        commit=commit,
         app=app.name,
         domain=app.domain,
         source_layer=await _upload(app, source),
-        build=config.build,
+        build=build,
         preferred_cell_id=app.lock.app.staging_cell_id,
         clear_cache=no_cache,
     )

@@ -3,10 +3,12 @@
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from diegod.builders.base_images import configured_images
+from diegod.builders.dockerfile.recipe import Recipe
 from diegod.builders.dockerfile.stages import ImageUse
 from diegod.builders.dockerfile.task import buildah_rootfs, buildah_task
 from diegod.builders.dockerfile.used_images import used_images
@@ -47,15 +49,15 @@ async def has_builder_cell(caller: Caller, domain: str) -> bool:
 
 async def dockerfile_task(
     caller: Caller,
-    source: SourceTree,
     *,
-    dockerfile: str,
+    recipe: Recipe,
     app: str,
     domain: str,
     source_layer: str,
     build: BuildConfig,
     preferred_cell_id: str,
     clear_cache: bool,
+    commit: str,
 ) -> TaskDefinition:
     """Return the task that builds the image on a builder cell, without a `task_guid`."""
     async with caller.client() as client:
@@ -69,11 +71,10 @@ async def dockerfile_task(
         alike = [cell.cell_id for cell in cells if (cell.arch, cell.placement_tags) == kind]
         statuses = [each for each in await client.cells.list() if each.cell.cell_id in alike]
         with _source_errors():
-            text = _read(source, dockerfile)
-            uses = used_images(dockerfile, text, build.environment_variables, first.arch)
+            uses = used_images(recipe.path, recipe.text, build.environment_variables, first.arch)
             task = buildah_task(
-                dockerfile,
-                await _resolve(client, dockerfile, uses, domain),
+                recipe,
+                await _resolve(client, recipe.path, uses, domain),
                 rootfs=buildah_rootfs(configured_images(await client.settings.list())),
                 app=app,
                 domain=domain,
@@ -81,6 +82,7 @@ async def dockerfile_task(
                 build=build_with_limit(build, statuses),
                 preferred_cell_id=preferred_cell_id,
                 clear_cache=clear_cache,
+                commit=commit,
             )
         await fit_task(client, statuses, "the build", task)
     # A wider grant, such as `privileged`, would also admit the task to cells that are not marked.
@@ -93,11 +95,12 @@ async def build_on_client(
     caller: Caller,
     source: SourceTree,
     *,
-    dockerfile: str,
+    recipe: Recipe,
     app: str,
     domain: str,
     build: BuildConfig,
     clear_cache: bool,
+    commit: str,
 ) -> str:
     """Build the image here, import it into the domain, and return its rootfs with the digest."""
     async with caller.client() as client:
@@ -106,11 +109,11 @@ async def build_on_client(
     command = set_command(GRANTS, domain, [suggested], [BUILDER])
     mark = f"have an admin push with --grant, or run: {command}"
     with _source_errors():
-        builder = await find_builder(_read(source, dockerfile), caller.warn)
+        builder = await find_builder(recipe.text, caller.warn)
     if builder is None:
         raise DeployError(
             Reason.FAILED,
-            f"cannot build {dockerfile}: domain {domain} has no available builder cell, and "
+            f"cannot build {recipe.path}: domain {domain} has no available builder cell, and "
             f"neither buildah nor docker is in PATH. Install one of them, or {mark}",
         )
     with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch, _source_errors():
@@ -119,7 +122,7 @@ async def build_on_client(
             builder,
             source,
             Path(scratch),
-            dockerfile=dockerfile,
+            recipe=replace(recipe, text=f"{recipe.text}\n{recipe.suffix(commit)}\n"),
             arguments=build.environment_variables,
             secrets=local_secrets(build, mark),
             cells=cells,
@@ -147,13 +150,6 @@ def builder_obstacle(cell: Cell) -> str:
     if "docker" not in cell.rootfs_providers or not has_namespaces:
         return "cannot run images in a user namespace: list the runc backend first"
     return features.missing_features_reason(features.cell_features(cell), [features.IMAGE_MOUNTS])
-
-
-def _read(source: SourceTree, dockerfile: str) -> str:
-    text = source.read_text(dockerfile)
-    if text is None:
-        raise BuildError(f"{dockerfile} is not a file in {source.directory}")
-    return text
 
 
 async def _resolve(

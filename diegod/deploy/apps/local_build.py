@@ -3,6 +3,7 @@
 import asyncio
 import mmap
 import os
+import shutil
 import stat
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
@@ -10,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
+from diegod.builders.dockerfile.recipe import Recipe
 from diegod.builders.dockerfile.secret_ids import secrets_by_id
 from diegod.client import image_archives
 from diegod.client.file_layers import LayerEntry, entry_content
@@ -46,7 +48,7 @@ async def build_archive(
     source: SourceTree,
     scratch: Path,
     *,
-    dockerfile: str,
+    recipe: Recipe,
     arguments: Mapping[str, str],
     secrets: Mapping[str, bytes],
     cells: Iterable[Cell],
@@ -55,11 +57,15 @@ async def build_archive(
     """Build from a copy of the selected files, and return the image's archive in `scratch`."""
     context, archive, id_file = scratch / "context", scratch / "image.tar", scratch / "id"
     await _in_thread(partial(_copy_entries, source.entries, context))
+    file, ignored = scratch / "Dockerfile", context / f"{recipe.path}.dockerignore"
+    file.write_bytes(recipe.text.encode())
+    if ignored.is_file():
+        shutil.copyfile(ignored, f"{file}.dockerignore")
     flags = [("force-rm", "true"), *([("no-cache", "true")] if clear_cache else [])]
     flags += platform_flags(cells)
     pairs = [f"{name}={value}" for name, value in sorted(arguments.items())]
     extras = BuildExtras(flags=flags, secrets=list(secrets.items()))
-    command = build_command(builder, id_file, context, context / dockerfile, pairs, extras=extras)
+    command = build_command(builder, id_file, context, file, pairs, extras=extras)
     await run_builder(caller, command, secrets.values())
     await run_builder(
         caller, BuiltImage(builder, id_file.read_text().strip()).save_command(archive)

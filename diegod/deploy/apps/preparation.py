@@ -1,20 +1,33 @@
 """Reads a source directory, and decides how it is built and run. It does not use the cluster."""
 
+import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from diegod.builders.app_source import AppSource
 from diegod.builders.database_variables import JAVA_VARIABLES, database_variables
 from diegod.builders.detection import FIRST_BUILDERS
 from diegod.builders.dockerfile.advice import dockerfile_advice
+from diegod.builders.dockerfile.recipe import Recipe, read_recipe
 from diegod.builders.selection import choose_builder
 from diegod.client.sources import SourceError, SourceTree, scan_source
 from diegod.client.sources.scanning import DOCKERFILE
 from diegod.contracts.builder import BuildError, BuildPlan
 from diegod.deploy.apps.manifest_file import read_app_file
 from diegod.deploy.apps.source_identity import git_output
-from diegod.deploy.apps.source_notes import app_json_notes, checkout_notes, omitted_access_rules
+from diegod.deploy.apps.source_notes import (
+    app_json_notes,
+    checkout_notes,
+    omitted_access_rules,
+    omitted_hooks,
+)
+from diegod.deploy.apps.source_root import (
+    docker_context,
+    find_workspace,
+    scan_workspace,
+    unused_workspace_notes,
+)
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.errors import DeployError
 from diegod.models.errors import Reason
@@ -32,7 +45,7 @@ from diegod.specs.apps.copy_values import retain_own_values
 from diegod.specs.apps.definitions import DOCKERFILE_BUILDER
 from diegod.specs.apps.procfile import PROCFILE, Procfile, ProcfileError, parse_procfile
 from diegod.specs.apps.profile_scripts import add_profile_scripts
-from diegod.v1.app_pb2 import AppConfig, AppProcess, Release
+from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildSteps, Release
 from diegod.v1.record_pb2 import DesiredLrp
 
 _NOTE_CHARACTERS_MAX = 1000
@@ -47,6 +60,10 @@ class PreparedPush:
     source: SourceTree | None = None
     plan: BuildPlan | None = None  # None for a Dockerfile
     reason: str = ""  # why the builder was chosen
+    recipe: Recipe | None = None  # only for a Dockerfile
+    directory: Path | None = None  # of the app. The source can be a directory above it
+    member: str = ""  # the app's directory in the source, if that is a workspace
+    commit: str = ""  # of the checkout
 
 
 def prepare_push(
@@ -102,36 +119,33 @@ def _from_source(
     procfile = _procfile(directory)
     specified = merge(IMAGE_COMMAND, procfile).config
     is_new_app = current is None or current.state != Release.CURRENT
-    has_dockerfile = (directory / DOCKERFILE).is_file()
-    builder, reason, plan = specified.build.builder, "--builder", None
-    if builder == specified.manifest.build.builder:
-        reason = "the manifest"
-    if not builder and has_dockerfile and "".join(target.buildpacks[-1:]) not in FIRST_BUILDERS:
-        builder, reason = DOCKERFILE_BUILDER, DOCKERFILE
-    if builder == DOCKERFILE_BUILDER and not has_dockerfile:
-        raise BuildError(f"{directory / DOCKERFILE} does not exist. Add it, or use --builder auto")
-    source = scan_source(
-        directory, for_dockerfile=builder == DOCKERFILE_BUILDER, private=target.private_files
-    )
+    steps, recipe, plan = specified.build.steps, None, None
+    builder, reason = _selected_builder(target, specified)
+    if builder == DOCKERFILE_BUILDER:
+        source, recipe = _scan_context(target, steps)
+    else:
+        source = scan_source(directory, private=target.private_files)
     notes = checkout_notes(source, is_new_app=is_new_app)
     notes += (*source.notes, *omitted_access_rules(source), *_misnamed_procfiles(directory))
+    uploaded, workspace = source, None
+    if recipe is None and (found := find_workspace(directory, steps.context)):
+        uploaded = scan_workspace(*found, source, target.private_files)
+        workspace = replace(found[1], files=uploaded)
+        notes += (f"The app is built in its workspace, as {workspace.app}.", *uploaded.notes)
+    elif recipe is None and not steps.context:
+        notes += unused_workspace_notes(directory)
     specified.MergeFrom(present)
     specified.database_variables.extend(database_variables(_app_source(source, specified, target)))
     apply_requests(specified, target.name, bindings)
-    app = _app_source(source, specified, target)
-    if builder == DOCKERFILE_BUILDER:
-        advice = dockerfile_advice(app, specified.build.environment_variables, source.may_contain)
-        notes += (in_one_line(note, _NOTE_CHARACTERS_MAX) for note in advice)
-        if target.buildpacks and reason == DOCKERFILE:
-            notes.append(
-                "The Dockerfile replaces the manifest's buildpack, unless you set `build.builder`."
-            )
+    app = replace(_app_source(source, specified, target), workspace=workspace)
+    if recipe is not None:
+        notes += _dockerfile_notes(app, recipe, source, specified, reason)
     else:
         kept = current.builder if current and not is_new_app and flags.build.builder != AUTO else ""
         choice = choose_builder(app, builder, previous=kept)
         builder, reason, plan = choice.name, choice.reason, choice.plan
-        notes += plan.notes
-        if has_dockerfile:
+        notes += (*plan.notes, *omitted_hooks(source))
+        if (directory / (steps.dockerfile or DOCKERFILE)).is_file():
             notes.append(f"The Dockerfile is not used, because the builder {builder} is selected.")
         if kept not in ("", builder):
             notes.append(f"The builder changes from {kept} to {builder}.")
@@ -141,8 +155,72 @@ def _from_source(
     if plan is not None and plan.output_directory == ".":
         add_profile_scripts(merged.config, source.paths())
     notes += (*procfile.notes, *merged.notes, *app_json_notes(app, directory, specified))
-    description = f"push {git_output(source.directory, 'rev-parse', '--short', 'HEAD')}".rstrip()
-    return PreparedPush(merged.config, notes, description, builder, source, plan, reason)
+    own = Path(os.path.realpath(directory)) if recipe else source.directory
+    commit, _, short = git_output(own, "rev-parse", "HEAD", "--short", "HEAD").partition("\n")
+    return PreparedPush(
+        merged.config,
+        notes,
+        f"push {short}".rstrip(),
+        builder,
+        uploaded,
+        plan,
+        reason,
+        recipe,
+        own,
+        workspace.app if workspace else "",
+        commit,
+    )
+
+
+def _selected_builder(target: PushTarget, specified: AppConfig) -> tuple[str, str]:
+    """Return the builder and the reason. The builder is "" if it must be detected."""
+    builder, steps = specified.build.builder, specified.build.steps
+    if builder:
+        return (
+            builder,
+            "the manifest" if builder == specified.manifest.build.builder else "--builder",
+        )
+    if steps.dockerfile or steps.target:
+        return DOCKERFILE_BUILDER, "the manifest"
+    is_replaced = (
+        steps.command
+        or steps.packages
+        or steps.extras
+        or "".join(target.buildpacks[-1:]) in FIRST_BUILDERS
+    )
+    if (target.directory / DOCKERFILE).is_file() and not is_replaced:
+        return DOCKERFILE_BUILDER, DOCKERFILE
+    return "", ""
+
+
+def _scan_context(target: PushTarget, steps: BuildSteps) -> tuple[SourceTree, Recipe]:
+    name = steps.dockerfile or DOCKERFILE
+    if not (target.directory / name).is_file():
+        fix = "Correct build.dockerfile" if steps.dockerfile else "Add it, or use --builder auto"
+        raise BuildError(f"{target.directory / name} does not exist. {fix}")
+    context = docker_context(target.directory, steps, name)
+    file = Path(os.path.normpath(Path(os.path.realpath(target.directory), name)))
+    if not file.is_relative_to(context):
+        raise BuildError(
+            f"{name} is outside the build's context. Set `build.context` in the manifest"
+        )
+    path = file.relative_to(context).as_posix()
+    source = scan_source(
+        context, for_dockerfile=True, dockerfile=path, private=target.private_files
+    )
+    return source, read_recipe(source, path, steps.target)
+
+
+def _dockerfile_notes(
+    app: AppSource, recipe: Recipe, source: SourceTree, specified: AppConfig, reason: str
+) -> Iterator[str]:
+    arguments = specified.build.environment_variables
+    for note in dockerfile_advice(app, recipe, arguments, source.may_contain):
+        yield in_one_line(note, _NOTE_CHARACTERS_MAX)
+    if app.buildpacks and reason == DOCKERFILE:
+        yield "The Dockerfile replaces the manifest's buildpack, unless you set `build.builder`."
+    if app.steps.command or app.steps.packages or app.steps.extras:
+        yield "Not applied to a Dockerfile: the manifest's build.command, packages and extras."
 
 
 def _app_source(source: SourceTree, config: AppConfig, target: PushTarget) -> AppSource:
@@ -155,6 +233,7 @@ def _app_source(source: SourceTree, config: AppConfig, target: PushTarget) -> Ap
         variables={**secrets, **config.environment_variables, **config.build.environment_variables},
         buildpacks=target.buildpacks,
         name=target.name,
+        steps=config.build.steps,
         volume_paths=[each.path for owner in owners for each in owner.volumes],
     )
 

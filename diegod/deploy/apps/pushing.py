@@ -71,7 +71,7 @@ async def push_app(
     prepared = await prepare(current)
     await client.connection.prepare_transfer()
     await check_cells_run_images(client)
-    ids = await asyncio.to_thread(source_ids, prepared.source.directory) if prepared.source else []
+    ids = await asyncio.to_thread(source_ids, prepared.directory) if prepared.directory else []
     if current is not None and ids and not target.is_named:
         _check_same_project(caller, current, ids, options)
     if prepared.builder == DOCKERFILE_BUILDER:
@@ -183,9 +183,8 @@ async def _build_and_deploy(
     if prepared.source is None:
         release.image = await app.client.images.resolve(from_flag(target.image), domain=app.domain)
     else:
-        release.image = await build_app(
-            app, prepared.source, prepared.plan, prepared.config, no_cache=options.no_cache
-        )
+        commit_id = release.commit.id or prepared.commit
+        release.image = await build_app(app, prepared, commit_id, no_cache=options.no_cache)
     await deployment.deploy(
         with_release_command=options.with_release_command, allow_5xx=options.allow_5xx
     )

@@ -16,6 +16,7 @@ from diegod.v1.app_pb2 import AppConfig
 from diegod.world.text_files import optional_text
 
 _HTACCESS = ".htaccess"
+_HOOKS = ("bin/pre_compile", "bin/post_compile", "bin/go-pre-compile", "bin/go-post-compile")
 #: An ignored directory can have millions of files, and its access rule is near its top.
 _SEARCHED_DIRECTORIES_MAX = 100
 
@@ -50,6 +51,16 @@ def omitted_access_rules(source: SourceTree) -> Iterator[str]:
             "directory can become public. To upload it, add !PATH to the end of the ignore file, "
             "or to .cfignore if git ignores it."
         )
+
+
+def omitted_hooks(source: SourceTree) -> Iterator[str]:
+    """Yield a note for each hook that an ignore file hides, as `/bin/` in .gitignore does."""
+    for path in _HOOKS:
+        if path not in source.paths() and (source.directory / path).is_file():
+            yield (
+                f"{path} does not run, because an ignore file excludes it. To upload it, add "
+                f"!{path} to .cfignore."
+            )
 
 
 def app_json_notes(app: AppSource, directory: Path, config: AppConfig) -> Iterator[str]:

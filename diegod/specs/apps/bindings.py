@@ -58,6 +58,16 @@ def app_bindings(config: AppConfig, app: str) -> dict[str, list[str]]:
     return found
 
 
+def with_databases(config: AppConfig, app: str) -> BuildConfig:
+    """Return the build's settings, with the app's bindings if an operator has requested them."""
+    build = BuildConfig()
+    build.CopyFrom(config.build)
+    if build.uses_databases:
+        bound = [each for each in config.secrets if bound_database(each, app)]
+        merge_environment(build, BuildConfig(secrets=bound))
+    return build
+
+
 def is_implied(reference: SecretReference, config: AppConfig, app: str) -> bool:
     """Whether an entry of `services` creates this reference."""
     variable = reference.environment_variable

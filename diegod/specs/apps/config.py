@@ -3,8 +3,8 @@
 From the lowest precedence to the highest: the previous release, the builder's detected processes,
 the Procfile, the manifest, and the flags. There are three exceptions:
 
-- Process types, commands and sidecars never come from the previous release, so what is removed from
-  the source disappears.
+- Process types, commands, sidecars and build steps never come from the previous release, so what is
+  removed from the source disappears.
 - A Procfile that has a process type replaces all detected processes.
 - A variable, size, volume or backend of the manifest applies only when it is new or has changed in
   the manifest. So a value that was set with `app env` or `app scale` survives a push.
@@ -51,7 +51,7 @@ def _merge_build(*layers: AppConfig | None) -> BuildConfig:
         for choice in ("builder", "base_image"):
             if value := getattr(layer.build, choice):
                 setattr(build, choice, "" if value == AUTO else value)
-        for name in ("memory_mb", "timeout_ms"):
+        for name in ("memory_mb", "timeout_ms", "uses_databases"):
             if layer.build.HasField(name):
                 setattr(build, name, getattr(layer.build, name))
         merge_environment(build, layer.build)
@@ -88,6 +88,8 @@ def merge_config(
     config.backend = flags.backend or (declared if is_changed else previous.backend)
     merge_environment(config, flags)
     config.build.CopyFrom(_merge_build(config, flags))
+    if manifest is not None and manifest.build.HasField("steps"):
+        config.build.steps.CopyFrom(manifest.build.steps)
     layers = (manifest or AppConfig(), flags)
     for layer in (previous, *layers):
         _merge_routes(config, layer)

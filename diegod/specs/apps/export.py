@@ -62,7 +62,13 @@ def export_manifest(app: RunningApp) -> ExportedManifest:
         ],
         "sidecars": [*_sidecars(config)],
         "schedules": [
-            {"name": x.name, "cron": x.cron, "time-zone": x.time_zone or None, "command": x.command}
+            {
+                "name": x.name,
+                "cron": x.cron,
+                "time-zone": x.time_zone or None,
+                "command": x.command,
+                "timeout": duration_text(x.timeout_ms) if x.timeout_ms else None,
+            }
             for x in app.schedules
         ],
     }
@@ -141,6 +147,10 @@ def _build(build: BuildConfig, placeholders: Placeholders) -> dict[str, Any]:
         **_environment(build, placeholders, "build."),
         "memory": f"{build.memory_mb}M" if build.memory_mb else None,
         "timeout": duration_text(build.timeout_ms) if build.HasField("timeout_ms") else None,
+        **{
+            field.name: value if isinstance(value, str) else [*value]
+            for field, value in build.steps.ListFields()
+        },
     }
 
 

@@ -45,6 +45,8 @@ def omissions(app: RunningApp, text: str, values: Mapping[str, str]) -> Iterator
         changes = differences(_comparable(app, pushed[name]), _comparable(app, lrp))
         if missing := [*missing, *(each.path for each in changes)]:
             yield f"the manifest cannot express these settings of {name}: {', '.join(missing)}"
+    if app.release.config.build.uses_databases:
+        yield "the manifest cannot express --build-db: pass it to the first push"
     for name, volume in app.volumes.items():
         if volume.driver not in ("", LOCAL) or volume.cell_id:
             yield f"the manifest omits the driver and cell of volume {name}: create it first"

@@ -172,7 +172,7 @@ def _application(keys: ManifestKeys) -> ManifestApp:
     read_schedules(keys, config)
     read_build(keys, config.build)
     keys.read("default-route", values.truth)
-    buildpacks = _buildpacks(keys)
+    buildpacks = _buildpacks(keys, has_command=bool(config.build.steps.command))
     if buildpacks and buildpacks[-1] in BUILDERS.values():
         config.build.buildpacks.extend(each for each in buildpacks if each in BUILDERS)
     app = ManifestApp(
@@ -209,7 +209,7 @@ def _name(keys: ManifestKeys) -> str:
     return name
 
 
-def _buildpacks(keys: ManifestKeys) -> tuple[str, ...]:
+def _buildpacks(keys: ManifestKeys, *, has_command: bool) -> tuple[str, ...]:
     """Return the builder or language of each recognized buildpack.
 
     The last buildpack starts the app. If it is unknown, the others have no effect.
@@ -226,8 +226,10 @@ def _buildpacks(keys: ManifestKeys) -> tuple[str, ...]:
     if builder not in BUILDERS.values():
         why = f"no builder replaces {rules.shortened(names[-1])}: add a Dockerfile"
         keys.note(key, Conversion.LEFT_OUT, why, breaking=True)
-    elif set(others) - {"node"}:
-        why = f"only the {builder} builder runs: use an Aptfile or a Dockerfile for the others"
+    elif set(others) - (BUILDERS.keys() if has_command else {"node"}):
+        why = (
+            f"only the {builder} builder runs. `build.command` can use the toolchains of the others"
+        )
         keys.note(key, Conversion.CHANGED, why, breaking=True)
     else:
         keys.note(key, Conversion.CHANGED, f"the {builder} builder replaces the buildpack")

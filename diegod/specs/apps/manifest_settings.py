@@ -1,5 +1,6 @@
 """Converts `env`, `secrets`, `schedules` and `build` of a manifest's application. Pure."""
 
+import posixpath
 from functools import partial
 
 from diegod.models import limits
@@ -11,7 +12,7 @@ from diegod.specs.apps.manifest_keys import ManifestKeys
 from diegod.specs.apps.manifest_values import at_most, duration_ms, memory_mb, parsed, require_valid
 from diegod.specs.compose.files import values
 from diegod.specs.compose.files.parts import ComposeError, ComposePart, ComposeText, mapping
-from diegod.v1.app_pb2 import AppConfig, BuildConfig
+from diegod.v1.app_pb2 import AppConfig, BuildConfig, BuildSteps
 from diegod.v1.definition_pb2 import LrpDefinition, SecretReference
 from diegod.v1.record_pb2 import AppSchedule
 
@@ -37,7 +38,38 @@ def read_build(app: ManifestKeys, build: BuildConfig) -> None:
     if timeout_ms is not None:
         build.timeout_ms = timeout_ms
     build.builder = keys.read("builder", values.text) or ""
+    if (steps := _steps(keys)).ByteSize():
+        build.steps.CopyFrom(steps)
     keys.finish(is_strict=True)
+
+
+def _steps(keys: ManifestKeys) -> BuildSteps:
+    steps = BuildSteps(
+        command=(keys.read("command", values.text) or "").strip(),
+        packages=keys.read("packages", _words),
+        extras=keys.read("extras", _words),
+        dockerfile=keys.read("dockerfile", _relative_path) or "",
+        target=keys.read("target", values.text) or "",
+        context=keys.read("context", _relative_path) or "",
+    )
+    keys.validate(rules.argument("command", steps.command), {})
+    if {*steps.context.split("/")} - {"", ".", ".."}:
+        keys.reject("context", "must be a directory above the app's, such as ../..")
+    if steps.dockerfile or steps.target:
+        for key in (each for each in ("command", "packages", "extras") if getattr(steps, each)):
+            keys.reject(key, "does not apply to a Dockerfile: move it into that file")
+    return steps
+
+
+def _words(part: ComposePart) -> list[str]:
+    return [word for each in values.texts(part) for word in each.replace(",", " ").split()]
+
+
+def _relative_path(part: ComposePart) -> str:
+    path = posixpath.normpath(values.text(part).strip().replace("\\", "/"))
+    if path.startswith("/") or not path.isprintable():
+        raise ComposeError("must be a path that is relative to the app's directory", part.place)
+    return path
 
 
 def read_schedules(app: ManifestKeys, config: AppConfig) -> None:
@@ -50,6 +82,7 @@ def read_schedules(app: ManifestKeys, config: AppConfig) -> None:
             cron=keys.read("cron", values.text) or "",
             time_zone=keys.read("time-zone", values.text) or "",
             command=(keys.read("command", values.text) or "").strip(),
+            timeout_ms=keys.read("timeout", duration_ms(0, limits.EXECUTION_TIMEOUT_MS_MAX)) or 0,
         )
         keys.finish(is_strict=True)
         keys.validate(schedule_problems(schedule), {})

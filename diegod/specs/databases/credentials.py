@@ -53,6 +53,11 @@ class Binding(NamedTuple):
         return (READER_KEY if self.is_read_only else ROLE_KEY) + self.role
 
 
+def is_public_key(secret: str, key: str) -> bool:
+    """Whether this value of a binding has no password, so that an image may contain it."""
+    return any(binding_of(secret)) and key in (SPRING[1], JDBC[1], LARAVEL_DRIVER)
+
+
 def binding_of(secret: str) -> Binding:
     """Return the binding that has this secret. Its fields are empty for any other secret."""
     owner = f"(?:({READER_PREFIX}|{WRITER_PREFIX})(.+)|([^_]+))"

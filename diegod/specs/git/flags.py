@@ -11,7 +11,7 @@ from diegod.specs.databases.credentials import URL_KEY, binding_of
 from diegod.specs.git.preview_access import CLOSED
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.database_pb2 import Database
-from diegod.v1.definition_pb2 import HttpRoute
+from diegod.v1.definition_pb2 import HttpRoute, SecretReference
 from diegod.v1.git_pb2 import GitBranch, GitJob, GitPreviews, GitPushFlags
 
 
@@ -53,6 +53,10 @@ def preview_job(
     config.build.CopyFrom(production.build)
     config.build.ClearField("environment_variables")
     config.build.ClearField("secrets")
+    config.build.ClearField("steps")
+    config.build.uses_databases = production.build.uses_databases or any(
+        binding_of(each.name).database in databases for each in production.build.secrets
+    )
     if production.build.builder == production.manifest.build.builder:
         config.build.builder = ""  # the branch's manifest decides
     if production.build.base_image == production.manifest.build.base_image:
@@ -60,6 +64,8 @@ def preview_job(
     config.backend = production.backend
     config.volumes.extend(production.volumes)
     add_flags(job.flags, GitPushFlags(config=previews.config))
+    if remove_where(config.build.secrets, _is_binding_of_preview):  # it works for one branch
+        config.build.uses_databases = True
     remove_where(config.volumes, lambda each: not each.volume)
     for mount in config.volumes:
         mount.volume = f"{branch.app}-{mount.volume}"
@@ -78,3 +84,8 @@ def preview_job(
             extensions[:] = sorted({*extensions, *database.extensions})
             job.flags.databases.append(f"{name}={secret.environment_variable}")
     return job
+
+
+def _is_binding_of_preview(secret: SecretReference) -> bool:
+    binding = binding_of(secret.name)
+    return bool(binding.name) and binding.database.partition("-")[2] == binding.name

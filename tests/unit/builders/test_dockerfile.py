@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 
+from diegod.builders.dockerfile.recipe import Recipe
 from diegod.builders.dockerfile.secret_ids import secrets_by_id
 from diegod.builders.dockerfile.task import buildah_rootfs, buildah_task
 from diegod.builders.dockerfile.used_images import used_images
@@ -65,7 +66,7 @@ def test_an_invalid_dockerfile_is_rejected_with_its_line(text, message):
 
 def test_the_task_needs_only_the_builder_grant_and_hides_arguments_from_readers():
     task = buildah_task(
-        "Dockerfile",
+        Recipe("Dockerfile", ""),
         dict.fromkeys(uses("FROM a\nCOPY --from=docker.io/a:latest / /"), f"docker://a@{DIGEST}"),
         rootfs=buildah_rootfs({}),
         app="web",

@@ -2,6 +2,7 @@
 
 import pytest
 
+from diegod.models.databases.names import binding_secret
 from diegod.specs.git.attachments import AppAttachments
 from diegod.specs.git.flags import preview_job
 from diegod.v1.app_pb2 import AppConfig
@@ -48,6 +49,27 @@ def test_a_preview_gets_the_extensions_of_a_database_but_no_settings():
     assert job.database_configurations["postgres-fix"] == expected
 
 
+@pytest.mark.parametrize(
+    ("production", "previews", "expected"),
+    [
+        ({}, {}, False),
+        ({"uses_databases": True}, {}, True),
+        ({"uses_databases": True}, {"uses_databases": False}, False),
+        ({"secrets": [{"name": binding_secret("main", "shop"), "key": "url"}]}, {}, True),
+        ({}, {"secrets": [{"name": binding_secret("postgres-a-1", "a-1"), "key": "url"}]}, True),
+    ],
+)
+def test_a_previews_build_gets_its_own_database_and_no_other(production, previews, expected):
+    given, databases = GitPreviews(config={"build": previews}), {"main": Database(name="main")}
+    job = preview_job(
+        given, GitBranch(app="fix-1"), AppConfig(build=production), HttpRoute(), databases
+    )
+    assert (job.flags.config.build.uses_databases, [*job.flags.config.build.secrets]) == (
+        expected,
+        [],
+    )
+
+
 def test_a_preview_gets_the_protection_and_the_builder_but_no_values():
     secrets = [{"name": "live", "key": "k", "environment_variable": "K"}]
     values = {"environment_variables": {"A": "live"}, "secrets": secrets}
@@ -56,7 +78,7 @@ def test_a_preview_gets_the_protection_and_the_builder_but_no_values():
     live = HttpRoute(path="/", basic_auth_secret="staff")
     config = preview_job(previews, GitBranch(app="fix-1"), production, live, {}).flags.config
     assert config == AppConfig(
-        build={"builder": "go"},
+        build={"builder": "go", "uses_databases": False},
         routes={"http": routes("fix-1.preview.test")},
         route_options=routes("=staff"),
     )

@@ -1,0 +1,65 @@
+"""The workspace that an app is a member of, in a monorepo. `workspace_files` reads it."""
+
+import posixpath
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from diegod.contracts.builder import Source
+
+#: Where the workspace is in the build and in the image. APP_DIRECTORY then links to the app.
+WORKSPACE_DIRECTORY = "/workspace"
+
+
+@dataclass(frozen=True)
+class Member:
+    name: str
+    requires: Mapping[str, str]  # the version of each dependency, by name
+    version: str = ""
+    is_private: bool = False
+    has_build: bool = False
+
+
+Members = Mapping[str, Member]  # by directory
+
+
+@dataclass(frozen=True)
+class Workspace:
+    files: Source  # of the root
+    app: str  # the app's directory
+    #: Each is empty unless the app's dependencies in that language come from the workspace.
+    node: Members
+    python: Members
+
+    @property
+    def way_up(self) -> str:
+        """The path from the app's directory to the root."""
+        return posixpath.join(*[".."] * len(self.app.split("/")))
+
+    def unrelated(self) -> list[str]:
+        """Return the directories of the members that neither the app nor the root depends on."""
+        needed = {
+            x for each in (self.node, self.python) for x in needed_members(each, self.app, "")
+        }
+        others = {*self.node, *self.python} - {""}
+        return sorted(x for x in others if not any(_are_nested(x, each) for each in needed))
+
+
+def needed_members(members: Members, *directories: str) -> list[str]:
+    """Return these members and those that they depend on, each after its dependencies."""
+    by_name = {each.name: directory for directory, each in members.items()}
+    ordered: list[str] = []
+    seen: set[str] = set()
+    pending = [(each, False) for each in directories if each in members]
+    while pending:
+        directory, is_ready = pending.pop()
+        if is_ready:
+            ordered.append(directory)
+        elif directory not in seen:
+            seen.add(directory)
+            pending.append((directory, True))
+            pending += ((by_name[x], False) for x in members[directory].requires if x in by_name)
+    return ordered
+
+
+def _are_nested(one: str, other: str) -> bool:
+    return f"{one}/".startswith(f"{other}/") or other.startswith(f"{one}/")

@@ -1,0 +1,180 @@
+"""Reads the packages of an npm, pnpm, Yarn, Bun or uv workspace, and their dependencies. Pure."""
+
+import posixpath
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from fnmatch import fnmatchcase
+
+from diegod.builders.app_source import (
+    list_at,
+    read_json,
+    read_toml,
+    readable_text,
+    table_at,
+    text_at,
+    value_at,
+)
+from diegod.builders.node.package_managers import LOCK_FILES
+from diegod.builders.python.pyproject import package_name
+from diegod.builders.version_ranges import matches, parse_range
+from diegod.builders.workspace import Member, Members, Workspace
+from diegod.contracts.builder import BuildError, Source
+from diegod.models.hints.invisible_characters import in_one_line
+from diegod.specs.apps.manifest_reading import part_of
+from diegod.specs.compose.files import values
+from diegod.specs.compose.files.parts import ComposeError, mapping
+from diegod.specs.files import documents
+from diegod.specs.nodes import DocumentError
+
+NODE_FILE, PYTHON_FILE, _PNPM_FILE = "package.json", "pyproject.toml", "pnpm-workspace.yaml"
+#: An app that has one of these installs its dependencies without the workspace.
+_OWN_NODE_FILES = (*LOCK_FILES, _PNPM_FILE)
+_OWN_PYTHON_FILES = ("uv.lock", "poetry.lock", "pdm.lock", "requirements.txt", "Pipfile")
+_DEPENDENCY_KEYS = ("peerDependencies", "optionalDependencies", "devDependencies", "dependencies")
+_LOCAL = ("workspace:", "file:", "link:", "portal:", ".")
+
+
+def workspace_of(root: Source, app: str) -> Workspace:
+    """Return the workspace at `root`. It has no members unless the directory `app` is one."""
+    node = _members(root, app, NODE_FILE, _node_patterns(root))
+    return Workspace(root, app, node, _members(root, app, PYTHON_FILE, _uv_patterns(root)))
+
+
+def without_own_locks(workspace: Workspace) -> Workspace:
+    """Remove the languages in which the app installs its dependencies alone."""
+    root, app, node = workspace.files, workspace.app, workspace.node
+    if node and _has_any(root, app, _OWN_NODE_FILES) and not _needs_private_member(node, app):
+        workspace = replace(workspace, node={})
+    is_alone = workspace.python and _has_any(root, app, _OWN_PYTHON_FILES)
+    return replace(workspace, python={}) if is_alone else workspace
+
+
+def check_members(workspace: Workspace, manager: str) -> None:
+    """Raise BuildError if the package manager would request a member from a registry."""
+    root, members = workspace.files, workspace.node
+    by_name = {each.name: directory for directory, each in members.items()}
+    settings = readable_text(root, ".npmrc") + readable_text(root, _PNPM_FILE)
+    is_linked = manager != "pnpm" or re.search(
+        r"(?i)link-?workspace-?packages *[=:] *[td]", settings
+    )
+    for user, member in members.items():
+        place = posixpath.join(user, NODE_FILE)
+        for name in member.requires.keys() & by_name.keys() if place in root.paths() else ():
+            spec, path = member.requires[name], posixpath.join(by_name[name], NODE_FILE)
+            if path not in root.paths():
+                raise BuildError(
+                    f"{place} needs {path}, which is not uploaded. Remove it from the ignore files "
+                    "in the workspace's root"
+                )
+            used = members[by_name[name]]
+            if used.is_private and not (
+                spec.startswith(_LOCAL) or (is_linked and _fits(used, spec))
+            ):
+                fix = "*" if is_linked else "workspace:*"
+                raise BuildError(
+                    f"{place}: {manager} would request the private package "
+                    f"{in_one_line(name, 100)} from a registry. Replace its version "
+                    f'"{in_one_line(spec, 60)}" with "{fix}"'
+                )
+
+
+def _fits(member: Member, spec: str) -> bool:
+    """Whether the member's version is in a range. One that is not a plain range is accepted."""
+    if spec in ("", "*", member.version):
+        return True
+    version = re.fullmatch(r"(\d{1,9})\.(\d{1,9})\.(\d{1,9})([-+].*)?", member.version, re.ASCII)
+    try:
+        intervals = parse_range(spec[:256])
+    except ValueError:
+        return ":" in spec or "/" in spec
+    return bool(version and matches(intervals, (int(version[1]), int(version[2]), int(version[3]))))
+
+
+def _needs_private_member(members: Members, app: str) -> bool:
+    private = {each.name for each in members.values() if each.is_private}
+    requires = members[app].requires
+    return any(name in private or requires[name].startswith("workspace:") for name in requires)
+
+
+def _has_any(root: Source, directory: str, names: Iterable[str]) -> bool:
+    return any(f"{directory}/{name}" in root.paths() for name in names)
+
+
+def _node_patterns(root: Source) -> list[str]:
+    with suppress(DocumentError, ComposeError):
+        for node in documents(readable_text(root, _PNPM_FILE)):
+            packages = mapping(part_of(node, _PNPM_FILE)).get("packages")
+            return values.texts(packages) if packages else []
+    with suppress(BuildError):
+        fields = read_json(root, NODE_FILE)
+        return [*map(str, list_at(fields, "workspaces") or list_at(fields, "workspaces.packages"))]
+    return []
+
+
+def _uv_patterns(root: Source) -> list[str]:
+    with suppress(BuildError):
+        table = table_at(read_toml(root, PYTHON_FILE), "tool.uv.workspace")
+        return [*map(str, list_at(table, "members")), *(f"!{x}" for x in list_at(table, "exclude"))]
+    return []
+
+
+def _members(root: Source, app: str, file: str, patterns: list[str]) -> Members:
+    """Return the packages by directory, or none if the app is not among them. The root is ""."""
+    if not _is_listed(app, patterns) or f"{app}/{file}" not in root.paths():
+        return {}
+    found = (posixpath.dirname(x) for x in root.paths() if posixpath.basename(x) == file)
+    read = _node_member if file == NODE_FILE else _python_member
+    return {
+        x: read(root, posixpath.join(x, file)) for x in found if not x or _is_listed(x, patterns)
+    }
+
+
+def _node_member(root: Source, path: str) -> Member:
+    fields = read_json(root, path)
+    return Member(
+        name=text_at(fields, "name"),
+        requires={k: str(v) for key in _DEPENDENCY_KEYS for k, v in table_at(fields, key).items()},
+        version=text_at(fields, "version"),
+        is_private=value_at(fields, "private") in (True, "true"),
+        has_build=bool(text_at(fields, "scripts.build").strip()),
+    )
+
+
+def _python_member(root: Source, path: str) -> Member:
+    tables = read_toml(root, path)
+    optional: Mapping[str, object] = {
+        **table_at(tables, "project.optional-dependencies"),
+        **table_at(tables, "dependency-groups"),
+    }
+    lists = (list_at(tables, "project.dependencies"), *optional.values())
+    lines = (line for each in lists if isinstance(each, list) for line in each)
+    names = (package_name(line) for line in lines if isinstance(line, str))
+    return Member(package_name(text_at(tables, "project.name")), dict.fromkeys(names, ""))
+
+
+def _is_listed(directory: str, patterns: list[str]) -> bool:
+    listed = [x for x in patterns if _glob_matches(x.removeprefix("!"), directory)]
+    return bool(listed) and not any(each.startswith("!") for each in listed)
+
+
+def _glob_matches(pattern: str, directory: str) -> bool:
+    names, reached = directory.split("/"), {0}
+    for part in posixpath.normpath(pattern).split("/"):
+        if part == "**":
+            reached = {*range(min(reached, default=len(names) + 1), len(names) + 1)}
+        else:
+            reached = {
+                number + 1
+                for number in reached - {len(names)}
+                if any(fnmatchcase(names[number], each) for each in _alternatives(part))
+            }
+    return len(names) in reached
+
+
+def _alternatives(part: str) -> Iterator[str]:
+    """Expand the first {a,b}."""
+    before, _, rest = part.partition("{")
+    options, _, after = rest.partition("}")
+    return (before + each + after for each in options.split(","))
