@@ -53,6 +53,11 @@ class GitRepositories:
         request = api.DeployGitRequest(domain=domain, name=name)
         return await GitApi.DEPLOY.call(self._service, request, _POLL_TIMEOUT_S)
 
+    async def check_branch(self, name: str, branch: str, *, domain: str = "") -> None:
+        """Raise DomainError if the app's repository is readable, and has no such branch."""
+        request = api.DeployGitRequest(domain=domain, name=name, check_branch=branch)
+        await GitApi.DEPLOY.call(self._service, request, _POLL_TIMEOUT_S)
+
     async def deploy(
         self,
         name: str,

@@ -3,11 +3,17 @@
 import asyncio
 import os
 import shutil
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, nullcontext, suppress
+from functools import partial
+from hashlib import sha256
 from pathlib import Path
 
-from diegod.git_runner.git import Git, GitError, git_for
+from diegod.builders.workspace_files import NODE_FILE, PYTHON_FILE
+from diegod.git_runner.git import GitError, git_for
+from diegod.git_runner.proxy import checkout_proxy
+from diegod.git_runner.submodules import update_submodules
+from diegod.models.git.remotes import git_server
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.v1.app_pb2 import GitCommit
 from diegod.v1.git_pb2 import GitJob
@@ -18,40 +24,80 @@ _RETRY_S = 3.0
 _LINK_HOPS_MAX, _PATH_BYTES_MAX = 40, 4096
 
 
-async def check_out(job: GitJob, directory: Path) -> GitCommit:
-    """Check out the branch. Raises GitError.
+class Checkout:
+    """The methods raise GitError. Git's credentials exist as files only while one of them runs."""
 
-    No files are written if the commit is not the job's, or changes nothing. The second attempt
-    covers a short outage, and servers that send no object by its hash.
-    """
-    with suppress(GitError), git_for(job.remote) as git:
-        return await asyncio.to_thread(_attempt, git, job, directory, is_partial=True)
-    shutil.rmtree(directory)
-    await asyncio.sleep(_RETRY_S)
-    with git_for(job.remote) as git:
-        return await asyncio.to_thread(_attempt, git, job, directory, is_partial=False)
+    def __init__(self, job: GitJob, directory: Path) -> None:
+        self.job, self.directory = job, directory
+        self._is_partial = True
 
+    async def start(self) -> GitCommit:
+        """Check out the app's directory.
 
-def _attempt(git: Git, job: GitJob, directory: Path, *, is_partial: bool) -> GitCommit:
-    def run(*arguments: str) -> str:
-        return git.run(
-            "--literal-pathspecs", "-C", str(directory), *arguments, timeout_s=_TIMEOUT_S
+        No files are written if the commit is not the job's, or changes nothing. The second attempt
+        covers a short outage, and servers that send no object by its hash.
+        """
+        with suppress(GitError):
+            return await asyncio.to_thread(self._attempt)
+        shutil.rmtree(self.directory)
+        await asyncio.sleep(_RETRY_S)
+        self._is_partial = False
+        return await asyncio.to_thread(self._attempt)
+
+    def tree_hash(self, path: str, omitted: Collection[str]) -> str:
+        """Return a hash of the commit's directory `path`, without the directories in `omitted`."""
+        prefixes = tuple(f"{each}/" for each in omitted)
+        with self._git() as run:
+            entries = run("ls-tree", "-rz", "HEAD", "--", path or ".").split("\0")
+        kept = (each for each in entries if not each.partition("\t")[2].startswith(prefixes))
+        return sha256("\0".join(kept).encode(errors="surrogateescape")).hexdigest()
+
+    def widen(self, path: str) -> None:
+        """Check out a directory above the app's."""
+        with self._git() as run:
+            run(
+                "sparse-checkout", *(("set", "--skip-checks", "--", path) if path else ("disable",))
+            )
+            self._add_submodules(run, path)
+
+    def _attempt(self) -> GitCommit:
+        job, path = self.job, self.job.source.path
+        self.directory.mkdir()
+        with self._git() as run:
+            run("init", "-q", f"--object-format={'sha1' if len(job.commit) == 40 else 'sha256'}")
+            run("remote", "add", "origin", job.remote.url)
+            blobs = ["--filter=blob:none"] if path and self._is_partial else []
+            head = f"refs/heads/{job.source.branch}"
+            run("fetch", "-q", "--depth=1", "--no-tags", *blobs, "origin", head)
+            commit = _fetched_commit(run, path)
+            if commit.id == job.commit and commit.tree != job.unchanged_tree:
+                if path:
+                    run("sparse-checkout", "set", "--cone", "--skip-checks", "--", path)
+                run("checkout", "-q", "--detach", commit.id)
+                self._add_submodules(run, path)
+                if path:
+                    _add_project_files(run)
+        return commit
+
+    def _add_submodules(self, run: Callable[..., str], path: str) -> None:
+        depth = ["--depth=1"] if self._is_partial else []
+        update_submodules(run, self.job.remote.url, self.directory, *depth, "--", path or ".")
+
+    @contextmanager
+    def _git(self) -> Iterator[Callable[..., str]]:
+        remote = self.job.remote
+        guard = (
+            checkout_proxy(git_server(remote.url).host) if self.job.preview_of else nullcontext()
         )
+        with guard as proxy, git_for(remote, proxy.url if proxy else "") as git:
+            options = ("--literal-pathspecs", "-C", str(self.directory))
+            try:
+                yield partial(git.run, *options, timeout_s=_TIMEOUT_S)
+            except GitError as error:
+                raise GitError(proxy.error if proxy and proxy.error else str(error)) from None
 
-    path = job.source.path
-    directory.mkdir()
-    run("init", "-q", f"--object-format={'sha1' if len(job.commit) == 40 else 'sha256'}")
-    run("remote", "add", "origin", job.remote.url)
-    partial = ["--filter=blob:none"] if path and is_partial else []
-    run(
-        "fetch",
-        "-q",
-        "--depth=1",
-        "--no-tags",
-        *partial,
-        "origin",
-        f"refs/heads/{job.source.branch}",
-    )
+
+def _fetched_commit(run: Callable[..., str], path: str) -> GitCommit:
     commit_id, tree, author, subject = (
         in_one_line(each, 100)
         for each in run("log", "-1", "--format=%H%n%T%n%an%n%s", "FETCH_HEAD").split("\n", 3)
@@ -60,14 +106,15 @@ def _attempt(git: Git, job: GitJob, directory: Path, *, is_partial: bool) -> Git
         if not (entry := run("ls-tree", "-d", commit_id, "--", path).split()):
             raise GitError(f"the commit has no directory {path}")
         tree = entry[2]
-    if commit_id == job.commit and tree != job.unchanged_tree:
-        if path:
-            run("sparse-checkout", "set", "--cone", "--skip-checks", "--", path)
-        run("checkout", "-q", "--detach", commit_id)
-        if (directory / ".gitmodules").exists():
-            depth = ["--depth=1"] if is_partial else []
-            run("submodule", "-q", "update", "--init", "--recursive", *depth, "--", path or ".")
     return GitCommit(id=commit_id, subject=subject, author=author, tree=tree)
+
+
+def _add_project_files(run: Callable[..., str]) -> None:
+    """Add the files that describe a workspace's members. Those of its root are checked out."""
+    names = {each.rpartition("/")[2] for each in run("ls-files", "-z").split("\0")}
+    if patterns := [f"**/{each}" for each in (NODE_FILE, PYTHON_FILE) if each in names]:
+        options = ("--no-literal-pathspecs", "--glob-pathspecs")
+        run(*options, "checkout", "-q", "--ignore-skip-worktree-bits", "HEAD", "--", *patterns)
 
 
 def remove_escaping_links(directory: Path) -> list[str]:

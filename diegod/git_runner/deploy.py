@@ -13,15 +13,17 @@ from diegod.config.contexts import resolve
 from diegod.config.credentials_variable import VARIABLE
 from diegod.deploy import events
 from diegod.deploy.apps.builder_grant import NoBuilderError
+from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError, as_deploy_error
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
-from diegod.git_runner.checkout import check_out, remove_escaping_links
+from diegod.git_runner.checkout import Checkout, remove_escaping_links
 from diegod.git_runner.git import GitError
-from diegod.git_runner.job import push_checkout
+from diegod.git_runner.job import job_target, push_checkout, wider_source
 from diegod.models.definitions.features import API_SOCKET_PATH
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
+from diegod.v1.app_pb2 import GitCommit
 from diegod.v1.git_pb2 import GitDeployment, GitResult
 from diegod.world import SystemClock
 
@@ -58,25 +60,45 @@ class _LoggingCaller(Caller):
 
 async def _deploy(caller: Caller, client: Client) -> GitResult:
     job = await client.git.job()
-    source, checkout = job.source, Path(gettempdir(), job.app)
-    caller.report(events.StepStarted(f"Fetching {source.branch} from {job.remote.url}"))
-    try:
-        commit = await check_out(job, checkout)
-    except GitError as error:
-        raise DeployError(Reason.FAILED, f"cannot check out the commit: {error}") from None
+    checkout = Checkout(job, Path(gettempdir(), job.app))
+    caller.report(events.StepStarted(f"Fetching {job.source.branch} from {job.remote.url}"))
+    commit = await checkout.start()
     if commit.id != job.commit:
         caller.note(f"{job.commit[:7]} is not deployed, because {commit.id[:7]} has replaced it")
         return GitResult(state=GitDeployment.SUPERSEDED)
     await client.git.report(commit=commit)
     caller.note(f"{commit.id[:7]} {commit.subject} ({commit.author})")
-    if commit.tree == job.unchanged_tree:
-        caller.note(f"nothing is deployed, because {source.path} has not changed")
+    if (changed := await _changed_app(caller, checkout, commit)) is None:
+        caller.note(f"nothing is deployed, because {job.source.path} has not changed")
         return GitResult(state=GitDeployment.UNCHANGED)
-    for link in remove_escaping_links(checkout):
-        caller.note(f"note: the link {link} is omitted, because it points outside the repository")
-    os.chdir(checkout)  # messages then name files as the repository does
-    app = await push_checkout(caller, client, job, Path(source.path), commit)
+    target, tree = changed
+    await client.git.report(result=GitResult(tree=tree))
+    app = await push_checkout(caller, client, job, target, commit)
     return GitResult(state=GitDeployment.DEPLOYED, release=app.release, urls=app.urls)
+
+
+async def _changed_app(
+    caller: Caller, checkout: Checkout, commit: GitCommit
+) -> tuple[PushTarget, str] | None:
+    """Complete the checkout. Return the app and its source's hash, unless that is unchanged."""
+    job = checkout.job
+    if commit.tree == job.unchanged_tree:
+        return None
+    _remove_links(caller, checkout)
+    os.chdir(checkout.directory)  # messages then name files as the repository does
+    target = job_target(caller, job, Path(job.source.path))
+    if (wider := wider_source(job, target)) is None:
+        return target, commit.tree
+    if (tree := await asyncio.to_thread(checkout.tree_hash, *wider)) == job.unchanged_tree:
+        return None
+    await asyncio.to_thread(checkout.widen, wider[0])
+    _remove_links(caller, checkout)
+    return target, tree
+
+
+def _remove_links(caller: Caller, checkout: Checkout) -> None:
+    for link in remove_escaping_links(checkout.directory):
+        caller.note(f"note: the link {link} is omitted, because it points outside the repository")
 
 
 def _failure(error: DeployError, output: str) -> GitResult:
@@ -100,6 +122,9 @@ async def main() -> int:
         caller = _LoggingCaller(client)
         try:
             result = await _deploy(caller, client)
+        except GitError as error:
+            why = f"cannot check out the commit: {error}"
+            result = _failure(DeployError(Reason.FAILED, why), caller.last_output)
         except DomainError as error:
             result = _failure(as_deploy_error(error), caller.last_output)
         try:

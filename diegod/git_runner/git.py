@@ -14,12 +14,19 @@ from diegod.v1.git_pb2 import GitRemote
 from diegod.world.programs import run_program
 
 _PUBLIC_CAS = Path("/etc/ssl/certs/ca-certificates.crt")
-#: Every other server fails the check of its host key, before ssh would use the deploy key.
+#: Every other server would also fail the check of its host key, before ssh uses the deploy key.
 _SSH_OPTIONS = (
     *("StrictHostKeyChecking=yes", "GlobalKnownHostsFile=/dev/null", "UpdateHostKeys=no"),
     *("BatchMode=yes", "IdentitiesOnly=yes", "IdentityAgent=none", "ConnectTimeout=10"),
     "ServerAliveInterval=20",
 )
+#: ssh opens no connection to another host or port.
+_SSH_CONFIG = """\
+Match originalhost {host} exec "test %p = {port}"
+  ProxyCommand none
+Match all
+  ProxyCommand sh -c "echo SSH is used only for the connected server >&2"
+"""
 #: Lines that would displace the cause from a message.
 _NOISE = (
     *("@", "Please make sure", "and the repository", "fatal: Could not read from remote"),
@@ -61,8 +68,11 @@ def _cause(errors: str) -> str:
 
 
 @contextmanager
-def git_for(remote: GitRemote) -> Iterator[Git]:
-    """Set up Git with credentials in memory-backed files, which exist only during the block."""
+def git_for(remote: GitRemote, proxy: str = "") -> Iterator[Git]:
+    """Set up Git with credentials in memory-backed files, which exist only during the block.
+
+    `proxy` replaces the proxies of the environment.
+    """
     server = git_server(remote.url)
     with TemporaryDirectory(dir="/dev/shm") as directory:
         host = server.host.strip("[]")
@@ -70,6 +80,9 @@ def git_for(remote: GitRemote) -> Iterator[Git]:
         files = {
             "key": remote.ssh_key,
             "known_hosts": "".join(f"{name} {each}\n" for each in remote.host_keys),
+            "ssh_config": _SSH_CONFIG.format(
+                host=host if server.is_ssh else "!*", port=server.port
+            ),
             "login": f"username={unquote(server.user) or 'git'}\npassword={remote.token}\n",
             "ca.pem": remote.ca_pem and f"{remote.ca_pem}\n{_PUBLIC_CAS.read_text('utf-8')}",
         }
@@ -77,13 +90,16 @@ def git_for(remote: GitRemote) -> Iterator[Git]:
             Path(directory, file).touch(0o600)
             Path(directory, file).write_text(text, "utf-8")
         options = (*_SSH_OPTIONS, f"UserKnownHostsFile={directory}/known_hosts")
-        environ = {k: v for k, v in os.environ.items() if k.lower().endswith("_proxy")} | {
+        ssh = f"ssh -F {directory}/ssh_config -i {directory}/key -o{' -o'.join(options)}"
+        proxies = {k: v for k, v in os.environ.items() if k.lower().endswith("_proxy")}
+        environ = ({"http_proxy": proxy, "https_proxy": proxy} if proxy else proxies) | {
             "PATH": os.environ["PATH"],
             "HOME": directory,
+            "SHELL": "/bin/sh",
             "LC_ALL": "C.UTF-8",
             "GIT_ALLOW_PROTOCOL": "https:ssh",
             "GIT_TERMINAL_PROMPT": "0",
-            "GIT_SSH_COMMAND": f"ssh -F /dev/null -i {directory}/key -o{' -o'.join(options)}",
+            "GIT_SSH_COMMAND": ssh,
         }
         for number, (key, value) in enumerate(_settings(remote, server, directory)):
             environ[f"GIT_CONFIG_KEY_{number}"], environ[f"GIT_CONFIG_VALUE_{number}"] = key, value

@@ -1,14 +1,17 @@
 """Pushes a checkout with the flags of its job."""
 
+import posixpath
 from copy import deepcopy
 from dataclasses import replace
 from os.path import realpath
 from pathlib import Path
 
 from diegod.client import Client
+from diegod.contracts.builder import BuildError
 from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.pushing import PushOptions, push_app
 from diegod.deploy.apps.result import DeployedApp
+from diegod.deploy.apps.source_root import find_workspace
 from diegod.deploy.apps.targets import PushTarget, push_targets
 from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.caller import Caller
@@ -20,14 +23,14 @@ from diegod.deploy.events import StepStarted
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models.errors import Reason
 from diegod.specs.apps.manifest_preview import adapt_to_branch
-from diegod.v1.app_pb2 import GitCommit
+from diegod.v1.app_pb2 import AppConfig, GitCommit
 from diegod.v1.git_pb2 import GitJob
 
 
 async def push_checkout(
-    caller: Caller, client: Client, job: GitJob, directory: Path, commit: GitCommit
+    caller: Caller, client: Client, job: GitJob, target: PushTarget, commit: GitCommit
 ) -> DeployedApp:
-    target, flags = job_target(caller, job, directory), job.flags.config
+    flags = job.flags.config
     if job.preview_of:
         default = (await app_ingress(client, job.app, job.domain)).default_hostname
         hostname = next((each.hostname for each in flags.routes.http), default)
@@ -78,3 +81,20 @@ def job_target(caller: Caller, job: GitJob, directory: Path) -> PushTarget:
         for note in adapt_to_branch(manifest, job.preview_of, job.app):
             caller.note(f"note: {note}")
     return replace(target, name=job.app, manifest=manifest, services=(), is_renamed=True)
+
+
+def wider_source(job: GitJob, target: PushTarget) -> tuple[str, list[str]] | None:
+    """Return the directory above --path that the build needs, and those in it that it does not.
+
+    The working directory must be the repository's. Raises DeployError.
+    """
+    steps = (target.manifest or AppConfig()).build.steps
+    try:
+        found = find_workspace(target.directory, steps.context)
+    except BuildError as error:
+        raise DeployError(Reason.INVALID_REQUEST, str(error)) from None
+    if found is None or found[0].is_relative_to(realpath(job.source.path)):
+        return None
+    root, unrelated = found[0], [] if steps.command else found[1].unrelated()
+    path = "/".join(root.relative_to(Path.cwd()).parts)
+    return path, [posixpath.join(path, each) for each in unrelated]

@@ -1,4 +1,4 @@
-"""Lists the branches of the repositories on its standard input. Both streams have GitPolls."""
+"""The poller's program: lists branches, and posts statuses. Both standard streams have GitPolls."""
 
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -40,9 +40,14 @@ def listed_heads(query: GitPoll, output: str) -> GitPoll:
 
 
 def main() -> None:
-    queries = GitPolls.FromString(sys.stdin.buffer.read()).polls
+    given = GitPolls.FromString(sys.stdin.buffer.read())
     with ThreadPoolExecutor(_CONCURRENT) as threads:
-        sys.stdout.buffer.write(GitPolls(polls=threads.map(poll, queries)).SerializeToString())
+        results = GitPolls(polls=threads.map(poll, given.polls))
+    if given.posts:
+        from diegod.git_runner.post import post_all  # a poll does not need its memory
+
+        results.posts.extend(post_all(given.posts))
+    sys.stdout.buffer.write(results.SerializeToString())
 
 
 if __name__ == "__main__":

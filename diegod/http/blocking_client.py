@@ -8,7 +8,7 @@ import base64
 import socket
 import ssl
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from http.client import (
     HTTPConnection,
@@ -131,6 +131,23 @@ def send(
         raise RequestFailedError(f"{url.host} sent an invalid HTTP response: {error!r}") from None
 
 
+def open_tunnel(host: str, port: int, refusal: Refusal) -> socket.socket:
+    """Connect to an allowed address, through `https_proxy` if that is set.
+
+    Raises RequestFailedError, BadUrlError or OSError.
+    """
+    url = HttpUrl.parse(f"https://{host}:{port}")
+    if (proxy := _proxy_for(url)) is None:
+        return _connect(_allowed(url, refusal, resolve_host), port, IDLE_TIMEOUT_S)
+    with suppress(socket.gaierror):  # only the proxy may be able to resolve public names
+        addresses = resolve_host(url.host, port)
+        _allowed(url, refusal, lambda *_: addresses)
+    connection = HTTPConnection(proxy.hostname or "", proxy.port, timeout=IDLE_TIMEOUT_S)
+    connection.set_tunnel(url.host, port, _proxy_login(proxy))
+    connection.connect()
+    return connection.sock
+
+
 def is_success(response: HTTPResponse) -> bool:
     return response.status in _SUCCESSES
 
@@ -216,13 +233,17 @@ def _proxy_for(url: HttpUrl) -> SplitResult | None:
     return urlsplit(proxy if "://" in proxy else f"http://{proxy}")
 
 
+def _proxy_login(proxy: SplitResult) -> dict[str, str]:
+    if not (proxy.username and proxy.password):
+        return {}
+    login = f"{unquote(proxy.username)}:{unquote(proxy.password)}".encode()
+    return {"Proxy-Authorization": f"Basic {base64.b64encode(login).decode()}"}
+
+
 def _through_proxy(
     url: HttpUrl, proxy: SplitResult, tls: ssl.SSLContext | None, timeout_s: float
 ) -> _Route:
-    headers = {}
-    if proxy.username and proxy.password:
-        login = f"{unquote(proxy.username)}:{unquote(proxy.password)}".encode()
-        headers["Proxy-Authorization"] = f"Basic {base64.b64encode(login).decode()}"
+    headers = _proxy_login(proxy)
     if tls is None:
         to_proxy = host_trust() if proxy.scheme == "https" else None
         connection = _connection(proxy.hostname or "", proxy.port, to_proxy, timeout_s)

@@ -22,6 +22,8 @@ def connection_fields(reply: GitReply, now: float) -> Iterator[tuple[str, str]]:
     yield from (("host key", fingerprint(each)) for each in connection.remote.host_keys)
     yield "polled", f"{since(reply.polled_at, now)} ago" if reply.HasField("polled_at") else ""
     yield "problem", reply.obstacle or reply.poll_error or reply.preview_obstacle
+    if connection.HasField("statuses"):
+        yield "statuses", f"not posted: {reply.status_error}" if reply.status_error else "on"
     if branches.is_due(connection.branch):
         yield "waiting", f"commit {connection.branch.head[:7]}"
     if previews := connection.previews.patterns:

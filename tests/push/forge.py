@@ -89,8 +89,15 @@ class Forge:
         del headers["Host"]
         return headers, body.encode()
 
-    def token(self, name):
-        return self.api("users/team/tokens", name=name, scopes=["read:repository"])["sha1"]
+    def token(self, name, scope="read:repository"):
+        return self.api("users/team/tokens", name=name, scopes=[scope])["sha1"]
+
+    def status(self, repository, commit, context):
+        """Return the newest status of a commit, as its state, its text and its URL."""
+        url = f"https://{HOST}:3000/api/v1/repos/team/{repository}/commits/{commit}/status"
+        combined = json.loads(self.sh(f"curl -fsS --cacert cert.pem -u team:forge-password {url}"))
+        found = (each for each in combined["statuses"] or () if each["context"] == context)
+        return next(((x["status"], x["description"], x["target_url"]) for x in found), None)
 
 
 def dev_forge(cluster, *flags):

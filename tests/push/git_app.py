@@ -3,6 +3,7 @@
 import asyncio
 
 from tests.cluster.waiting import until
+from tests.push.forge import HOST
 
 #: The release command counts its runs in the volume /data, if the app has it.
 FILES = {
@@ -32,6 +33,20 @@ class GitApp:
         key = self.run("connect", self.forge.ssh_url(self.name), "--detach", *flags).succeeded().out
         self.forge.add_key(self.name, key.strip())
         return self.run("connect")
+
+    def enable_statuses(self, scope="write:repository"):
+        token = self.forge.token(f"{self.name}-{scope}", scope)
+        flags = ("--server-url", f"https://{HOST}:3000/", "--ca-file", "forge.pem")
+        return self.run("connect", "--status-token-stdin", *flags, given=token.encode())
+
+    def await_status(self, commit, state, context=""):
+        """Return the text and the URL of the commit's status, when it has this state."""
+
+        def posted():
+            found = self.forge.status(self.name, commit, f"diegod/{self.name}{context}")
+            return found and found[0] == state and found[1:]
+
+        return until(f"{commit} has the status {state}", posted, 60)
 
     def poll(self):
         """Poll the repository now, as the cluster does each minute."""

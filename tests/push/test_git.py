@@ -8,6 +8,7 @@ import pytest
 from tests.cluster.pushed_app import install_plugin
 from tests.cluster.terminal import ended
 from tests.cluster.waiting import until
+from tests.push import workspaces
 from tests.push.forge import HOST
 from tests.push.git_app import FILES, SLOW_BUILD
 from tests.push.packages import add_pypi
@@ -32,18 +33,25 @@ def test_a_git_push_deploys_and_a_branch_gets_a_preview(cluster, forge, git_app)
     cluster.await_text("news", "one")
     commit = app.run("releases", "-o", "json").record["commit"]
     assert (commit["id"], commit["subject"], commit["author"]) == (first, "Show one", "Ann Example")
+    app.enable_statuses().succeeded()
+    assert app.await_status(first, "success")[1].startswith("http://news.localhost")
 
     assert "no such table" in app.failure({"release.sh": "echo no such table; exit 3"})
     until("status reports the commit", lambda: "no such table" in cluster.dev.run("status").out, 30)
     assert "no such table" in app.log()
     assert app.text() == "one"
+    assert app.await_status(app.deployments()[0]["commit"]["id"], "failure") == (
+        "The deployment failed",
+        "",
+    )
     app.deploy("two")
     until("the alarm ends", lambda: "not deployed" not in cluster.dev.run("status").out, 30)
 
     app.run("previews", "--branch", "feature/*").succeeded()
-    app.commit("draft", branch="feature/a")
+    draft = app.commit("draft", branch="feature/a")
     preview = f"{app.preview('feature/a')['app']}.news-previews"
     cluster.await_text(preview, "draft")
+    assert app.await_status(draft, "success", "/preview")[1] == app.previews()["feature/a"]["url"]
     cluster.run("route", "set", "news.localhost", "--allow-from", "192.0.2.0/24")
     until("the preview is protected", lambda: cluster.request(preview).status == 403, 30)
     app.run("rm", "--yes").succeeded()
@@ -58,15 +66,20 @@ def test_each_commit_is_tried_once_and_the_newest_wins(cluster, forge, git_app):
     app = git_app("order")
     first = app.commit("first")
     app.connect("-v", "order-data:/data").succeeded()
+    assert "403. The token may not" in app.enable_statuses("read:repository").succeeded().err
+    assert "warning" not in app.enable_statuses().succeeded().err
 
-    app.commit("a", SLOW_BUILD)
+    slow = app.commit("a", SLOW_BUILD)
     build = app.waiting_build()
-    app.commit("b")
+    assert app.await_status(slow, "pending")[0] == "Deploying"
+    assert cluster.run("exec", build, "--", "printenv", "SOURCE_VERSION").out.strip() == slow
+    skipped = app.commit("b")
     app.poll()
     newest = app.commit("c")  # the cluster does not know it when it starts to deploy b
     cluster.run("exec", build, "--", "touch", "/tmp/go")
     assert app.outcome(newest, poll=False)["state"] == "DEPLOYED"
     assert app.migrations() == ["first", "a", "c"]
+    assert app.await_status(skipped, "warning")[0].startswith("Skipped")
 
     app.deploy("rewritten", before=f"git reset -q --hard {first}")
     app.run("rollback").succeeded()
@@ -74,6 +87,12 @@ def test_each_commit_is_tried_once_and_the_newest_wins(cluster, forge, git_app):
     assert app.run("connect").status == 0
     assert app.text() == "c"
     assert app.run("releases", "-o", "json").records[0]["commit"]["id"] == newest
+    assert cluster.run("exec", "order", "--", "printenv", "SOURCE_VERSION").out.strip() == newest
+
+    killed = app.commit("killed", SLOW_BUILD)
+    app.waiting_build()
+    cluster.run("task", "cancel", app.deployments()[0]["task_guid"])
+    app.await_status(killed, "failure")
 
     failing = {"release.sh": f"{FILES['release.sh']}test -e /data/fixed"}
     assert app.outcome(app.commit("flaky", failing), poll=False)["state"] == "FAILED"
@@ -116,6 +135,12 @@ def test_a_monorepo_directory_deploys_with_a_submodule_and_lfs(cluster, forge, g
 
     assert app.outcome(forge.commit(app.name, {"apps/api/x": "x"}))["state"] == "UNCHANGED"
 
+    other = forge.ssh_url(theme) if scheme == "https" else forge.https_url(theme)
+    move = f"git config -f .gitmodules submodule.apps/web/theme.url {other}"
+    commit = forge.commit(app.name, {"apps/web/x": "0"}, before=move)
+    assert app.outcome(commit)["state"] == "DEPLOYED", app.log()
+    assert app.text("/theme/font.bin") == "a font"
+
     # The same server under another name would accept the credentials, if it received them.
     url = getattr(forge, f"{scheme}_url")(theme).replace(HOST, "gitea.internal")
     move = f"git config -f .gitmodules submodule.apps/web/theme.url {url}"
@@ -126,6 +151,20 @@ def test_a_monorepo_directory_deploys_with_a_submodule_and_lfs(cluster, forge, g
     assert "credentials" in app.failure(files, before=f"git checkout HEAD~ .gitmodules; {own_url}")
 
 
+def test_a_change_to_a_shared_package_deploys_the_app_and_one_to_another_app_does_not(
+    cluster, forge, git_app
+):
+    app = git_app("member")
+    forge.commit("member", workspaces.node_files("npm", app="member"))
+    app.connect("--path", "apps/web").succeeded()
+    cluster.await_text("member", "first 60000")
+    changed = {"packages/ui/index.ts": workspaces.SHARED.replace("first", "later")}
+    assert app.outcome(forge.commit("member", changed))["state"] == "DEPLOYED"
+    cluster.await_text("member", "later 60000")
+    assert app.outcome(forge.commit("member", {"apps/api/x": "x"}))["state"] == "UNCHANGED"
+    assert app.outcome(forge.commit("member", {"tsconfig.base.json": "{}"}))["state"] == "DEPLOYED"
+
+
 def test_a_commit_can_use_only_the_resources_attached_to_its_app(cluster, forge, git_app):
     app = git_app("guarded")
     cluster.run("secret", "set", "billing", "key=-", given=b"for another app")
@@ -133,8 +172,9 @@ def test_a_commit_can_use_only_the_resources_attached_to_its_app(cluster, forge,
     app.commit("one")
     assert app.run("connect", forge.ssh_url("guarded"), "--host-key", "SHA256:other").status == 1
     app.connect().succeeded()
-    assert "no branch mian" in app.run("connect", "--branch", "mian").err
-    app.run("connect", "--branch", "main").succeeded()
+    forge.git("guarded", "git tag v1.0.0; git push -q origin v1.0.0")
+    tag = app.run("connect", "--branch", "v1.0.0")
+    assert (tag.status, "no branch v1.0.0, so guarded still follows main" in tag.err) == (1, True)
 
     wanted = manifest(
         "guarded",

@@ -1,10 +1,13 @@
 """Branches of a real Gitea get previews, which share nothing with production and leave nothing."""
 
+import json
+
 import pytest
 
 from diegod.models.git.branches import preview_name
 from tests.cluster.waiting import until
 from tests.push.git_app import SLOW_BUILD
+from tests.push.image_parts import INDEX_URL
 from tests.push.test_git import manifest
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(1800)]
@@ -81,11 +84,53 @@ def store(cluster, git_app):
     cluster.run("db", "rm", "store-db", "--delete-data")
 
 
+def test_the_checkout_of_a_preview_reaches_only_the_git_server(cluster, forge, git_app):
+    app, lfs = git_app("page"), "git lfs install --local; git lfs track '*.bin'"
+    cluster.add_images("nginx:stable")
+    forge.commit("page", {"index.html": "production"})
+    app.connect("--ca-file", "forge.pem").succeeded()
+    app.run("previews", "--branch", "*").succeeded()
+    forge.commit("page", {"logo.bin": "a logo"}, branch="fix", before=lfs)
+    preview = app.preview("fix")["app"]
+    cluster.await_text(f"{preview}.page-previews", "a logo", "/logo.bin")
+    shown = cluster.run("lrp", "show", preview, "-d", "page-previews", "-o", "json").record
+    assert '"memory_mb": 32' in json.dumps(shown)
+
+    def failure(files, before):
+        commit = forge.commit("page", files, branch="fix", before=before)
+        app.poll()
+
+        def finished():
+            last = app.previews()["fix"]["deployments"][0]
+            return last["commit"]["id"] == commit and last["state"] != "RUNNING" and last["result"]
+
+        return until("the deployment finishes", finished, 240)["failure_reason"]
+
+    requests, index = cluster.count_index_requests(), INDEX_URL.removeprefix("http://")
+    own_url = f"git config lfs.url {forge.https_url('page')}/info/lfs"
+    assert "cannot check out" in failure(
+        {".lfsconfig": f"[lfs]\nurl = http://{index}/lfs\n"}, own_url
+    )
+    assert "reaches no internal service" in failure(
+        {".lfsconfig": f"[lfs]\nurl = https://{index}/lfs\n"}, ":"
+    )
+    link = f"git rm -q .lfsconfig; git submodule add {forge.https_url('page')} sub"
+    for url, before, expected in (
+        (f"https://{index}/sub", link, "reaches no internal service"),
+        (f"ssh://git@{index}/sub", ":", "SSH is used only for the connected server"),
+    ):
+        assert expected in failure(
+            {}, f"{before}; git config -f .gitmodules submodule.sub.url {url}"
+        )
+    assert cluster.count_index_requests() == requests
+
+
 def test_branch_previews_are_created_isolated_updated_and_removed(cluster, forge, store):
-    store.run("previews", "--branch", "feature*", "-e", "MAIL=off").succeeded()
+    store.run("previews", "--branch", "feature*", "-e", "MAIL=off", "--build-db").succeeded()
     cluster.run("domain", "allow", DOMAIN, "packages")  # the replacement for Debian's mirror
-    store.commit("slash", branch="feature/a")
-    store.commit("dash", branch="feature-a")
+    in_build = {"bin/post_compile": "#!/bin/sh\necho ${DATABASE_URL#*@} >database"}
+    store.commit("slash", in_build, branch="feature/a")
+    store.commit("dash", in_build, branch="feature-a")
     store.commit("unmatched", branch="notes")
     forge.api("orgs", username="stranger")
     forge.api("repos/team/store/forks", organization="stranger")
@@ -97,6 +142,8 @@ def test_branch_previews_are_created_isolated_updated_and_removed(cluster, forge
     cluster.await_text(f"{slash}.{DOMAIN}", "slash")
     cluster.await_text(f"{dash}.{DOMAIN}", "dash")
     assert store.text() == "production"
+    for each in (slash, dash):
+        cluster.await_text(f"{each}.{DOMAIN}", f"postgres-{each}", "/database")
 
     inside = cluster.run("exec", "-d", DOMAIN, slash, "--", "sh", "-c", "env; cat /data/*").out
     assert all(x in inside for x in ("MAIL=off", f"PREVIEW_HOST={slash}.", f"@postgres-{slash}"))

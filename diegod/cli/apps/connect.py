@@ -51,8 +51,15 @@ async def connect(
 
         # Deploy a directory of a monorepo, over HTTPS
         diegod app connect api https://gitlab.com/team/all.git --path api --token-stdin < token
+
+        # Show each result on its commit
+        diegod app connect shop --status-token-stdin < status-token
     """
-    from diegod.deploy.git.connecting import await_access, connect_app  # slow to import
+    from diegod.deploy.git.connecting import (
+        await_access,
+        connect_app,
+        status_error,
+    )  # slow to import
 
     if ":" in name:
         raise CliError("specify the app before the URL: diegod app connect APP URL", USAGE)
@@ -71,6 +78,8 @@ async def connect(
             domain=domain,
             name=name,
             remote=repository.remote(url),
+            statuses=repository.statuses(),
+            disable_statuses=repository.no_status,
             source=present.source,
             flags=given,
             request=flags.request() if flags.request().ByteSize() else None,
@@ -81,6 +90,8 @@ async def connect(
         _print_setup(session, reply)
         if not flags.detach:
             reply = await await_access(session, client, reply.connection)
+            if request.statuses.ByteSize() and (why := await status_error(client, reply)):
+                session.warn(f"warning: cannot post a commit's status: {why}")
         await follow(session, client, reply, flags)
 
 

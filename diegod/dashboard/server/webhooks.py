@@ -13,7 +13,8 @@ from diegod.v1.git_pb2 import NotifyGitRequest
 
 #: The name of the route, which needs no Origin header because it uses no cookie.
 WEBHOOK = "webhook"
-_SIGNATURES = ("X-Hub-Signature-256", "X-Gitea-Signature", "X-Forgejo-Signature")
+#: The last one is Bitbucket's. GitHub and Gitea also send that header, but with SHA-1.
+_SIGNATURES = ("X-Hub-Signature-256", "X-Gitea-Signature", "X-Forgejo-Signature", "X-Hub-Signature")
 _FIELD_CHARS_MAX = 256
 
 

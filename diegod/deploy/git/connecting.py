@@ -10,6 +10,7 @@ from diegod.deploy.apps.database_requests import existing_databases, requested_b
 from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.apps.preflight import check_cells_run_images
 from diegod.deploy.caller import Caller
+from diegod.deploy.checks.cluster_support import require_format
 from diegod.deploy.databases.app_roles import grant_role
 from diegod.deploy.databases.records import find_database
 from diegod.deploy.errors import DeployError
@@ -17,6 +18,7 @@ from diegod.deploy.events import StepStarted
 from diegod.deploy.git.host_keys import fingerprint, scan_host_keys
 from diegod.deploy.git.poller import remove_unused_poller, start_poller
 from diegod.deploy.lookup.workloads import or_none
+from diegod.models.definitions.field_formats import COMMIT_STATUSES
 from diegod.models.errors import DomainError, Reason
 from diegod.models.git.remotes import git_server
 from diegod.specs.apps.bindings import BindingRequest
@@ -29,6 +31,7 @@ if TYPE_CHECKING:
 #: SSH servers block an address that fails to log in more often.
 _RETRY_S = 10.0
 _KEY_WAIT_S = 900.0
+_STATUS_CHECKS, _STATUS_CHECK_S = 30, 0.5
 
 
 async def connect_app(
@@ -42,6 +45,17 @@ async def connect_app(
     check = deepcopy(request)
     check.check_only = True
     await client.git.connect(check)
+    await require_format(client, COMMIT_STATUSES if request.statuses.ByteSize() else None)
+    is_working = present.branch.deployments and request.remote.url == present.remote.url
+    if is_working and request.source.branch not in ("", present.source.branch):
+        try:
+            await client.git.check_branch(
+                request.name, request.source.branch, domain=request.domain
+            )
+        except DomainError as error:
+            if error.reason is not Reason.RESOURCE_CONFLICT:
+                raise
+            raise DeployError(Reason.FAILED, error.message) from None
     await check_cells_run_images(client)
     bindings = requested_bindings(caller, request.flags.databases, (), is_preview=False)
     await existing_databases(caller, client, bindings)
@@ -95,3 +109,13 @@ async def await_access(caller: Caller, client: "Client", connection: GitConnecti
             caller.note(reported := reply.poll_error)
         await asyncio.sleep(_RETRY_S)
     return reply
+
+
+async def status_error(client: "Client", reply: GitReply) -> str:
+    """Wait briefly until the cluster has tried to post the statuses. Return why it has failed."""
+    for _ in range(_STATUS_CHECKS):
+        if reply.status_error or not reply.connection.unposted_statuses:
+            break
+        await asyncio.sleep(_STATUS_CHECK_S)
+        reply = await client.git.get(reply.connection.app, domain=reply.connection.domain)
+    return reply.status_error

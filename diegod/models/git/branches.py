@@ -98,8 +98,23 @@ def observe(connection: GitConnection, poll: GitPoll, epoch: int, now: float) ->
         if is_due(own):
             _hold(connection, own, _RESTORED, now)
     connection.epoch = epoch
+    if not has_too_many_branches(poll):
+        _observe_previews(connection, poll, now)
+    for each in connection.preview_branches:
+        is_idle = each.deployments and not (is_due(each) or running_deployment(each))
+        if is_idle and now >= preview_expiry_s(connection, each):
+            remove_preview(each, "", now)
+    forget_removed(connection)
+
+
+def has_too_many_branches(poll: GitPoll) -> bool:
+    """Whether the list of the previews' branches is incomplete."""
+    return len(poll.heads) > limits.GIT_BRANCHES_MAX + 1
+
+
+def _observe_previews(connection: GitConnection, poll: GitPoll, now: float) -> None:
     domain, patterns = connection.previews.domain, connection.previews.patterns
-    heads = {k: v for k, v in poll.heads.items() if k != own.name and matches(k, patterns)}
+    heads = {k: v for k, v in poll.heads.items() if k != poll.branch and matches(k, patterns)}
     new = sorted(heads.keys() - {each.name for each in connection.preview_branches})
     for name in new:
         added = connection.preview_branches.add(
@@ -109,13 +124,9 @@ def observe(connection: GitConnection, poll: GitPoll, epoch: int, now: float) ->
             added.tried = heads[name]
     for each in connection.preview_branches:
         each.head = heads.get(each.name, "") if each.domain == domain else ""
-        is_idle = each.deployments and not (is_due(each) or running_deployment(each))
         if not each.head:
             each.tried = ""
             remove_preview(each, "its branch was deleted", now)
-        elif is_idle and now >= preview_expiry_s(connection, each):
-            remove_preview(each, "", now)
-    forget_removed(connection)
 
 
 def request_deployment(branch: GitBranch, request: GitRequest, by: str, known: int) -> None:
@@ -152,7 +163,7 @@ def finish_deployment(branch: GitBranch, failure_reason: str, now: float) -> Non
         return
     if deployment.result.state == GitDeployment.RUNNING:
         failure = GitResult(state=GitDeployment.FAILED, failure_reason=failure_reason)
-        deployment.result.CopyFrom(failure)
+        deployment.result.MergeFrom(failure)
     deployment.state, deployment.finished_at.seconds = deployment.result.state, int(now)
     deployment.ClearField("attached")
     if deployment.state == GitDeployment.SUPERSEDED:
@@ -191,6 +202,7 @@ def disconnect(connection: GitConnection, now: float) -> None:
     """The record remains without its secrets, until the previews are removed."""
     for name in ("remote", "source", "flags", "public_key", "webhook_secret", "branch"):
         connection.ClearField(name)
+    connection.ClearField("statuses")
     disable_previews(connection, now)
 
 

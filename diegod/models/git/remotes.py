@@ -17,6 +17,7 @@ _SCP = re.compile(rf"{_USER}{_HOST}:(?P<port>)/?{_PATH}", re.ASCII)
 _HOST_KEY = re.compile(r"[a-z][a-z0-9@.-]+ [A-Za-z0-9+/]+=*")
 #: What `git check-ref-format` rejects.
 _NO_BRANCH = re.compile(r"[\x00-\x20\x7f~^:?*\[\\]|\.\.|@\{|//|^[-/.]|/\.|[/.]$|\.lock(/|$)")
+_AZURE_SSH_HOSTS = ("ssh.dev.azure.com", "vs-ssh.visualstudio.com")
 COMMIT_ID = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 
 
@@ -41,6 +42,12 @@ def git_server(url: str) -> GitServer:
     raise ValueError("must be https://HOST/PATH, git@HOST:PATH or ssh://git@HOST:PORT/PATH")
 
 
+def repository_path(url: str) -> str:
+    """Return the path in a valid URL, without the slashes around it."""
+    rest = url.partition("://")[2]
+    return (rest.partition("/")[2] if rest else url.rpartition(":")[2]).strip("/")
+
+
 def is_branch_name(name: str) -> bool:
     is_short = name.isprintable() and 0 < len(name.encode()) <= limits.GIT_BRANCH_BYTES_MAX
     return is_short and not _NO_BRANCH.search(name)
@@ -54,6 +61,9 @@ def connection_problems(remote: GitRemote, source: GitSource) -> Iterator[Proble
     else:
         if server.is_ssh and remote.token:
             yield Problem("url", "is for SSH, but a token is for HTTPS")
+        if server.is_ssh and server.host in _AZURE_SSH_HOSTS:
+            fix = "Use the repository's HTTPS URL, and pass a token with --token-stdin"
+            yield Problem("url", f"is for Azure DevOps, which rejects Ed25519 deploy keys. {fix}")
         if not server.is_ssh and re.match("gh[a-z]_|github_pat_|gl[a-z]+-.{20}", server.user):
             yield Problem("url", "must not contain a token. Pass that with --token-stdin")
     if not all(map(_HOST_KEY.fullmatch, remote.host_keys)):

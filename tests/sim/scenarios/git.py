@@ -1,10 +1,12 @@
 """Commits and branches appear and vanish, while members crash and the Git server has outages.
 
 The invariants: no commit gets two tasks, no older commit follows a newer one, a branch has one task
-at a time, only a deleted branch loses its preview, and the newest commits are tried in the end.
+at a time, only a deleted branch loses its preview, the newest commits are tried in the end, and no
+commit's status remains pending.
 """
 
 import asyncio
+import json
 from contextlib import suppress
 
 from diegod.client.apps import Apps
@@ -15,7 +17,14 @@ from diegod.models.git import branches
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.container_pb2 import ExecReply
 from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.git_pb2 import ConnectGitRequest, GitConnection, GitPoll, GitPolls, GitPreviews
+from diegod.v1.git_pb2 import (
+    ConnectGitRequest,
+    GitConnection,
+    GitPoll,
+    GitPolls,
+    GitPost,
+    GitPreviews,
+)
 from diegod.v1.lrp_pb2 import DesireLrpRequest
 from diegod.v1.record_pb2 import Change, Task
 from diegod.world.ids import SeededIds
@@ -33,6 +42,7 @@ class Repository:
     def __init__(self, ring):
         self.ring, self.random = ring, ring.chance("git")
         self.heads, self.tried, self.unfinished = {"main": f"{0:040}"}, {}, {}
+        self.statuses = {}
         self._judge, ring.history.judge = ring.history.judge, self._judge_change
 
     def _judge_change(self, command, before, change):
@@ -55,11 +65,24 @@ class Repository:
     async def exec(self, requests, caller):
         """Simulate a poll. The responses to concurrent polls can arrive out of order."""
         await anext(requests)
+        if posts := GitPolls.FromString((await anext(requests)).input).posts:
+            yield ExecReply(number=1, output=self._post(posts).SerializeToString())
+            return
         poll = GitPoll(branch="main", heads=self.heads)
         if self.ring.loop.time() < _FAULTS_END_S:
             poll = self.random.choice([*[poll] * 4, GitPoll(error="down"), GitPoll(branch="main")])
         await asyncio.sleep(self.random.expovariate(0.5))
         yield ExecReply(number=1, output=GitPolls(polls=[poll]).SerializeToString())
+
+    def _post(self, posts):
+        if self.ring.loop.time() < _FAULTS_END_S and self.random.random() < 0.2:
+            return GitPolls(posts=[GitPost(error="down")])
+        self.statuses |= {x.url.rpartition("/")[2]: json.loads(x.body)["state"] for x in posts}
+        return GitPolls(posts=[GitPost(status=201)] * len(posts))
+
+    def has_final_statuses(self):
+        waiting = {k for k, v in self.statuses.items() if v in ("pending", "running")}
+        return not waiting and {*self.tried.values()} <= {*self.statuses}
 
     async def develop(self, git, process):
         async def poll():
@@ -102,7 +125,11 @@ async def commits_are_tried_once(ring):
     await client.call("diegod.v1.LrpService/Desire", DesireLrpRequest(definition=poller))
     async with Apps(client, ids, 20.0).locked("shop", create=True):
         await git.connect(
-            ConnectGitRequest(name="shop", remote={"url": "https://forge.example.com/shop"})
+            ConnectGitRequest(
+                name="shop",
+                remote={"url": "https://forge.example.com/shop"},
+                statuses={"token": "t"},
+            )
         )
     await Domains(client, ids, 20.0).isolate("previews", confined=True)
     await git.set_previews(
@@ -112,4 +139,6 @@ async def commits_are_tried_once(ring):
     await asyncio.gather(faults, story.develop(git, ring.clients["admin"]))
     if not await ring.until(story.is_settled, 200, 1.0):
         ring.complain(f"the branches are {story.heads}, but these were tried: {story.tried}")
+    if not await ring.until(story.has_final_statuses, 200, 1.0):
+        ring.complain(f"some commits have no final status: {story.statuses}")
     return 0.0

@@ -43,6 +43,7 @@ async def post(bbs, *headers, body=b"", app=b"shop"):
     ("header", "field"),
     [
         (b"X-Hub-Signature-256", "signature"),
+        (b"X-Hub-Signature", "signature"),
         (b"X-Gitea-Signature", "signature"),
         (b"x-forgejo-signature", "signature"),
         (b"X-Gitlab-Token", "token"),
@@ -54,6 +55,11 @@ async def test_the_raw_body_is_relayed_with_its_signature(bbs, header, field):
     assert await post(bbs, *headers, body=body) == 202
     expected = NotifyGitRequest(domain="team", name="shop", body=body, **{field: "abc"})
     assert bbs.asked(NOTIFY) == [expected]
+
+
+async def test_the_sha_1_signature_of_github_does_not_hide_the_other(bbs):
+    await post(bbs, b"X-Hub-Signature: sha1=a", b"X-Hub-Signature-256: sha256=b")
+    assert bbs.asked(NOTIFY)[0].signature == "sha256=b"
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ from typing import Any
 
 from diegod.internal.v1.command_pb2 import Command, SaveGitConnection
 from diegod.models.errors import DomainError, Reason
+from diegod.models.git.statuses import queue_statuses
 from diegod.models.lifecycle.apps import app_key
 from diegod.raftbbs.api.member_handle import MemberHandle, raise_if_rejected
 from diegod.raftbbs.core.apps.git import is_connected
@@ -53,6 +54,7 @@ class GitConnections:
             stored = stored or GitConnection(domain=domain, app=app)
             save = SaveGitConnection(connection=stored)
             yield save
+            queue_statuses(stored, save.connection)
             if save == SaveGitConnection(connection=stored):
                 return
             command = Command(save_git_connection=save)

@@ -7,9 +7,11 @@ from typing import Any
 
 from diegod.models import limits
 from diegod.models.cluster.epochs import epoch_of
+from diegod.models.definitions.field_formats import COMMIT_STATUSES
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.git import branches
 from diegod.models.git.remotes import connection_problems, git_server, preview_problems
+from diegod.models.git.status_api import status_problems
 from diegod.models.lifecycle.apps import app_key
 from diegod.models.settings.keys import DASHBOARD_HOST
 from diegod.raftbbs.api.auth.user_certificates import certificate_of
@@ -68,6 +70,7 @@ class GitService:
                 flags = deepcopy(connection.flags) if is_same else api.GitPushFlags()
                 branches.disconnect(connection, self._clock.wall())
                 connection.flags.CopyFrom(flags)
+                connection.ClearField("unposted_statuses")
                 connection.webhook_secret = self._ids.new_id()
             branch, is_moved = connection.branch, request.source != connection.source
             if (
@@ -85,7 +88,10 @@ class GitService:
             if request.flags.ByteSize():
                 add_flags(connection.flags, request.flags)
             _set_remote(connection, request.remote)
+            _set_statuses(connection, request)
             _check_size(connection)
+        status = self._polls.status(connection)
+        status.post_error, status.next_post = "", 0.0
         return self._reply(domain, name)
 
     def _check_connect(self, request: api.ConnectGitRequest) -> None:
@@ -93,6 +99,10 @@ class GitService:
             raise invalid(problems)
         if not self._handle.has_format(FORMAT_6):
             raise DomainError(Reason.UNIMPLEMENTED, "deployment from Git needs cluster format 6")
+        if problems := [*status_problems(request.statuses, request.remote)]:
+            raise invalid(problems)
+        if request.statuses.token and not self._handle.has_format(COMMIT_STATUSES.cluster_format):
+            raise DomainError(Reason.RESOURCE_CONFLICT, str(COMMIT_STATUSES))
         with self._handle.state() as state:
             if state.authority() is None:
                 raise DomainError(Reason.INVALID_STATE_TRANSITION, NO_CA)
@@ -139,6 +149,12 @@ class GitService:
     async def deploy(self, request: api.DeployGitRequest, caller: Principal) -> api.GitReply:
         key = await self._key(request)
         before = self._reply(*key)
+        if name := request.check_branch:
+            if await self._polls.lacks_branch(self._connected(*key), name):
+                kept = f"{request.name} still follows {before.connection.source.branch}"
+                why = f"the repository has no branch {name}, so {kept}. A tag cannot be followed"
+                raise DomainError(Reason.RESOURCE_CONFLICT, why)
+            return before
         if why := before.obstacle or (request.branch and before.preview_obstacle):
             raise DomainError(Reason.RESOURCE_CONFLICT, f"{request.name} is not deployed: {why}")
         await self._polls.poll([self._connected(*key)])
@@ -184,6 +200,8 @@ class GitService:
     def _reply(self, domain: str, name: str) -> api.GitReply:
         connection = self._connected(domain, name)
         connection.remote.ssh_key = connection.remote.token = ""
+        if connection.HasField("statuses"):
+            connection.statuses.token = ""
         status = self._polls.status(connection)
         with self._handle.state() as state:
             host = setting_value(state, DASHBOARD_HOST)
@@ -192,7 +210,8 @@ class GitService:
                 poll_error=status.error,
                 is_readable=status.is_readable,
                 obstacle=access_obstacle(state, connection),
-                preview_obstacle=preview_obstacle(state, connection),
+                preview_obstacle=preview_obstacle(state, connection) or status.preview_error,
+                status_error=status.post_error if connection.HasField("statuses") else "",
                 preview_access=access_note(state, connection),
                 webhook_url=host and f"https://{host}/hooks/git/{domain}/{name}",
             )
@@ -220,6 +239,19 @@ def _set_remote(connection: api.GitConnection, given: api.GitRemote) -> None:
             raise invalid([Problem("host_keys", "is required for SSH")])
         remote.ssh_key, public = new_key_pair()
         connection.public_key = f"{public} diegod-{connection.app}"
+
+
+def _set_statuses(connection: api.GitConnection, request: api.ConnectGitRequest) -> None:
+    settings = deepcopy(connection.statuses)
+    settings.MergeFrom(request.statuses)
+    connection.ClearField("statuses")
+    if request.disable_statuses or not settings.ByteSize():
+        return
+    if not settings.token:
+        raise invalid([Problem("statuses.token", "is required. Pass --status-token-stdin")])
+    if problems := [*status_problems(settings, connection.remote)]:
+        raise invalid(problems)
+    connection.statuses.CopyFrom(settings)
 
 
 def _check_size(connection: api.GitConnection) -> None:

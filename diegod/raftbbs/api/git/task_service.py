@@ -59,10 +59,12 @@ class GitTaskService:
             commit, result = deployment.commit, deployment.result
             for name in () if commit.tree else ("subject", "author", "tree"):
                 setattr(commit, name, in_one_line(getattr(request.commit, name), 100))
+            tree = in_one_line(result.tree or request.result.tree, 100)
             result.CopyFrom(request.result)
             if result.state not in api.GitDeployment.State.values():
                 result.state = api.GitDeployment.FAILED
             result.failure_reason = in_one_line(result.failure_reason, 700)
+            result.tree = tree
             urls = [each for each in result.urls if each.startswith(("http://", "https://"))]
             result.urls[:] = [in_one_line(each, 300) for each in urls[:3]]
         return api.ReportGitJobReply()

@@ -48,6 +48,10 @@ def _problems(
         yield "access", f"new commits are not deployed: {why}"
     elif poll.error and now > poll.failing_since + _ALARM_AFTER_S:
         yield "repository", f"cannot read its repository: {poll.error}"
+    if poll.preview_error:
+        yield "previews", f"its previews are not updated: {poll.preview_error}"
+    if connection.unposted_statuses and 0 < poll.posts_failing_since < now - _ALARM_AFTER_S:
+        yield "statuses", f"cannot post the statuses of its commits: {poll.post_error}"
     last = last_attempt(connection.branch)
     if last is None or last.state == GitDeployment.DEPLOYED:
         return

@@ -16,6 +16,7 @@ from diegod.raftbbs.api.member_handle import unhurried
 from diegod.raftbbs.controllers.git import steps
 from diegod.raftbbs.controllers.git.alarms import git_alarms
 from diegod.raftbbs.controllers.git.polling import GitPolling
+from diegod.raftbbs.controllers.git.posting import StatusPosting
 from diegod.raftbbs.controllers.git.preview_removal import remove_owned
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -38,6 +39,8 @@ class GitFollower:
     def __init__(self, connections: GitConnections, dialer: Dialer, clock: Clock, ids: Ids) -> None:
         self.connections, self._handle = connections, connections.handle
         self.polling = GitPolling(connections, dialer, clock, ids)
+        self.posting = StatusPosting(connections, self.polling, clock)
+        self._posts: dict[str, asyncio.Task[None]] = {}  # by domain
         self._clock, self._ids = clock, ids
         self._soon: set[tuple[str, str]] = set()
         #: The polls in progress or in their pause, by domain and interval.
@@ -62,7 +65,7 @@ class GitFollower:
                         await self.connections.changed.wait()
         finally:
             del self._handle.member.feed.listeners[self._notice]
-            for each in self._polls.values():
+            for each in (*self._polls.values(), *self._posts.values()):
                 each.cancel()
 
     def _notice(self, _revision: int, changes: Sequence[Change]) -> None:
@@ -98,8 +101,9 @@ class GitFollower:
                     )
         self._alarms = alarms[:_ALARMS_MAX]
         self._start_polls(polled)
+        self._start_posts(found)
         branches = (branch for each in found for branch in all_branches(each))
-        return bool(self._soon) or any(map(running_deployment, branches))
+        return bool(self._soon or self._posts) or any(map(running_deployment, branches))
 
     async def advance(self, connection: GitConnection, api: Handlers) -> None:
         """Update a connection: record results, start a deployment, and remove old previews.
@@ -150,6 +154,18 @@ class GitFollower:
                     self._soon.difference_update((domain, each.app) for each in some)
                     poll = self._poll(some, interval_s)
                     self._polls[domain, interval_s] = asyncio.create_task(poll)
+
+    def _start_posts(self, connections: Sequence[GitConnection]) -> None:
+        """Post for one app of a domain at a time, so that the poller has memory for its polls."""
+        for domain in [key for key, task in self._posts.items() if task.done()]:
+            self._posts.pop(domain).result()
+        for each in sorted(connections, key=lambda each: self.polling.status(each).next_post):
+            if each.domain not in self._posts and self.posting.is_due(each):
+                self._posts[each.domain] = asyncio.create_task(self._post(each))
+
+    async def _post(self, connection: GitConnection) -> None:
+        with suppress(DomainError):  # the statuses are posted again
+            await self.posting.post(connection)
 
     async def _poll(self, connections: Sequence[GitConnection], interval_s: float) -> None:
         next_at = self._clock.monotonic() + interval_s

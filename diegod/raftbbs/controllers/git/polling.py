@@ -11,7 +11,7 @@ from google.protobuf.message import DecodeError
 from diegod.models import limits
 from diegod.models.cluster.epochs import epoch_of
 from diegod.models.errors import DomainError, Reason
-from diegod.models.git.branches import POLLER, observe
+from diegod.models.git.branches import POLLER, has_too_many_branches, observe
 from diegod.models.git.remotes import COMMIT_ID, is_branch_name
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.raftbbs.api.git.connections import GitConnections
@@ -29,6 +29,10 @@ from diegod.world import Clock, Ids
 _BATCH = 20
 _TIMEOUT_S = 100.0
 _OUTPUT_BYTES_MAX = 8 << 20
+_TOO_MANY = (
+    f"more than {limits.GIT_BRANCHES_MAX} branches match the patterns of the previews. "
+    "Delete some, or narrow the patterns with diegod app previews --branch"
+)
 
 
 class GitPolling:
@@ -44,7 +48,8 @@ class GitPolling:
         """Poll connections of a single domain. Raises DomainError if a result cannot be stored."""
         for first in range(0, len(connections), _BATCH):
             batch, started = connections[first : first + _BATCH], self._clock.monotonic()
-            for connection, result in zip(batch, await self._results(batch), strict=True):
+            results = await self._results(batch[0].domain, [*map(_query, batch)])
+            for connection, result in zip(batch, results, strict=True):
                 await self._apply(connection, result, started)
 
     async def _apply(self, polled: GitConnection, result: GitPoll, started: float) -> None:
@@ -56,22 +61,33 @@ class GitPolling:
             status.started, status.at, status.error = started, now, _error_of(result, polled)
             status.is_readable = not result.error
             if not status.error:
+                status.preview_error = _TOO_MANY if has_too_many_branches(result) else ""
                 with self._handle.state() as state:
                     observe(save.connection, result, epoch_of(state.counters().revision), now)
 
-    async def _results(self, batch: Sequence[GitConnection]) -> Sequence[GitPoll]:
-        given = GitPolls(polls=map(_query, batch)).SerializeToString()
+    async def lacks_branch(self, connection: GitConnection, name: str) -> bool:
+        """Return False if the repository cannot be read."""
+        query = GitPoll(remote=connection.remote, branch=name)
+        (result,) = await self._results(connection.domain, [query])
+        return not result.error and name not in result.heads
+
+    async def _results(self, domain: str, queries: Sequence[GitPoll]) -> Sequence[GitPoll]:
         try:
-            async with asyncio.timeout(_TIMEOUT_S):
-                results = GitPolls.FromString(await self._run(batch[0].domain, given)).polls
-            if len(results) == len(batch):
+            results = (await self.exchange(domain, GitPolls(polls=queries))).polls
+            if len(results) == len(queries):
                 return results
             why = "its output is incomplete"
         except DomainError as error:
             why = error.message
+        return [GitPoll(error=f"the LRP {POLLER} cannot poll: {why}")] * len(queries)
+
+    async def exchange(self, domain: str, given: GitPolls) -> GitPolls:
+        """Run the poller's program. Raises DomainError."""
+        try:
+            async with asyncio.timeout(_TIMEOUT_S):
+                return GitPolls.FromString(await self._run(domain, given.SerializeToString()))
         except (TimeoutError, DecodeError):
-            why = "it has not responded"
-        return [GitPoll(error=f"the LRP {POLLER} cannot poll: {why}")] * len(batch)
+            raise DomainError(Reason.FAILED, "it has not responded") from None
 
     async def _run(self, domain: str, given: bytes) -> bytes:
         begin = ExecBeginning(
@@ -137,8 +153,6 @@ def _error_of(result: GitPoll, polled: GitConnection) -> str:
     """
     if result.error:
         return in_one_line(result.error, 400)
-    if len(result.heads) > limits.GIT_BRANCHES_MAX + 1:
-        return f"more than {limits.GIT_BRANCHES_MAX} branches match the patterns of the previews"
     if not all(is_branch_name(k) and COMMIT_ID.fullmatch(v) for k, v in result.heads.items()):
         return "the list of branches is not valid"
     if result.branch not in result.heads or polled.source.branch not in ("", result.branch):

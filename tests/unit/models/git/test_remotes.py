@@ -64,3 +64,11 @@ def test_an_accepted_address_cannot_inject_arguments_or_options(start, rest):
 def test_branch_name_validation_matches_git(name):
     check = subprocess.run(["git", "check-ref-format", f"refs/heads/{name}"], check=False)
     assert is_branch_name(name) == (check.returncode == 0)
+
+
+@pytest.mark.parametrize(
+    "url", ["git@ssh.dev.azure.com:v3/a/b/c", "a@vs-ssh.visualstudio.com:v3/a"]
+)
+def test_ssh_to_azure_devops_is_rejected_with_a_hint(url):
+    [problem] = connection_problems(GitRemote(url=url), GitSource())
+    assert "--token-stdin" in problem.message
