@@ -17,6 +17,7 @@ class Member:
     version: str = ""
     is_private: bool = False
     has_build: bool = False
+    needs: tuple[str, ...] = ()  # the directories of the members among its dependencies
 
 
 Members = Mapping[str, Member]  # by directory
@@ -46,7 +47,6 @@ class Workspace:
 
 def needed_members(members: Members, *directories: str) -> list[str]:
     """Return these members and those that they depend on, each after its dependencies."""
-    by_name = {each.name: directory for directory, each in members.items()}
     ordered: list[str] = []
     seen: set[str] = set()
     pending = [(each, False) for each in directories if each in members]
@@ -57,7 +57,7 @@ def needed_members(members: Members, *directories: str) -> list[str]:
         elif directory not in seen:
             seen.add(directory)
             pending.append((directory, True))
-            pending += ((by_name[x], False) for x in members[directory].requires if x in by_name)
+            pending += ((each, False) for each in members[directory].needs)
     return ordered
 
 

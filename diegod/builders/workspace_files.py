@@ -16,7 +16,7 @@ from diegod.builders.app_source import (
     text_at,
     value_at,
 )
-from diegod.builders.node.package_managers import LOCK_FILES
+from diegod.builders.node.package_managers import LOCK_FILES, PackageManager
 from diegod.builders.python.pyproject import package_name
 from diegod.builders.version_ranges import matches, parse_range
 from diegod.builders.workspace import Member, Members, Workspace
@@ -29,6 +29,7 @@ from diegod.specs.files import documents
 from diegod.specs.nodes import DocumentError
 
 NODE_FILE, PYTHON_FILE, _PNPM_FILE = "package.json", "pyproject.toml", "pnpm-workspace.yaml"
+ROOT_FILES = (NODE_FILE, PYTHON_FILE, _PNPM_FILE)
 #: An app that has one of these installs its dependencies without the workspace.
 _OWN_NODE_FILES = (*LOCK_FILES, _PNPM_FILE)
 _OWN_PYTHON_FILES = ("uv.lock", "poetry.lock", "pdm.lock", "requirements.txt", "Pipfile")
@@ -51,33 +52,44 @@ def without_own_locks(workspace: Workspace) -> Workspace:
     return replace(workspace, python={}) if is_alone else workspace
 
 
-def check_members(workspace: Workspace, manager: str) -> None:
+def check_members(workspace: Workspace, manager: PackageManager) -> None:
     """Raise BuildError if the package manager would request a member from a registry."""
     root, members = workspace.files, workspace.node
-    by_name = {each.name: directory for directory, each in members.items()}
-    settings = readable_text(root, ".npmrc") + readable_text(root, _PNPM_FILE)
-    is_linked = manager != "pnpm" or re.search(
-        r"(?i)link-?workspace-?packages *[=:] *[td]", settings
-    )
-    for user, member in members.items():
-        place = posixpath.join(user, NODE_FILE)
-        for name in member.requires.keys() & by_name.keys() if place in root.paths() else ():
-            spec, path = member.requires[name], posixpath.join(by_name[name], NODE_FILE)
-            if path not in root.paths():
-                raise BuildError(
-                    f"{place} needs {path}, which is not uploaded. Remove it from the ignore files "
-                    "in the workspace's root"
-                )
-            used = members[by_name[name]]
-            if used.is_private and not (
-                spec.startswith(_LOCAL) or (is_linked and _fits(used, spec))
+    private = {each.name: each for each in members.values() if each.is_private}
+    is_linked = _links_by_version(root, manager)
+    for directory, member in members.items():
+        if (place := posixpath.join(directory, NODE_FILE)) not in root.paths():
+            continue
+        needed = (posixpath.join(each, NODE_FILE) for each in member.needs)
+        for path in (each for each in needed if each not in root.paths()):
+            raise BuildError(
+                f"{place} needs {path}, which is not uploaded. Remove it from the ignore files "
+                "in the workspace's root"
+            )
+        for name in sorted(member.requires.keys() & private.keys() - {member.name}):
+            spec = member.requires[name]
+            # An app is often named like a public package, which the lock file then selects.
+            is_public = manager.lock_file and not name.startswith("@")
+            if not (
+                is_public or spec.startswith(_LOCAL) or (is_linked and _fits(private[name], spec))
             ):
                 fix = "*" if is_linked else "workspace:*"
                 raise BuildError(
-                    f"{place}: {manager} would request the private package "
+                    f"{place}: {manager.name} would request the private package "
                     f"{in_one_line(name, 100)} from a registry. Replace its version "
                     f'"{in_one_line(spec, 60)}" with "{fix}"'
                 )
+
+
+def _links_by_version(root: Source, manager: PackageManager) -> bool:
+    """From version 9 on, pnpm links only with `workspace:`, unless it is configured otherwise."""
+    if manager.name != "pnpm":
+        return True
+    settings = readable_text(root, ".npmrc") + readable_text(root, _PNPM_FILE)
+    if found := re.search(r"(?i)link-?workspace-?packages *[=:] *(\w+)", settings):
+        return found[1] != "false"
+    is_old_lock = re.match(r"lockfileVersion: \W?[56]", readable_text(root, "pnpm-lock.yaml"))
+    return bool(is_old_lock or re.match(r"\D?[1-8]\b", manager.version))
 
 
 def _fits(member: Member, spec: str) -> bool:
@@ -93,9 +105,8 @@ def _fits(member: Member, spec: str) -> bool:
 
 
 def _needs_private_member(members: Members, app: str) -> bool:
-    private = {each.name for each in members.values() if each.is_private}
-    requires = members[app].requires
-    return any(name in private or requires[name].startswith("workspace:") for name in requires)
+    needs_protocol = any(each.startswith("workspace:") for each in members[app].requires.values())
+    return needs_protocol or any(members[each].is_private for each in members[app].needs)
 
 
 def _has_any(root: Source, directory: str, names: Iterable[str]) -> bool:
@@ -125,10 +136,32 @@ def _members(root: Source, app: str, file: str, patterns: list[str]) -> Members:
     if not _is_listed(app, patterns) or f"{app}/{file}" not in root.paths():
         return {}
     found = (posixpath.dirname(x) for x in root.paths() if posixpath.basename(x) == file)
-    read = _node_member if file == NODE_FILE else _python_member
+    read, members = _node_member if file == NODE_FILE else _python_member, {}
+    for directory in (each for each in found if not each or _is_listed(each, patterns)):
+        with suppress(BuildError):  # the package manager reports it, if it reads the file
+            members[directory] = read(root, posixpath.join(directory, file))
+    by_name = {each.name: directory for directory, each in members.items()}
     return {
-        x: read(root, posixpath.join(x, file)) for x in found if not x or _is_listed(x, patterns)
+        directory: replace(each, needs=tuple(_needs(directory, members, by_name)))
+        for directory, each in members.items()
+        if app in members
     }
+
+
+def _needs(directory: str, members: Members, by_name: Mapping[str, str]) -> Iterator[str]:
+    """Yield the members that this one names, directly, by an alias or by a path."""
+    for name, spec in members[directory].requires.items():
+        is_local = spec.startswith(_LOCAL)
+        target = spec.partition(":")[2] or spec if is_local else ""
+        found = by_name.get(target.rpartition("@")[0] or name)
+        if (
+            path := posixpath.normpath(posixpath.join(directory, target))
+        ) != directory and path in members:
+            yield path
+        elif found is not None and (
+            is_local or name.startswith("@") or _fits(members[found], spec)
+        ):
+            yield found
 
 
 def _node_member(root: Source, path: str) -> Member:

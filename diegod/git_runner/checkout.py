@@ -9,7 +9,7 @@ from functools import partial
 from hashlib import sha256
 from pathlib import Path
 
-from diegod.builders.workspace_files import NODE_FILE, PYTHON_FILE
+from diegod.builders.workspace_files import NODE_FILE, PYTHON_FILE, ROOT_FILES
 from diegod.git_runner.git import GitError, git_for
 from diegod.git_runner.proxy import checkout_proxy
 from diegod.git_runner.submodules import update_submodules
@@ -75,8 +75,9 @@ class Checkout:
                     run("sparse-checkout", "set", "--cone", "--skip-checks", "--", path)
                 run("checkout", "-q", "--detach", commit.id)
                 self._add_submodules(run, path)
-                if path:
-                    _add_project_files(run)
+                above = (self.directory / each for each in Path(path).parents)
+                if any(os.path.lexists(x / name) for x in above for name in ROOT_FILES):
+                    _add_project_files(run, is_partial=self._is_partial)
         return commit
 
     def _add_submodules(self, run: Callable[..., str], path: str) -> None:
@@ -109,12 +110,19 @@ def _fetched_commit(run: Callable[..., str], path: str) -> GitCommit:
     return GitCommit(id=commit_id, subject=subject, author=author, tree=tree)
 
 
-def _add_project_files(run: Callable[..., str]) -> None:
+def _add_project_files(run: Callable[..., str], *, is_partial: bool) -> None:
     """Add the files that describe a workspace's members. Those of its root are checked out."""
-    names = {each.rpartition("/")[2] for each in run("ls-files", "-z").split("\0")}
-    if patterns := [f"**/{each}" for each in (NODE_FILE, PYTHON_FILE) if each in names]:
-        options = ("--no-literal-pathspecs", "--glob-pathspecs")
-        run(*options, "checkout", "-q", "--ignore-skip-worktree-bits", "HEAD", "--", *patterns)
+    entries = (each.split(maxsplit=4) for each in run("ls-files", "-stz").split("\0") if each)
+    missing = {
+        path: blob
+        for tag, _, blob, _, path in (each for each in entries if len(each) == 5)
+        if tag == "S" and path.rpartition("/")[2] in (NODE_FILE, PYTHON_FILE)
+    }
+    if missing and is_partial:  # the checkout would open a connection for each file
+        options = ("-c", "fetch.negotiationAlgorithm=noop")
+        run(*options, "fetch", "-q", "--no-tags", "--filter=blob:none", "origin", *missing.values())
+    if missing:
+        run("checkout", "-q", "--ignore-skip-worktree-bits", "HEAD", "--", *missing)
 
 
 def remove_escaping_links(directory: Path) -> list[str]:

@@ -7,11 +7,12 @@ from os.path import realpath
 from pathlib import Path
 
 from diegod.client import Client
+from diegod.client.sources.scanning import DOCKERFILE
 from diegod.contracts.builder import BuildError
 from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.pushing import PushOptions, push_app
 from diegod.deploy.apps.result import DeployedApp
-from diegod.deploy.apps.source_root import find_workspace
+from diegod.deploy.apps.source_root import docker_context, find_workspace
 from diegod.deploy.apps.targets import PushTarget, push_targets
 from diegod.deploy.apps.urls import app_ingress
 from diegod.deploy.caller import Caller
@@ -91,10 +92,17 @@ def wider_source(job: GitJob, target: PushTarget) -> tuple[str, list[str]] | Non
     steps = (target.manifest or AppConfig()).build.steps
     try:
         found = find_workspace(target.directory, steps.context)
+        name = steps.dockerfile or DOCKERFILE
+        is_copied = (
+            found
+            and (target.directory / name).is_file()
+            and docker_context(target.directory, steps, name) == found[0]
+        )
     except BuildError as error:
         raise DeployError(Reason.INVALID_REQUEST, str(error)) from None
     if found is None or found[0].is_relative_to(realpath(job.source.path)):
         return None
-    root, unrelated = found[0], [] if steps.command else found[1].unrelated()
+    # A command or a Dockerfile can use any member.
+    root, unrelated = found[0], [] if steps.command or is_copied else found[1].unrelated()
     path = "/".join(root.relative_to(Path.cwd()).parts)
     return path, [posixpath.join(path, each) for each in unrelated]

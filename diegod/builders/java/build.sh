@@ -1,5 +1,5 @@
 # Builds a Java app with Maven or Gradle, and links its jar or its start script as `links`/`link`.
-# shellcheck disable=SC2154  # the builder prepends the parameters
+# shellcheck disable=SC2154,SC2034  # the builder prepends the parameters and common.sh
 cache=$DIEGOD_CACHE/java
 
 run_tool() {

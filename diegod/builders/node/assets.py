@@ -6,6 +6,7 @@ from dataclasses import replace
 from diegod.builders.app_source import DirectorySource, app_source, build_command
 from diegod.builders.commands import command_languages, process_languages
 from diegod.builders.node.package_json import read_package
+from diegod.builders.node.package_managers import LOCK_FILES
 from diegod.builders.node.project import TOOLS, Project, bin_directories, read_project
 from diegod.builders.node.start_command import dev_tool_at_run_time
 from diegod.builders.shell_scripts import shell_assignments
@@ -41,7 +42,11 @@ def with_assets(
         raise
     if not (package.is_built or for_build or for_run):
         return plan
-    installs = has_package or not command
+    # A package.json at the top often has only tools, such as a formatter.
+    is_for_tools = not (package.build_script or for_build or for_run) and _has_own_lock(
+        source, command
+    )
+    installs = not command or (has_package and not is_for_tools)
     project = read_project(source) if installs else _front_end(source, command)
     script = project.server_script(
         retain_dev=for_run and bool(dev_tool_at_run_time(source, project.package)),
@@ -73,13 +78,22 @@ def _front_end(source: Source, command: str) -> Project:
 
     That is the first one that the command names, or else the workspace's or the highest one.
     """
-    found = {x.removesuffix("/package.json") for x in source.paths() if x.endswith("/package.json")}
-    words = (each.removeprefix("./").rstrip("/") for each in re.findall(r"[\w./@-]+", command))
-    directory, workspace = next(filter(found.__contains__, words), ""), app_source(source).workspace
+    directory, workspace = _named_project(source, command), app_source(source).workspace
     if not directory and workspace and "package.json" in workspace.files.paths():
         return replace(read_project(workspace.files, command), root=workspace.way_up)
+    found = (x.removesuffix("/package.json") for x in source.paths() if x.endswith("/package.json"))
     directory = directory or min(sorted(found), key=lambda each: each.count("/"), default="")
     if not directory:
         return read_project(source)
     files = DirectorySource(source, f"{directory}/")
     return replace(read_project(files, command), root=f"./{directory}")
+
+
+def _named_project(source: Source, command: str) -> str:
+    words = (each.removeprefix("./").rstrip("/") for each in re.findall(r"[\w./@-]+", command))
+    return next((each for each in words if f"{each}/package.json" in source.paths()), "")
+
+
+def _has_own_lock(source: Source, command: str) -> bool:
+    directory = _named_project(source, command)
+    return any(f"{directory}/{each}" in source.paths() for each in LOCK_FILES)

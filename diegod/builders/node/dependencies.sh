@@ -55,12 +55,13 @@ choose_manager() {
 }
 
 install_manager() {
-  [ -n "$spec$bun_spec" ] || return 0
-  manager_directory=$cache/manager-$(echo "$spec$bun_spec $(node -v)" | cksum | tr -dc 0-9)
+  [ -n "$spec$bun_spec$other_specs" ] || return 0
+  manager_directory=$cache/manager-$(echo "$spec$bun_spec$other_specs $(node -v)" | cksum | tr -dc 0-9)
   if [ ! -d "$manager_directory" ]; then
-    echo "-----> Installing${spec:+ $spec}${bun_spec:+ $bun_spec}"
+    echo "-----> Installing${spec:+ $spec}${bun_spec:+ $bun_spec}${other_specs:+ $other_specs}"
     rm -rf "$cache"/manager-*
-    npm install --global --prefix "$cache/manager-new" --loglevel error ${spec:+"$spec"} ${bun_spec:+"$bun_spec"}
+    # shellcheck disable=SC2086  # one argument for each package
+    npm install --global --prefix "$cache/manager-new" --loglevel error ${spec:+"$spec"} ${bun_spec:+"$bun_spec"} $other_specs
     # Bun's install script has moved the executable for this processor out of these packages.
     rm -rf "$cache/manager-new/lib/node_modules/bun/node_modules/@oven"
     mv "$cache/manager-new" "$manager_directory"
@@ -163,7 +164,7 @@ END
   if [ -n "${DIEGOD_BUILD_COMMAND:-}" ]; then
     # The command may install the dependencies again, and needs the dev dependencies.
     export npm_config_include=dev PATH="$PWD/node_modules/.bin:$modules/.bin:$PATH"
-    [ "$flavor" != yarn ] || export YARN_PRODUCTION=false
+    [ "$flavor" = berry ] || export YARN_PRODUCTION=false
     [ "$flavor" != pnpm ] || export npm_config_production=false
     run_build_command
   elif [ -n "$build_script" ]; then

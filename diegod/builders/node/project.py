@@ -19,6 +19,7 @@ from diegod.contracts.builder import APP_DIRECTORY, BaseImage, Source
 
 #: The directory of the image that has the package manager and its wrappers.
 TOOLS = "/opt/diegod/node"
+_OTHER_MANAGERS = {"pnpm": "pnpm@10", "yarn": "yarn@1"}
 _HEROKU_SCRIPTS = {"heroku-prebuild", "heroku-cleanup"}
 
 
@@ -29,6 +30,7 @@ class Project:
     image: BaseImage
     notes: list[str]
     bun: str  # the package to install, if a script runs Bun and it is not the package manager
+    others: Sequence[str] = ()  # the other package managers that the manifest's command runs
     root: str = "."  # the directory with the lock file, relative to the app's
     root_package: Package | None = None  # of that directory, if it is a workspace's root
     #: The app and the members that it needs, relative to the root. Empty: install all members.
@@ -51,6 +53,7 @@ class Project:
                 "manager_version": self.manager.version,
                 "lock_file": self.manager.lock_file,
                 "bun_spec": self.bun,
+                "other_specs": " ".join(self.others),
                 "build_script": self.package.build_script,
                 "heroku_scripts": " ".join(sorted(scripts.keys() & _HEROKU_SCRIPTS)),
                 "inspect_js": read_script("node/inspect.cjs"),
@@ -90,10 +93,12 @@ def read_project(source: Source, command: str = "") -> Project:
     bun = ""
     if manager.name != "bun" and {"bun", "bunx"} & set(map(program_name, commands)):
         bun = f"bun@{selected_version(source, package, 'bun') or 1}"
-    project = Project(package, manager, BaseImage("node", tag), notes + manager_notes, bun)
+    used = {*map(program_name, expanded_commands(source, package.build_command))} - {manager.name}
+    others = [spec for name, spec in _OTHER_MANAGERS.items() if name in used]
+    project = Project(package, manager, BaseImage("node", tag), notes + manager_notes, bun, others)
     if workspace is None:
         return project
-    check_members(workspace, manager.name)
+    check_members(workspace, manager)
     # The manifest's command replaces all build scripts, and can use any member.
     members = [] if package.build_command else needed_members(workspace.node, workspace.app)
     return replace(

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from packaging.specifiers import SpecifierSet
 
-from diegod.builders.app_source import read_toml, table_at, text_at
+from diegod.builders.app_source import app_source, read_toml, table_at, text_at
 from diegod.builders.python.dependencies import uses_pipenv
 from diegod.builders.python.pyproject import Pyproject
 from diegod.builders.version_files import VersionPin, first_pin, version_pins
@@ -28,6 +28,11 @@ def python_version(source: Source, project: Pyproject, notes: list[str]) -> Pyth
     required = project.get("project.requires-python", "") or project.get(
         "tool.poetry.dependencies.python", ""
     )
+    if (workspace := app_source(source).workspace) and workspace.python:
+        # uv needs a version that every member allows.
+        paths = (f"{each}/" if each else "" for each in workspace.python)
+        shared = {Pyproject(workspace.files, x).get("project.requires-python", "") for x in paths}
+        required = ",".join(sorted(shared - {""}))
     ranges = _ranges(required)
     shown = in_one_line(required, 60)
     patches = re.findall(r"3\.[0-9]{1,2}\.[0-9]{1,3}", required)

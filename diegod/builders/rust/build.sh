@@ -39,19 +39,24 @@ compile() {
     done
 }
 
+# Runs find's action on the results in the cache, and not on Cargo's intermediate files.
+for_results() {
+    (cd "$CARGO_TARGET_DIR" && find . -mindepth 2 \( -path '*/release/deps' -o -path '*/release/build' -o \
+        -name incremental -o -name .fingerprint -o -name debug \) -prune -o -type f -exec "$@" {} +)
+}
+
 rm -rf target
 if [ -n "$program" ]; then
-    # If the command runs Cargo, it finds the output in the usual place, and no earlier executable.
+    # If the command runs Cargo, it finds the output in the usual place, and no earlier result.
     find . -path ./vendor -prune -o -type f -writable -exec touch {} +
-    mkdir -p "$CARGO_TARGET_DIR/release"
-    find "$CARGO_TARGET_DIR/release" -maxdepth 1 -type f -delete
+    for_results rm -f
     ln -s "$CARGO_TARGET_DIR" target
 fi
 build_assets
 rm -rf target
 if [ -n "$program" ]; then
-    mkdir -p target/release
-    find "$CARGO_TARGET_DIR/release" -maxdepth 1 -type f -perm -100 -exec cp {} target/release/ \;
+    mkdir target
+    for_results cp --parents -t "$PWD/target"
 fi
 if ! is_compiled; then compile; fi
 if grep -qs vendor .cargo/config.toml; then rm -rf vendor; fi

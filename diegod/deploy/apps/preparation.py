@@ -139,6 +139,8 @@ def _from_source(
     apply_requests(specified, target.name, bindings)
     app = replace(_app_source(source, specified, target), workspace=workspace)
     if recipe is not None:
+        if not source.directory.samefile(directory):
+            notes.append(f"The context of {recipe.path} is {source.directory}.")
         notes += _dockerfile_notes(app, recipe, source, specified, reason)
     else:
         kept = current.builder if current and not is_new_app and flags.build.builder != AUTO else ""

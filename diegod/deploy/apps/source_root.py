@@ -2,7 +2,6 @@
 
 import glob
 import os
-import posixpath
 import stat
 from collections.abc import Collection, Iterator
 from contextlib import suppress
@@ -119,13 +118,10 @@ def docker_context(directory: Path, steps: BuildSteps, dockerfile: str) -> Path:
     if steps.context:
         return _context_directory(directory, steps.context)
     copied = copied_paths(_LocalFiles(directory).read_text(dockerfile) or "")
-    missing = [each.glob for each in copied if not _has_match(directory, each.glob)]
+    required = (each.glob for each in copied if not glob.has_magic(each.glob))  # a* is optional
+    missing = [each for each in required if not os.path.lexists(directory / each)]
     root, _ = (find_workspace(directory) if missing else None) or (directory, None)
-    return root if any(_has_match(root, each) for each in missing) else directory
-
-
-def _has_match(directory: Path, pattern: str) -> bool:
-    return any(glob.iglob(posixpath.normpath(pattern), root_dir=directory, include_hidden=True))
+    return root if any(os.path.lexists(root / each) for each in missing) else directory
 
 
 def _parents(directory: Path) -> Iterator[Path]:

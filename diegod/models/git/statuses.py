@@ -12,6 +12,7 @@ from diegod.models.git.branches import all_branches, is_due, is_preview
 from diegod.v1.git_pb2 import GitBranch, GitCommitStatus, GitConnection, GitDeployment
 
 UNFINISHED = (GitCommitStatus.WAITING, GitCommitStatus.RUNNING)
+_RESULTS = (GitCommitStatus.DEPLOYED, GitCommitStatus.UNCHANGED, GitCommitStatus.FAILED)
 _STATES = {
     GitDeployment.RUNNING: GitCommitStatus.RUNNING,
     GitDeployment.DEPLOYED: GitCommitStatus.DEPLOYED,
@@ -34,7 +35,12 @@ def queue_statuses(before: GitConnection, after: GitConnection) -> None:
             new[key] = GitCommitStatus(
                 state=GitCommitStatus.SKIPPED, is_preview=old[key].is_preview
             )
+    # All previews post under one name, so a skipped branch must not hide the result of another.
+    results = {k[1]: v for k, v in new.items() if v.is_preview and v.state in _RESULTS}
     changed = {key: new[key] for key in sorted(new) if new[key] != old.get(key)}
+    for key, status in changed.items():
+        if status.is_preview and status.state == GitCommitStatus.SKIPPED:
+            changed[key] = results.get(key[1], status)
     remove_where(queue, lambda each: (each.branch, each.commit) in changed)
     for (branch, commit), status in changed.items():
         queue.add(branch=branch, commit=commit).MergeFrom(status)
@@ -56,8 +62,12 @@ def _of_branch(branch: GitBranch) -> Iterator[tuple[str, GitCommitStatus]]:
     """Yield the oldest status first. One change can finish a deployment and start the next."""
     running = ""
     for number in reversed(range(len(branch.deployments[:2]))):
-        commit, result = branch.deployments[number].commit.id, branch.deployments[number].result
-        if result.state == GitDeployment.UNCHANGED:
+        deployment = branch.deployments[number]
+        commit, result = deployment.commit.id, deployment.result
+        is_cancelled = 0 < branch.removing_since.seconds <= deployment.finished_at.seconds
+        if is_cancelled and result.state == GitDeployment.FAILED:
+            state = GitCommitStatus.SKIPPED
+        elif result.state == GitDeployment.UNCHANGED:
             attempts = (x.result for x in branch.deployments[number:] if x.result.state in _STATES)
             result = next((x for x in attempts if x.state != GitDeployment.SUPERSEDED), result)
             is_live = result.state == GitDeployment.DEPLOYED

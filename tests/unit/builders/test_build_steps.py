@@ -57,6 +57,15 @@ def test_the_front_end_that_the_command_names_selects_node():
     assert not found.notes
 
 
+def test_the_command_gets_its_package_manager_if_the_top_has_another():
+    nested = {"ui/package.json": "{}", "ui/pnpm-lock.yaml": "", "ui/.nvmrc": "22"}
+    command = "cd ui && pnpm install && pnpm run build"
+    tools = package_json(devDependencies={"prettier": "3"})
+    assert plan(GO | tools | nested, command=command).summary.endswith("Node.js 22 with pnpm")
+    server = package_json(scripts={"start": "node ."})
+    assert "other_specs=pnpm@10\n" in plan(server | nested, command=command).script
+
+
 def test_a_script_with_another_name_is_reported_and_a_command_builds_the_site():
     files = package_json(scripts={"build:site": "vite build"}, devDependencies={"vite": "7"})
     files |= {"index.html": "", "yarn.lock": ""}

@@ -14,10 +14,12 @@ from diegod.contracts.builder import BuildError
 from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.preparation import prepare_push
 from diegod.deploy.apps.source_root import find_workspace
-from diegod.deploy.apps.targets import push_targets
+from diegod.deploy.apps.targets import PushTarget, push_targets
 from diegod.deploy.errors import DeployError
+from diegod.git_runner.job import wider_source
 from diegod.testing.memory_source import MemorySource
 from diegod.v1.app_pb2 import AppConfig, Release
+from diegod.v1.git_pb2 import GitJob
 
 WEB = {"name": "web", "scripts": {"start": "node ."}, "dependencies": {"@acme/ui": "*"}}
 UI = {"name": "@acme/ui", "version": "1.2.0", "private": True, "scripts": {"build": "tsc"}}
@@ -139,6 +141,49 @@ def test_a_private_package_is_never_requested_from_a_registry(files, expected):
     assert expected in error_of(NPM | files)
 
 
+@pytest.mark.parametrize(
+    ("name", "spec"),
+    [("ui", "file:../../packages/ui"), ("ui", "workspace:@acme/ui@*"), ("@acme/ui", "workspace:^")],
+)
+def test_a_member_can_be_named_by_a_path_or_an_alias(name, spec):
+    push = prepared(NPM | {"apps/web/package.json": WEB | {"dependencies": {name: spec}}})
+    assert "built_members='packages/art/icons\npackages/ui'\n" in push.plan.script
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"apps/api/package.json": "{{name}}"},
+        {
+            "pnpm-workspace.yaml": "packages: ['**']",
+            "package.json": {"packageManager": "pnpm@8.15.0"},
+        },
+        {
+            "apps/api/package.json": UI | {"name": "storybook", "dependencies": {"storybook": "8"}},
+            "apps/web/package.json": WEB | {"devDependencies": {"storybook": "^8"}},
+        },
+    ],
+)
+def test_a_template_an_old_pnpm_and_an_app_with_a_public_name_do_not_stop_the_build(files):
+    assert "built_members='packages/art/icons\npackages/ui'\n" in prepared(NPM | files).plan.script
+
+
+def test_a_uv_member_gets_a_version_that_all_members_allow():
+    core = UV["libs/core/pyproject.toml"] + '\nrequires-python = "<3.12"'
+    push = prepared(UV | {".python-version": "", "libs/core/pyproject.toml": core})
+    assert push.plan.summary == "Python 3.11 with uv"
+
+
+@pytest.mark.parametrize(
+    ("files", "unrelated"),
+    [({}, ["apps/api"]), ({"apps/web/Dockerfile": "FROM a\nCOPY apps/api /"}, [])],
+)
+def test_a_deployment_ignores_other_apps_unless_its_dockerfile_can_copy_them(files, unrelated):
+    prepared(NPM | files)
+    job = GitJob(source={"path": "apps/web"})
+    assert wider_source(job, PushTarget("web", Path("apps/web"))) == ("", unrelated)
+
+
 def test_a_uv_member_uses_the_lock_and_the_version_of_the_root():
     push = prepared(UV | {"uv.lock": ""})
     assert (push.member, push.plan.summary) == ("apps/web", "Python 3.12 with uv")
@@ -162,7 +207,7 @@ def test_no_list_of_members_causes_a_traceback(patterns, yaml):
 
 
 def test_a_dockerfile_gets_the_root_only_if_it_copies_what_only_that_has():
-    own = prepared(NPM | {"apps/web/Dockerfile": "FROM a\nCOPY package*.json ./"})
+    own = prepared(NPM | {"apps/web/Dockerfile": "FROM a\nCOPY package.json package-lock.json* ./"})
     assert (own.recipe.path, own.source.directory.name) == ("Dockerfile", "web")
     assert prepared({}, context="../..").recipe.path == "apps/web/Dockerfile"
     wide = prepared({"apps/web/Dockerfile": "FROM a\nCOPY packages/ui ui"})

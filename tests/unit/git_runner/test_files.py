@@ -1,9 +1,13 @@
 """The runner's validation of data from a repository and its server."""
 
+import os
+from functools import partial
+
 from hypothesis import given
 from hypothesis import strategies as st
 
-from diegod.git_runner.checkout import remove_escaping_links
+from diegod.git_runner.checkout import _add_project_files, remove_escaping_links
+from diegod.git_runner.git import Git
 from diegod.git_runner.poll import listed_heads
 from diegod.v1.git_pb2 import GitPoll
 
@@ -58,3 +62,23 @@ def test_a_link_whose_resolved_path_is_too_long_to_check_is_removed(tmp_path):
     (top := tmp_path / "checkout").mkdir()
     (top / "long").symlink_to("/".join(["d" * 200] * 20) + "/" + "d" * 70)
     assert remove_escaping_links(top) == ["long"]
+
+
+def test_the_files_of_all_members_are_fetched_over_one_connection(tmp_path):
+    origin, clone, trace = tmp_path / "origin", tmp_path / "clone", tmp_path / "trace"
+    for name in ("web", "a b", "c", "d"):
+        (origin / name).mkdir(parents=True)
+        for file in ("package.json", "index.js"):
+            (origin / name / file).write_text(name + file)
+    git = Git({"PATH": os.defpath, "HOME": str(tmp_path), "GIT_TRACE": str(trace)})
+    at_origin = partial(git.run, "-C", str(origin), timeout_s=30)
+    in_clone = partial(git.run, "--literal-pathspecs", "-C", str(clone), timeout_s=30)
+    at_origin("init", "-q")
+    at_origin("config", "uploadpack.allowFilter", "true")
+    at_origin("add", ".")
+    at_origin("-c", "user.name=a", "-c", "user.email=a@a.test", "commit", "-m", "first")
+    at_origin("clone", "--sparse", "--filter=blob:none", origin.as_uri(), str(clone))
+    trace.unlink()
+    _add_project_files(in_clone, is_partial=True)
+    assert trace.read_text().count("built-in: git upload-pack") == 1
+    assert [each.name for each in (clone / "a b").iterdir()] == ["package.json"]

@@ -33,6 +33,10 @@ class Repository:
         before = deepcopy(self.connection)
         step(self.connection)
         queue_statuses(before, self.connection)
+        posted = deepcopy(self.connection)
+        del posted.unposted_statuses[:]
+        queue_statuses(self.connection, posted)
+        assert not posted.unposted_statuses  # posting them causes no further status
 
     def push(self, branch, commit):
         self.heads = {k: v for k, v in (self.heads | {branch: commit}).items() if v}
@@ -108,6 +112,19 @@ def test_every_commit_ends_with_a_final_status(steps):
         repository.advance("DEPLOYED")
     assert repository.post().keys() == pushed
     assert not [each for each in repository.posted.values() if each.state in UNFINISHED]
+
+
+def test_a_deleted_or_skipped_branch_reports_no_failure_and_hides_no_success():
+    repository = Repository()
+    repository.push("main", "a")
+    repository.push("merged", "b")
+    repository.push("fix", "c")
+    repository.advance()
+    repository.push("merged", "")
+    repository.advance("DEPLOYED")
+    for commit in "cd":
+        repository.push("later", commit)
+    assert repository.post() == {"a": "DEPLOYED", "b": "SKIPPED", "c": "DEPLOYED", "d": "WAITING"}
 
 
 def test_a_full_queue_drops_the_statuses_of_previews_first():
