@@ -8,7 +8,7 @@ from pathlib import Path
 from tests.images.packing import pack, run
 
 _PROGRAMS = (
-    *("bash", "grep", "cp", "cut", "ln", "mkdir", "mv", "rm"),
+    *("bash", "grep", "cp", "cut", "head", "ln", "mkdir", "mv", "rm"),
     *("sha256sum", "sort", "tee", "tr", "wc"),
 )
 _HELPERS = "usr/lib/podman"
