@@ -8,11 +8,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from diegod.builders.app_json import cron_advice
-from diegod.builders.app_source import AppSource
+from diegod.builders.app_source import AppSource, readable_text
 from diegod.builders.aptfile import parse_aptfile
 from diegod.builders.builtin import diegod_builders
 from diegod.builders.detection import weigh_evidence
 from diegod.builders.dockerfile.advice import dockerfile_advice
+from diegod.builders.dockerfile.recipe import Recipe
 from diegod.builders.plan_rules import plan_problems
 from diegod.builders.platform_files import unapplied_settings
 from diegod.contracts.builder import BuildError
@@ -92,5 +93,6 @@ def test_advice_accepts_damaged_files(framework: dict[str, str], data: st.DataOb
     name = data.draw(st.sampled_from([name for name in files if files[name]]))
     content = data.draw(damaged([files[name].encode()]))
     app = AppSource(MemorySource({**files, name: content}), commands={"web": "a"})
-    list(dockerfile_advice(app, {}, app.paths().__contains__))
+    recipe = Recipe("Dockerfile", readable_text(app, "Dockerfile"))
+    list(dockerfile_advice(app, recipe, {}, app.paths().__contains__))
     assert all(map(str.isprintable, cron_advice(app, content.decode(errors="replace"), {})))

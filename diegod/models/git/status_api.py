@@ -55,7 +55,8 @@ def status_post(connection: GitConnection, status: GitCommitStatus, dashboard_ho
     if provider == _GITLAB:
         repository = f"{base}/api/v4/projects/{path.replace('/', '%2F')}"
     elif host == "github.com" or host.endswith(".ghe.com"):
-        repository = f"https://api.{host}/repos/{path}"
+        api_host = f"api.{host}"
+        repository = f"https://{api_host}/repos/{path}"
     else:
         repository = f"{base}/api/{'v3' if provider == _GITHUB else 'v1'}/repos/{path}"
     return GitPost(

@@ -52,7 +52,7 @@ def test_an_apps_worker_and_schedule_share_its_volume_across_releases(app):
     app.run("task", "dispatch", "site-tick", "--wait").succeeded()
     assert last_tick() == "one!"
     hung = ("site", "tick", "--cron", "@yearly", "--timeout", "200ms", "--", "sleep 1000000")
-    assert "200ms" in app.run("app", "schedule", *hung).succeeded().out
+    assert '"timeout_ms": 200' in app.run("app", "schedule", *hung).succeeded().out
     assert app.run("task", "dispatch", "site-tick", "--wait").status == 1
 
     for verb, is_paused in (("stop", True), ("start", False)):

@@ -83,11 +83,11 @@ def test_the_operators_proxy_is_used_after_the_check(monkeypatch):
 @pytest.mark.parametrize(
     ("url", "target", "is_direct"),
     [
-        ("ssh://git@git.test:2222/a", "-p 2222 git@GIT.test", True),
+        ("ssh://git@git.example:2222/a", "-p 2222 git@GIT.example", True),
         ("git@[::1]:a", "git@::1", True),
-        ("ssh://git@git.test:2222/a", "-p 5432 git@git.test", False),
-        ("ssh://git@git.test:2222/a", "-p 2222 git@db.test", False),
-        ("https://git.test/a", "-p 443 git@git.test", False),
+        ("ssh://git@git.example:2222/a", "-p 5432 git@git.example", False),
+        ("ssh://git@git.example:2222/a", "-p 2222 git@db.example", False),
+        ("https://git.example/a", "-p 443 git@git.example", False),
     ],
 )
 def test_ssh_connects_only_to_the_connected_server(url, target, is_direct):

@@ -56,7 +56,7 @@ class Repository:
                 None, map(branches.running_deployment, branches.all_branches(connection))
             ):
                 each.result.state = result
-                each.result.urls[:] = ["https://shop.test"] * (result == "DEPLOYED")
+                each.result.urls[:] = ["https://shop.example"] * (result == "DEPLOYED")
 
         self.change(report)
         self.change(step)
@@ -142,31 +142,31 @@ def test_a_full_queue_drops_the_statuses_of_previews_first():
         ("git@github.com:team/shop.git", GITEA, "", "api.github.com/repos/team/shop"),
         ("ssh://git@ssh.github.com:443/team/shop", GITHUB, "", "api.github.com/repos/team/shop"),
         ("git@acme.ghe.com:team/shop.git", GITHUB, "", "api.acme.ghe.com/repos/team/shop"),
-        ("https://me@git.test/team/shop/", GITHUB, "", "git.test/api/v3/repos/team/shop"),
+        ("https://me@git.example/team/shop/", GITHUB, "", "git.example/api/v3/repos/team/shop"),
         ("git@gitlab.com:a/b/shop.git", GITLAB, "", "gitlab.com/api/v4/projects/a%2Fb%2Fshop"),
         (
-            "https://git.test:8443/a/shop",
+            "https://git.example:8443/a/shop",
             "own-prefix",
             "",
-            "git.test:8443/api/v4/projects/a%2Fshop",
+            "git.example:8443/api/v4/projects/a%2Fshop",
         ),
         (
-            "ssh://git@git.test:2222/a/shop",
+            "ssh://git@git.example:2222/a/shop",
             GITEA,
-            "https://git.test:3000",
-            "git.test:3000/api/v1/repos/a/shop",
+            "https://git.example:3000",
+            "git.example:3000/api/v1/repos/a/shop",
         ),
         (
-            "https://git.test/git/a/shop.git",
+            "https://git.example/git/a/shop.git",
             GITEA,
-            "https://git.test/git",
-            "git.test/git/api/v1/repos/a/shop",
+            "https://git.example/git",
+            "git.example/git/api/v1/repos/a/shop",
         ),
         (
-            "git@git.test:git/shop.git",
+            "git@git.example:git/shop.git",
             GITEA,
-            "https://git.test/git",
-            "git.test/git/api/v1/repos/git/shop",
+            "https://git.example/git",
+            "git.example/git/api/v1/repos/git/shop",
         ),
     ],
 )
@@ -194,14 +194,14 @@ def test_a_status_goes_to_the_api_of_the_connected_server(url, token, server, ex
 )
 def test_each_state_is_one_of_the_providers(token, states, keys):
     connection = GitConnection(
-        domain="team", app="shop", remote={"url": "git@git.test:a/b"}, statuses={"token": token}
+        domain="team", app="shop", remote={"url": "git@git.example:a/b"}, statuses={"token": token}
     )
     for state in GitCommitStatus.State.values():
         status = GitCommitStatus(state=state, branch="fix", is_preview=True)
-        body = json.loads(status_post(connection, status, "dash.test").body)
+        body = json.loads(status_post(connection, status, "dash.example").body)
         assert (body["state"] in states.split(), [*body]) == (True, keys.split())
         assert body["context"] == "diegod/team/shop/preview"
-        assert body["target_url"] == "https://dash.test/#/app/team/shop"
+        assert body["target_url"] == "https://dash.example/#/app/team/shop"
 
 
 @pytest.mark.parametrize(
@@ -209,12 +209,12 @@ def test_each_state_is_one_of_the_providers(token, states, keys):
     [
         {"token": "reads"},
         {"token": "a\r\nHost: b"},
-        {"server_url": "http://git.test"},
-        {"server_url": "https://other.test"},
-        {"server_url": "https://git.test@other.test"},
-        {"server_url": "https://git.test.other.test"},
+        {"server_url": "http://git.example"},
+        {"server_url": "https://other.example"},
+        {"server_url": "https://git.example@other.example"},
+        {"server_url": "https://git.example.other.example"},
     ],
 )
 def test_the_token_goes_to_no_other_server_and_no_deployment(settings):
-    remote = GitRemote(url="https://git.test/a/b", token="reads")
+    remote = GitRemote(url="https://git.example/a/b", token="reads")
     assert len([*status_problems(GitStatusSettings(**settings), remote)]) == 1
