@@ -237,3 +237,12 @@ def test_the_image_gets_the_builder_plugins_of_a_client(cluster, git_app, tmp_pa
     terminal.run("app", "connect", "plugged", "--no-cache", timeout_s=600).succeeded()
     cluster.await_text("plugged", "built")
     assert "Building the image" not in app.run("connect").succeeded().err
+
+
+def test_an_app_connects_while_the_leader_removes_the_last_ones_poller(cluster, forge, git_app):
+    app = git_app("again")
+    app.commit("one")
+    for _ in range(25):  # longer than the leader's interval
+        app.run("connect", forge.ssh_url("again"), "--detach").succeeded()
+        assert "git_poller" in cluster.run("lrp", "ls").out
+        app.run("rm", "--yes").succeeded()

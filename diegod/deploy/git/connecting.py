@@ -65,15 +65,25 @@ async def connect_app(
         if present.remote.url and git_server(present.remote.url) == server and not host_key:
             request.remote.host_keys[:] = present.remote.host_keys
         elif server.is_ssh:
-            request.remote.host_keys[:] = await scan_host_keys(client, poller, server, host_key)
+            try:
+                keys = await scan_host_keys(client, poller, server, host_key)
+            except DomainError:
+                again = await start_poller(caller, client, request.domain)
+                if again.instance_guid == poller.instance_guid:
+                    raise
+                keys = await scan_host_keys(client, again, server, host_key)
+            request.remote.host_keys[:] = keys
             for each in request.remote.host_keys:
                 caller.note(f"pinned a host key of {server.host}: {fingerprint(each)}")
         await _prepare_app(caller, client, request.name, bindings)
-        return await client.git.connect(request)
+        reply = await client.git.connect(request)
     except DomainError:
         with suppress(DomainError):
             await remove_unused_poller(client, request.domain)
         raise
+    # Until now, the leader could remove the poller, soon after `app rm` of the last connected app.
+    await start_poller(caller, client, request.domain)
+    return reply
 
 
 async def _prepare_app(

@@ -72,6 +72,10 @@ class GitService:
                 connection.flags.CopyFrom(flags)
                 connection.ClearField("unposted_statuses")
                 connection.webhook_secret = self._ids.new_id()
+            # A poll can have found the default branch since the client read the connection.
+            # The next one finds it again, and deploys only another commit.
+            if not request.source.branch:
+                connection.source.branch = ""
             branch, is_moved = connection.branch, request.source != connection.source
             if (
                 is_moved

@@ -61,6 +61,13 @@ async def test_a_name_that_is_no_branch_is_rejected_if_the_repository_is_readabl
     await shop.call(ADMIN, "GitService/Deploy", **SHOP_APP, check_branch="other")
 
 
+async def test_a_repeated_connect_that_has_not_seen_the_default_branch_deploys_nothing(shop):
+    await shop.commit()
+    await shop.connect(source={"branch": ""})
+    branch = shop.connection.branch
+    assert (branch.HasField("request"), branch.head) == (False, branch.tried)
+
+
 async def test_no_task_and_no_reply_has_the_token_and_no_status_has_the_failure(shop):
     await shop.connect(statuses={"token": TOKEN})
     await shop.commit()
