@@ -27,6 +27,7 @@ VIOLATIONS = (
         "import diegod.specs.databases.postgres",
         "Only the list of database engines",
     ),
+    ("diegod/raftbbs/api/__init__.py", "import diegod.raftbbs.controllers", "The API of the BBS"),
     ("diegod/cli/__init__.py", "import diegod.builders", "The CLI does not build"),
     ("diegod/cellruntime/core/__init__.py", "import time", "A core is pure"),
     ("plugins/runc/diegod_runc/__init__.py", "import diegod.node", "Plugins import the interfaces"),
