@@ -81,7 +81,7 @@ async def connect_app(
         with suppress(DomainError):
             await remove_unused_poller(client, request.domain)
         raise
-    # Until now, the leader could remove the poller, soon after `app rm` of the last connected app.
+    # The leader removes the poller of a domain without a connection, such as soon after `app rm`.
     await start_poller(caller, client, request.domain)
     return reply
 
