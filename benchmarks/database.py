@@ -16,7 +16,7 @@ from statistics import median
 
 from benchmarks.report import figure, ratio
 from diegod.database_tools.layout import RUNTIME
-from diegod.specs.databases.postgres import POSTGRES
+from diegod.engines.postgres import POSTGRES
 from tests.cluster import ready_program
 from tests.cluster.waiting import until
 from tests.databases.databases import Databases

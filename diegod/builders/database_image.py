@@ -7,7 +7,7 @@ from diegod.builders.shell_scripts import read_script, shell_assignments
 from diegod.builders.staging import build_task
 from diegod.contracts.builder import BaseImage
 from diegod.database_tools import layout
-from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.v1 import definition_pb2 as d
 from diegod.v1.app_pb2 import BuildConfig
 
@@ -15,7 +15,7 @@ _UID = 5432
 
 
 def image_task(
-    domain: str, engine: DatabaseEngine, base_images: Mapping[str, str]
+    domain: str, engine: ManagedEngine, base_images: Mapping[str, str]
 ) -> d.TaskDefinition:
     """Its result is the server's version and a digest of all versions. Raises BuildError."""
     task = build_task("", domain, "", BuildConfig(memory_mb=384), "")

@@ -1,4 +1,4 @@
-"""Finds the variables from which an app's framework reads the address of PostgreSQL. Pure."""
+"""Finds the variables from which an app's framework reads the address of its database. Pure."""
 
 import re
 

@@ -10,7 +10,10 @@ from diegod.builders.app_source import AppSource
 
 #: Notes show this if a Dockerfile does not specify where the app is.
 UNKNOWN_DIRECTORY = "/PATH/TO/APP"
-BIND_ADVICE = "For PostgreSQL, run `diegod db create NAME`, and push with --db NAME."
+BIND_ADVICE = (
+    "For PostgreSQL, run `diegod db create NAME`, and push with --db NAME. For MariaDB, create it "
+    "with --engine mariadb."
+)
 
 
 def container_path(app: AppSource, path: str) -> str:

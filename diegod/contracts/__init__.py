@@ -1,9 +1,9 @@
 """The interfaces that plugins implement.
 
 These are container backends, health checks, placement strategies and filters, volume drivers,
-route emitters and builders. The package is pure: it contains only protocols, the small values that
-they exchange, and adapters for former method names. Together with `diegod.plugins` it is the public
-API for plugin authors.
+route emitters, builders and database engines. The package is pure: it contains only protocols, the
+small values that they exchange, and adapters for former method names. Together with
+`diegod.plugins` it is the public API for plugin authors.
 
 Does not belong here: implementations, and plugin discovery (`diegod.plugins`).
 """
@@ -24,4 +24,5 @@ INTERFACE_VERSION = 1
 #: It also added `ExecOverrides.keep_background`, and `oom_killed` of an `ExecProcess`.
 #: Version 1.11 added `Owner.host`, `HasOwnSockets`, `diegod.backends.oci`, and a backend's network
 #: modes and memory overhead. It also gave strategies and filters parameters and measurements.
-INTERFACE_MINOR = 11
+#: Version 1.12 added `database` and `diegod.database_tools.api`.
+INTERFACE_MINOR = 12

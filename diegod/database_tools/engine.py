@@ -1,10 +1,12 @@
-"""The interface that the modules `postgres` and `valkey` implement."""
+"""The interface that the modules `postgres`, `valkey` and `plugin_engine` implement."""
 
 from collections.abc import Mapping
 from importlib import import_module
+from importlib.util import find_spec
 from typing import Any, Protocol, cast
 
 from diegod.database_tools.data_format import image_format
+from diegod.database_tools.layout import PLUGIN_MODULE
 
 
 class EngineModule(Protocol):
@@ -29,9 +31,12 @@ class EngineModule(Protocol):
         """After the server has exited, remove the cause. Return whether it can start again."""
 
 
-def engine_name() -> str:
-    return image_format().partition("-")[0]
+def engine_module(part: str = "") -> object:
+    """Return the module of this image's engine, or its part `_roles` or `_overrides`."""
+    if find_spec(PLUGIN_MODULE):
+        return import_module("diegod.database_tools.plugin_engine")
+    return import_module(f"diegod.database_tools.{image_format().partition('-')[0]}{part}")
 
 
 def load_engine() -> EngineModule:
-    return cast("EngineModule", import_module(f"diegod.database_tools.{engine_name()}"))
+    return cast("EngineModule", engine_module())

@@ -22,10 +22,12 @@ from diegod.database_tools.dump_repairs import PsqlErrors
 from diegod.database_tools.dump_rules import SKIPPED_MARK, DumpAdapter
 from diegod.database_tools.layout import (
     DATABASE,
+    HAS_TABLES,
     IMPORT_LOCK,
     IMPORT_REPLACED,
+    IMPORT_RESULT_FILE,
     IMPORT_STAGING,
-    RUNTIME,
+    LOAD_FAILED,
 )
 from diegod.database_tools.pipes import (
     CHUNK_BYTES,
@@ -38,10 +40,6 @@ from diegod.database_tools.pipes import (
 from diegod.database_tools.session_options import pg_options
 from diegod.database_tools.system import DatabaseToolError
 
-#: Exit statuses. After both, the database is certainly unchanged.
-HAS_TABLES, LOAD_FAILED = 3, 4
-#: Has the number of tables and the counts of skipped statements. Warnings go to standard output.
-RESULT_FILE = f"{RUNTIME}/import.json"
 #: For the repairs: the command `db update NAME`, and the extensions that it accepts.
 UPDATE_VARIABLE, ACCEPTED_VARIABLE = "UPDATE_COMMAND", "ACCEPTED_EXTENSIONS"
 
@@ -102,12 +100,7 @@ def main(only: str = "") -> int:
             try:
                 control.query(_DROP_LEFTOVERS)
             except DatabaseToolError as error:
-                _warn(f"the server will remove a temporary database later: {error}")
-
-
-def _warn(text: str) -> None:
-    sys.stdout.write(" ".join(text.split()) + "\n")
-    sys.stdout.flush()
+                system.warn(f"the server will remove a temporary database later: {error}")
 
 
 def _lock(control: PsqlSession) -> None:
@@ -115,7 +108,7 @@ def _lock(control: PsqlSession) -> None:
         if control.query(f"select pg_try_advisory_lock({IMPORT_LOCK})") == "t":
             return
         if waited_s == 1:
-            _warn("waiting for another import into this database to finish")
+            system.warn("waiting for another import into this database to finish")
         system.sleep(1)
     raise DatabaseToolError("another import into this database is in progress. See diegod task ls")
 
@@ -150,26 +143,26 @@ def _installed_extensions() -> dict[str, InstalledExtension]:
 
 
 def _fill_staging(only: str, hints: DumpHints) -> None:
-    found, sql = sql_of(read_frames(0), _warn)
+    found, sql = sql_of(read_frames(0), system.warn)
     adapter = DumpAdapter(IMPORT_STAGING, only, _installed_extensions(), is_utf8=found == "utf-16")
     if errors := _load(adapter.adapt(hints.observe(sql)), has_line_numbers=found != "archive"):
         repairs = _repairs(errors, {*adapter.extensions.requested})
         raise DatabaseToolError("\n".join((*errors.lines, *hints.lines(), *repairs)))
     for name, schema in adapter.extensions.moved().items():
-        _warn(
+        system.warn(
             f"the extension {name} is in the schema {schema}, not "
             f"{adapter.extensions.requested[name]}. Change the queries that name its schema"
         )
     if not adapter.has_header:
-        _warn("the file lacks pg_dump's comments, so its completeness cannot be verified")
+        system.warn("the file lacks pg_dump's comments, so its completeness cannot be verified")
     with closing(PsqlSession(IMPORT_STAGING)) as session:
         tables = int(session.query(_TABLE_COUNT))
         try:
             session.query("analyze")
         except DatabaseToolError as error:
-            _warn(f"ANALYZE failed, so queries can be slow: {error}")
+            system.warn(f"ANALYZE failed, so queries can be slow: {error}")
     result = {"tables": tables, "skipped": dict(adapter.skipped.most_common(50))}
-    Path(RESULT_FILE).write_text(json.dumps(result), "utf-8")
+    Path(IMPORT_RESULT_FILE).write_text(json.dumps(result), "utf-8")
 
 
 def _repairs(errors: PsqlErrors, requested: set[str]) -> list[str]:
@@ -194,7 +187,7 @@ def _load(sql: Iterator[bytes], *, has_line_numbers: bool) -> PsqlErrors | None:
         for raw in iter(partial(output.readline, CHUNK_BYTES), b""):
             line = raw[:500].decode(errors="replace").rstrip()
             if skipped := line.partition(SKIPPED_MARK)[2]:
-                _warn(f"skipped {skipped}")
+                system.warn(f"skipped {skipped}")
             else:
                 errors.add(line)
     except ProcessFailedError as error:

@@ -19,6 +19,8 @@ ADMISSION_PIPE = f"{RUNTIME}/admit"
 FULL_DISK_BYTES = 32 << 20
 #: The directory in PYTHONPATH that has this package.
 TOOLS = "/opt/diegod"
+#: A module in that directory, whose attribute `tools` is the code of an engine's plugin.
+PLUGIN_MODULE = "diegod_engine"
 
 #: The secret's key for a role's password is this prefix and the role's name.
 ROLE_KEY = "role."
@@ -61,6 +63,10 @@ SOURCE_VOLUME = "/source"
 #: The mount point of a trial restore's temporary directory.
 TRIAL_DIRECTORY = "/var/lib/database"
 RESULT_FILE = f"{RUNTIME}/result"
+#: The exit statuses of an import, after which the database is certainly unchanged or empty.
+HAS_TABLES, LOAD_FAILED = 3, 4
+#: Has the number of tables and the counts of skipped statements. Warnings go to standard output.
+IMPORT_RESULT_FILE = f"{RUNTIME}/import.json"
 #: An import loads the first database, and renames the empty `DATABASE` to the second.
 IMPORT_STAGING, IMPORT_REPLACED = "diegod_import", "diegod_import_replaced"
 #: The advisory lock that an import holds, in the database `postgres`.

@@ -6,11 +6,10 @@ update. `unrecorded` prints the settings that were changed in another way.
 
 import sys
 from collections.abc import Mapping
-from importlib import import_module
 from typing import Protocol, cast
 
 from diegod.database_tools.configuration_variables import parse_settings, settings_text
-from diegod.database_tools.engine import engine_name
+from diegod.database_tools.engine import engine_module
 from diegod.database_tools.system import run_main
 
 
@@ -27,7 +26,7 @@ class OverridesModule(Protocol):
 
 
 def main(verb: str, memory_mb: str = "") -> None:
-    engine = cast("OverridesModule", import_module(f"{__package__}.{engine_name()}_overrides"))
+    engine = cast("OverridesModule", engine_module("_overrides"))
     if verb == "check":
         engine.check(parse_settings(sys.stdin.read()), int(memory_mb))
     elif verb == "finish":

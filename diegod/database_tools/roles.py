@@ -6,11 +6,10 @@ after a restore of older files. A client changes the secret first, and then runs
 
 import sys
 from collections.abc import Mapping
-from importlib import import_module
 from pathlib import Path
 from typing import Protocol, cast
 
-from diegod.database_tools.engine import engine_name
+from diegod.database_tools.engine import engine_module
 from diegod.database_tools.layout import READER_KEY, ROLE_KEY, SECRETS
 from diegod.database_tools.system import run_main
 
@@ -26,7 +25,7 @@ class RolesModule(Protocol):
 
 
 def load_roles() -> RolesModule:
-    return cast("RolesModule", import_module(f"{__package__}.{engine_name()}_roles"))
+    return cast("RolesModule", engine_module("_roles"))
 
 
 def stored_passwords() -> dict[str, str]:

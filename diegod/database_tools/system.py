@@ -59,6 +59,12 @@ def log(text: str) -> None:
     sys.stderr.write(f"{text}\n")
 
 
+def warn(text: str) -> None:
+    """Send a warning to the user of `db import`."""
+    sys.stdout.write(" ".join(text.split()) + "\n")
+    sys.stdout.flush()
+
+
 def timestamp(seconds: float) -> str:
     """Return the JSON form of a protobuf Timestamp."""
     return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%S}Z"

@@ -58,6 +58,9 @@ async def _start_database(
 ) -> None:
     """Create a preview's database, or add the extensions that production has got since then."""
     found = await or_none(find_database(client, name))
+    if found and found.lrp and found.missing_plugin:
+        caller.note(f"note: {name} is unchanged, because {found.missing_plugin}")
+        return
     if found and found.lrp and {*extensions} - {*found.record.extensions}:
         await update_database(caller, client, name, DatabaseOptions(extensions=extensions))
     options = DatabaseOptions(engine=engine, extensions=extensions, is_preview=True)

@@ -5,6 +5,7 @@ from functools import cache
 from diegod.builders import builtin as builders_builtin
 from diegod.cellruntime import builtin as cell_builtin
 from diegod.config.schema import Settings
+from diegod.engines import builtin as engines_builtin
 from diegod.plugins.manager import Plugins, load_plugins
 from diegod.router import builtin as router_builtin
 from diegod.scheduler import builtin as scheduler_builtin
@@ -13,7 +14,8 @@ from diegod.scheduler import builtin as scheduler_builtin
 @cache
 def load_all_plugins() -> Plugins:
     """Load the plugins once per process, since they do not change while it runs."""
-    return load_plugins([cell_builtin, scheduler_builtin, router_builtin, builders_builtin])
+    own = [cell_builtin, scheduler_builtin, router_builtin, builders_builtin, engines_builtin]
+    return load_plugins(own)
 
 
 def backend_settings(name: str, settings: Settings) -> dict[str, object]:

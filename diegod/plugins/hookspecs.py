@@ -12,6 +12,7 @@ from diegod.plugins.types import (
     BackendPlugin,
     BuilderPlugin,
     CheckPlugin,
+    DatabasePlugin,
     FilterPlugin,
     RoutePlugin,
     StrategyPlugin,
@@ -175,5 +176,25 @@ def diegod_builders() -> Iterable[BuilderPlugin]:
             yield BuilderPlugin("acme", "1.6", make, looks_for="acme.toml")
 
     Interface: `diegod.contracts.builder`. Test suite: `diegod.testing.suite_builder`.
+    """
+    return ()
+
+
+@hookspec
+def diegod_database_engines() -> Iterable[DatabasePlugin]:
+    """Return database engines, which `diegod db create --engine NAME` selects.
+
+        from diegod.plugins import DatabasePlugin, hookimpl
+
+        def make():
+            from acme_database.engine import ACME  # imported only by a client that needs it
+
+            return [ACME]
+
+        @hookimpl
+        def diegod_database_engines():
+            yield DatabasePlugin("acme", "1.12", make)
+
+    Interface: `diegod.contracts.database`. Test suite: `diegod.testing.suite_database_engine`.
     """
     return ()

@@ -34,6 +34,7 @@ _HOOKS = (
     "volume_drivers",
     "route_emitters",
     "builders",
+    "database_engines",
 )
 #: The timeout for importing a plugin, and separately for calling its hooks.
 LOAD_S = 10.0

@@ -17,6 +17,7 @@ from diegod.plugins.types import (
     BackendPlugin,
     BuilderPlugin,
     CheckPlugin,
+    DatabasePlugin,
     FilterPlugin,
     PluginRecord,
     RoutePlugin,
@@ -40,6 +41,7 @@ KINDS: Mapping[type[PluginRecord], str] = MappingProxyType(
         VolumePlugin: "volume-driver",
         RoutePlugin: "route-emitter",
         BuilderPlugin: "builder",
+        DatabasePlugin: "database-engine",
     }
 )
 
@@ -101,6 +103,7 @@ class Plugins:
     volume_drivers: Mapping[str, VolumePlugin] = field(default_factory=dict)
     route_emitters: Mapping[str, RoutePlugin] = field(default_factory=dict)
     builders: Mapping[str, BuilderPlugin] = field(default_factory=dict)
+    database_engines: Mapping[str, DatabasePlugin] = field(default_factory=dict)
 
     def is_ready(self, kind: str, name: str) -> bool:
         """Return whether the plugin exists and can be used on this host."""
@@ -163,6 +166,8 @@ def _state(record: PluginRecord, platform: str) -> tuple[PluginState, str]:
             PluginState.REFUSED,
             f"invalid name {record.name!r}: use [a-z][a-z0-9_-]*, at most 64 characters",
         )
+    if isinstance(record, DatabasePlugin) and not record.name.isalnum():
+        return PluginState.REFUSED, f"invalid name {record.name!r}: use only letters and digits"
     if not _fits(record.interface_version):
         return PluginState.REFUSED, (
             f"requires plugin interface {record.interface_version}, but "
@@ -229,6 +234,7 @@ def registry(entries: Iterable[PluginEntry]) -> Plugins:
         volume_drivers=_by_name(settled, VolumePlugin),
         route_emitters=_by_name(settled, RoutePlugin),
         builders=_by_name(settled, BuilderPlugin),
+        database_engines=_by_name(settled, DatabasePlugin),
     )
 
 

@@ -17,6 +17,7 @@ _ABOUT = {
     "volume-driver": "A volume driver for diegod with fixed-size volumes",
     "route-emitter": "A Traefik route emitter for diegod",
     "builder": "A builder of Go apps for diegod",
+    "database-engine": "A Redis database engine for diegod",
 }
 _NAME = re.compile(r"[a-z][a-z0-9_-]{0,63}")
 
@@ -30,6 +31,8 @@ def problem(kind: str, name: str) -> str:
             f'invalid plugin name "{name}": use up to 64 of a–z, 0–9, _ and -, starting with a'
             " letter"
         )
+    if kind == "database-engine" and not name.isalnum():
+        return f'invalid engine name "{name}": use only a–z and 0–9'
     return ""
 
 
@@ -49,8 +52,12 @@ def plugin_files(kind: str, name: str) -> Mapping[str, str]:
         text = templates.joinpath(f"{template}.tmpl").read_text("utf-8")
         return re.sub("|".join(words), lambda match: words[match[0]], text)
 
-    return {
+    made = {
         "pyproject.toml": filled("pyproject.toml"),
         "README.md": filled("README.md"),
         f"diegod_{module}/__init__.py": filled(f"{kind}.py"),
     }
+    if kind == "database-engine":
+        made[f"diegod_{module}/tools.py"] = filled(f"{kind}-tools.py")
+        made["README.md"] = filled(f"{kind}-README.md")
+    return made

@@ -11,6 +11,7 @@ from diegod.contracts.check import HealthCheck
 from diegod.contracts.programs import OutsideProgram
 
 if TYPE_CHECKING:
+    from diegod.contracts.database import DatabaseEngine
     from diegod.contracts.routes import RouteEmitter
     from diegod.contracts.strategy import PlacementFilter, PlacementStrategy
     from diegod.contracts.volume import VolumeDriver
@@ -122,6 +123,17 @@ class BuilderPlugin:
     looks_for: str = ""
 
 
+@dataclass(frozen=True)
+class DatabasePlugin:
+    """A database engine. Only clients call its factory. Its name has only letters and digits."""
+
+    name: str
+    interface_version: int | str
+    #: Returns the supported versions. A new database gets the first, and then retains its own.
+    factory: "Callable[[], Sequence[DatabaseEngine]]"
+    description: str = ""
+
+
 PluginRecord = (
     BackendPlugin
     | CheckPlugin
@@ -130,4 +142,5 @@ PluginRecord = (
     | VolumePlugin
     | RoutePlugin
     | BuilderPlugin
+    | DatabasePlugin
 )

@@ -62,7 +62,7 @@ class DatabaseMethods:
         replicas: int = 0,
         **settings: Unpack[DatabaseSettings],
     ) -> DatabaseSummary:
-        """Create a database unless it exists. `engine` is "postgres" by default, or "valkey"."""
+        """Create a database unless it exists. `engine` is "postgres", or another plugin's name."""
         options = _options(engine, cell, replicas, **settings)
         await create_database(self._caller, self._caller.connected, name, options)
         return await show_database(self._caller.connected, name)
@@ -114,14 +114,14 @@ class DatabaseMethods:
         access = GuestAccess(caller, caller.connected, database, is_read_only=read_only)
         async with AsyncExitStack() as role:
             await role.enter_async_context(access.opened())
-            forward = AsyncForward(caller, access.forwarder, database.engine.port, 0, role)
+            forward = AsyncForward(caller, access.forwarder, access.port, 0, role)
         forward.url = access.url(f"{forward.host}:{forward.port}")
         return forward
 
     async def db_shell(
         self, name: str, *arguments: str, stdin: bytes | str | BinaryIO = b"", check: bool = False
     ) -> CommandResult:
-        """Run psql or valkey-cli with these arguments."""
+        """Run the engine's client, such as psql, with these arguments."""
         client, output = self._caller.connected, OutputCollector()
         database = await find_database(client, name)
         server = await running_server(client, database)

@@ -19,6 +19,7 @@ from diegod.testing.backend_suite import BackendFactory, BackendSuite
 from diegod.testing.suite_builder import BuilderSuite
 from diegod.testing.suite_check import CheckSuite
 from diegod.testing.suite_concurrency import ConcurrencySuite, FullCellSuite
+from diegod.testing.suite_database_engine import DatabaseEngineSuite
 from diegod.testing.suite_input import InputSuite, TerminalSuite
 from diegod.testing.suite_interactive_exec import ExecOverridesSuite, InteractiveExecSuite
 from diegod.testing.suite_network import OwnSocketsSuite
@@ -157,3 +158,12 @@ class TestBuilder(BuilderSuite):
         root = Path(str(directory))
         files = (path for path in root.rglob("*") if path.is_file())
         self.example = {path.relative_to(root).as_posix(): path.read_bytes() for path in files}
+
+
+class TestDatabaseEngine(DatabaseEngineSuite):
+    """Runs the database engine suite on the selected engine."""
+
+    @pytest.fixture(scope="class")
+    def engine_name(self, request: pytest.FixtureRequest) -> str:
+        """Return the name on the command line."""
+        return (pytest_plugin.chosen(request.config) or ("", ""))[1]

@@ -15,7 +15,16 @@ from typing import Any
 
 import pytest
 
-KINDS = ("backend", "check", "strategy", "filter", "volume-driver", "route-emitter", "builder")
+KINDS = (
+    "backend",
+    "check",
+    "strategy",
+    "filter",
+    "volume-driver",
+    "route-emitter",
+    "builder",
+    "database-engine",
+)
 _SUITES = Path(__file__).with_name("installed.py")
 #: The keys of the JSON report for pytest's outcomes.
 _OUTCOME_KEYS = {"passed": "proved", "failed": "failed", "skipped": "left out"}

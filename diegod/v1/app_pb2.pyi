@@ -280,7 +280,7 @@ class AppConfig(_message.Message):
 
     @_builtins.property
     def database_variables(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The variables that the app's framework needs from a binding, in addition to DATABASE_URL"""
+        """The variables that the app's framework needs from a binding, in addition to DATABASE_URL. A lowercase entry is the scheme that its MySQL driver needs"""
 
     @_builtins.property
     def own_variables(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:

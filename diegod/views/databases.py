@@ -13,12 +13,10 @@ from diegod.deploy.databases.summary import DatabaseState, DatabaseSummary
 from diegod.models.cluster.alarms import fix_text
 from diegod.models.quantities import age, amount, amount_mb
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
-from diegod.specs.databases.engines import ENGINES
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION
 from diegod.status.database_notes import OPERATION_NOUNS
 from diegod.views.tables import Column, RecordView
 
-_ENGINES = {each.name: each for each in ENGINES}
 _UNKNOWN = "unknown"
 _FAILOVERS_SHOWN = 5
 _STATE_NOTES = {
@@ -64,6 +62,7 @@ def database_fields(row: DatabaseSummary, now: float) -> Iterator[tuple[str, str
     yield "database", row.name
     yield "domain", row.domain
     yield "engine", engine_text(row)
+    yield "plugin", row.missing_plugin
     yield "state", _state_line(row, now)
     if row.operation:
         yield "unfinished", _operation_line(row)
@@ -106,7 +105,7 @@ def _members_text(row: DatabaseSummary) -> str:
 
 
 def server_fields(row: DatabaseSummary) -> Iterator[tuple[str, str]]:
-    yield "address", f"{row.host}:{row.port}"
+    yield "address", f"{row.host}:{row.port}" if row.port else row.host
     yield "memory", _memory_text(row)
     yield "size", amount(row.data_bytes) or _UNKNOWN
     free = amount(row.disk_free_bytes)
@@ -138,7 +137,7 @@ def _configuration_fields(row: DatabaseSummary) -> Iterator[tuple[str, str]]:
     if row.extensions:
         yield "extensions", ", ".join(row.extensions)
     if names := ", ".join(row.unrecorded_settings):
-        event = "restore" if _ENGINES[row.engine].has_archive else "restart"
+        event = "restore" if row.has_archive else "restart"
         why = f"changed without db update --set, so they would not last through a {event}"
         fix = f"{_command(row, 'db update')} --set NAME=VALUE"
         yield "unrecorded settings", f"{names}: {why}. To retain one: {fix}"
@@ -179,7 +178,7 @@ def _needs_attention(row: DatabaseSummary) -> bool:
 
 
 def engine_text(row: DatabaseSummary) -> str:
-    return f"{_ENGINES[row.engine].title} {row.version}"
+    return f"{row.engine_title} {row.version}{' (no plugin)' if row.missing_plugin else ''}"
 
 
 def _tools_text(row: DatabaseSummary) -> str:
@@ -223,7 +222,7 @@ def _command(row: DatabaseSummary, verb: str) -> str:
 
 
 def restorable_text(row: DatabaseSummary, now: float) -> str:
-    if not _ENGINES[row.engine].has_archive:
+    if not row.has_archive:
         at = row.volume_backup_at
         return f"volume backup of {_ago(at, now)}" if at else "no off-site backup"
     if row.restorable is None and row.archived_until:
@@ -251,14 +250,15 @@ def _surviving_copies(row: DatabaseSummary, now: float) -> Iterator[str]:
     if row.repository and row.restorable:
         yield f"its own repository has the writes until {_ago(row.restorable[-1].end, now)}"
     if row.volume_backup_at:
-        yield f"the off-site volume backup has the data of {_ago(row.volume_backup_at, now)}"
+        loss = "" if row.has_archive or row.replica_cell_ids else ". All later writes are lost"
+        yield f"the off-site volume backup has the data of {_ago(row.volume_backup_at, now)}{loss}"
 
 
 def _without_copy(row: DatabaseSummary) -> str:
     if row.members:
         return "unknown: no backup in its repository has been checked"
     fix = _backup_command(row)
-    if _ENGINES[row.engine].has_archive and row.repository != "" and row.restorable is None:
+    if row.has_archive and row.repository != "" and row.restorable is None:
         return f"unknown: no repository was checked, and it has no off-site backup. Run {fix}"
     return f"nothing survives: it has no off-site backup. Run {fix}"
 

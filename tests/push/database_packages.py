@@ -5,7 +5,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from diegod.builders.git_image import RUNNER_PACKAGES
-from diegod.specs.databases.engines import ENGINES
+from diegod.engines.registry import installed_engines
 from tests.push.cache import CACHE, run_once
 from tests.push.image_parts import INDEX_URL, bootstrap
 from tests.push.packages import PACKAGES, write_apt_index
@@ -17,7 +17,8 @@ _POSTGIS_INDEX = f"{RELEASE}-postgis"
 
 def debian_13() -> Path:
     """Return the image's files. Its apt uses the directory `RELEASE` of the package index."""
-    packages = {name for engine in ENGINES for name in engine.for_members().packages}
+    packages = {name for engine in installed_engines() for name in engine.for_members().packages}
+    packages.add("redis-server")  # for the template of `plugin new`
     run_once(_download, *sorted({*packages, *RUNNER_PACKAGES}), "libfaketime")
     return CACHE / RELEASE
 

@@ -24,7 +24,7 @@ VIOLATIONS = (
     ("diegod/deploy/databases/__init__.py", "import diegod.deploy.apps", "Apps use databases"),
     (
         "diegod/deploy/databases/__init__.py",
-        "import diegod.specs.databases.postgres",
+        "import diegod.engines.postgres",
         "Only the list of database engines",
     ),
     ("diegod/raftbbs/api/__init__.py", "import diegod.raftbbs.controllers", "The API of the BBS"),

@@ -76,6 +76,7 @@ RELEASE_SUITES = tuple(suite for suite in SUITES.values() if suite not in (VM, C
 UNIT_TESTS = (
     "plugins/docker/tests/",
     "plugins/gvisor/tests/",
+    "plugins/mariadb/tests/",
     "plugins/runc/tests/",
     "plugins/windows_hcs/tests/",
     "tests/unit/",

@@ -23,6 +23,7 @@ from diegod.builders.storage_advice import (
     storage_note,
 )
 from diegod.contracts.builder import Source
+from diegod.specs.databases.binding_values import MYSQL_SCHEMES
 from diegod.specs.databases.credentials import RAILS
 
 #: The scheme of DATABASE_URL for each driver of a database server.
@@ -69,20 +70,27 @@ def rails_advice(app: AppSource) -> Iterator[str]:
 
 
 def rails_variables(app: AppSource) -> list[str]:
-    """Return the variables of Rails 8's other databases, unless they are configured elsewhere."""
+    """Return the variables of Rails 8's other databases, unless they are configured elsewhere.
+
+    The list also has the scheme of the app's MySQL driver, unless the app supports PostgreSQL.
+    """
+    gemfile = read_gemfile(app)
+    scheme = server_scheme(gemfile) if is_rails_app(app, gemfile) else ""
+    driver = [scheme] if scheme in MYSQL_SCHEMES else []
+    adapters = ["postgresql", *driver]
     variables = {name: x for name, x in app.variables.items() if name not in RAILS.values()}
     bound = replace(app, variables={**variables, "DATABASE_URL": ""})
-    return [
+    return driver + [
         RAILS[name]
         for name, settings in production_databases(app).items()
         if name in RAILS
-        and settings.get("adapter", "postgresql") == "postgresql"
+        and settings.get("adapter", "postgresql") in adapters
         and not _has_address(bound, settings)
     ]
 
 
 def _bind_advice(app: AppSource) -> str:
-    can_bind = read_gemfile(app).has("pg") and "DATABASE_URL" not in app.variables
+    can_bind = server_scheme(read_gemfile(app)) and "DATABASE_URL" not in app.variables
     return f" {BIND_ADVICE}" if can_bind else ""
 
 

@@ -27,13 +27,12 @@ async def connect(session: Session, name: NameArgument, read_only: ReadOnlyOptio
     async with session.client() as client:
         database = await find_database(client, name)
         access = GuestAccess(session, client, database, is_read_only=read_only)
-        port = database.engine.port
-        (listener,) = listen(["127.0.0.1"], PortPair(0, port))
+        (listener,) = listen(["127.0.0.1"], PortPair(0, access.port))
         with listener, cancelled_by_sigterm():
             async with access.opened():
                 _print_url(session, access.url(place_of(listener)))
                 session.say(f"Forwarding to {name}. Ctrl-C closes the port, and removes the role")
-                await access.forwarder.run([(listener, port)])
+                await access.forwarder.run([(listener, access.port)])
 
 
 def _print_url(session: Session, url: str) -> None:

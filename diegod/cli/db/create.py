@@ -25,7 +25,7 @@ async def create(
         typer.Option(
             "--engine",
             metavar="NAME",
-            help="postgres, or valkey for queues and caches (default: postgres).",
+            help="postgres, mariadb, valkey (queues, caches), or a plugin (default: postgres).",
         ),
     ] = "",
     cell: Annotated[
@@ -42,6 +42,9 @@ async def create(
     Examples:
         # PostgreSQL, with pgvector
         diegod db create shop-db
+
+        # MariaDB, which works with MySQL clients
+        diegod db create blog-db --engine mariadb
 
         # Valkey, which works with Redis clients
         diegod db create shop-jobs --engine valkey

@@ -34,14 +34,14 @@ async def import_(
         typer.Option(
             "--only",
             metavar="DATABASE",
-            help="Database to import from pg_dumpall's output (default: the one with tables).",
+            help="Database to import from a dump of several (default: the one with tables).",
         ),
     ] = "",
 ) -> None:
-    """Load a PostgreSQL dump into an empty database.
+    """Load a dump into an empty database.
 
-    It accepts plain, custom and tar dumps, which can be compressed. It skips and reports owners,
-    privileges and unavailable extensions. A failed import changes nothing.
+    PostgreSQL accepts pg_dump's formats, and MariaDB the dumps of MySQL, MariaDB and phpMyAdmin.
+    They can be compressed. Owners and privileges are skipped. A failed import changes nothing.
 
     Examples:
         # Import a backup from Heroku
@@ -76,8 +76,8 @@ async def export(
 ) -> None:
     """Save a consistent dump of a database.
 
-    PostgreSQL is saved in pg_dump's custom format, and Valkey as an RDB file. The file is private,
-    appears only when it is complete, and never replaces another file.
+    PostgreSQL is saved in pg_dump's custom format, MariaDB as SQL, and Valkey as an RDB file. The
+    file is private, appears only when it is complete, and never replaces another file.
 
     Examples:
         # Save a dump that db import and pg_restore can read
@@ -86,7 +86,7 @@ async def export(
     from diegod.deploy.databases.exporting import export_dump
 
     if file == "-" and sys.stdout.isatty():
-        raise CliError("a dump is binary. Specify a file, or redirect standard output", USAGE)
+        raise CliError("a dump can be binary. Specify a file, or redirect standard output", USAGE)
     target = sys.stdout.buffer if file == "-" else Path(file)
     async with session.client() as client:
         with cancelled_by_sigterm():

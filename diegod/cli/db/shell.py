@@ -17,13 +17,13 @@ async def open_shell(
     name: NameArgument,
     arguments: Annotated[
         list[str] | None,
-        typer.Argument(metavar="[-- ARGUMENT...]", help="Arguments for psql or valkey-cli."),
+        typer.Argument(metavar="[-- ARGUMENT...]", help="Arguments for the client."),
     ] = None,
 ) -> int:
-    """Open psql or valkey-cli on a database.
+    """Open psql, mariadb or valkey-cli on a database.
 
-    psql has the permissions of a bound app. diegod exits with the client's status, or with 125 if
-    the client could not run.
+    An SQL client has the permissions of a bound app. diegod exits with the client's status, or with
+    125 if the client could not run.
 
     Examples:
         # Open a prompt

@@ -18,11 +18,11 @@ from diegod.cli.terminal.verbs import single, verb
 from diegod.deploy.databases.inspection import with_definition
 from diegod.deploy.databases.records import StoredDatabase, list_databases
 from diegod.deploy.databases.summary import DatabaseSummary, summary_of
+from diegod.engines.valkey_fault import transaction_alarms
 from diegod.models.cluster.alarms import alarm_text
 from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.errors import DomainError
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION
-from diegod.specs.databases.valkey_fault import transaction_alarms
 from diegod.specs.json_form import json_form
 from diegod.status.peer_findings import NetworkFinding
 from diegod.status.replicas import highest_lag_ms

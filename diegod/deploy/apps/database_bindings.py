@@ -43,7 +43,8 @@ async def bind_app(
 
     def change(config: AppConfig) -> None:
         try:
-            bindings.add_binding(config, app, request, replace=options.replace)
+            for note in bindings.add_binding(config, app, request, replace=options.replace):
+                caller.warn(f"warning: {note}")
         except AppConfigError as error:
             raise DeployError(Reason.INVALID_REQUEST, str(error)) from None
 

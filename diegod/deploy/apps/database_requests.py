@@ -56,5 +56,6 @@ async def existing_databases(
             caller.warn(f"warning: {each.place}: services: {why}")
         else:
             database = known.get(each.database) or await find_database(client, each.database)
-            found.append(replace(each, engine=database.engine))
+            engine, why = database.known_engine, database.missing_plugin
+            found.append(replace(each, engine=engine, missing_plugin=why))
     return found

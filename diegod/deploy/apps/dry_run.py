@@ -1,18 +1,18 @@
 """Describes what a first push of a directory would do. It does not use the cluster."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from diegod.builders.base_images import plan_images, tool_images
 from diegod.contracts.builder import BuildError
 from diegod.deploy.apps.preparation import PreparedPush, prepare_push
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.errors import DeployError
+from diegod.engines.builtin import DEFAULT_ENGINE
 from diegod.models.errors import Reason
 from diegod.models.validation.release_rules import config_problems
 from diegod.specs.apps.bindings import NO_BROKER, BindingRequest, has_variable
 from diegod.specs.apps.config import commands_of
-from diegod.specs.databases.engines import DEFAULT_ENGINE
 from diegod.v1.app_pb2 import AppConfig
 
 
@@ -41,7 +41,8 @@ def plan_push(
 ) -> PushPlan:
     """Plan a first push. Raise DeployError if it would stop before the upload."""
     # The engines are unknown here. The builder's notes assume that one database is PostgreSQL.
-    assumed = [x for x in bindings if x.variable in ("", DEFAULT_ENGINE.variable)][:1]
+    primary = [x for x in bindings if x.variable in ("", DEFAULT_ENGINE.variable)]
+    assumed = [replace(each, engine=DEFAULT_ENGINE) for each in primary[:1]]
     prepared = prepare_push(target, None, flags, unset)
     if assumed and not has_variable(prepared.config, DEFAULT_ENGINE.variable):
         prepared = prepare_push(target, None, flags, unset, bindings=assumed)

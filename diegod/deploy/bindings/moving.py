@@ -7,7 +7,7 @@ from diegod.deploy.bindings import workloads
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.app_roles import grant_role, revoke
 from diegod.deploy.databases.bound_apps import bound_apps, bound_names, stored_bindings
-from diegod.deploy.databases.programs import require_current_tools, running_server
+from diegod.deploy.databases.programs import require_read_only_roles, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database
 from diegod.deploy.errors import DeployError, as_deploy_error
 from diegod.models.errors import DomainError, Reason
@@ -31,7 +31,7 @@ async def move_bindings(
     bindings = await stored_bindings(client, old)
     apps = await bound_apps(client, old, bindings)
     if any(each.is_read_only for each in bindings):
-        require_current_tools(new, "read-only bindings")
+        require_read_only_roles(new)
     others = {binding: variables for binding, variables in bindings.items() if variables}
     users = await _users(client, old.domain, {each.secret for each in others}) if others else []
     workloads.require_networks(new, users)

@@ -70,6 +70,7 @@ async def rotate_passwords(caller: Caller, client: "Client", name: str, only: st
 
 def _selected_keys(database: StoredDatabase, only: str) -> list[str]:
     """Return the keys of the passwords. Raises DeployError if they cannot be replaced now."""
+    database.require_engine()
     require_current_tools(database, "db rotate")
     if database.record.operation.kind not in (DatabaseOperation.NONE, DatabaseOperation.ROTATE):
         why = f"database {database.name} has an unfinished operation"

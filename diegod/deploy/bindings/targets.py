@@ -46,8 +46,10 @@ async def bind_database(
     if len(binding.secret) > NAME_BYTES_MAX:
         why = f"the name of the binding's secret, {binding.secret}, has over {NAME_BYTES_MAX} bytes"
         raise DeployError(Reason.INVALID_REQUEST, f"{why}. Give the workload a shorter name")
-    await bind_workloads(caller, client, database, binding, variable, replace=options.replace)
-    caller.note(f"{workload} is bound to {name}: {variable}")
+    added = await bind_workloads(
+        caller, client, database, binding, variable, replace=options.replace
+    )
+    caller.note(f"{workload} is bound to {name}: {', '.join(added)}")
     if not exists:
         caller.note(
             f"compose up, apply and lrp run add it to a workload named {workload}. "

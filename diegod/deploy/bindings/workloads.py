@@ -13,7 +13,9 @@ from diegod.deploy.errors import DeployError
 from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
+from diegod.specs.apps.bindings import own_variables_note
 from diegod.specs.databases import named_bindings
+from diegod.specs.databases.binding_values import variable_groups
 from diegod.specs.databases.credentials import Binding
 from diegod.specs.databases.named_bindings import VARIABLE_KEY, Bindable, bound_variables
 
@@ -64,38 +66,53 @@ async def bind_workloads(
     variable: str,
     *,
     replace: bool,
-) -> None:
-    """Bind a name, and update the workloads that have it. After a failure, it is not bound."""
+) -> list[str]:
+    """Bind a name, update its workloads, and return the variables. A failure binds nothing."""
     name, domain = binding.name, database.domain
     workloads = await stored_workloads(client, domain, name)
     bound = bound_variables(await client.secrets.list(domain=domain), name)
-    old = bound.get(variable)
-    is_set = any(named_bindings.has_variable(each, variable) for each in workloads)
-    if old != binding and (old or is_set) and not replace:
+
+    def is_taken(each: str) -> bool:
+        is_set = each in bound or any(named_bindings.has_variable(x, each) for x in workloads)
+        return is_set and bound.get(each) != binding and not replace
+
+    if is_taken(variable):
+        old = bound.get(variable)
         origin = f"comes from the role {old.role} of database {old.database}" if old else "is set"
         raise DeployError(
             Reason.INVALID_REQUEST,
             f"{database.name} is not bound, because {variable} of {name} {origin}. To replace it, "
             "add --replace. To use both, add --as OTHER_URL",
         )
+    variables, engine = [variable], database.engine
+    for group in variable_groups(engine.separate_variables if variable == engine.variable else ()):
+        if own := [*filter(is_taken, group)]:
+            caller.warn(f"warning: {own_variables_note(name, own, group, database.name)}")
+        else:
+            variables += group
     require_networks(database, workloads)
     await grant_role(caller, client, database, binding, CAUSE)
     if why := tunnel_warning(database.name, database.cell_id, await client.network()):
         caller.warn(f"warning: {why}")
+    keys = engine.binding_values(database.name, binding.role, "")
+
+    def change(definition: Bindable) -> None:
+        for each in variables:
+            named_bindings.set_variable(definition, each, binding, keys)
+
     try:
-        await change_workloads(
-            caller, client, workloads, lambda x: named_bindings.set_variable(x, variable, binding)
-        )
+        await change_workloads(caller, client, workloads, change)
     except DomainError:
         if binding not in bound.values():
             await try_revoke(caller, client, database, binding)
         raise
-    await record_variables(client, domain, binding, [variable])
-    if old and old != binding:
-        keys = [VARIABLE_KEY + variable]
-        await client.secrets.set(old.secret, {}, domain=domain, removed_keys=keys, cause=CAUSE)
-        if [*bound.values()].count(old) == 1:
+    await record_variables(client, domain, binding, variables)
+    for old in {bound[each] for each in variables if each in bound} - {binding}:
+        replaced = [VARIABLE_KEY + each for each in variables if bound.get(each) == old]
+        await client.secrets.set(old.secret, {}, domain=domain, removed_keys=replaced, cause=CAUSE)
+        if [*bound.values()].count(old) == len(replaced):
             await try_revoke(caller, client, await find_database(client, old.database), old)
+    return variables
 
 
 async def record_variables(

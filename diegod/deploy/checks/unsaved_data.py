@@ -8,6 +8,7 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
+from diegod.engines.valkey_fault import transaction_alarms
 from diegod.models.cluster.alarms import alarm_text
 from diegod.models.definitions.features import NESTED_IMAGE_VOLUMES
 from diegod.models.definitions.image_reference import is_image
@@ -19,7 +20,6 @@ from diegod.models.definitions.image_volumes import (
 )
 from diegod.models.errors import DomainError
 from diegod.models.hints.printable import one_line
-from diegod.specs.databases.valkey_fault import transaction_alarms
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.bound_apps import stored_bindings
 from diegod.deploy.databases.creation import new_password
-from diegod.deploy.databases.programs import require_current_tools, run_in_server, running_server
+from diegod.deploy.databases.programs import require_read_only_roles, run_in_server, running_server
 from diegod.deploy.databases.records import StoredDatabase, find_database, list_databases
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
@@ -36,8 +36,9 @@ async def grant_role(
     """Create a binding's role, unless it exists. For an app, the caller holds its lock."""
     if binding.key in database.secret.keys and binding in await stored_bindings(client, database):
         return
+    database.require_engine()
     if binding.is_read_only:
-        require_current_tools(database, "read-only bindings")
+        require_read_only_roles(database)
     await running_server(client, database)
     await _revoke_removed_apps(caller, client, database)
     database = await find_database(client, database.name, database.domain)

@@ -13,7 +13,7 @@ from diegod.models.databases.servers import tool_command
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.specs.databases.configuration import configuration_problems, merged_configuration
-from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.v1.database_pb2 import Database, DatabaseConfiguration
 
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def valid_configuration(
-    engine: DatabaseEngine,
+    engine: ManagedEngine,
     record: Database,
     settings: Mapping[str, str],
     extensions: Collection[str],

@@ -8,7 +8,12 @@ from typing import TYPE_CHECKING
 from diegod.database_tools.layout import GUEST_MARK, READER_PREFIX
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.creation import new_password
-from diegod.deploy.databases.programs import require_current_tools, run_in_server, running_server
+from diegod.deploy.databases.programs import (
+    require_current_tools,
+    require_read_only_roles,
+    run_in_server,
+    running_server,
+)
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.errors import DeployError
 from diegod.deploy.forwarding.relay import PortForwarder
@@ -17,7 +22,6 @@ from diegod.deploy.waiting.task_follower import cancel_all
 from diegod.deploy.waiting.task_result import last_lines
 from diegod.models.databases.servers import tool_command
 from diegod.models.errors import DomainError, Reason
-from diegod.specs.databases.credentials import URL_KEY
 from diegod.v1.record_pb2 import ActualLrp
 
 if TYPE_CHECKING:
@@ -34,6 +38,9 @@ class GuestAccess:
         self, caller: Caller, client: "Client", database: StoredDatabase, *, is_read_only: bool
     ) -> None:
         require_current_tools(database, "db connect")
+        if is_read_only:
+            require_read_only_roles(database)
+        self.port = database.engine.port
         self._client, self._database = client, database
         self.role = (READER_PREFIX if is_read_only else "") + GUEST_MARK + new_password()[-8:]
         self.password = new_password()
@@ -43,7 +50,7 @@ class GuestAccess:
 
     def url(self, address: str) -> str:
         """Return the URL for a local HOST:PORT."""
-        return self._database.engine.url_values(address, self.role, self.password)[URL_KEY]
+        return self._database.engine.url_for(address, self.role, self.password)
 
     @asynccontextmanager
     async def opened(self) -> AsyncIterator[None]:

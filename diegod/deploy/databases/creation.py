@@ -34,14 +34,15 @@ from diegod.deploy.databases.repositories import (
 from diegod.deploy.databases.server import server_memory_mb, start_server
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain, or_none
+from diegod.engines.builtin import DEFAULT_ENGINE
+from diegod.engines.registry import engine_named, installed_engines, why_missing
 from diegod.models.databases.names import NAME_RULE, is_valid_name, secret_name
 from diegod.models.definitions.field_formats import NewerFields
 from diegod.models.definitions.volume_locations import intact_directories
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.specs.databases.definitions import CONSOLE_KEY
-from diegod.specs.databases.engine import DatabaseEngine
-from diegod.specs.databases.engines import DEFAULT_ENGINE, ENGINES, engine_named
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.specs.databases.parts import database_parts
 from diegod.specs.databases.repositories import LOCAL
 from diegod.status.database_notes import finishing_command
@@ -161,7 +162,7 @@ async def _create_members(
     caller: Caller,
     client: "Client",
     name: str,
-    engine: DatabaseEngine,
+    engine: ManagedEngine,
     found: StoredDatabase | None,
     options: DatabaseOptions,
 ) -> StoredDatabase:
@@ -206,7 +207,7 @@ async def claim_database(
     caller: Caller,
     client: "Client",
     name: str,
-    engine: DatabaseEngine,
+    engine: ManagedEngine,
     options: DatabaseOptions,
     restore: DatabaseOperation | None = None,
 ) -> StoredDatabase:
@@ -216,7 +217,7 @@ async def claim_database(
     """
     is_new = await _create_secret(caller, client, name, engine, options, restore)
     found = await or_none(find_database(client, name))
-    if found is None or found.engine.data_format != engine.data_format:
+    if found is None or found.record.data_format != engine.data_format:
         why = f"the secret {secret_name(name)} belongs to something else. Choose another name"
         raise DeployError(Reason.RESOURCE_CONFLICT, why)
     if restore and RESTORING_KEY not in found.secret.keys:
@@ -246,7 +247,7 @@ async def _create_secret(
     caller: Caller,
     client: "Client",
     name: str,
-    engine: DatabaseEngine,
+    engine: ManagedEngine,
     options: DatabaseOptions,
     restore: DatabaseOperation | None,
 ) -> bool:
@@ -276,15 +277,16 @@ async def _create_secret(
     return True
 
 
-def _chosen_engine(text: str, found: StoredDatabase | None) -> DatabaseEngine:
+def _chosen_engine(text: str, found: StoredDatabase | None) -> ManagedEngine:
     if not text:
         return found.engine if found else DEFAULT_ENGINE
     if (engine := engine_named(text)) is None:
-        names = " or ".join(dict.fromkeys(each.name for each in ENGINES))
+        names = ", ".join(dict.fromkeys(each.name for each in installed_engines()))
         raise DeployError(
             Reason.INVALID_REQUEST,
-            f'unknown engine "{one_line(text)}": use {names}. Run another engine or '
+            f'unknown engine "{one_line(text)}": use one of {names}. Run another engine or '
             "version from its image, with diegod lrp run",
+            [why_missing(text.lower())],
         )
     if found and found.engine.name != engine.name:
         why = f"{found.name} is a {found.engine.title} database. Choose another name"

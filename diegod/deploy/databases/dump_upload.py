@@ -3,7 +3,7 @@
 import asyncio
 import os
 import stat
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from concurrent.futures import Future
 from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from pathlib import Path
 from threading import Thread
 from typing import TYPE_CHECKING, BinaryIO
 
-from diegod.database_tools.dump_formats import DIRECTORY_FIX, HEAD_BYTES, detect_format
+from diegod.database_tools.dump_packing import DIRECTORY_FIX, HEAD_BYTES
 from diegod.database_tools.pipes import frame
 from diegod.database_tools.system import DatabaseToolError
 from diegod.deploy.caller import Caller
@@ -57,15 +57,17 @@ class DumpUpload:
 
 
 @asynccontextmanager
-async def open_dump(source: Path | BinaryIO) -> AsyncIterator[DumpUpload]:
-    """Open a dump. Raise DeployError if the file is unreadable, or is not a dump."""
+async def open_dump(
+    source: Path | BinaryIO, detect: Callable[[bytes], str]
+) -> AsyncIterator[DumpUpload]:
+    """Open a dump. Raise DeployError if the file is unreadable, or `detect` rejects it."""
     with ExitStack() as stack:
         try:
             file = stack.enter_context(_open(source)) if isinstance(source, Path) else source
             head = b""
             while len(head) < HEAD_BYTES and (chunk := await _read(file)):
                 head += chunk
-            detect_format(head[:HEAD_BYTES])
+            detect(head[:HEAD_BYTES])
         except DatabaseToolError as error:
             name = one_line(str(source)) if isinstance(source, Path) else "the input"
             raise DeployError(Reason.INVALID_REQUEST, f"cannot import {name}: {error}") from None

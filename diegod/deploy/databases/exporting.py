@@ -30,6 +30,9 @@ _LINE_LENGTH_MAX = 300
 async def export_dump(caller: Caller, client: "Client", name: str, target: Path | BinaryIO) -> None:
     """Write the dump to a new file, or to a buffered stream."""
     database = await find_database(client, name)
+    if not database.engine.export_command:
+        why = f"{database.engine.title} has no db export. To copy its files: diegod volume backup"
+        raise DeployError(Reason.INVALID_REQUEST, why)
     try:
         with _new_file(target) if isinstance(target, Path) else nullcontext(target) as file:
             await _download(caller, client, database, file)

@@ -14,7 +14,7 @@ from diegod.deploy.lookup.builds import usable_build
 from diegod.deploy.waiting.pulls import pulls_reported
 from diegod.deploy.waiting.task_result import await_task
 from diegod.models.errors import Reason
-from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.v1.database_pb2 import DatabaseImage
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ async def engine_image(
     caller: Caller,
     client: "Client",
     domain: str,
-    engine: DatabaseEngine,
+    engine: ManagedEngine,
     cell_id: str = "",
     *,
     fresh: bool = False,

@@ -1,4 +1,4 @@
-"""Imports a dump. It is untrusted, so psql runs in a task that has only the owner's permissions."""
+"""Imports a dump. It is untrusted, so it runs in a task that has only a binding's permissions."""
 
 import asyncio
 import json
@@ -9,14 +9,16 @@ from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
-from diegod.database_tools.import_dump import (
-    ACCEPTED_VARIABLE,
+from diegod.database_tools.dump_formats import detect_format
+from diegod.database_tools.dump_packing import detect_packing
+from diegod.database_tools.import_dump import ACCEPTED_VARIABLE, UPDATE_VARIABLE
+from diegod.database_tools.layout import (
+    CONSOLE_ROLE,
     HAS_TABLES,
+    IMPORT_RESULT_FILE,
     LOAD_FAILED,
-    RESULT_FILE,
-    UPDATE_VARIABLE,
+    REPOSITORY_KEY,
 )
-from diegod.database_tools.layout import CONSOLE_ROLE, REPOSITORY_KEY
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.capacity import fit_task, image_cells
 from diegod.deploy.databases.configuration import warn_of_lost_settings
@@ -31,12 +33,13 @@ from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.texts import failure_text
 from diegod.deploy.waiting.task_follower import TaskFollower, cancel_all
 from diegod.deploy.waiting.task_result import last_lines
+from diegod.engines.registry import installed_engines
 from diegod.models.databases.servers import tool_command
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.limits import MINUTE_MS
 from diegod.specs.databases.definitions import CONSOLE_KEY, tool_task
-from diegod.specs.databases.engines import ENGINES
+from diegod.specs.databases.tool_bundle import mount_plugin_tools
 from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
@@ -74,10 +77,12 @@ async def import_dump(
     """Import into `name`, or into `new_name`, which is created if necessary.
 
     That gets the same sizes, settings and extensions.
-    `only` selects a database in the output of pg_dumpall.
+    `only` selects a database in a dump that has several.
     """
     original = database = _require_import(await find_database(client, name))
-    async with open_dump(source) as upload:
+    async with open_dump(
+        source, detect_packing if database.engine.tools else detect_format
+    ) as upload:
         is_new = False
         if new_name:
             database, is_new = await _find_or_create(caller, client, original, new_name)
@@ -113,12 +118,14 @@ async def import_dump(
                 await remove_database(caller, client, database, delete_data=True)
             except DomainError as error:
                 caller.warn(f"the empty database {database.name} remains: {error.message}")
+    elif database.engine.tools:  # only PostgreSQL loads into another database first
+        why += ". The database can have a part of the dump, so import again with --as NEW"
     raise DeployError(Reason.FAILED, why, last_lines(run.errors))
 
 
 def _require_import(database: StoredDatabase) -> StoredDatabase:
     if not database.engine.can_import:
-        titles = " and ".join(each.title for each in ENGINES if each.can_import)
+        titles = ", ".join(dict.fromkeys(x.title for x in installed_engines() if x.can_import))
         raise DeployError(
             Reason.INVALID_REQUEST,
             f"{database.name} is a {database.engine.title} database, and db import supports only "
@@ -134,10 +141,11 @@ async def _find_or_create(
     found = await or_none(find_database(client, name))
     if found and (volume := _require_import(found).volume) and volume.volume.folders:
         found.require_lrp()  # an import must not start a removed database
-    options = DatabaseOptions()
+    options = DatabaseOptions(engine=original.engine.name)
     if not (found and found.lrp):
         record = original.record
-        options = DatabaseOptions(
+        options = replace(
+            options,
             memory_mb=record.memory_mb,
             size_mb=record.size_mb,
             settings=dict(record.settings),
@@ -148,7 +156,7 @@ async def _find_or_create(
     except DeployError as error:
         if error.reason is not Reason.NOT_PLACED:
             raise
-        create = _named(original, name).command("db create", "-m", "SIZE")
+        create = _named(original, name).command("db create", *_engine_flag(original), "-m", "SIZE")
         fix = f"To use less memory, first run: {create}"
         raise DeployError(error.reason, f"{error.message}. {fix}", error.details) from None
 
@@ -157,21 +165,29 @@ async def _import_task(client: "Client", database: StoredDatabase, only: str) ->
     """Return the import task. It prefers the server's cell, which has the image."""
     cell_id = (await running_server(client, database)).cell_id
     server = database.require_lrp().definition
-    command = tool_command("import_dump", *filter(None, [only]))
+    program, host, password = "import_dump", "PGHOST", "PGPASSWORD"
+    if database.engine.tools:
+        program, host, password = "plugin_engine", "DATABASE_HOST", "DATABASE_PASSWORD"
+    command = tool_command(program, *filter(None, [only]))
     task = tool_task(database.domain, server.rootfs, _MEMORY_MB, command)
+    mount_plugin_tools(task, database.engine)
     task.task_guid = f"{database.name}-import-{client.tasks.new_guid()[-8:]}"
-    task.standard_input, task.result_file, task.disk_mb = True, RESULT_FILE, _DISK_MB
+    task.standard_input, task.result_file, task.disk_mb = True, IMPORT_RESULT_FILE, _DISK_MB
     task.start_deadline_ms, task.stop_timeout_ms = 15 * MINUTE_MS, MINUTE_MS
     task.environment_variables.update(
-        {"PGHOST": database.name, "PGUSER": CONSOLE_ROLE, "PGCONNECT_TIMEOUT": "30"}
+        {host: database.name, "PGUSER": CONSOLE_ROLE, "PGCONNECT_TIMEOUT": "30"}
     )
-    task.secrets.add(name=database.secret.name, key=CONSOLE_KEY, environment_variable="PGPASSWORD")
+    task.secrets.add(name=database.secret.name, key=CONSOLE_KEY, environment_variable=password)
     cells = await client.cells.list()
     arch = next(each.cell.arch for each in cells if each.cell.cell_id == cell_id)
     task.placement.constraints.append(f"arch = {arch}")
     task.placement.preferences.add(constraint=f"cell = {cell_id}")
     await fit_task(client, image_cells(x for x in cells if x.cell.arch == arch), "the import", task)
     return task
+
+
+def _engine_flag(database: StoredDatabase) -> list[str]:
+    return ["--engine", database.engine.name] if database.engine.tools else []
 
 
 def _named(database: StoredDatabase, name: str) -> StoredDatabase:

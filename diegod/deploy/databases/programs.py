@@ -31,6 +31,13 @@ def require_current_tools(database: StoredDatabase, what: str) -> None:
         raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. {fix}")
 
 
+def require_read_only_roles(database: StoredDatabase) -> None:
+    require_current_tools(database, "read-only bindings")
+    if not database.engine.has_read_only_roles:
+        why = f"{database.engine.title} has no read-only roles"
+        raise DeployError(Reason.INVALID_REQUEST, why)
+
+
 async def is_running(client: "Client", database: StoredDatabase) -> bool:
     try:
         return bool(await running_server(client, database))

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain
+from diegod.engines.registry import engine_of, why_missing
 from diegod.models.databases.names import PREFIX, volume_name
 from diegod.models.databases.records import (
     StoredParts,
@@ -22,8 +23,7 @@ from diegod.models.hints.did_you_mean import closest
 from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
-from diegod.specs.databases.engine import DatabaseEngine
-from diegod.specs.databases.engines import engine_of
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.v1.database_pb2 import (
     Database,
     DatabaseConfiguration,
@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 @dataclass(frozen=True)
 class StoredDatabase:
     record: Database
-    engine: DatabaseEngine
+    known_engine: ManagedEngine | None  # None: this process lacks its plugin
     secret: Secret
     volume: VolumeStatus | None = None
     #: None after `db rm`, and before `db create` has finished. Lists omit its definition.
@@ -57,6 +57,15 @@ class StoredDatabase:
     @property
     def domain(self) -> str:
         return self.record.domain
+
+    @property
+    def engine(self) -> ManagedEngine:
+        return self.require_engine()
+
+    @property
+    def missing_plugin(self) -> str:
+        """Why this process cannot use the database's engine, or ""."""
+        return "" if self.known_engine else why_missing(self.record.engine)
 
     @property
     def parts(self) -> StoredParts:
@@ -85,13 +94,13 @@ class StoredDatabase:
         """Return the database with a server that was read later, or with its definition."""
         new, since = replace(self, lrp=lrp), self.secret.since
         record = followed(self.record, self.parts, new.parts, since, "")
-        return replace(new, record=record, engine=self.engine.with_extensions(record.extensions))
+        return replace(new, record=record, known_engine=self._engine_for(record))
 
     def configured(self, configuration: DatabaseConfiguration) -> "StoredDatabase":
         """Return the database with other settings and extensions, for its next server."""
         record = deepcopy(self.record)
         set_configuration(record, configuration)
-        return replace(self, record=record, engine=self.engine.with_extensions(record.extensions))
+        return replace(self, record=record, known_engine=self._engine_for(record))
 
     def wanted(self, image: DatabaseImage, memory_mb: int) -> Database:
         """Return a copy of the record with these values."""
@@ -104,6 +113,15 @@ class StoredDatabase:
         """Return a command for a message, such as `diegod db show NAME` for the verb "db show"."""
         domain = () if self.domain == DEFAULT_DOMAIN else ("-d", self.domain)
         return " ".join(("diegod", verb, self.name, *arguments, *domain))
+
+    def _engine_for(self, record: Database) -> ManagedEngine | None:
+        return self.known_engine and self.known_engine.with_extensions(record.extensions)
+
+    def require_engine(self) -> ManagedEngine:
+        if self.known_engine is None:
+            why = f"database {self.name} is {self.record.data_format}, but {self.missing_plugin}"
+            raise DeployError(Reason.RESOURCE_CONFLICT, why)
+        return self.known_engine
 
     def require_lrp(self) -> DesiredLrp:
         if self.lrp is None:
@@ -130,8 +148,7 @@ def databases_of(
         status, lrp = stored.get((secret.domain, volume_name(*key))), servers.get(key)
         parts = StoredParts(secret, status.volume if status else None, lrp)
         record = known.get(key) or new_record(parts)
-        if engine := engine_of(record):
-            yield StoredDatabase(record, engine, secret, status, lrp, records is not None)
+        yield StoredDatabase(record, engine_of(record), secret, status, lrp, records is not None)
 
 
 async def list_databases(

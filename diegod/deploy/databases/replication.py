@@ -29,7 +29,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.replication.directories import is_replicated
 from diegod.models.validation.admission import problems
 from diegod.security.shared_certificate import shared_certificate
-from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.specs.databases.repositories import LOCAL
 from diegod.v1.backup_pb2 import BackupDestination
 from diegod.v1.database_pb2 import Database, DatabaseImage, DatabaseOperation, UpdateDatabaseRequest
@@ -43,7 +43,7 @@ _PROTECTED_WITHIN_S = 180
 
 
 def wants_members(
-    engine: DatabaseEngine,
+    engine: ManagedEngine,
     found: StoredDatabase | None,
     replicas: int,
     repository: BackupDestination | None,
@@ -73,7 +73,7 @@ def wants_members(
     return True
 
 
-def member_memory_mb(engine: DatabaseEngine, given_mb: int, usual_mb: int) -> int:
+def member_memory_mb(engine: ManagedEngine, given_mb: int, usual_mb: int) -> int:
     least_mb = 2 * engine.memory_mb_min + layout.MEMBER_OVERHEAD_MB
     if 0 < given_mb < least_mb:
         why = f"a member needs at least {least_mb} MB of memory, with Patroni and etcd. Raise -m"

@@ -16,7 +16,7 @@ from diegod.deploy.waiting.task_result import await_task
 from diegod.models.databases.servers import tool_command
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.databases.definitions import tool_task
-from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.specs.databases.repositories import (
     LOCAL,
     failure_hints,
@@ -34,7 +34,7 @@ _CAUSE = "diegod db --repository"
 _CHECK_PREFIX = "db-repository-check-"
 
 
-def validate_repository(engine: DatabaseEngine, repository: BackupDestination | None) -> None:
+def validate_repository(engine: ManagedEngine, repository: BackupDestination | None) -> None:
     if repository is None:
         return
     if not engine.has_archive:

@@ -19,7 +19,7 @@ from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.errors import Reason
-from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.specs.databases.parts import DatabaseParts, database_parts
 from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import TaskDefinition
@@ -33,7 +33,7 @@ _SMALL_CELL_MB = 1024
 
 
 async def server_memory_mb(
-    client: "Client", engine: DatabaseEngine, given_mb: int, cell_id: str, reserved_mb: int = 0
+    client: "Client", engine: ManagedEngine, given_mb: int, cell_id: str, reserved_mb: int = 0
 ) -> int:
     """Return `given_mb` or the default. Raises DeployError if it does not fit.
 

@@ -11,10 +11,10 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from diegod.database_tools.layout import MEMBERS, REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.sessions import DatabaseSession, session_of
+from diegod.engines.valkey_fault import transaction_alarms
 from diegod.models.databases.failovers import cause_text
 from diegod.models.replication.directories import is_replicated
 from diegod.specs.databases.credentials import Binding
-from diegod.specs.databases.valkey_fault import transaction_alarms
 from diegod.status.database_notes import finishing_command, operation_name
 from diegod.status.replicas import IsPresent
 from diegod.status.volume_alarms import ready_replicas
@@ -92,11 +92,11 @@ class DatabaseSummary:
 
     name: str
     domain: str
-    engine: str  # postgres or valkey
+    engine: str  # such as postgres, valkey or mariadb
     version: str  # only the major version if it has no server
     state: DatabaseState
     host: str  # for the containers of its domain
-    port: int
+    port: int  # 0 without the engine's plugin
     cell_id: str
     memory_mb: int | None
     volume: str
@@ -137,6 +137,9 @@ class DatabaseSummary:
     workloads: tuple[str, ...] = ()  # the bound LRPs, tasks and schedules
     read_only: tuple[str, ...] = ()  # the apps and workloads that have a read-only binding
     failovers: tuple[PrimaryChange, ...] = ()  # the last 20, oldest first
+    engine_title: str = ""  # such as PostgreSQL
+    has_archive: bool = False  # `db restore` works. Otherwise, only volume backups protect it
+    missing_plugin: str = ""  # why this client cannot use its engine, with the fix
 
     def form(self) -> dict[str, Any]:
         """Return the output of `db show -o json`: every field, with times in RFC 3339."""
@@ -164,18 +167,22 @@ def summary_of(
     data survives.
     """
     status, lrp = database.volume or VolumeStatus(), database.lrp or DesiredLrp()
-    record = database.record
+    record, engine = database.record, database.known_engine
+    name, _, rest = record.data_format.partition("-")
     directory = next(iter(status.volume.folders), VolumeFolder())
     alarms = [*transaction_alarms([lrp])]
     alarms += status.database.alarms if database.lrp and not lrp.stopped else ()
     summary = DatabaseSummary(
         name=database.name,
         domain=database.domain,
-        engine=database.engine.name,
-        version=(record.image.version if database.lrp else "") or database.engine.major,
+        engine=name,
+        engine_title=engine.title if engine else name,
+        has_archive=bool(engine and engine.has_archive),
+        missing_plugin=database.missing_plugin,
+        version=(record.image.version if database.lrp else "") or rest.partition("-")[0],
         state=_state(database, status),
         host=f"{database.name}.internal",
-        port=database.engine.port,
+        port=engine.port if engine else 0,
         cell_id=database.cell_id,
         memory_mb=record.memory_mb or None,
         volume=status.volume.name,

@@ -32,7 +32,7 @@ from diegod.deploy.databases.server import server_memory_mb, start_server
 from diegod.deploy.errors import DeployError
 from diegod.models.definitions.features import DATABASE_MEMBER_TAG
 from diegod.models.errors import Reason
-from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.specs.databases.tool_bundle import TOOLS_VERSION
 from diegod.v1.database_pb2 import DatabaseImage, DatabaseOperation, UpdateDatabaseRequest
 
@@ -133,7 +133,7 @@ async def _checked_memory_mb(client: "Client", database: StoredDatabase, given_m
 
 
 async def _newest_image(
-    caller: Caller, client: "Client", database: StoredDatabase, engine: DatabaseEngine
+    caller: Caller, client: "Client", database: StoredDatabase, engine: ManagedEngine
 ) -> DatabaseImage:
     """Return a new build, or the present image if it has the same packages."""
     name, image = database.name, database.record.image

@@ -11,7 +11,7 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.databases.programs import run_in_server
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.events import StepStarted
-from diegod.specs.databases.valkey_fault import loses_transactions
+from diegod.engines.valkey_fault import loses_transactions
 
 if TYPE_CHECKING:
     from diegod.client import Client

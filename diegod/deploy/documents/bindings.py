@@ -32,13 +32,16 @@ async def add_bindings(
         domain, own_name = each.domain or DEFAULT_DOMAIN, name or ref_of(each)[1]
         if domain not in secrets:
             secrets[domain] = await _secrets(client, domain)
-        for variable, binding in bound_variables(secrets[domain], own_name).items():
+        bound = bound_variables(secrets[domain], own_name)
+        for variable, binding in bound.items():
             if any(variable in work.environment_variables for work in containers_of(each)):
                 caller.note(
                     f"{own_name}: its value of {variable} is ignored, because it is bound to "
                     f"database {binding.database}. See diegod db unbind"
                 )
-            set_variable(each, variable, binding)
+            keys = next(x.keys for x in secrets[domain] if x.name == binding.secret)
+            set_variable(each, variable, binding, keys)
+        for binding in sorted({*bound.values()}):
             server = await or_none(client.lrps.get(binding.database, in_domain=domain))
             if server and (why := network_problem(each, server.desired_lrp)):
                 caller.warn(f"warning: {why}")

@@ -16,7 +16,7 @@ from diegod.deploy.checks.capacity import fit_task, image_cells
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import StepStarted
 from diegod.deploy.git.runner_source import (
-    builder_plugins,
+    client_plugins,
     plugin_metadata,
     requirements,
     source_entries,
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _CAUSE = "diegod app connect"
-#: The key of the poller's `metric_tags` that lists the builder plugins in its image.
+#: The key of the poller's `metric_tags` that lists the plugins in its image.
 _PLUGINS_TAG = "diegod.git.plugins"
 
 
@@ -92,14 +92,14 @@ def _version_order(version: str) -> tuple[list[int], bool, str]:
 
 async def _update_image(caller: Caller, client: "Client", poller: LrpDefinition) -> bool:
     """Return whether it has set a new image."""
-    tags, plugins = poller.metric_tags, {f"{x.name}=={x.version}" for x in builder_plugins()}
+    tags, plugins = poller.metric_tags, {f"{x.name}=={x.version}" for x in client_plugins()}
     version, present = tags.get(GIT_VERSION_TAG, ""), {*tags.get(_PLUGINS_TAG, "").split()}
     is_newer = _version_order(__version__) > _version_order(version)
     if not (is_newer or (version == __version__ and plugins - present)):
         return False
     if lacking := {x.partition("=")[0] for x in present} - {x.partition("=")[0] for x in plugins}:
         caller.warn(
-            f"warning: the image of {POLLER} is not updated, because this client lacks its builder "
+            f"warning: the image of {POLLER} is not updated, because this client lacks its "
             f"plugins: {', '.join(sorted(lacking))}"
         )
         return False
@@ -119,7 +119,7 @@ async def _update_image(caller: Caller, client: "Client", poller: LrpDefinition)
 
 async def _build(caller: Caller, client: "Client", domain: str) -> Task:
     """Return the finished build, reusing one from the last day if possible."""
-    plugins = builder_plugins()
+    plugins = client_plugins()
     layer = await asyncio.to_thread(pack_layer, source_entries(plugins), domain)
     files = {"requirements.txt": "\n".join(requirements(plugins)), **dict(plugin_metadata(plugins))}
     images = configured_images(await client.settings.list())

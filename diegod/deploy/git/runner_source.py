@@ -1,4 +1,4 @@
-"""Lists the code of this client and of its builder plugins, for the image that deploys from Git."""
+"""Lists the code of this client and of its builders and engines, for Git deployments."""
 
 import re
 import stat
@@ -18,13 +18,15 @@ _UNUSED_LIBRARIES = (
 _UNUSED_PACKAGES = "cellruntime cli dashboard dev node oci raftbbs router scheduler testing"
 
 
-def builder_plugins() -> list[metadata.Distribution]:
-    entries = (each for each in load_plugins([]).entries if each.kind == "builder")
+def client_plugins() -> list[metadata.Distribution]:
+    """They include diegod itself, whose distribution has the plugin mariadb."""
+    entries = (x for x in load_plugins([]).entries if x.kind in ("builder", "database-engine"))
     return [*map(metadata.distribution, sorted({each.source.distribution for each in entries}))]
 
 
 def requirements(plugins: list[metadata.Distribution]) -> list[str]:
     """Return diegod's libraries in the installed versions, and those that the plugins declare."""
+    plugins = [each for each in plugins if each.name != "diegod"]
     own = (x for x in metadata.requires("diegod") or () if "extra ==" not in x)
     names = {*map(_name, own)} - {*_UNUSED_LIBRARIES.split()} | ({"numpy"} if plugins else set())
     declared = (x for each in plugins for x in each.requires or () if _name(x) != "diegod")

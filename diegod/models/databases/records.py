@@ -27,7 +27,7 @@ from diegod.v1.secret_pb2 import Secret
 #: The prefix of a key of the secret, followed by the memory of a removed server. Clients of 0.5
 #: read it instead of the record.
 MEMORY_KEY = "memory."
-_DATA_FORMAT = re.compile("[a-z0-9]+-[0-9.]+-debian-[0-9]+")
+DATA_FORMAT = re.compile("[a-z0-9]+-[0-9.]+-debian-[0-9]+")
 _Operation = DatabaseOperation
 _STARTS = (_Operation.CREATE, _Operation.RESTORE)
 
@@ -66,7 +66,7 @@ def name_in(secret: Secret) -> str:
 
 def data_format_of(secret: Secret) -> str:
     """Return "" unless this is the secret of a database."""
-    return next(filter(_DATA_FORMAT.fullmatch, secret.keys), "") if name_in(secret) else ""
+    return next(filter(DATA_FORMAT.fullmatch, secret.keys), "") if name_in(secret) else ""
 
 
 def new_record(parts: StoredParts) -> Database:

@@ -1,6 +1,6 @@
 """Reads and changes an app's database bindings, which are references to binding secrets. Pure."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from diegod.database_tools.layout import READER_PREFIX
@@ -8,9 +8,16 @@ from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.validation.field_rules import environment_name
 from diegod.specs.apps.config import AppConfigError, merge_environment, secret_target
 from diegod.specs.databases import credentials
+from diegod.specs.databases.binding_values import (
+    DEFAULT_VARIABLES,
+    FRAMEWORK_VARIABLES,
+    MYSQL_SCHEMES,
+    SQL_VARIABLE,
+    variable_groups,
+    without_scheme,
+)
 from diegod.specs.databases.credentials import URL_KEY, Binding, binding_of
-from diegod.specs.databases.engine import DatabaseEngine
-from diegod.specs.databases.engines import DEFAULT_ENGINE, ENGINES
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.v1.app_pb2 import AppConfig, BuildConfig
 from diegod.v1.definition_pb2 import SecretReference
 
@@ -19,7 +26,6 @@ NO_BROKER = (
     "`diegod db create`, or run the service with `diegod lrp run` and pass its address with "
     "`diegod app env`"
 )
-DEFAULT_VARIABLES = {each.variable for each in ENGINES}
 #: If the user has set a variable of a group, a binding adds none of that group.
 _GROUPS = (
     credentials.SPRING,
@@ -34,8 +40,9 @@ class BindingRequest:
     database: str
     variable: str = ""  # empty: that of the engine
     place: str = ""  # FILE:LINE for an entry of `services`, which is skipped if it cannot be bound
-    engine: DatabaseEngine = DEFAULT_ENGINE  # assumed until the database is found
+    engine: ManagedEngine | None = None  # None until the database is found, or without its plugin
     is_read_only: bool = False
+    missing_plugin: str = ""
 
 
 def bound_database(reference: SecretReference, app: str) -> str:
@@ -70,19 +77,28 @@ def with_databases(config: AppConfig, app: str) -> BuildConfig:
 
 def is_implied(reference: SecretReference, config: AppConfig, app: str) -> bool:
     """Whether an entry of `services` creates this reference."""
-    variable = reference.environment_variable
-    is_added = reference.key == variable and variable in config.database_variables
-    is_url = reference.key == URL_KEY and variable
+    variable, key = reference.environment_variable, without_scheme(reference.key)
+    is_added = key == variable and (key in config.database_variables or _is_separate(reference))
     is_usual = bound_database(reference, app) and not binding_of(reference.name).prefix
-    return bool(is_usual and (is_url or is_added))
+    return bool(is_usual and ((is_url(reference) and variable) or is_added))
+
+
+def is_url(reference: SecretReference) -> bool:
+    return without_scheme(reference.key) == URL_KEY
+
+
+def _is_separate(reference: SecretReference) -> bool:
+    """Whether a binding's reference is one of its engine's `separate_variables`."""
+    name = reference.environment_variable
+    return reference.key == name and name.isupper() and name not in FRAMEWORK_VARIABLES
 
 
 def apply_requests(config: AppConfig, app: str, requests: Iterable[BindingRequest]) -> list[str]:
     """Add the bindings of a push, and return notes. Raises AppConfigError."""
     notes = []
-    bound = {bound_database(each, app) for each in config.secrets if each.key == URL_KEY}
+    bound = {bound_database(each, app) for each in config.secrets if is_url(each)}
     for each in requests:
-        variable = each.variable or each.engine.variable
+        variable = each.variable or (each.engine.variable if each.engine else "")
         present = bound_database(_reference(config, variable), app)
         if present == each.database or (not each.variable and each.database in bound):
             continue
@@ -94,7 +110,7 @@ def apply_requests(config: AppConfig, app: str, requests: Iterable[BindingReques
             )
             continue
         try:
-            add_binding(config, app, each)
+            notes += add_binding(config, app, each)
         except AppConfigError as error:
             if not each.place:
                 raise
@@ -104,18 +120,18 @@ def apply_requests(config: AppConfig, app: str, requests: Iterable[BindingReques
 
 def add_binding(
     config: AppConfig, app: str, request: BindingRequest, *, replace: bool = False
-) -> None:
-    """Add a database binding to the configuration. Raises AppConfigError."""
+) -> list[str]:
+    """Add a database binding to the configuration, and return notes. Raises AppConfigError."""
     name, engine = request.database, request.engine
+    if engine is None:
+        raise AppConfigError(f"{name} is not bound, because {request.missing_plugin}")
     variable = request.variable or engine.variable
     secret = Binding(name, app, READER_PREFIX if request.is_read_only else "").secret
     if why := variable_problem(variable, engine):
         raise AppConfigError(f"{name} is not bound: {why}")
     present = _reference(config, variable)
     old = bound_database(present, app)
-    if present.name == secret:
-        return
-    if not replace and has_variable(config, variable):
+    if present.name != secret and not replace and has_variable(config, variable):
         origin = f"comes from database {old}" if old else "is already set"
         origin += ", with other permissions" if old == name else ""
         access = " --read-only" if request.is_read_only else ""
@@ -125,14 +141,51 @@ def add_binding(
             f"{name} {app}{access}{flag} --replace`. To use both, run `diegod db bind {name} "
             f"{app}{access} --as OTHER_URL`"
         )
-    if old and variable == engine.variable:
-        rename_secret((*config.secrets, *config.build.secrets), present.name, secret)
-    else:
-        url = SecretReference(name=secret, key=URL_KEY, environment_variable=variable)
+    is_primary = variable == engine.variable
+    if old and is_primary:
+        _switch_primary(config, present.name, secret, engine)
+    elif present.name != secret:
+        key = engine.url_key if is_primary else URL_KEY
+        url = SecretReference(name=secret, key=key, environment_variable=variable)
         merge_environment(config, AppConfig(secrets=[url]))
+    return [*_add_separate(config, app, secret, engine, replace=replace)] if is_primary else []
 
 
-def variable_problem(variable: str, engine: DatabaseEngine) -> str:
+def _switch_primary(config: AppConfig, old: str, new: str, engine: ManagedEngine) -> None:
+    """Move the references to another binding, which can have another engine."""
+    keys = engine.binding_values("host", "role", "password")
+    for scope in (config, config.build):
+        remove_where(
+            scope.secrets, lambda x: x.name == old and _is_separate(x) and x.key not in keys
+        )
+        for each in (x for x in scope.secrets if x.name == old):
+            each.name = new
+            if each.key not in keys:
+                each.key = without_scheme(each.key)
+    if (primary := _reference(config, engine.variable)).key == URL_KEY:
+        primary.key = engine.url_key
+
+
+def _add_separate(
+    config: AppConfig, app: str, secret: str, engine: ManagedEngine, *, replace: bool
+) -> Iterator[str]:
+    for group in variable_groups(engine.separate_variables):
+        needed = [each for each in group if _reference(config, each).name != secret]
+        if not replace and (own := [each for each in needed if has_variable(config, each)]):
+            yield own_variables_note(app, own, group, binding_of(secret).database)
+        else:
+            added = [SecretReference(name=secret, key=x, environment_variable=x) for x in needed]
+            merge_environment(config, AppConfig(secrets=added))
+
+
+def own_variables_note(name: str, own: Iterable[str], group: Iterable[str], database: str) -> str:
+    return (
+        f"{name} has its own {', '.join(own)}, so it gets none of {', '.join(group)} from "
+        f"{database}. To get them, run `diegod db bind {database} {name} --replace`"
+    )
+
+
+def variable_problem(variable: str, engine: ManagedEngine) -> str:
     if variable in DEFAULT_VARIABLES - {engine.variable}:
         return f"{variable} is not for {engine.title}"
     return next(map(str, environment_name("variable", variable)), "")
@@ -146,16 +199,20 @@ def rename_secret(references: Iterable[SecretReference], old: str, new: str) -> 
 
 def add_framework_variables(config: AppConfig, app: str) -> list[str]:
     """Set `database_variables` from the binding that provides DATABASE_URL, and return notes."""
-    primary = _reference(config, DEFAULT_ENGINE.variable)
+    primary = _reference(config, SQL_VARIABLE)
     if not (database := bound_database(primary, app)):
         return []
     variables, notes = config.environment_variables, []
     for each in config.secrets:
-        if bound_database(each, app) and each.key == secret_target(each):
+        is_named = without_scheme(each.key) == secret_target(each)
+        if bound_database(each, app) and is_named and not _is_separate(each):
             each.name = primary.name
     present = {*variables, *map(secret_target, config.secrets)}
     own = present - {secret_target(each) for each in config.secrets if each.name == primary.name}
-    if variables.get(credentials.LARAVEL_DRIVER) == "pgsql":
+    is_mysql = without_scheme(primary.key) != primary.key
+    if variables.get(credentials.LARAVEL_DRIVER) in (
+        ("mysql", "mariadb") if is_mysql else ["pgsql"]
+    ):
         own.discard(credentials.LARAVEL_DRIVER)
     for group in _GROUPS:
         needed = [each for each in group if each in config.database_variables]
@@ -168,7 +225,18 @@ def add_framework_variables(config: AppConfig, app: str) -> list[str]:
         else:
             for name in (each for each in needed if each not in present):
                 config.secrets.add(name=primary.name, key=name, environment_variable=name)
+    if is_mysql:
+        _select_scheme(config, primary.name)
     return notes
+
+
+def _select_scheme(config: AppConfig, secret: str) -> None:
+    scheme = next((x for x in MYSQL_SCHEMES if x in config.database_variables), MYSQL_SCHEMES[0])
+    keys = {SQL_VARIABLE: URL_KEY, **{each: each for each in credentials.RAILS.values()}}
+    for each in config.secrets:
+        key = without_scheme(each.key)
+        if each.name == secret and keys.get(each.environment_variable) == key:
+            each.key = f"{key}.{scheme}"
 
 
 def remove_binding(config: AppConfig, app: str, database: str) -> None:

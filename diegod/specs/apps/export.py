@@ -12,7 +12,7 @@ from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.network.route_option_text import duration_text
 from diegod.models.validation.defaults import DEFAULT_DISK_MB, value_of
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
-from diegod.specs.apps.bindings import DEFAULT_VARIABLES, app_bindings, bound_database, is_implied
+from diegod.specs.apps.bindings import app_bindings, bound_database, is_implied, is_url
 from diegod.specs.apps.config import commands_of, process_of
 from diegod.specs.apps.export_inputs import Placeholders, RunningApp, plain_form
 from diegod.specs.apps.export_omissions import omissions
@@ -23,7 +23,7 @@ from diegod.specs.apps.memory import has_reduced_reservation
 from diegod.specs.apps.process_checks import check_definition
 from diegod.specs.apps.procfile import RELEASE, WEB
 from diegod.specs.apps.profile_scripts import profile_prefix
-from diegod.specs.databases.credentials import URL_KEY
+from diegod.specs.databases.binding_values import DEFAULT_VARIABLES
 from diegod.specs.yaml_nodes import dump
 from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildConfig
 from diegod.v1.definition_pb2 import Check, LrpDefinition, UpdatePolicy, VolumeMount
@@ -89,7 +89,7 @@ def export_manifest(app: RunningApp) -> ExportedManifest:
 def _services(environment: AppConfig, app: str) -> Iterator[str | dict[str, str]]:
     for each in environment.secrets:
         name, variable = bound_database(each, app), each.environment_variable
-        if variable and each.key == URL_KEY and is_implied(each, environment, app):
+        if variable and is_url(each) and is_implied(each, environment, app):
             yield name if variable in DEFAULT_VARIABLES else {"name": name, "as": variable}
 
 

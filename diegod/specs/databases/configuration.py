@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.hints.printable import one_line
 from diegod.models.limits import DATABASE_CONFIGURATION_BYTES_MAX
-from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.v1.database_pb2 import Database, DatabaseConfiguration
 
 _NAME = re.compile(r"[a-z][a-z0-9_.-]{0,99}")
@@ -24,7 +24,7 @@ def merged_configuration(
 
 
 def configuration_problems(
-    engine: DatabaseEngine,
+    engine: ManagedEngine,
     record: Database,
     settings: Mapping[str, str],
     extensions: Collection[str],
@@ -41,10 +41,12 @@ def configuration_problems(
         yield f"--set: all settings can have at most {DATABASE_CONFIGURATION_BYTES_MAX // 2} bytes"
 
 
-def _setting_problem(engine: DatabaseEngine, record: Database, name: str, value: str) -> str:
+def _setting_problem(engine: ManagedEngine, record: Database, name: str, value: str) -> str:
     if not value:
         known = ", ".join(sorted(record.settings)) or "none"
         return "" if name in record.settings else f"it is not set. The database has: {known}"
     if not (_NAME.fullmatch(name) and value.isprintable()):
         return "use a setting's name, and one line of text as its value"
+    if engine.setting_objection is None:
+        return f"{engine.title} has no settings"
     return engine.setting_objection(name, value)

@@ -6,7 +6,7 @@ from diegod.database_tools import layout
 from diegod.models.databases.names import secret_name, volume_name
 from diegod.models.databases.servers import tool_command
 from diegod.models.limits import DAY_MS, MINUTE_MS
-from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.specs.databases.tool_bundle import mount_tools
 from diegod.v1 import definition_pb2 as d
 
@@ -14,7 +14,7 @@ CONSOLE_KEY = layout.ROLE_KEY + layout.CONSOLE_ROLE
 
 
 def server_definition(
-    domain: str, name: str, engine: DatabaseEngine, rootfs: str, memory_mb: int
+    domain: str, name: str, engine: ManagedEngine, rootfs: str, memory_mb: int
 ) -> d.LrpDefinition:
     """Return the LRP definition of a database server.
 

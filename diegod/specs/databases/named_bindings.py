@@ -5,7 +5,7 @@ workload that is created later, and lasts when a file replaces the definition.
 """
 
 import shlex
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.network.reachability import Scope, share_network
@@ -54,14 +54,17 @@ def has_variable(definition: Bindable, variable: str) -> bool:
     )
 
 
-def set_variable(definition: Bindable, variable: str, binding: Binding) -> None:
-    """Give a variable the binding's URL, instead of any other value."""
+def set_variable(
+    definition: Bindable, variable: str, binding: Binding, keys: Container[str]
+) -> None:
+    """Give a variable the key of the binding's secret that has its name, or else the URL."""
+    key = variable if variable.isupper() and variable in keys else URL_KEY
     for work in containers_of(definition):
         if variable in work.environment_variables:
             del work.environment_variables[variable]
         present = [each for each in work.secrets if each.environment_variable == variable]
         reference = present[0] if present else work.secrets.add(environment_variable=variable)
-        reference.name, reference.key = binding.secret, URL_KEY
+        reference.name, reference.key = binding.secret, key
         work.secrets.sort(key=_order)
 
 

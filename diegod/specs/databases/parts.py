@@ -12,9 +12,10 @@ from diegod.models.databases.names import volume_name
 from diegod.models.databases.servers import PACKAGES_TAG, PREVIEW_TAG, VERSION_TAG
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.databases.definitions import server_definition, updated_server
-from diegod.specs.databases.engine import DatabaseEngine
+from diegod.specs.databases.engine import ManagedEngine
 from diegod.specs.databases.members import make_member
 from diegod.specs.databases.restores import trial_schedule
+from diegod.specs.databases.tool_bundle import mount_plugin_tools
 from diegod.v1.database_pb2 import Database, DatabaseOperation
 from diegod.v1.definition_pb2 import LrpDefinition, TaskScheduleDefinition, VolumeDefinition
 
@@ -27,7 +28,7 @@ class DatabaseParts(NamedTuple):
 
 def database_parts(
     record: Database,
-    engine: DatabaseEngine,
+    engine: ManagedEngine,
     present: LrpDefinition | None = None,
     *,
     has_quota: bool = False,
@@ -43,6 +44,7 @@ def database_parts(
         server = server_definition(domain, name, engine, image.rootfs, memory_mb)
     else:
         server = updated_server(present, image.rootfs, memory_mb)
+    mount_plugin_tools(server, engine)
     server.metric_tags.update({VERSION_TAG: image.version, PACKAGES_TAG: image.packages})
     for variable, text in (
         (SETTINGS_VARIABLE, settings_text(record.settings)),

@@ -1,18 +1,24 @@
-"""Packs `diegod.database_tools` into one mounted file, whose first line has its version."""
+"""Packs `diegod.database_tools`, and an engine plugin, into one mounted file each.
+
+The first line of a file has its version.
+"""
 
 import base64
 import json
+import re
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from importlib.resources import files
 
-from diegod.database_tools.layout import TOOLS
+from diegod.contracts.database import DatabaseEngine
+from diegod.database_tools.layout import PLUGIN_MODULE, TOOLS
 from diegod.models.databases.servers import TOOLS_FILE, TOOLS_HEADER, TOOLS_PACKAGE, tools_version
 from diegod.models.definitions.repeated_fields import remove_where
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 
 #: Raise it with each change of the tools, or `db update` does not install that change.
-TOOLS_VERSION = 4
+TOOLS_VERSION = 5
+_PLUGIN_FILE, _PLUGIN_HEADER = f"{TOOLS}/{PLUGIN_MODULE}.py", "# engine tools, version "
 
 
 def mount_tools(work: LrpDefinition | TaskDefinition) -> None:
@@ -21,12 +27,33 @@ def mount_tools(work: LrpDefinition | TaskDefinition) -> None:
         return
     sources = dict(tool_sources())
     loader = sources.pop(f"/{TOOLS_PACKAGE}/bundle_loader.py")
-    packed = base64.b64encode(zlib.compress(json.dumps(sources).encode())).decode()
-    bundle = f'{TOOLS_HEADER}{TOOLS_VERSION}\n{loader}\n\ninstall("{packed}")\n'
+    bundle = f"{TOOLS_HEADER}{TOOLS_VERSION}\n{loader}\n\n{_installing(sources)}"
     remove_where(
         work.volume_mounted_files, lambda x: x.path.startswith(f"{TOOLS}/{TOOLS_PACKAGE}/")
     )
     work.volume_mounted_files.add(path=TOOLS_FILE, content=bundle)
+
+
+def mount_plugin_tools(work: LrpDefinition | TaskDefinition, engine: DatabaseEngine) -> None:
+    """Mount the modules of an engine's plugin, unless the definition has a later version."""
+    present = "".join(x.content for x in work.volume_mounted_files if x.path == _PLUGIN_FILE)
+    header = re.match(_PLUGIN_HEADER + "([0-9]{1,9})\n", present)
+    if not engine.tools or (header and int(header[1]) > engine.tools_version):
+        return
+    package = engine.tools.partition(".")[0]
+    sources = {**dict(tool_sources(package)), f"/{package}/__init__.py": ""}
+    bundle = (
+        f"{_PLUGIN_HEADER}{engine.tools_version}\nfrom diegod.database_tools import install\n"
+        f"{_installing(sources)}import {engine.tools} as tools\n"
+    )
+    if bundle != present:
+        remove_where(work.volume_mounted_files, lambda each: each.path == _PLUGIN_FILE)
+        work.volume_mounted_files.add(path=_PLUGIN_FILE, content=bundle)
+
+
+def _installing(sources: Mapping[str, str]) -> str:
+    packed = base64.b64encode(zlib.compress(json.dumps(sources).encode())).decode()
+    return f'install("{packed}")\n'
 
 
 def tool_sources(package: str = TOOLS_PACKAGE) -> Iterator[tuple[str, str]]:

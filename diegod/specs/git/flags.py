@@ -7,6 +7,7 @@ from diegod.models.definitions.repeated_fields import put_by_key, remove_where
 from diegod.models.network.route_options import is_protected
 from diegod.specs.apps.config import merge_environment, process_of, unset_variables
 from diegod.specs.apps.declared_settings import mount_path, mounted_paths, unmount
+from diegod.specs.databases.binding_values import without_scheme
 from diegod.specs.databases.credentials import URL_KEY, binding_of
 from diegod.specs.git.preview_access import CLOSED
 from diegod.v1.app_pb2 import AppConfig
@@ -77,8 +78,8 @@ def preview_job(
         )
     for secret in production.secrets:
         database = databases.get(binding_of(secret.name)[0])
-        if database and secret.key == URL_KEY and secret.environment_variable:
-            name = f"{database.engine}-{branch.app}"
+        if database and without_scheme(secret.key) == URL_KEY and secret.environment_variable:
+            name = f"{database.engine[:8]}-{branch.app}"  # a longer prefix might not fit
             job.new_databases[name] = database.engine
             extensions = job.database_configurations[name].extensions
             extensions[:] = sorted({*extensions, *database.extensions})

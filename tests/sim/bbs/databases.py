@@ -12,6 +12,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from diegod.database_tools.layout import RESTORING_KEY
+from diegod.engines.builtin import DEFAULT_ENGINE
 from diegod.internal.v1.command_pb2 import Command
 from diegod.models.databases.servers import TOOLS_HEADER
 from diegod.models.definitions.built_images import built_rootfs
@@ -22,7 +23,6 @@ from diegod.raftbbs.member import Member
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.methods import method
-from diegod.specs.databases.engines import DEFAULT_ENGINE
 from diegod.specs.databases.parts import database_parts
 from diegod.v1.app_pb2 import Release
 from diegod.v1.database_pb2 import Database, DatabaseOperation

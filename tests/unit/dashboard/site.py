@@ -15,10 +15,10 @@ from diegod.dashboard.auth import Admission
 from diegod.dashboard.server.application import serving
 from diegod.dashboard.server.local_gate import LocalGate
 from diegod.dashboard.viewer import Viewer
+from diegod.engines.postgres import POSTGRES
 from diegod.models.databases.names import binding_secret
 from diegod.models.errors import DomainError, Reason
 from diegod.specs import volume_backups
-from diegod.specs.databases.postgres import POSTGRES
 from diegod.status.database_alarms import DatabaseServer, database_status
 from diegod.v1.app_pb2 import GetAppReply, ListAppsReply, ListReleasesReply, Release
 from diegod.v1.brain_pb2 import ExplainReply

@@ -13,6 +13,8 @@ from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.preparation import prepare_push
 from diegod.deploy.apps.targets import PushTarget, push_targets
 from diegod.deploy.errors import DeployError
+from diegod.engines.postgres import POSTGRES
+from diegod.engines.valkey import VALKEY
 from diegod.models import limits
 from diegod.models.databases.names import binding_secret
 from diegod.specs.apps.bindings import (
@@ -26,8 +28,6 @@ from diegod.specs.apps.bindings import (
 from diegod.specs.apps.config import AppConfigError
 from diegod.specs.apps.manifest import read_manifest
 from diegod.specs.databases import credentials
-from diegod.specs.databases.postgres import POSTGRES
-from diegod.specs.databases.valkey import VALKEY
 from diegod.v1.app_pb2 import AppConfig
 
 ONE = BindingRequest("one")

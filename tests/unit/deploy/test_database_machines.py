@@ -8,7 +8,7 @@ from diegod.deploy.databases.member_machines import (
 )
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.errors import DeployError
-from diegod.specs.databases.postgres import POSTGRES
+from diegod.engines.postgres import POSTGRES
 from diegod.v1.database_pb2 import Database
 from diegod.v1.definition_pb2 import Placement
 from diegod.v1.record_pb2 import Cell, DesiredLrp, Volume

@@ -3,10 +3,10 @@
 import pytest
 from hypothesis import given
 
+from diegod.engines.valkey import VALKEY
 from diegod.models.validation.admission import fill_defaults, lrp_row, problems, task_row
 from diegod.models.validation.former_defaults import START_DEADLINE_MS
 from diegod.specs.databases.definitions import server_definition, updated_server
-from diegod.specs.databases.valkey import VALKEY
 from diegod.specs.files import parse_spec
 from diegod.specs.json_form import spec_form
 from diegod.specs.plan import Action, Plan, PlanStep, plan

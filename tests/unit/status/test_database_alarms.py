@@ -9,8 +9,8 @@ import pytest
 from diegod.database_tools.layout import REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.summary import summary_of
-from diegod.specs.databases.postgres import POSTGRES
-from diegod.specs.databases.valkey import VALKEY
+from diegod.engines.postgres import POSTGRES
+from diegod.engines.valkey import VALKEY
 from diegod.status.database_alarms import DatabaseServer, database_status, has_complete_archive
 from diegod.status.quorum import cells_with_store_elsewhere
 from diegod.v1.cluster_pb2 import BbsMember

@@ -11,10 +11,10 @@ from diegod.cellruntime.core.lifecycle import State
 from diegod.cellruntime.volumes.database_watch import DatabaseWatch
 from diegod.cellruntime.volumes.users import DirectoryUsers
 from diegod.contracts.backend import Exit
+from diegod.engines.postgres import POSTGRES
 from diegod.models.databases.servers import VERSION_TAG
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.databases.definitions import server_definition
-from diegod.specs.databases.postgres import POSTGRES
 from diegod.v1.database_pb2 import DatabaseReport
 from diegod.v1.record_pb2 import ActualLrp
 

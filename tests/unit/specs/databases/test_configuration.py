@@ -11,10 +11,10 @@ from diegod.database_tools.configuration_variables import (
     parse_settings,
     settings_text,
 )
+from diegod.engines.postgres import POSTGRES
+from diegod.engines.registry import engine_of
+from diegod.engines.valkey import VALKEY
 from diegod.specs.databases.configuration import configuration_problems, merged_configuration
-from diegod.specs.databases.engines import engine_of
-from diegod.specs.databases.postgres import POSTGRES
-from diegod.specs.databases.valkey import VALKEY
 from diegod.v1.database_pb2 import Database
 
 RECORD = Database(settings={"work_mem": "8MB"}, extensions=["cube"])

@@ -4,13 +4,13 @@ from datetime import UTC, datetime
 
 import pytest
 
+from diegod.engines.postgres import POSTGRES
+from diegod.engines.valkey import VALKEY
 from diegod.models.databases.records import StoredParts, new_record
 from diegod.models.databases.servers import TOOLS_HEADER, runs_server, tools_version
 from diegod.models.validation.admission import fill_defaults, lrp_row, problems
 from diegod.specs.databases.parts import database_parts
-from diegod.specs.databases.postgres import POSTGRES
 from diegod.specs.databases.restores import requested_restore, restore_task
-from diegod.specs.databases.valkey import VALKEY
 from diegod.v1.database_pb2 import Database
 from diegod.v1.record_pb2 import Volume
 from diegod.v1.secret_pb2 import Secret

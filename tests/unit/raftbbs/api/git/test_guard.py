@@ -4,12 +4,12 @@ from functools import partial
 
 import pytest
 
+from diegod.engines.postgres import POSTGRES
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.raftbbs.api.git.request_rules import UNCHECKED
 from diegod.rpc.methods import method
 from diegod.rpc.methods.declaration import CLIENTS
-from diegod.specs.databases.postgres import POSTGRES
 from diegod.v1.container_pb2 import ExecRequest
 from diegod.v1.definition_pb2 import TaskDefinition
 from tests.unit.raftbbs.api.git.connected import IMAGE, SHOP_APP, web

@@ -5,10 +5,10 @@ import pytest
 from diegod.database_tools.layout import REPOSITORY_CIPHER_KEY as CIPHER
 from diegod.database_tools.layout import REPOSITORY_DIRECTORY_KEY as DIRECTORY
 from diegod.database_tools.layout import REPOSITORY_KEY
+from diegod.engines.postgres import POSTGRES
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.controllers.git.preview_removal import remove_owned
-from diegod.specs.databases.postgres import POSTGRES
 from diegod.v1.git_pb2 import GitBranch
 from tests.unit.raftbbs.api.teams import BLOG, SHOP, two_teams
 from tests.unit.raftbbs.bbs import C1

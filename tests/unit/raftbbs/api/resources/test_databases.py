@@ -3,8 +3,8 @@
 import pytest
 
 from diegod.database_tools.layout import RESTORING_KEY
+from diegod.engines.postgres import POSTGRES
 from diegod.models.errors import Reason
-from diegod.specs.databases.postgres import POSTGRES
 from diegod.specs.databases.restores import restore_task
 from tests.unit.raftbbs.api.teams import BLOG, SHOP, two_teams
 from tests.unit.raftbbs.bbs import refused

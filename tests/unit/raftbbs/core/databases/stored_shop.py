@@ -2,12 +2,12 @@
 
 from copy import deepcopy
 
+from diegod.engines.postgres import POSTGRES
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.databases.servers import TOOLS_FILE, TOOLS_HEADER
 from diegod.models.definitions.built_images import built_rootfs
 from diegod.raftbbs.api.workloads.lrps import _encoded
 from diegod.specs.databases.parts import database_parts
-from diegod.specs.databases.postgres import POSTGRES
 from diegod.v1.database_pb2 import Database, DatabaseOperation
 from diegod.v1.definition_pb2 import LrpDefinition
 from tests.unit.raftbbs.core.replica_board import ReplicaBoard

@@ -3,11 +3,11 @@
 import pytest
 
 from diegod.database_tools.layout import REPOSITORY_KEY, RESTORING_KEY
+from diegod.engines.postgres import POSTGRES
 from diegod.raftbbs.backup.new_epoch import begin_epoch
 from diegod.raftbbs.core.stored_text import RESTORED
 from diegod.raftbbs.store.identity import StoreIdentity, Voter
 from diegod.specs.databases.credentials import Binding
-from diegod.specs.databases.postgres import POSTGRES
 from diegod.status.database_notes import finishing_command
 from diegod.v1.audit_pb2 import AuditEntry
 from diegod.v1.database_pb2 import Database

@@ -3,10 +3,10 @@
 import shlex
 from collections.abc import Iterable, Iterator
 
+from diegod.engines.valkey import VALKEY
 from diegod.models.databases.servers import UNBUNDLED_VERSION, tools_version
 from diegod.models.definitions.image_volumes import UNSAVED_DATA
 from diegod.models.network.workload_names import name_of
-from diegod.specs.databases.valkey import VALKEY
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp

@@ -1,18 +1,11 @@
 """The engine PostgreSQL."""
 
+from diegod.contracts.database import OmittedDatabases, SampleStatements
 from diegod.database_tools import layout
 from diegod.database_tools.layout import CONSOLE_ROLE, DATABASE
 from diegod.database_tools.session_options import SUPERUSER_ENV
 from diegod.database_tools.setting_rules import postgres_objection
-from diegod.specs.databases.credentials import (
-    JDBC,
-    LARAVEL_DRIVER,
-    LARAVEL_URL,
-    RAILS,
-    SPRING,
-    URL_KEY,
-)
-from diegod.specs.databases.engine import DatabaseEngine, OmittedDatabases
+from diegod.specs.databases.engine import ManagedEngine
 
 _MAJOR = "17"
 #: The JIT compiler would double the layer's size.
@@ -63,22 +56,19 @@ from (
     from pg_class where relkind in ('r', 'p', 'i')
 ) counts"""
 
+_SAMPLES = SampleStatements(
+    client='psql -XqAtw -vON_ERROR_STOP=1 "postgresql://$ROLE:$PASSWORD@$HOST/app"',
+    create="create table numbers (n integer);",
+    write="begin;" + 2 * "insert into numbers values (NUMBER);" + "commit;",
+    read="select n from numbers;",
+    privileged=(
+        "create role x;",
+        "alter system set fsync = off;",
+        "select pg_read_file('PG_VERSION');",
+    ),
+)
 
-def _url_values(address: str, role: str, password: str) -> dict[str, str]:
-    url = f"postgresql://{role}:{password}@{address}/{DATABASE}"
-    jdbc = f"jdbc:postgresql://{address}/{DATABASE}"
-    return {
-        "database": DATABASE,
-        URL_KEY: url,
-        LARAVEL_URL: url,
-        LARAVEL_DRIVER: "pgsql",
-        **dict(zip(SPRING, (jdbc, role, password), strict=True)),
-        **dict(zip(JDBC, (f"{jdbc}?user={role}&password={password}", role, password), strict=True)),
-        **{variable: f"{url}_{name}" for name, variable in RAILS.items()},
-    }
-
-
-POSTGRES = DatabaseEngine(
+POSTGRES = ManagedEngine(
     name="postgres",
     other_names=("postgresql", "pg"),
     title="PostgreSQL",
@@ -103,7 +93,7 @@ POSTGRES = DatabaseEngine(
     ),
     port=5432,
     variable="DATABASE_URL",
-    url_values=_url_values,
+    url="postgresql://{role}:{password}@{address}/" + DATABASE,
     console=("env", f"PGUSER={CONSOLE_ROLE}", f"PGDATABASE={DATABASE}", _CAN_WRITE, "psql"),
     export_command=(*SUPERUSER_ENV, *_PG_DUMP, DATABASE),
     export_diagnosis=(*_PSQL, f"-c{_EXPORT_NEEDS}", DATABASE),
@@ -113,6 +103,8 @@ POSTGRES = DatabaseEngine(
     extensions=tuple(_EXTENSIONS.split()),
     extension_packages=(("postgis", f"postgresql-{_MAJOR}-postgis-3"),),
     can_import=True,
+    has_read_only_roles=True,
+    samples=_SAMPLES,
     has_archive=True,
     member_packages=("patroni", "python3-etcd", "etcd-server"),
 )

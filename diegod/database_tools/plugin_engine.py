@@ -1,0 +1,74 @@
+"""Gives a plugin's tools the private interfaces of an engine. As a program, it imports a dump."""
+
+import json
+import os
+import signal
+import sys
+from collections.abc import Mapping
+from importlib import import_module
+from typing import Any
+
+from diegod.database_tools import layout, system
+from diegod.database_tools.api import EngineTools, NotEmptyError, PartialImportError
+from diegod.database_tools.dump_packing import unpacked_text
+from diegod.database_tools.guests import remove_abandoned_guests
+from diegod.database_tools.pipes import read_frames
+
+_TOOLS: EngineTools = import_module(layout.PLUGIN_MODULE).tools
+STOP_SIGNAL = signal.SIGTERM
+prepare, set_roles, remove_role = _TOOLS.prepare, _TOOLS.set_roles, _TOOLS.remove_role
+
+
+def accepts_writes() -> bool:
+    try:
+        return _TOOLS.accepts_writes()
+    except system.DatabaseToolError:
+        return False
+
+
+def set_up(passwords: Mapping[str, str]) -> None:
+    """`prepare` has applied the passwords."""
+
+
+def measure() -> dict[str, Any]:
+    remove_abandoned_guests()
+    return _TOOLS.measure()
+
+
+def measure_activity() -> dict[str, Any]:
+    raise system.DatabaseToolError("it is part of `measure`")
+
+
+def repair() -> bool:
+    return False
+
+
+def check(settings: Mapping[str, str], memory_mb: int) -> None:
+    _TOOLS.check_settings(settings, memory_mb)
+
+
+def finish() -> None:
+    """A restart applies all settings."""
+
+
+def unrecorded() -> dict[str, str]:
+    return {}
+
+
+def main(only: str = "") -> int:
+    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+    host, password = os.environ["DATABASE_HOST"], os.environ.pop("DATABASE_PASSWORD")
+    try:
+        tables, skipped = _TOOLS.import_dump(host, password, unpacked_text(read_frames(0)), only)
+    except NotEmptyError:
+        return layout.HAS_TABLES
+    except system.DatabaseToolError as error:
+        system.log(str(error))
+        return 1 if isinstance(error, PartialImportError) else layout.LOAD_FAILED
+    result = {"tables": tables, "skipped": dict(skipped)}
+    system.write_file(layout.IMPORT_RESULT_FILE, json.dumps(result))
+    return 0
+
+
+if __name__ == "__main__":
+    system.run_main(main)
