@@ -164,6 +164,7 @@ class TestDatabaseEngine(DatabaseEngineSuite):
     """Runs the database engine suite on the selected engine."""
 
     @pytest.fixture(scope="class")
-    def engine_name(self, request: pytest.FixtureRequest) -> str:
+    @classmethod
+    def engine_name(cls, request: pytest.FixtureRequest) -> str:
         """Return the name on the command line."""
         return (pytest_plugin.chosen(request.config) or ("", ""))[1]

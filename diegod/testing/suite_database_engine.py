@@ -2,12 +2,14 @@
 
 class TestAcme(DatabaseEngineSuite):
     @pytest.fixture(scope="class")
-    def engine_name(self):
+    @classmethod
+    def engine_name(cls):
         return "acme"
 
 It creates and deletes databases whose names start with `conformance-`, and runs `backup now`.
 """
 
+import json
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, suppress
 from dataclasses import dataclass
@@ -17,7 +19,7 @@ import pytest
 
 from diegod.contracts.database import DatabaseEngine
 from diegod.engines.registry import engine_named
-from diegod.sdk import DomainError, SyncCluster, connect
+from diegod.sdk import SyncCluster, connect
 from diegod.testing.capability_skips import declared
 from diegod.testing.database_probe import DatabaseProbe, bound_probe, command
 
@@ -41,7 +43,7 @@ class _Database:
         command("lrp", "start", self.name)
 
     def delete(self) -> None:
-        with suppress(DomainError):  # its creation can have failed
+        if any(each.name == self.name for each in self.cluster.db_list()):
             for each in self.cluster.db_show(self.name).workloads:
                 self.cluster.db_unbind(self.name, f"task:{each}")
             self.cluster.db_remove(self.name, delete_data=True)
@@ -52,7 +54,8 @@ class DatabaseEngineSuite:
     """The tests for an engine, with its least memory. A subclass has the fixture `engine_name`."""
 
     @pytest.fixture(scope="class")
-    def database(self, engine_name: str) -> Iterator[_Database]:
+    @classmethod
+    def database(cls, engine_name: str) -> Iterator[_Database]:
         engine = engine_named(engine_name)
         assert engine, f"the engine {engine_name} does not load. See diegod plugin ls"
         with connect() as cluster, ExitStack() as cleanup:
@@ -65,7 +68,8 @@ class DatabaseEngineSuite:
             yield database
 
     @pytest.fixture(scope="class")
-    def app(self, database: _Database) -> Iterator[DatabaseProbe]:
+    @classmethod
+    def app(cls, database: _Database) -> Iterator[DatabaseProbe]:
         with database.probe("app") as probe:
             probe.run(database.engine.samples.create)
             yield probe
@@ -79,7 +83,8 @@ class DatabaseEngineSuite:
             with suppress(AssertionError):
                 command("exec", database.name, "--", "sh", "-c", "kill -KILL -1")
             app.acknowledged(at_least=len(app.acknowledged()) + 5)
-        assert "crash" in command("lrp", "show", database.name, "-o", "json"), "nothing was killed"
+        instances = json.loads(command("lrp", "show", database.name, "-o", "json"))["instances"]
+        assert any(each["crash_count"] for each in instances), "the server was not killed"
         assert app.acknowledged() <= app.numbers()
 
     def test_a_backup_under_writes_restores(self, database: _Database, app: DatabaseProbe) -> None:

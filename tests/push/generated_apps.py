@@ -7,7 +7,8 @@ from tests.push.cluster import PushCluster
 from tests.push.packages import add_django, add_npm, add_npm_project
 
 _DJANGO_SETTINGS = """
-import dj_database_url
+import dj_database_url, pymysql
+pymysql.install_as_MySQLdb()
 DEBUG = False
 ALLOWED_HOSTS = [".localhost"]
 DATABASES = {"default": dj_database_url.config(default="sqlite://:memory:")}
@@ -50,7 +51,7 @@ def generate_django(cluster: PushCluster) -> GeneratedApp:
         "django",
         "python:3.13",
         "python -m venv .venv; . .venv/bin/activate; echo __pycache__ >.gitignore;"
-        "pip install 'django==5.2.*' 'psycopg[binary]' dj-database-url whitenoise gunicorn;"
+        "pip install 'django==5.2.*' 'psycopg[binary]' dj-database-url whitenoise gunicorn pymysql;"
         "pip freeze >requirements.txt; django-admin startproject shop .;"
         "./manage.py startapp notes",
     )

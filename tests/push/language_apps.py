@@ -73,21 +73,24 @@ def laravel(cluster: PushCluster) -> GeneratedApp:
     return app
 
 
-def rails(cluster: PushCluster) -> GeneratedApp:
+def rails(cluster: PushCluster, adapter: str = "postgresql") -> GeneratedApp:
     """Generate an app with Rails. Debian lacks some gems of the default Gemfile."""
     cluster.add_images("ruby:3.1")
     add_gems()
-    cluster.write("rails", {"Gemfile": _GEMFILE})
+    cluster.write(
+        "rails", {"Gemfile": _GEMFILE.replace("pg", adapter) if adapter == "mysql2" else _GEMFILE}
+    )
     directory = cluster.develop(
         "rails",
         "ruby:3.1",
-        "bundle install; bundle exec rails new /tmp/shop --minimal --database postgresql"
+        "bundle install; bundle exec rails new /tmp/shop --minimal"
+        f" --database {adapter.removesuffix('2')}"
         " --skip-gemfile --skip-bundle --skip-git --skip-listen; cp -a /tmp/shop/. .;"
         "bin/rails generate model Note title:text; rm .ruby-version config/master.key",
     )
     page = "app/controllers/pages_controller.rb"
     cluster.write("rails", {"config/routes.rb": _RAILS_ROUTES, page: _RAILS_CONTROLLER})
-    cluster.write("rails", {"config/database.yml": _RAILS_DATABASES})
+    cluster.write("rails", {"config/database.yml": _RAILS_DATABASES.replace("postgresql", adapter)})
     for name in ("cache", "queue", "cable"):
         append_text(directory / "config/database.yml", _RAILS_SECONDARY.format(name))
         schema = f"ActiveRecord::Schema.define(version: 1) {{ create_table :solid_{name} }}\n"

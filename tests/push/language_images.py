@@ -51,7 +51,15 @@ def rust_prefix() -> Path:
 def debian_libraries() -> Path:
     """Return a system with Debian's builds of Rails, Laravel and Composer."""
     return debian_root(
-        *("libraries", "ruby-rails", "puma", "ruby-pg", "ruby-sinatra", "ruby-sprockets-rails"),
+        *(
+            "libraries",
+            "ruby-rails",
+            "puma",
+            "ruby-pg",
+            "ruby-mysql2",
+            "ruby-sinatra",
+            "ruby-sprockets-rails",
+        ),
         *("composer", "php-laravel-framework", "php-pgsql", "php-mysql", "php-bcmath"),
     )
 
@@ -105,7 +113,9 @@ def _maven(root: Path) -> Image:
 
 def _ruby(root: Path) -> Image:
     (root / "usr/local/bundle").mkdir(parents=True)
-    return debian_root("ruby", "ruby", "bundler", "libpq5", "libxml2", "libxslt1.1"), []
+    return debian_root(
+        "ruby", "ruby", "bundler", "libpq5", "libmariadb3", "libxml2", "libxslt1.1"
+    ), []
 
 
 def _php(root: Path) -> Image:

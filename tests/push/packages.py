@@ -16,7 +16,9 @@ PACKAGES = CACHE / "index"
 
 
 def add_django() -> None:
-    add_pypi("django==5.2.*", "psycopg[binary]", "dj-database-url", "whitenoise", "gunicorn")
+    add_pypi(
+        "django==5.2.*", "psycopg[binary]", "dj-database-url", "whitenoise", "gunicorn", "pymysql"
+    )
 
 
 def fill_index() -> None:

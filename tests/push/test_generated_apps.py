@@ -5,11 +5,11 @@ import re
 import pytest
 
 from tests.cluster.waiting import until
+from tests.databases.shop_dumps import DUMPS, check_shop
 from tests.push import generated_apps
 from tests.push.cluster import PushCluster
 from tests.push.request_loop import no_failed_request
 from tests.push.undone_delete import check_undone_delete, record_commit_times
-from tests.repo import tree
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.root, pytest.mark.cluster]
 @pytest.mark.ci
 def test_a_django_app_deploys_with_postgres_and_migrations(cluster, database):
     record_commit_times(database)
-    database.run("import", "db", str(tree.ROOT / "tests/databases/dumps/heroku.sql"))
+    database.run("import", "db", str(DUMPS / "heroku.sql"))
     app = generated_apps.generate_django(cluster)
     procfile = "web: gunicorn shop.wsgi\nrelease: python manage.py migrate\n"
     cluster.write("django", {"Procfile": procfile})
@@ -32,6 +32,13 @@ def test_a_django_app_deploys_with_postgres_and_migrations(cluster, database):
         cluster.run("app", "rollback", "django")
     assert cluster.request("django").body == b"version-1"
     assert cluster.request("django", "/note").json.keys() == {"id", "title"}
+
+    database.run("create", "maria", "--engine", "mariadb", "-m", "192")
+    database.run("import", "maria", str(DUMPS / "mysql8.sql"))
+    assert "Applying notes.0001" in database.run("bind", "maria", "django", "--replace").err
+    assert cluster.request("django", "/note").json == {"id": 1, "title": None}
+    check_shop(database, "maria")
+    database.run("bind", "db", "django", "--replace")
     check_undone_delete(database)
 
 

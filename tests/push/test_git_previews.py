@@ -189,3 +189,23 @@ def test_branch_previews_are_created_isolated_updated_and_removed(cluster, forge
     store.poll()
     assert not store.previews()
     assert store.migrations() == ["production"] * 3
+
+
+def test_a_preview_gets_a_database_of_a_plugins_engine(cluster, git_app):
+    app = git_app("blog")
+    cluster.run("db", "create", "blog-db", "--engine", "mariadb")
+    app.commit("production")
+    app.connect("--db", "blog-db").succeeded()
+    app.run("previews", "--branch", "*").succeeded()
+    cluster.run("domain", "allow", "blog-previews", "packages")
+    app.commit("draft", branch="draft")
+    preview = app.preview("draft")["app"]
+    for name, domain, host in (
+        ("blog", "default", "blog-db"),
+        (preview, "blog-previews", f"mariadb-{preview}"),
+    ):
+        assert (
+            cluster.run("exec", "-d", domain, name, "--", "printenv", "DB_HOST").out == f"{host}\n"
+        )
+    app.run("rm", "--yes", "--force").succeeded()
+    cluster.run("db", "rm", "blog-db", "--delete-data")

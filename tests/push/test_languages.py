@@ -6,6 +6,7 @@ import shutil
 import pytest
 
 from tests.cluster.waiting import until
+from tests.databases.shop_dumps import rows
 from tests.push import language_apps
 from tests.push.cluster import PushCluster
 from tests.push.database import BIND
@@ -134,6 +135,15 @@ def test_a_rails_app_deploys_with_assets_and_postgres(cluster, database):
     assert "sinatra" not in gems
 
 
+def test_a_rails_app_deploys_with_mariadb(cluster, database):
+    database.run("create", "maria", "--engine", "mariadb")
+    language_apps.rails(cluster, "mysql2")
+    output = cluster.push("rails", "--db", "maria", "-e", "SECRET_KEY_BASE=key")
+    assert "CreateNotes: migrated" in output
+    assert rows(database, "maria", "select count(*) from app_queue.solid_queue") == "0"
+    assert cluster.request("rails", "/note").json == 1
+
+
 def test_sinatra_runs_without_bundle_exec_and_with_a_node_worker(cluster):
     cluster.add_images("ruby:3.1", "node:24-slim")
     language_apps.add_gems()
@@ -151,8 +161,7 @@ def test_sinatra_runs_without_bundle_exec_and_with_a_node_worker(cluster):
     assert "working" in cluster.run("app", "logs", "sinatra", "--process", "worker").out
 
 
-@pytest.mark.usefixtures("database")
-def test_a_laravel_app_deploys_with_assets_and_postgres(cluster):
+def test_a_laravel_app_deploys_with_assets_and_each_sql_engine(cluster, database):
     app = language_apps.laravel(cluster)
     assert "create_notes" in cluster.push("laravel", *BIND)
     assert cluster.request("laravel").body.strip() == b"version-1 3 production"
@@ -163,6 +172,10 @@ def test_a_laravel_app_deploys_with_assets_and_postgres(cluster):
         assert response.status >= 400
         assert b"<?php" not in response.body
     change_and_roll_back(cluster, app, "/note", "/build/app.js")
+    database.run("create", "maria", "--engine", "mariadb")
+    database.run("bind", "maria", "laravel", "--replace")
+    assert cluster.request("laravel", "/note").json == 1
+    assert rows(database, "maria", "select count(*) from notes") == "1"
 
 
 def test_plain_php_runs_and_never_sends_its_source(cluster):

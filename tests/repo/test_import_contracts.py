@@ -25,12 +25,17 @@ VIOLATIONS = (
     (
         "diegod/deploy/databases/__init__.py",
         "import diegod.engines.postgres",
-        "Only the list of database engines",
+        "Other packages find a database engine",
     ),
     ("diegod/raftbbs/api/__init__.py", "import diegod.raftbbs.controllers", "The API of the BBS"),
     ("diegod/cli/__init__.py", "import diegod.builders", "The CLI does not build"),
     ("diegod/cellruntime/core/__init__.py", "import time", "A core is pure"),
     ("plugins/runc/diegod_runc/__init__.py", "import diegod.node", "Plugins import the interfaces"),
+    (
+        "plugins/mariadb/diegod_mariadb/sql.py",
+        "import diegod.database_tools.system",
+        "The mariadb plugin",
+    ),
     ("plugins/gvisor/diegod_gvisor/runsc.py", "import diegod.oci.host", "The gvisor plugin"),
     ("plugins/docker/diegod_docker/__init__.py", "import diegod_runc", "diegod does not import"),
     ("diegod/plugins/__init__.py", "import diegod_runc", "diegod finds its plugins"),

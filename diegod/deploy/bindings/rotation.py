@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from diegod.database_tools.layout import INTERIM_MARK
 from diegod.deploy.apps.control import restart_app
+from diegod.deploy.bindings.targets import name_in
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.app_roles import disable_role, roles_of, store_binding
 from diegod.deploy.databases.bound_apps import stored_bindings
@@ -79,7 +80,7 @@ def _selected_keys(database: StoredDatabase, only: str) -> list[str]:
     if not only:
         keys = binding_keys(database.secret.keys)
         return [CONSOLE_KEY, *sorted(each for each in keys if INTERIM_MARK not in each)]
-    if bindings := roles_of(database, only):
+    if bindings := roles_of(database, name_in(only)):
         return [each.key for each in bindings]
     why = f'"{one_line(only)}" is not bound to {database.name}'
     raise DeployError(Reason.RESOURCE_NOT_FOUND, f"{why}. See: {database.command('db show')}")

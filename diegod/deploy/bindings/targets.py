@@ -32,7 +32,7 @@ async def bind_database(
 ) -> DeployedApp | None:
     """Bind a database. Return the app if it has a new release."""
     database = await find_database(client, name)
-    engine, workload = database.engine, _name_in(target)
+    engine, workload = database.engine, name_in(target)
     if await _is_app(client, database, target):
         request = BindingRequest(name, options.variable, "", engine, options.is_read_only)
         return await bind_app(caller, client, target, request, options)
@@ -62,7 +62,7 @@ async def unbind_database(
     caller: Caller, client: "Client", name: str, target: str, *, allow_5xx: bool = False
 ) -> DeployedApp | None:
     """Unbind a database, also from a removed workload. Return the app if it has a new release."""
-    database, workload = await find_database(client, name), _name_in(target)
+    database, workload = await find_database(client, name), name_in(target)
     if await _is_app(client, database, target):
         return await unbind_app(caller, client, database, target, allow_5xx=allow_5xx)
     bindings = roles_of(database, workload)
@@ -77,7 +77,7 @@ async def unbind_database(
     return None
 
 
-def _name_in(target: str) -> str:
+def name_in(target: str) -> str:
     name = target.partition(":")[2] if target.startswith(_KINDS) else target
     for problem in field_rules.guid("the workload's name", name):
         raise DeployError(Reason.INVALID_REQUEST, one_line(str(problem)))
@@ -86,7 +86,7 @@ def _name_in(target: str) -> str:
 
 async def _is_app(client: "Client", database: StoredDatabase, target: str) -> bool:
     """Raises DeployError if the target is only a process of an app."""
-    name, domain = _name_in(target), database.domain
+    name, domain = name_in(target), database.domain
     app = await or_none(client.apps.get(name, domain=domain))
     if app and target == name:
         return True

@@ -22,7 +22,8 @@ _DEFINER = re.compile(
     rb"DEFINER ?= ?%b(?:\(\)|@%b)?" % (_NAME, _NAME)
 )
 _SKIPPED = re.compile(
-    _START + rb"(?:(?P<databases>(?:CREATE|ALTER|DROP) (?:DATABASE|SCHEMA)\b|USE[ `])"
+    _START
+    + rb"(?:(?P<databases>(?:CREATE|ALTER|DROP) (?:DATABASE|SCHEMA)\b|USE(?:`| (?!INDEX|KEY)))"
     rb"|(?P<replication>SET (?:@@)?(?:SESSION[. ])?SQL_LOG_BIN|SET (?:@@)?GLOBAL[. ]GTID"
     rb"|CHANGE (?:MASTER|REPLICATION)\b|(?:START|STOP) (?:SLAVE|REPLICA)\b)"
     rb"|(?P<settings>SET (?:@@)?GLOBAL\b)"

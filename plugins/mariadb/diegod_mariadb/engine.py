@@ -19,7 +19,7 @@ printf '[client]\\nsocket={SOCKET}\\ndefault-character-set=utf8mb4\\n' >"$root/e
 #: It reads one snapshot, and blocks no writes.
 _DUMP = (
     *("mariadb-dump", "--single-transaction", "--routines", "--events", "--dump-history"),
-    *("--hex-blob", "--max-allowed-packet=1G"),
+    "--max-allowed-packet=1G",
 )
 _VARIABLES = {
     "DB_HOST": "host",

@@ -42,6 +42,9 @@ _OTHER_FORMATS = {
     rb"REDIS\d|VALKEY\d": "a Valkey dump",
 }
 _OLD_NAME = f"The database has the name {DATABASE} here, so remove other names from that statement"
+_LOST = (
+    "A large row can exceed the memory. See diegod logs NAME, and raise -m with diegod db update"
+)
 _HINTS = {
     "1273": "MariaDB lacks this collation. In the dump, replace it with a similar one, such as "
     "utf8mb4_unicode_ci",
@@ -50,6 +53,8 @@ _HINTS = {
     "1227": "The import has only the permissions of a binding, so remove that statement",
     "1044": _OLD_NAME,
     "1142": _OLD_NAME,
+    "2006": _LOST,
+    "2013": _LOST,
     "1153": "Raise the limit, for example: diegod db update NAME --set max_allowed_packet=256M",
 }
 _RETRIES, _RETRY_S = 30, 2

@@ -19,10 +19,10 @@ def still_open(text: bytes, *, has_escapes: bool = True) -> bytes:
     complete = (_WITH_ESCAPES if has_escapes else _WITHOUT_ESCAPES).match(text)
     assert complete
     rest = text[complete.end() :]
+    if re.match(rb"#|--\s", rest):
+        return b"#"
     if len(rest) <= len(b"/*M"):
         return rest
     if rest.startswith(b"/*"):
         return b"/* " + rest[-1:]
-    if rest.startswith((b"#", b"--")):
-        return b"#"
     return rest[:1] + b"\\" * ((len(rest) - len(rest.rstrip(b"\\"))) % 2)

@@ -2,6 +2,7 @@
 
 import json
 from copy import deepcopy
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ from diegod.deploy.apps.preparation import prepare_push
 from diegod.deploy.apps.targets import PushTarget, push_targets
 from diegod.deploy.errors import DeployError
 from diegod.engines.postgres import POSTGRES
+from diegod.engines.registry import engine_named
 from diegod.engines.valkey import VALKEY
 from diegod.models import limits
 from diegod.models.databases.names import binding_secret
@@ -30,7 +32,9 @@ from diegod.specs.apps.manifest import read_manifest
 from diegod.specs.databases import credentials
 from diegod.v1.app_pb2 import AppConfig
 
-ONE = BindingRequest("one")
+request_for = partial(BindingRequest, engine=POSTGRES)
+MARIADB = engine_named("mariadb")
+ONE, MARIA = request_for("one"), request_for("maria", engine=MARIADB)
 LARAVEL = {"composer.json": json.dumps({"require": {"laravel/framework": "^12"}})}
 RAILS = {"Gemfile": 'gem "rails"\ngem "pg"\n', "config/application.rb": ""}
 RAILS_8 = """
@@ -87,7 +91,9 @@ def test_a_framework_gets_its_variables_and_no_database_advice(files, own, added
 )
 def test_only_an_unbound_app_is_advised_to_bind(files):
     assert "--db NAME" in str(pushed(files).notes)
-    plan = plan_push(PushTarget("shop", Path()), AppConfig(), (), [ONE, BindingRequest("jobs")])
+    plan = plan_push(
+        PushTarget("shop", Path()), AppConfig(), (), [BindingRequest("one"), BindingRequest("jobs")]
+    )
     assert plan.databases == ["one", "jobs"]
     assert "--db NAME" not in str(plan.notes)
 
@@ -108,19 +114,19 @@ def test_a_binding_is_not_mixed_with_the_settings_of_another_server(name):
 
 
 def test_a_push_never_replaces_a_url():
-    assert not pushed({}, BindingRequest("one", place="m:1"), DATABASE_URL="x").config.secrets
+    assert not pushed({}, request_for("one", place="m:1"), DATABASE_URL="x").config.secrets
     with pytest.raises(DeployError, match="--replace"):
         pushed({}, ONE, DATABASE_URL="x")
     with pytest.raises(DeployError, match="--as"):
-        pushed({}, ONE, BindingRequest("two"))
+        pushed({}, ONE, request_for("two"))
     with pytest.raises(DeployError, match="not for Valkey"):
-        pushed({}, BindingRequest("jobs", "DATABASE_URL", engine=VALKEY))
+        pushed({}, request_for("jobs", "DATABASE_URL", engine=VALKEY))
 
 
 def test_a_replacement_moves_every_variable_of_the_old_database():
-    config = pushed(LARAVEL, ONE, BindingRequest("one", "DIRECT_URL")).config
+    config = pushed(LARAVEL, ONE, request_for("one", "DIRECT_URL")).config
     before = app_bindings(config, "shop")
-    add_binding(config, "shop", BindingRequest("two"), replace=True)
+    add_binding(config, "shop", request_for("two"), replace=True)
     assert app_bindings(config, "shop") == {"two": before["one"]}
 
 
@@ -165,18 +171,78 @@ def test_the_longest_names_fit_and_remain_distinct():
 
 def test_only_a_replacement_changes_the_permissions_of_a_binding():
     config = pushed(LARAVEL, ONE).config
-    read_only = BindingRequest("one", is_read_only=True)
+    read_only = request_for("one", is_read_only=True)
     with pytest.raises(AppConfigError, match="--read-only --replace"):
         add_binding(config, "shop", read_only)
     add_binding(config, "shop", read_only, replace=True)
-    for request in (ONE, BindingRequest("one", "DATABASE_URL", "manifest.yml:2")):
+    for request in (ONE, request_for("one", "DATABASE_URL", "manifest.yml:2")):
         assert apply_requests(config, "shop", [request]) == []
     assert {each.name for each in config.secrets} == {"db_one_binding_read_shop"}
     assert not any(is_implied(each, config, "shop") for each in config.secrets)
 
 
 def test_a_manifest_that_names_a_replaced_database_gets_advice():
-    config = pushed({}, BindingRequest("two")).config
-    (note,) = apply_requests(config, "shop", [BindingRequest("one", place="manifest.yml:2")])
+    config = pushed({}, request_for("two")).config
+    (note,) = apply_requests(config, "shop", [request_for("one", place="manifest.yml:2")])
     assert "replace one with two" in note
     assert "db bind one" not in note
+
+
+def values_of(config, engine):
+    stored = engine.binding_values("maria", "role", "password")
+    return {each.environment_variable: stored[each.key] for each in config.secrets}
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        ({}, {"DATABASE_URL": "mysql://role:password@maria:3306/app", "DB_PORT": "3306"}),
+        (LARAVEL, {"DB_CONNECTION": "mysql", "DB_URL": "mysql://role:password@maria:3306/app"}),
+        ({"pom.xml": ""}, {"SPRING_DATASOURCE_URL": "jdbc:mysql://maria:3306/app"}),
+        *(
+            (
+                RAILS
+                | {"Gemfile": f'gem "rails"\ngem "{driver}"\n'}
+                | {"config/database.yml": RAILS_8.replace("postgresql", driver)},
+                {
+                    "DATABASE_URL": f"{driver}://role:password@maria:3306/app",
+                    "QUEUE_DATABASE_URL": f"{driver}://role:password@maria:3306/app_queue",
+                },
+            )
+            for driver in ("mysql2", "trilogy")
+        ),
+    ],
+)
+def test_each_framework_gets_its_form_of_a_mariadb_address(files, expected):
+    config = pushed(files, MARIA).config
+    assert expected.items() <= values_of(config, MARIADB).items()
+    assert values_of(config, MARIADB)["WORDPRESS_DB_PASSWORD"] == "password"
+    assert all(is_implied(each, config, "shop") for each in config.secrets)
+
+
+def test_separate_variables_are_not_mixed_with_those_of_another_server():
+    push = pushed({}, MARIA, DB_HOST="elsewhere")
+    assert {x for x in values_of(push.config, MARIADB) if "DB_" in x} == {
+        f"WORDPRESS_DB_{each}" for each in ("HOST", "NAME", "USER", "PASSWORD")
+    }
+    assert "db bind maria shop --replace" in str(push.notes)
+    add_binding(push.config, "shop", MARIA, replace=True)
+    assert values_of(push.config, MARIADB)["DB_HOST"] == "maria"
+    assert not push.config.environment_variables
+
+
+def test_a_replacement_with_another_engine_leaves_no_variable_of_the_old_one():
+    config = pushed(LARAVEL, ONE).config
+    before = deepcopy(config)
+    add_binding(config, "shop", MARIA, replace=True)
+    assert values_of(config, MARIADB)["DB_CONNECTION"] == "mysql"
+    add_binding(config, "shop", ONE, replace=True)
+    assert config == before
+
+
+def test_a_client_without_the_plugin_retains_a_binding_and_creates_none():
+    missing = BindingRequest("maria", place="m:1", missing_plugin="it lacks the plugin")
+    config = pushed({}, MARIA).config
+    before = deepcopy(config)
+    assert (apply_requests(config, "shop", [missing]), config) == ([], before)
+    assert "it lacks the plugin" in str(apply_requests(AppConfig(), "shop", [missing]))

@@ -13,6 +13,7 @@ OFFERED = {
     "diegod_backends": ("backend", "acme"),
     "diegod_builders": ("builder", "acme"),
     "diegod_checks": ("check", "banner"),
+    "diegod_database_engines": ("database-engine", "acme"),
     "diegod_filters": ("filter", "calm"),
     "diegod_route_emitters": ("route-emitter", "acme"),
     "diegod_strategies": ("strategy", "roomy"),

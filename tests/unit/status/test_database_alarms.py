@@ -44,7 +44,7 @@ def stored(status=None, **lrp):
     volume = VolumeStatus(volume={"name": SERVER.volume, "folders": [directory]}, database=status)
     server = DesiredLrp(**{"instances": 1, "counts": {"running": 1}, **lrp})
     return StoredDatabase(
-        Database(name="db", domain="shop"),
+        Database(name="db", domain="shop", data_format=POSTGRES.data_format),
         POSTGRES,
         Secret(name="db_db", domain="shop"),
         volume,
@@ -147,7 +147,7 @@ def test_older_tools_report_no_connections_or_sessions():
 
 @pytest.mark.parametrize(("engine", "event"), [(POSTGRES, "restore"), (VALKEY, "restart")])
 def test_show_names_the_settings_that_would_not_last(engine, event):
-    database = replace(stored(status_of(unrecorded_settings="a b")), engine=engine)
+    database = replace(stored(status_of(unrecorded_settings="a b")), known_engine=engine)
     database.record.settings["c"] = "1"
     assert shown(database)["setting"] == "c=1"
     assert shown(database)["unrecorded settings"].startswith("a, b: ")
@@ -206,7 +206,8 @@ def test_the_json_form_is_stable():
         "trial_at trial_error restore_obstacle members primary_cell_id can_fail_over "
         "failover_obstacle bbs_needs_cell_ids tools_version key_survives image_checked_at "
         "operation operation_command settings extensions unrecorded_settings connections "
-        "connections_max transaction_id_age multixact_age sessions workloads read_only failovers"
+        "connections_max transaction_id_age multixact_age sessions workloads read_only failovers "
+        "engine_title has_archive missing_plugin"
     )
     assert form["restorable"] == [{"start": "2027-01-14T08:00:00Z", "end": "2027-01-15T07:59:40Z"}]
     assert list(form["alarms"][0]) == ["kind", "what", "fix", "command"]

@@ -38,7 +38,7 @@ def test_the_order_of_the_bindings_changes_no_definition():
     first, second = deepcopy(own), deepcopy(own)
     for definition, order in ((first, "ABA"), (second, "BA")):
         for variable in order:
-            set_variable(definition, variable, ONE if variable == "A" else TWO)
+            set_variable(definition, variable, ONE if variable == "A" else TWO, ())
     assert (first, len(first.secrets), first.environment_variables) == (second, 3, {})
     remove_references(first, [ONE, TWO])
     assert first.secrets == own.secrets
@@ -46,6 +46,6 @@ def test_the_order_of_the_bindings_changes_no_definition():
 
 def test_each_step_of_a_schedule_gets_the_variable_unless_it_is_an_apps():
     schedule = TaskScheduleDefinition(steps=[{"task": {}}, {"task": {"app": "shop"}}])
-    set_variable(schedule, "URL", ONE)
+    set_variable(schedule, "URL", ONE, ())
     assert [len(each.task.secrets) for each in schedule.steps] == [1, 0]
     assert not schedule.HasField("task")

@@ -2,12 +2,14 @@
 
 import subprocess
 import sys
+from dataclasses import replace
 from hashlib import sha256
 
 import pytest
 
 from diegod.database_tools.layout import TOOLS
 from diegod.engines.postgres import POSTGRES
+from diegod.engines.registry import engine_named
 from diegod.engines.valkey import VALKEY
 from diegod.engines.valkey_fault import transaction_alarms
 from diegod.models.databases.servers import tool_command, tools_version
@@ -15,7 +17,7 @@ from diegod.models.limits import DEFINITION_BYTES_MAX
 from diegod.models.validation.admission import problems
 from diegod.specs.databases.definitions import server_definition, updated_server
 from diegod.specs.databases.members import make_member
-from diegod.specs.databases.tool_bundle import TOOLS_VERSION, tool_sources
+from diegod.specs.databases.tool_bundle import TOOLS_VERSION, mount_plugin_tools, tool_sources
 from diegod.v1.record_pb2 import DesiredLrp
 
 IMAGE = "docker://image"
@@ -36,7 +38,7 @@ def unbundled(engine):
 
 def test_changed_tools_have_a_new_version():
     digest = sha256(repr([*tool_sources()]).encode()).hexdigest()[:12]
-    assert (TOOLS_VERSION, digest) == (4, "af0ad346c9e8"), (
+    assert (TOOLS_VERSION, digest) == (5, "6e1ec1b471fa"), (
         "raise TOOLS_VERSION, and record both here"
     )
 
@@ -56,6 +58,16 @@ def test_an_update_retains_later_tools():
     later = server()
     later.volume_mounted_files[0].content = "# diegod database tools, version 1000\n"
     assert updated_server(later, IMAGE, 512) == later
+
+
+def test_an_update_replaces_only_a_plugins_earlier_tools():
+    engine = engine_named("mariadb")
+    lrp = server(engine)
+    for given, expected in ((2, 2), (1, 2), (3, 3)):
+        mount_plugin_tools(lrp, replace(engine, tools_version=given))
+        _, file = lrp.volume_mounted_files
+        assert file.content.startswith(f"# engine tools, version {expected}\n")
+    assert not problems(lrp)
 
 
 @pytest.mark.integration
