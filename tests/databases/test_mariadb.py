@@ -76,19 +76,24 @@ def test_a_failed_import_leaves_an_empty_database(db):
         assert expected in done.err
         assert is_empty(db)
 
-    with db.cluster.dev.terminal.start("db", "import", "shop", "-", stdin=subprocess.PIPE) as first:
-        try:
-            first.stdin.write(MYSQL_8 + b"do sleep(600); create table late (a int);\n")
-            first.stdin.close()
-            until(
-                "the import waits", lambda: "sleep(600)" in rows(db, "shop", "show processlist"), 60
-            )
-            assert "another import" in db.attempt("import", "shop", "-", given=MYSQL_8).err
-            check_shop(db, "shop")
-        finally:
-            first.terminate()
-    until("the database is empty", lambda: is_empty(db), 60)
+    # The cell kills the container of a client that exits, so the server empties the database.
+    start = db.cluster.dev.terminal.start
+    for is_repeated_immediately in (False, True):
+        with start("db", "import", "shop", "-", stdin=subprocess.PIPE) as first:
+            try:
+                first.stdin.write(MYSQL_8 + b"do sleep(600); create table late (a int);\n")
+                first.stdin.close()
+                until("it waits", lambda: "sleep(600)" in rows(db, "shop", "show processlist"), 60)
+                assert "another import" in db.attempt("import", "shop", "-", given=MYSQL_8).err
+                check_shop(db, "shop")
+            finally:
+                first.terminate()
+        if not is_repeated_immediately:
+            until("the database is empty", lambda: is_empty(db), 60)
     db.run("import", "shop", "-", given=MYSQL_8)
+    db.run("update", "shop", "--set", "max_connections=20")
+    until("the report", lambda: " of 20" in db.run("show", "shop").out, 90)
+    check_shop(db, "shop")
 
 
 def test_an_app_with_mysql2_through_rotation_unbinding_and_updates(cluster, db):

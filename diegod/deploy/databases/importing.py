@@ -119,7 +119,7 @@ async def import_dump(
             except DomainError as error:
                 caller.warn(f"the empty database {database.name} remains: {error.message}")
     elif database.engine.tools:  # only PostgreSQL loads into another database first
-        why += ". The database can have a part of the dump, so import again with --as NEW"
+        why += ". The database can have a part of the dump, so import it again"
     raise DeployError(Reason.FAILED, why, last_lines(run.errors))
 
 

@@ -1,6 +1,8 @@
 """Loads a dump with a binding's rights, and empties the database again after a failure.
 
-MariaDB can neither roll back a change of the schema nor rename a database.
+MariaDB can neither roll back a change of the schema nor rename a database. An import can also be
+killed, as when its client exits during the upload. It therefore has a row in `_UNFINISHED`, and the
+server removes the tables when that row exists without the import's lock.
 """
 
 import os
@@ -12,8 +14,13 @@ from contextlib import contextmanager, suppress
 from diegod.database_tools import api
 from diegod.database_tools.api import DatabaseToolError
 from diegod_mariadb.dump_filter import DumpFilter
-from diegod_mariadb.sql import CLIENT, DATABASE
+from diegod_mariadb.sql import CLIENT, DATABASE, query
 
+_UNFINISHED = "mysql.diegod_unfinished_import"
+START_STATEMENTS = (
+    f"create table if not exists {_UNFINISHED} (id int primary key) engine InnoDB",
+    f"grant select, insert, delete on {_UNFINISHED} to {api.CONSOLE_ROLE}@'%'",
+)
 #: The client runs no command of the dump, and sends no local file to the server.
 _LOADER = (
     *("--sandbox", "--binary-mode", "--local-infile=0", "--comments", "--skip-reconnect"),
@@ -28,13 +35,18 @@ select (select count(*) from information_schema.tables where table_schema = '{DA
     + (select count(*) from information_schema.routines where routine_schema = '{DATABASE}')
     + (select count(*) from information_schema.events where event_schema = '{DATABASE}');
 """
-#: The server continues a statement whose client has exited.
+#: The server continues a statement whose client has exited, so this kills the loader's session.
 _EMPTY = f"""
 set max_statement_time = 0;
-execute immediate coalesce(concat('kill ', is_used_lock('load')), 'do 0');
-do get_lock('load', 600);
-drop database if exists {DATABASE};
-create database {DATABASE};
+delimiter //
+if {{condition}} then if exists (select * from {_UNFINISHED}) then
+    execute immediate coalesce(concat('kill ', is_used_lock('load')), 'do 0');
+    do get_lock('load', 600);
+    drop database if exists {DATABASE};
+    create database {DATABASE};
+    delete from {_UNFINISHED};
+    commit;
+end if; end if//
 """
 _OTHER_FORMATS = {
     rb"PGDMP|--\s+-- PostgreSQL database": "a PostgreSQL dump",
@@ -70,13 +82,16 @@ def import_dump(
         if re.match(pattern, head):
             raise DatabaseToolError(f"the file is {kind}, which MariaDB cannot load")
     with _only_import(client):
+        _run(client, _EMPTY.format(condition="true"))
         if _counts(client)[1]:
             raise api.NotEmptyError
         script = DumpFilter(only)
         try:
+            _run(client, f"insert into {_UNFINISHED} values (1); commit")
             for _ in api.pipe_through(script.filtered(dump), *client, *_LOADER):
                 pass
             tables, objects = _counts(client)
+            _run(client, f"delete from {_UNFINISHED}; commit")
         except BaseException as error:
             why = _with_hint(str(error)) if isinstance(error, DatabaseToolError) else "it stopped"
             _empty(client, why)
@@ -88,9 +103,19 @@ def import_dump(
     return tables, script.skipped
 
 
+def remove_unfinished_import() -> None:
+    """Runs in the server's container."""
+    if query(f"select * from {_UNFINISHED}"):
+        query(_EMPTY.format(condition="get_lock('import', 0)"))
+
+
+def _run(client: tuple[str, ...], script: str) -> str:
+    return api.run(*client, given=script, timeout_s=None)
+
+
 def _counts(client: tuple[str, ...]) -> list[int]:
     """Return the number of tables, and that of all objects."""
-    return [*map(int, api.run(*client, given=_COUNTS, timeout_s=None).split())]
+    return [*map(int, _run(client, _COUNTS).split())]
 
 
 @contextmanager
@@ -100,7 +125,7 @@ def _only_import(client: tuple[str, ...]) -> Iterator[None]:
         assert holder.stdin
         assert holder.stdout
         with suppress(BrokenPipeError):  # the output has the reason
-            script = b"set wait_timeout = 31536000; select get_lock('import', 0);\n"
+            script = b"set wait_timeout = 31536000; select get_lock('import', 2);\n"
             os.write(holder.stdin.fileno(), script)
         if (reply := holder.stdout.readline().decode(errors="replace").strip()) != "1":
             raise DatabaseToolError("another import is running" if reply == "0" else reply)
@@ -112,7 +137,7 @@ def _empty(client: tuple[str, ...], why: str) -> None:
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     for remaining in reversed(range(_RETRIES)):
         try:
-            api.run(*client, given=_EMPTY, timeout_s=None)
+            _run(client, _EMPTY.format(condition="true"))
         except DatabaseToolError as error:
             if not remaining:
                 raise api.PartialImportError(f"{why}\ncannot remove its tables: {error}") from None

@@ -9,6 +9,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from diegod.database_tools import api
+from diegod_mariadb.importing import START_STATEMENTS, remove_unfinished_import
 from diegod_mariadb.roles import start_statements
 from diegod_mariadb.settings import OVERHEAD_MB, server_options
 from diegod_mariadb.sql import ADMINISTRATOR, DATABASE, OWN_SESSION, SOCKET, literal, query
@@ -31,7 +32,7 @@ def prepare() -> list[str]:
         _initialize()
     # The server runs this file before it accepts connections, and exits if a statement fails.
     statements = [OWN_SESSION, f"create database if not exists {DATABASE}"]
-    statements += start_statements(api.stored_passwords())
+    statements += [*start_statements(api.stored_passwords()), *START_STATEMENTS]
     api.write_file(f"{api.RUNTIME}/start.sql", "".join(f"{each};\n" for each in statements))
     return [
         *_SERVER,
@@ -62,6 +63,7 @@ def accepts_writes() -> bool:
 
 
 def measure() -> dict[str, Any]:
+    remove_unfinished_import()
     (limit,), *roles = query(_CONNECTIONS)
     activity: dict[str, Any] = {
         "connections": sum(int(count) for _, count in roles),
