@@ -111,12 +111,14 @@ def test_our_own_distributions_are_not_in_the_lock() -> None:
 def test_a_distribution_requires_exactly_the_packages_that_it_imports(path: Path) -> None:
     about = project(path)["project"]
     asked = {_name(line) for line in about.get("dependencies", [])}
-    [package] = project(path)["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"]
-    modules = [p for p in tree.product_modules() if path.parent / package in p.parents]
+    packages = project(path)["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"]
+    roots = {path.parent / each for each in packages}
+    modules = [p for p in tree.product_modules() if roots & {*p.parents}]
     needed = _distributions([p for p in modules if TESTING not in p.parents])
-    assert needed - {about["name"], "diegod"} == asked
+    own = {"diegod", *(canonicalize_name(each.name) for each in roots)}
+    assert needed - own == asked
     for_tests = {_name(line) for line in about.get("optional-dependencies", {}).get("testing", [])}
-    assert _distributions(modules) <= asked | for_tests | {about["name"], "diegod"}
+    assert _distributions(modules) <= asked | for_tests | own
 
 
 def _distributions(modules: list[Path]) -> set[str]:

@@ -52,7 +52,8 @@ def cells(**columns: list[int]) -> CellColumns:
 
 
 def test_each_kind_of_plugin_has_an_example() -> None:
-    assert sorted(examples()) == sorted(KINDS.values())
+    """The example of a database engine is its template, which tests/databases runs."""
+    assert sorted([*examples(), "database-engine"]) == sorted(KINDS.values())
 
 
 @pytest.mark.parametrize(

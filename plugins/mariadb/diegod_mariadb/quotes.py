@@ -2,11 +2,12 @@
 
 import re
 
-_TOKENS = rb"""(?sx)(?:
+#: Before Python 3.11.5, a possessive repeat can retain a failed match unless that is atomic.
+_TOKENS = rb"""(?sx)(?:(?>
     [^'"`\#/-]++ | `[^`]*+` | %b
   | /(?=[^*]) | /\*M?! | /\*.*?\*/          # a comment with ! contains code
   | -(?=[^-]|-\S) | (?:\#|--(?=\s))[^\n]*+\n
-)*+"""
+))*+"""
 _WITH_ESCAPES = re.compile(_TOKENS % rb"""'(?:[^'\\]++|\\.)*+' | "(?:[^"\\]++|\\.)*+" """)
 _WITHOUT_ESCAPES = re.compile(_TOKENS % rb"""'[^']*+' | "[^"]*+" """)
 
