@@ -22,6 +22,7 @@ def database_row(
         "name": summary.name,
         "domain": summary.domain,
         "engine": texts.engine_text(summary),
+        "plugin": summary.missing_plugin,
         "state": summary.state,
         "note": texts.state_note(summary, now),
         "size": amount(summary.data_bytes),

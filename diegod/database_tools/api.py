@@ -89,5 +89,6 @@ class EngineTools(Protocol):
         """Only with `can_import`: load a decompressed dump, in a container of its own.
 
         Return the number of tables, and of the skipped statements by topic. After any exception
-        except NotEmptyError and PartialImportError, the database must be empty.
+        except NotEmptyError and PartialImportError, the database must be empty. The container is
+        killed if its client exits, so the server must then remove the loaded part.
         """

@@ -128,7 +128,7 @@ def test_an_operator_of_one_domain_works_within_its_quota(db, request):
     ("arguments", "status", "text"),
     [
         ("create Shop_DB", 2, "lowercase letters"),
-        ("create shop --engine mysql", 2, "postgres, valkey, mariadb"),
+        ("create shop --engine mongodb", 2, "postgres, valkey, mariadb"),
         ("create shop -m 32", 2, "at least 128 MB"),
         ("create shop -m 900g", 6, "MB of memory"),
         ("create shop --cell nowhere", 6, "named nowhere"),

@@ -26,6 +26,7 @@ export function databasePage(key) {
     ...row.alarms.map((each) => ["alarm", [{ text: each.what, look: "state failed" }, { text: each.fix, look: "line" }]]),
     ...row.members,
     ["engine", row.engine],
+    ["plugin", row.plugin],
     ["apps", row.apps.length ? appSpans(row) : "none"],
   ]);
   const server = fieldList((row) => [

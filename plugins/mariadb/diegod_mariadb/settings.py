@@ -23,7 +23,7 @@ _FIXED = {
     # Only InnoDB survives a crash. Without NO_ENGINE_SUBSTITUTION, it replaces other engines.
     "enforce_storage_engine": "InnoDB",
     "innodb_flush_log_at_trx_commit": "1",
-    # A backup copies the files of the paused server, so no write may be under way in the kernel.
+    # A backup copies the files of the paused server, so no write may be pending in the kernel.
     "innodb_use_native_aio": "OFF",
     "innodb_data_file_buffering": "ON",
     "innodb_log_file_buffering": "ON",

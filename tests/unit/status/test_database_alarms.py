@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from diegod.dashboard.database_rows import database_row
 from diegod.database_tools.layout import REPOSITORY_KEY, RESTORING_KEY
 from diegod.deploy.databases.records import StoredDatabase
 from diegod.deploy.databases.summary import summary_of
@@ -194,6 +195,15 @@ def test_a_replicated_volume_is_restorable_only_from_its_own_repository(reposito
     database.volume.volume.replicas = 2
     summary = summary_of(database)
     assert bool(summary.restorable) == bool(repository) != bool(summary.restore_obstacle)
+
+
+def test_the_dashboard_names_a_missing_plugin():
+    database = stored(status_of())
+    database.record.engine, database.record.data_format = "acme", "acme-8-debian-13"
+    database = replace(database, known_engine=None)
+    row = database_row(database, summary_of(database, ["web"]), NOW, None)
+    assert (row["engine"].split()[0], row["apps"]) == ("acme", ("web",))
+    assert "the engine plugin acme is not installed" in row["plugin"]
 
 
 def test_the_json_form_is_stable():
