@@ -46,7 +46,7 @@ class DeployedApp:
 async def finish_deployment(app: LockedApp) -> DeployedApp:
     release = app.require_release()
     web = (await app.lrps()).get(lrp_name(app.name, WEB))
-    urls = await _urls(app, web) if web and web.ports else []
+    urls = await served_urls(app, web) if web and web.ports else []
     expires_at = json_form(app.lock.app)["expires_at"]
     app.step(f"Release {release.number} of {app.name} is deployed")
     if expires_at:
@@ -72,7 +72,8 @@ async def report_start_page(app: LockedApp, lrp: DesiredLrp | None, url: str = "
     return sample.status if sample else None
 
 
-async def _urls(app: LockedApp, web: DesiredLrp) -> list[str]:
+async def served_urls(app: LockedApp, web: DesiredLrp) -> list[str]:
+    """Wait for the certificates of the web process, and return its URLs."""
     hostnames = [each.hostname for each in web.routes.http if each.protocol != HttpRoute.TLS]
     ingress = await after_certificate_orders(app, web.process_guid, hostnames)
     if has_router(ingress) and (web.routes.http or web.routes.tcp):

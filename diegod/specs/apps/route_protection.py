@@ -30,6 +30,21 @@ def combined_protection(routes: Sequence[HttpRoute]) -> HttpRoute | None:
     return HttpRoute(basic_auth_secret="".join(secrets), allow_from=networks)
 
 
+def routes_of_host(hostname: str, routes: Routes) -> list[HttpRoute]:
+    """Return the routes for an additional host name: / and each path that `routes` protects."""
+    added, protected = (
+        {"/": HttpRoute(hostname=hostname)},
+        [*filter(is_protected, _forwarding(routes))],
+    )
+    for path in sorted({each.path or "/" for each in protected}):
+        same = [each for each in protected if (each.path or "/") == path]
+        if (route := combined_protection(same)) is not None:
+            route.hostname, route.path = hostname, path
+            route.port, route.strip_prefix = same[0].port, same[0].strip_prefix
+            added[path] = route
+    return [*added.values()]
+
+
 def common_networks(first: Sequence[str], second: Sequence[str]) -> list[str]:
     """Return the intersection of two allow-lists. That is `first` if `second` includes it."""
     others, common = {each: ip_network(each) for each in second}, []

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from diegod.cli.terminal.errors import NOT_FOUND
 from tests.cluster.pushed_app import WAIT_S, PushedApp, push_cluster
 from tests.cluster.waiting import until
 
@@ -90,6 +91,28 @@ def test_protection_follows_a_change_of_the_route_and_its_rollback(app):
         app.run("app", "rollback", "site").succeeded()
         until("the old route", lambda: app.cluster.request("old.example.com") == DENIED, WAIT_S)
     assert set(responses) == {DENIED}
+
+
+def test_an_added_host_name_is_protected_and_survives_a_manifest_and_a_rollback(app):
+    def routes():
+        found = app.lrps()["site"]["routes"]["http"]
+        return {each["hostname"] + each["path"]: bool(each["allow_from"]) for each in found}
+
+    admin = {"route": "a.localhost/admin", "options": {"allow-from": ["192.0.2.0/24"]}}
+    declared = [{"route": "a.localhost"}, admin]
+    app.write("manifest.yml", json.dumps({"applications": [{"name": "site", "routes": declared}]}))
+    app.push().succeeded()
+    version = app.lrps()["site"]["version"]
+    for host, status in (("b.localhost:80", 2), ("b.localhost/x", 2), ("B.localhost", 0)):
+        assert app.run("app", "route", "site", host).status == status
+    assert app.lrps()["site"]["version"] == version
+    app.push().succeeded()
+    app.run("app", "rollback", "site").succeeded()
+    assert app.run("app", "route", "site", "c.localhost", "--rm").status == NOT_FOUND
+    assert "manifest.yml" in app.run("app", "route", "site", "a.localhost", "--rm").succeeded().err
+    app.run("app", "env", "site", "A=b").succeeded()
+    assert routes() == {"b.localhost/": False, "b.localhost/admin": True}
+    assert app.cluster.request("b.localhost").strip() == "one"
 
 
 def test_a_volume_survives_a_rollback_and_is_not_shared_by_accident(app):
