@@ -7,6 +7,7 @@ from diegod.deploy.git.host_keys import fingerprint
 from diegod.models.git import branches
 from diegod.models.quantities import age
 from diegod.specs.json_form import json_form
+from diegod.v1.app_pb2 import Release
 from diegod.v1.git_pb2 import GitBranch, GitConnection, GitDeployment, GitReply
 from diegod.views.records import since
 from diegod.views.tables import Column, RecordView
@@ -35,11 +36,19 @@ def state_text(deployment: GitDeployment) -> str:
     return GitDeployment.State.Name(deployment.state)
 
 
-def deployment_view(now: float) -> RecordView[GitDeployment]:
+def live_deployment(branch: GitBranch, current: Release) -> GitDeployment | None:
+    """Return the deployment whose commit serves, also after a rollback or a change of settings."""
+    same = (each for each in branch.deployments if each.commit.id == current.commit.id)
+    # The cluster can finish the rollout of a deployment that has lost its task.
+    return min(same, key=lambda each: each.state != GitDeployment.DEPLOYED, default=None)
+
+
+def deployment_view(now: float, live: GitDeployment | None = None) -> RecordView[GitDeployment]:
     return RecordView(
         columns=[
             Column("COMMIT", lambda row: row.commit.id[:7]),
             Column("STATE", state_text),
+            Column("LIVE", lambda row: "yes" if row == live else ""),
             Column("RELEASE", lambda row: str(row.result.release or "")),
             Column("AGE", lambda row: since(row.started_at, now)),
             Column("TASK", lambda row: row.task_guid),
@@ -47,7 +56,7 @@ def deployment_view(now: float) -> RecordView[GitDeployment]:
             Column("SUBJECT", _subject),
         ],
         name=lambda row: row.commit.id,
-        form=json_form,
+        form=lambda row: {**json_form(row), "is_live": row == live},
         nothing="no deployments",
     )
 

@@ -45,6 +45,7 @@ def test_a_git_push_deploys_and_a_branch_gets_a_preview(cluster, forge, git_app)
         "",
     )
     app.deploy("two")
+    assert [each["is_live"] for each in app.deployments()] == [True, False, False]
     until("the alarm ends", lambda: "not deployed" not in cluster.dev.run("status").out, 30)
 
     app.run("previews", "--branch", "feature/*").succeeded()

@@ -19,11 +19,12 @@ from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.naming import app_name
 from diegod.deploy.git.following import follow_deployment
+from diegod.deploy.lookup.apps import find_app
 from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.git.branches import find_branch
 from diegod.specs.json_form import json_form
 from diegod.v1.git_pb2 import GitReply, GitRequest
-from diegod.views.git import deployment_view
+from diegod.views.git import deployment_view, live_deployment
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -123,7 +124,8 @@ def print_reply(session: Session, reply: GitReply) -> None:
 async def deployments(session: Session, name: AppArgument = "") -> None:
     """List an app's deployments from Git, newest first.
 
-    The cluster retains the last 20. `diegod logs TASK` prints the log of one.
+    LIVE marks the commit that serves. The cluster retains the last 20. `diegod logs TASK` prints
+    the log of one.
 
     Examples:
         # Find out whether the last commit is deployed
@@ -131,6 +133,9 @@ async def deployments(session: Session, name: AppArgument = "") -> None:
     """
     async with session.client() as client:
         reply = await client.git.get(app_name(name), domain=caller_domain(client))
+        found = await find_app(client, app_name(name))
     if why := reply.obstacle or reply.poll_error:
         session.warn(f"warning: new commits are not deployed: {why}")
-    print_rows(session, deployment_view(session.clock.wall()), reply.connection.branch.deployments)
+    branch = reply.connection.branch
+    live = live_deployment(branch, found.current_release)
+    print_rows(session, deployment_view(session.clock.wall(), live), branch.deployments)

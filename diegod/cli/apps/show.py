@@ -1,12 +1,14 @@
 """`diegod app show`: prints an app's release, processes and instances."""
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from diegod.cli.apps.group import AppArgument, app
 from diegod.cli.terminal.render import print_fields, print_json, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.naming import app_name
+from diegod.deploy.apps.pending_restart import oldest_start, outdated_variables
 from diegod.deploy.lookup.apps import find_app, process_type, processes, usable_release
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.texts import instances_in_order, task_result
@@ -16,12 +18,15 @@ from diegod.models.quantities import amount_mb
 from diegod.specs.apps.bindings import app_bindings, bound_database
 from diegod.specs.json_form import json_form
 from diegod.v1.app_pb2 import AppConfig, GetAppReply
-from diegod.v1.record_pb2 import DesiredLrp, Task
+from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Task
 from diegod.views import records
 from diegod.views.app_summary import AppSummary
 from diegod.views.git import connection_fields
 from diegod.views.schedules import app_schedule_view
 from diegod.views.tables import Column, RecordView
+
+if TYPE_CHECKING:
+    from diegod.client import Client
 
 
 @verb(app, "show", finds_names=True)
@@ -42,6 +47,7 @@ async def show(session: Session, name: AppArgument = "") -> None:
         git = (
             await or_none(client.git.get(row.name, domain=row.domain)) if row.is_connected else None
         )
+        outdated = await _outdated(client, found, rows)
     guids = {lrp.process_guid for lrp in found.lrps}
     instances = instances_in_order([row for row in rows if row.process_guid in guids])
     summary = AppSummary(found.app, processes(found.lrps), ingress, session.clock.wall())
@@ -54,12 +60,16 @@ async def show(session: Session, name: AppArgument = "") -> None:
             "tasks": [json_form(each) for each in found.tasks],
             "schedules": [json_form(each) for each in found.schedules],
             "databases": app_bindings(usable_release(found).config, found.app.name),
+            "pending_restart": outdated,
             "git": json_form(git) if git else None,
         }
         (print_json if session.output is Output.JSON else print_yaml)(form)
     else:
         print_fields(
-            [*_fields(summary, found), *(connection_fields(git, summary.now) if git else ())]
+            [
+                *_fields(summary, found, outdated),
+                *(connection_fields(git, summary.now) if git else ()),
+            ]
         )
         if lrps := list(summary.processes.values()):
             print()
@@ -72,11 +82,24 @@ async def show(session: Session, name: AppArgument = "") -> None:
             print_rows(session, records.instance_view(summary.now), instances)
 
 
-def _fields(summary: AppSummary, found: GetAppReply) -> Iterator[tuple[str, str]]:
+async def _outdated(client: "Client", found: GetAppReply, rows: list[ActualLrp]) -> list[str]:
+    release = found.current_release
+    if not release.config.secrets:
+        return []
+    secrets = await client.secrets.list(domain=release.domain)
+    return await outdated_variables(client, release, oldest_start(found.lrps, rows), secrets)
+
+
+def _fields(
+    summary: AppSummary, found: GetAppReply, outdated: list[str]
+) -> Iterator[tuple[str, str]]:
     release, config = found.current_release, found.current_release.config
     yield "app", found.app.name
     yield "domain", found.app.domain
     yield "state", summary.note
+    if outdated:
+        fix = f"diegod app restart {found.app.name} -d {found.app.domain}"
+        yield "pending restart", f"instances have an old value of {', '.join(outdated)}. Run {fix}"
     yield from (("url", url) for url in summary.urls)
     if summary.release:
         yield "release", f"{summary.release}  {release.description}".rstrip()
