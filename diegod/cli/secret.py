@@ -13,11 +13,12 @@ from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import DomainOption, WorkDomainOption, command_group, verb
 from diegod.database_tools.layout import REPOSITORY_KEY
+from diegod.deploy.secret_values import set_secret
 from diegod.models.databases.names import PREFIX
 from diegod.models.errors import DomainError, Reason
 from diegod.models.limits import SECRET_BYTES_MAX
 from diegod.specs.json_form import json_form
-from diegod.v1.secret_pb2 import Secret, SetSecretReply
+from diegod.v1.secret_pb2 import Secret
 from diegod.views.records import since
 from diegod.views.tables import Column, RecordView
 from diegod.world.text_files import TextError, bounded, is_blank, read_bytes
@@ -99,36 +100,11 @@ async def set_(
         if is_blank(values[key]):
             session.say(f"warning: the value of {key} is empty. Check its file or pipe")
     async with session.client() as client:
-        reply = await client.secrets.set(
-            name,
-            values,
-            domain=session.domain(domain),
-            removed_keys=unset or [],
-            cause="diegod secret set",
+        secret = await set_secret(
+            session, client, name, values, domain=session.domain(domain), removed_keys=unset or []
         )
-    secret = reply.secret
-    verb = "is unchanged at" if reply.unchanged else "is now at"
-    session.say(f"secret {name} in domain {secret.domain} {verb} version {secret.version}")
-    if reply.restarted:
-        session.say(f"restarting LRPs that use it: {', '.join(reply.restarted)}")
-    for line in _outdated_lines(reply):
-        session.say(line)
     if session.output not in (Output.TABLE, Output.WIDE):
         print_row(session, _view(session.clock.wall()), secret)
-
-
-def _outdated_lines(reply: SetSecretReply) -> Iterator[str]:
-    instances: dict[str, list[str]] = {}
-    for lrp in reply.outdated:
-        command = f"app restart {lrp.app}" if lrp.app else f"lrp restart {lrp.name}"
-        indexes = f"0-{lrp.instances - 1}" if lrp.instances > 1 else "0"
-        if lrp.instances:
-            instances.setdefault(command, []).append(f"{lrp.name}/{indexes}")
-    for command, names in instances.items():
-        yield (
-            f"the old value remains in {', '.join(names)}. "
-            f"To apply the new one: diegod {command} -d {reply.secret.domain}"
-        )
 
 
 @verb(app, "ls", aliases=["list"])

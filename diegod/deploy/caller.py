@@ -3,6 +3,7 @@
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractAsyncContextManager, contextmanager
+from datetime import tzinfo
 from typing import TYPE_CHECKING
 
 from diegod.deploy.errors import DeployError
@@ -25,6 +26,7 @@ class Caller(ABC):
 
     clock: Clock
     environ: Mapping[str, str]
+    time_zone: tzinfo | None = None  # the user's. None: that of this process
 
     @property
     def cli(self) -> str:

@@ -240,6 +240,18 @@ def _trial_text(row: DatabaseSummary, now: float) -> str:
     return f"trial restore passed{when}" if when else "no trial restore yet"
 
 
+def loss_warning(row: DatabaseSummary) -> str:
+    """Return a few words for a database of which no copy is known to survive its machine."""
+    if row.members or row.state is DatabaseState.INCOMPLETE:
+        return ""
+    has_archive = bool(row.repository and row.restorable)
+    if row.replica_cell_ids or (
+        row.key_survives is not False and (has_archive or row.volume_backup_at)
+    ):
+        return ""
+    return "copy not checked" if row.key_survives else "no off-site copy"
+
+
 def _surviving_copies(row: DatabaseSummary, now: float) -> Iterator[str]:
     if row.replica_cell_ids:
         yield f"its volume has a replica on {', '.join(row.replica_cell_ids)}"

@@ -72,5 +72,6 @@ async def restore(
             session, client, name, new_name, moment, options, is_replacement=replacement
         )
         await print_result(session, client, new_name)
-    session.say(f"database {new_name} has the data of {name} as of {moment_text(restored)}")
+    when = moment_text(session, restored)
+    session.say(f"database {new_name} has the data of {name} as of {when}")
     session.say(f"To switch all workloads to it: {new.command('db bind', '--from', name)}")

@@ -2,7 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -65,21 +65,26 @@ async def list_summaries(client: "Client", domain: str = "") -> list[DatabaseSum
 
 async def summarize(client: "Client", databases: Sequence[StoredDatabase]) -> list[DatabaseSummary]:
     """Summarize databases, which must have been read `with_reports`."""
+    summary_with, summaries = await summarizer(client, databases), []
+    for each in databases:
+        complete = await with_definition(client, each)
+        bindings = await stored_bindings(client, each)
+        apps = await bound_apps(client, each, bindings)
+        summaries.append(with_bindings(summary_with(complete, apps), bindings))
+    return summaries
+
+
+async def summarizer(
+    client: "Client", databases: Sequence[StoredDatabase]
+) -> Callable[[StoredDatabase, Iterable[str]], DatabaseSummary]:
+    """Return a function that summarizes one of them with its apps, without further requests."""
     is_present = await read_presence(client, [each.volume for each in databases if each.volume])
-    needed, store_elsewhere, summaries = set[str](), set[str](), []
+    needed, store_elsewhere = set[str](), set[str]()
     if any(each.has_members or REPOSITORY_KEY in each.secret.keys for each in databases):
         bbs, cells = await asyncio.gather(client.bbs_status(), client.cells.list())
         needed = cells_needed_for_quorum(bbs.members, (each.cell for each in cells))
         store_elsewhere = cells_with_store_elsewhere(bbs.members, (each.cell for each in cells))
-    for each in databases:
-        complete, bindings = (
-            await with_definition(client, each),
-            await stored_bindings(client, each),
-        )
-        apps = await bound_apps(client, each, bindings)
-        summary = summary_of(complete, apps, is_present, needed, store_elsewhere)
-        summaries.append(with_bindings(summary, bindings))
-    return summaries
+    return lambda each, apps: summary_of(each, apps, is_present, needed, store_elsewhere)
 
 
 async def with_definition(client: "Client", database: StoredDatabase) -> StoredDatabase:

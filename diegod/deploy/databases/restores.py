@@ -56,9 +56,9 @@ class RestoredDatabase(NamedTuple):
     moment: datetime  # it has the transactions that were committed until then
 
 
-def moment_text(moment: datetime) -> str:
-    """Format a time in this machine's time zone, in a form that `--to` accepts."""
-    return moment.astimezone().isoformat(" ")
+def moment_text(caller: Caller, moment: datetime) -> str:
+    """Format a time in the user's time zone, in a form that `--to` accepts."""
+    return moment.astimezone(caller.time_zone).isoformat(" ")
 
 
 async def restore_database(
@@ -76,7 +76,7 @@ async def restore_database(
     A replacement gets the replicas of the source, and a new archive in its repository.
     """
     source = await find_database(client, name)
-    _check_request(source, moment, caller.clock.wall())
+    _check_request(caller, source, moment)
     validate_repository(source.engine, options.repository)
     operation = DatabaseOperation(kind=DatabaseOperation.RESTORE, source=name)
     if moment:
@@ -138,7 +138,7 @@ async def _restore(
         cells = [x for x in await client.cells.list() if cell_id in ("", x.cell.cell_id)]
         await fit_task(client, image_cells(cells), "the restore", work)
         task = (await client.tasks.desire(work, _CAUSE)).task
-    when = moment_text(moment) if moment else "the end of its archive"
+    when = moment_text(caller, moment) if moment else "the end of its archive"
     caller.report(StepStarted(f"Restoring {name} to {when}"))
     restored = await _await_restore(caller, client, task, new_name)
     await client.secrets.set(
@@ -158,15 +158,15 @@ def _target(operation: DatabaseOperation) -> datetime | None:
     return operation.moment.ToDatetime(UTC) if operation.HasField("moment") else None
 
 
-def _check_request(source: StoredDatabase, moment: datetime | None, now: float) -> None:
+def _check_request(caller: Caller, source: StoredDatabase, moment: datetime | None) -> None:
     if not source.engine.has_archive:
         raise DeployError(
             Reason.INVALID_REQUEST,
             f"{source.engine.title} has no recovery to a point in time. To restore a backup of "
             f"its volume: diegod volume restore {source.volume_name}",
         )
-    if moment and moment.timestamp() > now + _CLOCK_SKEW_S:
-        why = f"{moment_text(moment)} is in the future. Check its time zone"
+    if moment and moment.timestamp() > caller.clock.wall() + _CLOCK_SKEW_S:
+        why = f"{moment_text(caller, moment)} is in the future. Check its time zone"
         raise DeployError(Reason.INVALID_REQUEST, why)
     if RESTORING_KEY in source.secret.keys:
         raise DeployError(Reason.RESOURCE_CONFLICT, f"{source.name} is an unfinished restore")
@@ -191,7 +191,7 @@ async def _earlier_attempt(
     if task and not task.failed and task.definition.annotation == request and not found.lrp:
         return task
     if not is_unfinished and task and task.result:
-        when = moment_text(_moment(task.result))
+        when = moment_text(caller, _moment(task.result))
         raise DeployError(
             Reason.RESOURCE_CONFLICT,
             f"database {name} already exists: it was restored to {when}. "
@@ -256,8 +256,8 @@ async def _archive_until(
         caller.warn(str(error))
         return moment
     if moment and moment > _moment(now):
-        why = f"{moment_text(moment)} is in the future: the server's time is"
-        raise DeployError(Reason.INVALID_REQUEST, f"{why} {moment_text(_moment(now))}")
+        why = f"{moment_text(caller, moment)} is in the future: the server's time is"
+        raise DeployError(Reason.INVALID_REQUEST, f"{why} {moment_text(caller, _moment(now))}")
     return moment or _moment(now)
 
 

@@ -1,11 +1,11 @@
-"""The requests that post a commit's status to GitHub, GitLab or Gitea."""
+"""The requests that post a commit's status to GitHub, GitLab or Gitea, and its web page."""
 
 import json
 import re
 from collections.abc import Iterator
 
 from diegod.models.errors import Problem
-from diegod.models.git.remotes import git_server, repository_path
+from diegod.models.git.remotes import COMMIT_ID, git_server, repository_path
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.v1.git_pb2 import GitCommitStatus, GitConnection, GitPost, GitRemote, GitStatusSettings
 
@@ -65,6 +65,16 @@ def status_post(connection: GitConnection, status: GitCommitStatus, dashboard_ho
         body=json.dumps({key: value for key, value in body.items() if value}),
         ca_pem=connection.remote.ca_pem,
     )
+
+
+def commit_url(connection: GitConnection, commit: str) -> str:
+    """Return the address of a commit's web page, or "" if the ID or the repository is unknown."""
+    try:
+        base, path = _location(connection)
+    except ValueError:
+        return ""
+    pages = "commits" if _web_host(connection.remote) == "bitbucket.org" else "commit"
+    return f"{base}/{path}/{pages}/{commit}" if COMMIT_ID.fullmatch(commit) else ""
 
 
 def _provider(host: str, token: str) -> int:
