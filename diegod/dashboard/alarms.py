@@ -36,6 +36,7 @@ class DashboardAlarm:
     is_serious: bool
     page: str = ""  # the page of the affected workload, such as lrp/web
     lines: Sequence[str] = ()  # the end of that workload's log
+    subject: str = ""  # of an alarm about Git: a commit's short ID, or a part of the connection
 
     def form(self, context: str | None = None) -> Mapping[str, object]:
         concern = self.concern
@@ -114,8 +115,9 @@ def alarms(
 
 def _of_domain(alarm: Alarm) -> DashboardAlarm:
     if alarm.kind == DEPLOYMENT_KIND:
-        app = alarm.about.partition(" ")[0]
-        return DashboardAlarm(Concern(app, alarm.what, alarm.command), False, f"app/{app}")
+        app, _, subject = alarm.about.partition(" ")
+        concern = Concern(app, alarm.what, alarm.command)
+        return DashboardAlarm(concern, False, f"app/{app}", subject=subject)
     concern = Concern(alarm.about, f"{alarm.what}. {fix_text(alarm.fix, '', '')}", alarm.command)
     return DashboardAlarm(concern, not alarm.is_warning, f"database/{alarm.about}")
 

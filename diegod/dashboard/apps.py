@@ -1,16 +1,15 @@
-"""Reads the apps and their releases, and builds the rows of their pages."""
+"""Reads the apps and their releases, and builds the common part of their rows."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from diegod.dashboard.board import Board
-from diegod.dashboard.git_rows import commit_row
 from diegod.dashboard.rights import has_domain
 from diegod.deploy.lookup.apps import processes
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models.errors import DomainError, Reason
-from diegod.models.timestamps import seconds
+from diegod.models.lifecycle.apps import is_locked
 from diegod.specs.apps.bindings import app_bindings
 from diegod.v1.app_pb2 import Release
 from diegod.v1.ingress_pb2 import GetIngressReply
@@ -33,6 +32,10 @@ class ShownApp:
         return f"{self.app.domain}/{self.app.name}"
 
     @property
+    def current(self) -> Release:
+        return next((x for x in self.releases if x.number == self.app.current_release), Release())
+
+    @property
     def failed_release(self) -> Release | None:
         return next((each for each in self.releases[:1] if each.state == Release.FAILED), None)
 
@@ -49,7 +52,6 @@ class ShownApp:
     def row(self, ingress: GetIngressReply, now: float) -> Mapping[str, Any]:
         """Return the app's row. It omits process states, which are on the live cards."""
         summary = AppSummary(self.app, self.processes, ingress, now)
-        current = [each for each in self.releases if each.number == self.app.current_release]
         return {
             "key": self.key,
             "name": self.app.name,
@@ -58,30 +60,14 @@ class ShownApp:
             "note": summary.note,
             "expiry": summary.expiry,
             "release": self.app.current_release,
-            "last": release_row(self.releases[0]) if self.releases else None,
             "processes": [{"name": k, "lrp": v.process_guid} for k, v in self.processes.items()],
-            "variables": [name for each in current for name in _variable_names(each)],
             "databases": self.databases,
-            "has_build": bool(self.app.staging_task_guid),
+            "build": self.app.staging_task_guid,
+            "is_removing": self.app.removing,
+            "is_interrupted": bool(self.app.pending_release),
+            "is_busy": is_locked(self.app, now),
             "has_release_command": bool(self.app.release_task_guid),
         }
-
-
-def release_row(release: Release) -> Mapping[str, Any]:
-    return {
-        "number": release.number,
-        "state": Release.State.Name(release.state).lower(),
-        "created": seconds(release.created_at),
-        "by": release.by.partition("/")[2],
-        "description": release.description,
-        "commit": commit_row(release.commit),
-        "failure": release.failure_reason,
-    }
-
-
-def _variable_names(release: Release) -> list[str]:
-    of_secrets = filter(None, (each.environment_variable for each in release.config.secrets))
-    return sorted({*release.config.environment_variables, *of_secrets})
 
 
 class AppReader:

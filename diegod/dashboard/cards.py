@@ -9,6 +9,9 @@ from typing import Any
 
 from diegod.dashboard.crashes import crash_groups
 from diegod.deploy.texts import instance_ref, port_mappings, task_result
+from diegod.models.databases.names import PREFIX, TRIAL_PREFIX
+from diegod.models.databases.servers import is_server
+from diegod.models.git.branches import POLLER
 from diegod.models.history.failing import failing_text
 from diegod.models.lifecycle.canaries import is_canary
 from diegod.models.lifecycle.instance_counts import instance_counts
@@ -100,6 +103,7 @@ def lrp_card(
         "is_failing": state.is_failure,
         "cause": cause,
         "app": row.app,
+        "owner": _owner(row),
         "deployed": seconds(row.rollout.began_at) or seconds(row.created_at),
         "canaries": _canaries(row, instances),
         "crashes": crash_groups(instances),
@@ -107,6 +111,13 @@ def lrp_card(
         "address": _address(row),
         "created": seconds(row.created_at),
     }
+
+
+def _owner(row: DesiredLrp) -> str:
+    """Return what manages the LRP, or "" if its user does."""
+    if name_of(row) == POLLER:
+        return "diegod"
+    return "app" if row.app else "database" if is_server(row, name_of(row)) else ""
 
 
 def _first_note(instances: Collection[ActualLrp]) -> str:
@@ -151,6 +162,7 @@ def schedule_card(schedule: TaskSchedule, now: float) -> Card:
     return {
         "name": schedule.name,
         "domain": schedule.domain,
+        "is_helper": schedule.name.startswith(TRIAL_PREFIX + PREFIX),
         "when": when_text(schedule),
         "paused": schedule.paused,
         "next": slot or 0,

@@ -133,9 +133,9 @@ def of_database(database: DatabaseSummary) -> Iterator[Command]:
         yield purpose, (*verb.split(), name, *domain)
         return
     yield "open a shell", ("db", "shell", name, *domain)
-    yield "bind an app", ("db", "bind", name, "APP", *domain)
-    if database.restorable:
-        yield "restore a copy", ("db", "restore", name, "--to", "TIME", "--as", "NEW", *domain)
+    yield "connect from this machine", ("db", "connect", name, *domain)
+    if database.volume_backup_at and not database.has_archive:
+        yield "restore a backup of its volume", ("volume", "restore", database.volume)
 
 
 def of_project(name: str) -> Iterator[Command]:

@@ -37,5 +37,10 @@ def database_row(
         ],
         "members": [*texts.member_fields(summary)],
         "server": [*texts.server_fields(summary)],
-        "recovery": [*texts.recovery_fields(summary, now)],
+        "recovery": [x for x in texts.recovery_fields(summary, now) if x[0] != "restorable"],
+        "periods": [(x.start.timestamp(), x.end.timestamp()) for x in summary.restorable or ()],
+        "restore_obstacle": summary.restore_obstacle,
+        "loss": "" if database.record.is_preview else texts.loss_warning(summary),
+        "is_preview": database.record.is_preview,
+        "workloads": summary.workloads,
     }

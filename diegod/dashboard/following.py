@@ -142,7 +142,10 @@ class ClusterFollower:
             text = f"release {release.number} failed: {release.failure_reason}"
             command = command_line(("app", "logs", shown.app.name, "-d", shown.app.domain))
             concern = Concern(shown.app.name, text, command)
-            found.append(DashboardAlarm(concern, False, f"app/{shown.key}", lines))
+            page = f"app/{shown.key}"
+            same = (page, release.commit.id[:7])  # the alarm of its deployment has no log lines
+            found = [x for x in found if not x.subject or (x.page, x.subject) != same]
+            found.append(DashboardAlarm(concern, False, page, lines))
         self._excerpts.retain({key for each in found for key in (each.page, each.concern.about)})
         return sorted(
             found, key=lambda each: (not each.is_serious, not (each.is_serious or each.page))

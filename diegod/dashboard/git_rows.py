@@ -3,10 +3,9 @@
 from collections.abc import Mapping
 from typing import Any
 
-from diegod.models.timestamps import seconds
-from diegod.v1.app_pb2 import GitCommit
-from diegod.v1.git_pb2 import GitDeployment, GitReply
-from diegod.views.git import connection_fields, listed_previews, preview_view, state_text
+from diegod.models.git.branches import last_attempt
+from diegod.v1.git_pb2 import GitBranch, GitDeployment, GitReply
+from diegod.views.git import connection_fields, listed_previews, preview_view
 
 _FIELDS = (
     "repository",
@@ -17,33 +16,29 @@ _FIELDS = (
     "waiting",
     "previews",
     "access",
+    "deploy key",
 )
 
 
-def connection_row(reply: GitReply, now: float) -> Mapping[str, Any]:
-    connection = reply.connection
+def connection_row(reply: GitReply, live_commit: str, now: float) -> Mapping[str, Any]:
+    connection, branch = reply.connection, reply.connection.branch
     columns = preview_view(connection, now).columns
     return {
         "fields": {name: text for name, text in connection_fields(reply, now) if name in _FIELDS},
-        "deployments": [*map(_deployment_row, connection.branch.deployments)],
+        "needs_key": bool(connection.public_key and not (reply.is_readable or branch.deployments)),
+        "failure": _failure(branch, live_commit),
+        "task": next((each.task_guid for each in branch.deployments if each.task_guid), ""),
         "previews": [
             {column.title.lower(): column.text(each) for column in columns}
+            | {"key": f"{each.domain}/{each.app}"}
             for each in listed_previews(connection)
         ],
     }
 
 
-def commit_row(commit: GitCommit) -> Mapping[str, str]:
-    return {"id": commit.id, "subject": commit.subject, "author": commit.author}
-
-
-def _deployment_row(deployment: GitDeployment) -> Mapping[str, Any]:
-    return {
-        "number": deployment.number,
-        "commit": commit_row(deployment.commit),
-        "state": state_text(deployment),
-        "release": deployment.result.release,
-        "started": seconds(deployment.started_at),
-        "failure": deployment.result.failure_reason,
-        "task": deployment.task_guid,
-    }
+def _failure(branch: GitBranch, live_commit: str) -> str:
+    """Return why the newest commit is not deployed. A rollout can outlast its task."""
+    last = last_attempt(branch)
+    if last is None or last.state == GitDeployment.DEPLOYED or last.commit.id == live_commit:
+        return ""
+    return f"commit {last.commit.id[:7]}: {last.result.failure_reason}"

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, nullcontext
+from datetime import UTC, tzinfo
 from typing import TYPE_CHECKING
 
 from diegod.dashboard.log_lines import printable
@@ -16,8 +17,10 @@ _BUSY_TIMEOUT_S = 60.0
 
 
 class PageCaller(Caller):
-    def __init__(self, client: "Client", clock: Clock, show: Callable[[str], None]) -> None:
-        self.clock, self.environ = clock, {}
+    def __init__(
+        self, client: "Client", clock: Clock, show: Callable[[str], None], time_zone: tzinfo = UTC
+    ) -> None:
+        self.clock, self.environ, self.time_zone = clock, {}, time_zone
         self._client, self._show = client, show
         self._statuses: dict[str, str] = {}
 

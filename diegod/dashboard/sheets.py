@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from diegod.dashboard import commands
 from diegod.dashboard.actions import offers
-from diegod.dashboard.actions.offers import ActionRequest, OfferFilter
+from diegod.dashboard.actions.requests import ActionRequest, OfferFilter
 from diegod.dashboard.commands import Command, command_line, in_domain
 from diegod.dashboard.crashes import with_crashes_folded, without_reasons
 from diegod.dashboard.rights import read_user

@@ -10,26 +10,26 @@ from typing import TYPE_CHECKING, Any
 
 from diegod.dashboard import commands
 from diegod.dashboard.actions import offers
-from diegod.dashboard.actions.offers import ActionRequest, OfferFilter
-from diegod.dashboard.apps import AppReader, release_row
+from diegod.dashboard.actions.requests import ActionRequest, OfferFilter
+from diegod.dashboard.app_views import AppViews, variable_values
+from diegod.dashboard.apps import AppReader
 from diegod.dashboard.board import Board
 from diegod.dashboard.chart_sampler import ChartSampler
 from diegod.dashboard.database_rows import database_key, database_row
-from diegod.dashboard.git_rows import connection_row
 from diegod.dashboard.history import history_view
 from diegod.dashboard.projects import ProjectFinder
 from diegod.dashboard.replication_rows import replication_row
 from diegod.dashboard.rights import has_domain, read_user
 from diegod.dashboard.route_rows import RouteRows, certificate_rows, router_rows
 from diegod.dashboard.volume_rows import backed_up_volume, volume_row
-from diegod.deploy.databases.inspection import summarize
+from diegod.deploy.databases.inspection import summarize, summarizer
 from diegod.deploy.databases.records import list_databases
-from diegod.deploy.databases.summary import summary_of
 from diegod.deploy.lookup.replica_cells import read_presence
-from diegod.deploy.lookup.workloads import caller_domain, or_none
+from diegod.deploy.lookup.workloads import caller_domain
+from diegod.engines.registry import installed_engines
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.ingress_pb2 import GetIngressReply
-from diegod.v1.record_pb2 import App, Task, TaskSchedule
+from diegod.v1.record_pb2 import Task, TaskSchedule
 from diegod.v1.user_pb2 import User
 from diegod.world import Clock
 
@@ -59,27 +59,24 @@ class PageViews:
             "history": self._history,
             "projects": self._projects,
             "routes": self._routes,
+            "settings": self._settings,
+            "variables": lambda _, ref: variable_values(self._client, ref),
             "volumes": self._volumes,
         }
         return await views[name](await read_user(self._client), ref) if name in views else None
 
     async def _apps(self, user: User, ref: str) -> _View:
-        """Return all apps, or the app `ref` (DOMAIN/NAME) with its releases and actions."""
+        """Return all apps, or the app `ref` (DOMAIN/NAME) with its deployments and actions."""
         apps = [each for each in await self._app_reader.read(user) if ref in ("", each.key)]
         ingress = (await self._ingress())[0] if apps else GetIngressReply()
-        rows = [dict(each.row(ingress, self._clock.wall())) for each in apps]
-        for row, shown in zip(rows, apps if ref else (), strict=False):
-            row["actions"] = self._offered(user, offers.of_app(shown))
-            row["releases"] = [
-                {**release_row(each), "actions": self._offered(user, offers.of_release(each))}
-                for each in shown.releases
-            ]
-            row["git"] = await self._git(shown.app) if shown.app.is_connected else None
-        return {"apps": rows}
+        views = AppViews(self._client, self._board, ingress, self._clock.wall())
+        if ref:
+            return {"apps": [await views.details(each, self._filter(user)) for each in apps]}
+        return {"apps": await views.rows(apps)}
 
-    async def _git(self, app: App) -> _View | None:
-        reply = await or_none(self._client.git.get(app.name, domain=app.domain))
-        return connection_row(reply, self._clock.wall()) if reply else None
+    async def _settings(self, user: User, ref: str) -> _View:
+        views = AppViews(self._client, self._board, (await self._ingress())[0], self._clock.wall())
+        return await views.settings(ref, self._filter(user))
 
     async def _charts(self, user: User, ref: str) -> _View:
         own = [guid for guid, row in self._board.lrps.items() if has_domain(user, row.domain)]
@@ -95,22 +92,29 @@ class PageViews:
 
     async def _databases(self, user: User, ref: str) -> _View:
         """Return all databases, or the database `ref` (DOMAIN/NAME) with its details."""
-        found = await list_databases(self._client, ref.rpartition("/")[0], with_reports=True)
-        found = [x for x in found if has_domain(user, x.domain) and ref in ("", database_key(x))]
+        domain = ref.rpartition("/")[0]
+        listed = await list_databases(self._client, domain, with_reports=True)
+        found = [x for x in listed if has_domain(user, x.domain) and ref in ("", database_key(x))]
+        apps = await self._app_reader.read(user) if found else []
         if ref:
             summaries = await summarize(self._client, found)
         else:  # without requests for each database
-            apps: dict[tuple[str, str], list[str]] = {}
-            for shown in await self._app_reader.read(user) if found else ():
+            bound: dict[tuple[str, str], list[str]] = {}
+            for shown in apps:
                 for name in shown.databases:
-                    apps.setdefault((shown.app.domain, name), []).append(shown.app.name)
-            summaries = [summary_of(each, apps.get((each.domain, each.name), ())) for each in found]
-        rows = [
-            database_row(database, summary, self._clock.wall(), self._context)
-            | {"commands": self._commands(commands.of_database(summary))}
-            for database, summary in zip(found, summaries, strict=True)
-        ]
-        return {"databases": rows}
+                    bound.setdefault((shown.app.domain, name), []).append(shown.app.name)
+            summary_with = await summarizer(self._client, found)
+            summaries = [summary_with(x, bound.get((x.domain, x.name), ())) for x in found]
+        rows, names = [], [each.app.name for each in apps if each.app.domain == domain]
+        for database, summary in zip(found, summaries, strict=True):
+            row = database_row(database, summary, self._clock.wall(), self._context)
+            offered = offers.of_database(database, summary, listed, names) if ref else ()
+            suggested = self._commands(commands.of_database(summary))
+            rows.append(row | {"commands": suggested, "actions": self._offered(user, offered)})
+        own = caller_domain(self._client)
+        engines = {each.name: each.title for each in installed_engines()}
+        new = offers.of_new_database(own if has_domain(user, own) else user.domains[0], engines)
+        return {"databases": rows, "actions": self._offered(user, new)}
 
     async def _projects(self, user: User, ref: str) -> _View:
         rows = [*map(dict, await self._finder.projects(partial(has_domain, user)))]
@@ -184,7 +188,10 @@ class PageViews:
         return {"volumes": rows, "actions": self._offered(user, of_cluster)}
 
     def _offered(self, user: User, found: Iterable[ActionRequest]) -> list[_View]:
-        return OfferFilter(user, caller_domain(self._client), self._context).forms(found)
+        return self._filter(user).forms(found)
+
+    def _filter(self, user: User) -> OfferFilter:
+        return OfferFilter(user, caller_domain(self._client), self._context)
 
     def _commands(self, suggested: Iterable[commands.Command]) -> list[_View]:
         return [

@@ -2,6 +2,7 @@
 
 import asyncio
 import base64
+import fcntl
 import itertools
 import json
 import os
@@ -15,6 +16,7 @@ from typing import Any
 
 import aiohttp
 
+from tests.images.packing import run
 from tests.needs import run_tool
 
 #: Disable background network requests, and leave no files outside the profile directory.
@@ -24,6 +26,7 @@ _OPTIONS = (
     "--remote-debugging-port=0",
 )  # fmt: skip
 _ENDPOINT = re.compile(rb"DevTools listening on (ws://\S+)")
+_PACKAGES = Path(__file__).parents[2] / ".cache" / "packages"
 _START_S, _ANSWER_S, _UNTIL_S = 30.0, 20.0, 10.0
 
 
@@ -31,6 +34,25 @@ def program() -> str | None:
     if shutil.which("chromium") is None:
         run_tool("chromium.sh")
     return shutil.which("chromium")
+
+
+def node_modules(name: str, package: str) -> Path:
+    """Install a package of npm in the cache, and return the directory of its modules."""
+    directory = _PACKAGES / name
+    directory.mkdir(parents=True, exist_ok=True)
+    with (directory / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (directory / "package-lock.json").exists():
+            run(
+                "npm",
+                "install",
+                "--prefix",
+                str(directory),
+                "--ignore-scripts",
+                "--no-audit",
+                package,
+            )
+    return directory / "node_modules"
 
 
 class Tab:
@@ -102,10 +124,14 @@ class Tab:
     async def click(self, text: str, within: str = "body", within_s: float = _UNTIL_S) -> None:
         """Wait for a visible button or link with this text, and activate it with the keyboard."""
         controls = f"[...document.querySelectorAll('{within} :is(a, button)')]"
-        is_meant = f"each.checkVisibility() && each.textContent == {json.dumps(text)}"
+        names = "[each.textContent, each.ariaLabel]"
+        is_meant = f"each.checkVisibility() && {names}.includes({json.dumps(text)})"
         focused = "(each.focus(), each == document.activeElement)"
-        await self.shows(within, text, within_s=within_s)
-        await self.until(f"{controls}.some((each) => {is_meant} && {focused})", within_s)
+        try:
+            await self.until(f"{controls}.some((each) => {is_meant} && {focused})", within_s)
+        except TimeoutError:
+            page = await self.value("document.body.innerText")
+            raise AssertionError(f"{within} has no control {text!r}:\n{page}") from None
         await self.enter()
 
     async def enter(self) -> None:
@@ -128,6 +154,29 @@ class Tab:
         field = f"document.querySelector({json.dumps(selector)})"
         await self.until(f"({field}.focus(), {field}.select(), true)")
         await self.tell("Input.insertText", text=text)
+
+    async def choose(self, selector: str, text: str) -> None:
+        """Select an option by typing the start of its text."""
+        field = f"document.querySelector({json.dumps(selector)})"
+        has_option = (
+            f"[...{field}.options].some((each) => each.text.startsWith({json.dumps(text)}))"
+        )
+        await self.until(f"{has_option} && ({field}.focus(), true)")
+        await self.keys(text)
+
+    async def keys(self, text: str) -> None:
+        for each in text:
+            await self.tell("Input.dispatchKeyEvent", type="keyDown", text=each, key=each)
+            await self.tell("Input.dispatchKeyEvent", type="keyUp", key=each)
+
+    async def violations(self) -> list[str]:
+        """Return the serious and critical findings of axe-core."""
+        if not await self.value("'axe' in window"):
+            source = node_modules("axe", "axe-core@4") / "axe-core" / "axe.min.js"
+            await self.value(f"{source.read_text()}; true")
+        found = await self.value("axe.run({ preload: false }).then((all) => all.violations)")
+        serious = (each for each in found if each["impact"] in ("serious", "critical"))
+        return [f"{each['id']}: {node['html']}" for each in serious for node in each["nodes"]]
 
     async def shows(self, selector: str, *texts: str, within_s: float = _UNTIL_S) -> str:
         """Wait until the visible text of an element contains all texts, and return it."""

@@ -1,6 +1,5 @@
 """A cluster of three members that serves the dashboard, with a router and an identity provider."""
 
-import fcntl
 import json
 import os
 import subprocess
@@ -13,13 +12,12 @@ from urllib.parse import parse_qsl, urlsplit
 from urllib.request import HTTPCookieProcessor, HTTPRedirectHandler, ProxyHandler, build_opener
 
 from diegod.process.ports import free_ports
-from tests.cluster.browser import Tab
+from tests.cluster.browser import Tab, node_modules
 from tests.cluster.dev import dev_cluster, encrypted_store
 from tests.cluster.pushed_app import install_plugin
 from tests.cluster.router_process import router
 from tests.cluster.terminal import Done, new_terminal
 from tests.cluster.waiting import until
-from tests.images.packing import run
 from tests.ingress.image import APPS, archive
 from tests.ingress.site import IMAGE, Response, Site
 from tests.unit.router.self_signed import self_signed
@@ -30,7 +28,6 @@ HOST = f"dashboard.{ZONE}"
 COOKIE = "__Host-diegod"
 CLIENT_SECRET = "s3cr3t of the client"
 WAIT_S = 90.0
-_CACHE = Path(__file__).parents[2] / ".cache" / "packages" / "oidc"
 #: Version 9 needs Node.js 22.
 _PROVIDER = "oidc-provider@8"
 _USERS = (
@@ -134,6 +131,11 @@ class Team:
         await tab.click("Sign in with 127.0.0.1")
         await tab.click(account)
 
+    async def sign_in_with_link(self, tab: Tab, user: str) -> None:
+        await self.open(tab, f"sign-in/{self.link_token(user)}")
+        await tab.click("Sign in with this link")
+        await tab.shows("#account", user)
+
     async def open(self, tab: Tab, page: str = "") -> None:
         await self.trust(tab)
         await tab.open(f"{self.url}/#/{page}")
@@ -172,21 +174,9 @@ def events_of(response: Response) -> list[dict]:
 
 @contextmanager
 def oidc_provider(port: int, *redirect_uris: str, quirk: str = "") -> Iterator[None]:
-    _CACHE.mkdir(parents=True, exist_ok=True)
-    with (_CACHE / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (_CACHE / "package-lock.json").exists():
-            run(
-                "npm",
-                "install",
-                "--prefix",
-                str(_CACHE),
-                "--ignore-scripts",
-                "--no-audit",
-                _PROVIDER,
-            )
+    modules = node_modules("oidc", _PROVIDER)
     script = Path(__file__).with_name("oidc_provider.mjs")
-    environ = os.environ | {"NODE_PATH": str(_CACHE / "node_modules"), "QUIRK": quirk}
+    environ = os.environ | {"NODE_PATH": str(modules), "QUIRK": quirk}
     command = ["node", str(script), str(port), *redirect_uris]
     with subprocess.Popen(command, env=environ, stdout=subprocess.PIPE, text=True) as process:
         try:

@@ -86,8 +86,9 @@ async def test_a_user_signs_in_finds_a_crashing_release_and_rolls_it_back(team, 
         await team.sign_in(tab, "ann")
         await tab.shows("#account", "ann")
         await tab.shows("#alarms", "crashes", "in price_of", "KeyError: '/cart'", within_s=WAIT_S)
-        await tab.shows("[aria-label=Apps]", "store", "crashing", host, "by dev")
+        await tab.shows("[aria-label=Apps]", "store", "crashing", host)
         await tab.click("store", "#alarms")
+        await tab.click("Logs")
         customers.cancel()
     await tab.shows(".logs", "Traceback (most recent call last)", "serving <b>prices</b>")
     await tab.type("[role=search] input", "keyerror")
@@ -101,13 +102,15 @@ async def test_a_user_signs_in_finds_a_crashing_release_and_rolls_it_back(team, 
     await tab.click("Build")
     await tab.shows(".logs", "compiling shop.py")
 
-    await tab.click("Roll back to release 1", "main")
+    await tab.click("Deployments")
+    await tab.shows("[aria-label=Deployments] tbody tr", "live", "dev")
+    await tab.click("Roll back to release 1", "[aria-label=Deployments]")
     await tab.shows("dialog", "diegod app rollback -d shop store --to 1")
     assert len(records(team, "app", "releases", "store", "-d", "shop")) == 2
     await tab.click("Roll back to release 1", "dialog")
     await tab.shows("dialog", "Release 3 of store is deployed", "Done.", within_s=WAIT_S)
     await tab.click("Close")
-    await tab.click("Overview")
+    await tab.click("Overview", "header")
     await tab.shows("#alarms", "Nothing needs attention", within_s=WAIT_S)
     assert team.site.request(host, "/cart", tls=True).body == b"0"
     entries = [e for e in records(team, "audit") if e["cause"] == "diegod app rollback"]

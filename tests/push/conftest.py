@@ -12,6 +12,7 @@ from tests.push.cluster import PushCluster
 from tests.push.database import running_database
 from tests.push.forge import dev_forge
 from tests.push.git_app import GitApp
+from tests.push.webhooks import https_router, served_dashboard
 
 shared_cluster, usual_sources = fixtures.shared_cluster, fixtures.usual_sources
 
@@ -49,3 +50,12 @@ def git_app(shared_cluster, forge):
     yield create
     for each in apps:
         shared_cluster.dev.run("app", "rm", "--yes", "--force", each.name)
+
+
+@pytest.fixture
+def team(shared_cluster, forge, push_clusters, tmp_path_factory):
+    """The router stays, because the cluster would report it as lost."""
+    directory = tmp_path_factory.mktemp("https")
+    routed = push_clusters.get("https", lambda: https_router(shared_cluster, directory))
+    with served_dashboard(routed):
+        yield routed

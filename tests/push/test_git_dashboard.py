@@ -55,19 +55,22 @@ def push_between_polls(site, secret):
 
 async def use_page(site, secret, directory):
     async with chromium(directory / "profile") as tab:
-        await site.team.open(tab, f"sign-in/{site.team.link_token('ann')}")
-        await tab.click("Sign in with this link")
+        await site.team.sign_in_with_link(tab, "ann")
         await tab.click("default/shop", "#alarms", within_s=WAIT_S)
-        await tab.shows("main", "not deployed", "Deploy now", site.forge.ssh_url("shop"))
-        await tab.shows(DEPLOYMENTS, "Add notes", "Ann Example", "failed")
+        await tab.shows("main", "not deployed", "Deploy now", "Deployment failed")
+        await tab.click("Settings")
+        await tab.shows("main", site.forge.ssh_url("shop"))
+        await tab.click("Deployments")
+        await tab.shows(DEPLOYMENTS, "Add notes", "failed")
 
         await asyncio.to_thread(push_between_polls, site, secret)
-        await tab.shows(DEPLOYMENTS, SUBJECT, "running", within_s=WAIT_S)
+        await tab.shows(DEPLOYMENTS, SUBJECT, "deploying", within_s=WAIT_S)
+        await tab.click("Logs")
         await tab.click("Deployment", within_s=WAIT_S)
         assert "step 2" not in await tab.shows(".logs", "step 1", within_s=WAIT_S)
         await tab.shows(".logs", "step 2", within_s=WAIT_S)
-        await tab.shows(DEPLOYMENTS, "deployed", within_s=WAIT_S)
-        await tab.shows("[aria-label=Releases]", SUBJECT)
+        await tab.click("Deployments")
+        await tab.shows(f"{DEPLOYMENTS} tbody tr", "live", SUBJECT, "Ann Example", within_s=WAIT_S)
         site.cluster.await_text("shop", "prices")
 
         await tab.click("Deploy now", "main")
@@ -83,4 +86,8 @@ async def use_page(site, secret, directory):
         await tab.shows("[aria-label=Previews]", "feature/cart", "deployed", within_s=WAIT_S)
         await tab.click("Log", "[aria-label=Previews]")
         await tab.shows(".logs", "feature-cart")
+        await tab.click("Apps")
+        await tab.shows("[aria-label=Apps] .nested", "feature/cart", "deployed")
+        await tab.click("Services")
+        await tab.shows('[aria-label="diegod\'s helpers"]', "git_poller")
         assert [each for each in tab.complaints if "status of 401" not in each] == []

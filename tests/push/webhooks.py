@@ -55,19 +55,35 @@ class WebhookSite:
 
 
 @contextmanager
-def webhook_site(directory: Path) -> Iterator[WebhookSite]:
-    """Run a cluster with one cell, the operator `ann`, and a second router that serves HTTPS."""
+def https_router(cluster: PushCluster, directory: Path) -> Iterator[Team]:
+    """Run a second router, because the one of a dev cluster has no certificates."""
     certificates = directory / "certificates"
     certificates.mkdir(parents=True)
     (certificates / "site.pem").write_text(self_signed(f"*.{ZONE}"))
     own = ("[router]", f"certificates = {json.dumps(str(certificates))}")
-    with push_cluster(directory, cells=1) as cluster:
-        http_port, https_port = free_ports(2)
-        with router(cluster.dev, directory, http_port, f"https_port = {https_port}", *own) as tls:
-            forge = dev_forge(cluster)
-            cluster.run("user", "add", "ann", "--role", "operator", "-d", "default")
-            until("the router is ready", tls.is_ready)
-            cluster.run("config", "set", "dashboard.host", HOST)
-            team = Team(Site(cluster.dev, tls, https_port, certificates), issuer="")
-            team.await_dashboard()
+    http_port, https_port = free_ports(2)
+    with router(cluster.dev, directory, http_port, f"https_port = {https_port}", *own) as process:
+        until("the router is ready", process.is_ready)
+        yield Team(Site(cluster.dev, process, https_port, certificates), issuer="")
+
+
+@contextmanager
+def served_dashboard(team: Team) -> Iterator[Team]:
+    """Serve it to the operator `ann` and the reader `rita`, both of the domain `default`."""
+    for user, role in (("ann", "operator"), ("rita", "reader")):
+        team.site.run("user", "add", user, "--role", role, "-d", "default")
+    team.site.run("config", "set", "dashboard.host", HOST)
+    try:
+        team.await_dashboard()
+        yield team
+    finally:
+        team.site.run("config", "unset", "dashboard.host")
+
+
+@contextmanager
+def webhook_site(directory: Path) -> Iterator[WebhookSite]:
+    """Run a cluster with one cell, Gitea and the dashboard."""
+    with push_cluster(directory, cells=1) as cluster, https_router(cluster, directory) as team:
+        forge = dev_forge(cluster)  # it imports the CA, which the dashboard needs
+        with served_dashboard(team):
             yield WebhookSite(cluster, forge, team)

@@ -1,12 +1,15 @@
-"""Declares each action: its title, its command, its warning and its effect."""
+"""Lists all actions, and declares those that control workloads and cells."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from copy import deepcopy
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from diegod.dashboard.actions.databases import DATABASE_ACTIONS
+from diegod.dashboard.actions.declaration import ActionCall, ActionInput, DashboardAction, Effect
+from diegod.dashboard.actions.settings import SETTING_ACTIONS, VARIABLE_INPUTS
 from diegod.deploy import lrp_control
-from diegod.deploy.apps.changes import change_variables, roll_back, scale_app
+from diegod.deploy.apps.changes import roll_back, scale_app
 from diegod.deploy.apps.control import restart_app, start_app, stop_app
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.definitions import admitted
@@ -22,7 +25,6 @@ from diegod.deploy.waiting.drain import DRAIN_DEADLINE_S, wait_until_empty
 from diegod.deploy.waiting.lrps import wait_until_up
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.dependencies import latest_instances
-from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.backup_pb2 import BackupProgress
 from diegod.v1.cell_pb2 import ControlCellRequest
 from diegod.v1.lrp_pb2 import ControlLrpRequest
@@ -33,34 +35,7 @@ if TYPE_CHECKING:
     from diegod.client import Client
     from diegod.client.lrps import Verb
 
-#: The values that are whole numbers.
-NUMBERS = ("instances", "release", "version")
 _OUTPUT_LINES = 100
-
-
-@dataclass(frozen=True)
-class ActionCall:
-    caller: Caller
-    client: "Client"  # its domain is that of the record
-    name: str
-    values: Mapping[str, str]
-
-
-Effect = Callable[[ActionCall], Awaitable[object]]
-
-
-@dataclass(frozen=True)
-class DashboardAction:
-    """One action. Its texts can contain {name} and a placeholder for each value."""
-
-    title: str
-    command: str  # the words after `diegod`
-    effect: Effect
-    warning: str = ""  # the page shows it, and asks for confirmation
-    inputs: Mapping[str, str] = field(default_factory=dict)  # the values that the user types
-    given: tuple[str, ...] = ()  # the values that the offer has
-    role: "User.Role.ValueType" = User.OPERATOR
-    has_domain_flag: bool = False
 
 
 def _of_app(function: Callable[[Caller, "Client", str], Awaitable[None]]) -> Effect:
@@ -82,13 +57,6 @@ async def _scale_app(call: ActionCall) -> None:
 
 async def _roll_back_app(call: ActionCall) -> None:
     await roll_back(call.caller, call.client, call.name, int(call.values["release"]))
-
-
-async def _set_app_variable(call: ActionCall) -> None:
-    given = AppConfig(environment_variables={call.values["variable"]: call.values["value"]})
-    await change_variables(
-        call.caller, call.client, call.name, given, (), with_release_command=True
-    )
 
 
 async def _lrp(call: ActionCall) -> DesiredLrp:
@@ -219,10 +187,10 @@ _FILES = "Files that are not in a volume are deleted."
 _RESTART = f"All instances of {{name}} are replaced. {_FILES}"
 _STOP = f"{{name}} is unavailable until you start it. {_FILES}"
 _SCALE = f"Surplus instances are stopped. {_FILES}"
-_INSTANCES = {"instances": "Instances"}
-_VARIABLE = {"variable": "Name", "value": "Value"}
-_SET = "Set a variable"
+_INSTANCES = {"instances": ActionInput("Instances", "number")}
 _IN_DOMAIN = {
+    **SETTING_ACTIONS,
+    **DATABASE_ACTIONS,
     "app/deploy": DashboardAction(
         "Deploy now", "app deploy {name}", _deploy_app,
         "This deploys the branch's newest commit, even if it has failed or was rolled back.",
@@ -238,10 +206,6 @@ _IN_DOMAIN = {
         "Roll back to release {release}", "app rollback {name} --to {release}", _roll_back_app,
         "Its image and variables are deployed as a new release. Migrations are not undone.",
         given=("release",),
-    ),
-    "app/env": DashboardAction(
-        _SET, "app env {name} {variable}={value}", _set_app_variable,
-        "This runs the release command, and replaces the instances.", _VARIABLE,
     ),
     "lrp/restart": DashboardAction(
         "Restart", "lrp restart {name}", _roll(ControlLrpRequest.RESTART), _RESTART
@@ -266,7 +230,8 @@ _IN_DOMAIN = {
         "The last stable version replaces the canaries.", given=("version",),
     ),
     "lrp/env": DashboardAction(
-        _SET, "lrp update {name} -e {variable}={value}", _set_lrp_variable, _RESTART, _VARIABLE
+        "Set a variable", "lrp update {name} -e {variable}={value}", _set_lrp_variable, _RESTART,
+        VARIABLE_INPUTS,
     ),
     "task/cancel": DashboardAction(
         "Cancel the task", "task cancel {name}", _cancel, "It is stopped, and does not run again."

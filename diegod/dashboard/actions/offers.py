@@ -1,72 +1,19 @@
 """Selects the actions that a page offers for a record. Pure. The BBS decides who may run them."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import Any
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import count
 
-from diegod.dashboard.actions.catalog import ACTIONS, NUMBERS, DashboardAction
+from diegod.dashboard.actions.databases import REPLACEMENT
+from diegod.dashboard.actions.requests import ActionRequest
 from diegod.dashboard.apps import ShownApp
-from diegod.dashboard.commands import command_line, in_domain
-from diegod.dashboard.rights import has_domain
+from diegod.deploy.databases.records import StoredDatabase
+from diegod.deploy.databases.summary import DatabaseState, DatabaseSummary
+from diegod.engines.builtin import DEFAULT_ENGINE
 from diegod.v1.app_pb2 import Release
+from diegod.v1.database_pb2 import DatabaseOperation
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import Cell, DesiredLrp, Rollout, Task, TaskSchedule
-from diegod.v1.user_pb2 import User
-
-
-@dataclass(frozen=True)
-class ActionRequest:
-    key: str  # in `ACTIONS`
-    name: str
-    domain: str = ""  # empty for a record of the cluster itself
-    values: Mapping[str, str] = field(default_factory=dict)  # for an input: its initial value
-
-    @property
-    def action(self) -> DashboardAction:
-        return ACTIONS[self.key]
-
-    def text(self, template: str) -> str:
-        """Fill in the template.
-
-        An input without a value appears in upper case, as in a command's help.
-        """
-        placeholders = {name: label.upper() for name, label in self.action.inputs.items()}
-        return template.format_map({**placeholders, **self.values, "name": self.name})
-
-    def command(self, own_domain: str, context: str | None) -> str:
-        words = tuple(map(self.text, self.action.command.split()))
-        needs_flag = self.action.has_domain_flag and self.domain != own_domain
-        return command_line(in_domain(words, self.domain if needs_flag else ""), context)
-
-
-@dataclass(frozen=True)
-class OfferFilter:
-    user: User
-    own_domain: str  # the default domain of the user's commands
-    context: str | None
-
-    def forms(self, offers: Iterable[ActionRequest]) -> list[Mapping[str, Any]]:
-        return [self._form(each) for each in offers if self._allows(each)]
-
-    def _allows(self, offer: ActionRequest) -> bool:
-        return self.user.role >= offer.action.role and has_domain(self.user, offer.domain)
-
-    def _form(self, offer: ActionRequest) -> Mapping[str, Any]:
-        given = {name: offer.values[name] for name in offer.action.given}
-        without_inputs = ActionRequest(offer.key, offer.name, offer.domain, given)
-        return {
-            "action": offer.key,
-            "name": offer.name,
-            "domain": offer.domain,
-            "values": offer.values,
-            "title": offer.text(offer.action.title),
-            "warning": offer.text(offer.action.warning),
-            "command": without_inputs.command(self.own_domain, self.context),
-            "inputs": [
-                {"name": name, "label": label, "is_number": name in NUMBERS}
-                for name, label in offer.action.inputs.items()
-            ],
-        }
 
 
 def of_app(shown: ShownApp) -> Iterator[ActionRequest]:
@@ -79,13 +26,51 @@ def of_app(shown: ShownApp) -> Iterator[ActionRequest]:
     for process, lrp in shown.processes.items():
         values = {"process": process, "instances": str(lrp.instances)}
         yield ActionRequest("app/scale", shown.app.name, shown.app.domain, values)
-    yield ActionRequest("app/env", shown.app.name, shown.app.domain)
 
 
 def of_release(release: Release) -> Iterator[ActionRequest]:
     if release.state == Release.SUPERSEDED:
         values = {"release": str(release.number)}
         yield ActionRequest("app/rollback", release.app, release.domain, values)
+
+
+def of_new_database(domain: str, engines: Mapping[str, str]) -> Iterator[ActionRequest]:
+    initial = {"engine": DEFAULT_ENGINE.name}
+    yield ActionRequest("db/create", "", domain, initial, choices={"engine": engines})
+
+
+def of_database(
+    database: StoredDatabase,
+    summary: DatabaseSummary,
+    others: Collection[StoredDatabase],
+    apps: Iterable[str],
+) -> Iterator[ActionRequest]:
+    """`others` and `apps` are those of its domain."""
+    name, domain, operation = database.name, database.domain, database.record.operation
+    if summary.missing_plugin:
+        return
+    if operation.kind == DatabaseOperation.RESTORE and operation.source:
+        moment = operation.moment.ToJsonString() if operation.HasField("moment") else ""
+        values = {"moment": moment, "database": name, "use": REPLACEMENT * operation.is_replacement}
+        yield ActionRequest("db/resume", operation.source, domain, values)
+    elif operation.kind == DatabaseOperation.CREATE:
+        yield ActionRequest("db/finish", name, domain)
+    if summary.state is DatabaseState.INCOMPLETE:
+        return
+    if summary.state is DatabaseState.REMOVED:
+        yield ActionRequest("db/start", name, domain)
+    elif database.lrp and database.lrp.stopped:
+        yield ActionRequest("lrp/start", database.lrp.process_guid, domain)
+    elif unbound := {each: each for each in apps if each not in summary.apps}:
+        yield ActionRequest("db/bind", name, domain, choices={"app": unbound})
+    if summary.has_archive and not summary.restore_obstacle:
+        taken = {each.name for each in others}
+        stem = re.sub(r"-[0-9]+$", "", name)
+        new = next(x for x in (f"{stem}-{n}" for n in count(2)) if x not in {name, *taken})
+        yield ActionRequest("db/restore", name, domain, {"database": new, "use": REPLACEMENT})
+    alike = [x.name for x in others if x.record.engine == database.record.engine and x.name != name]
+    if alike and summary.state is DatabaseState.RUNNING:
+        yield ActionRequest("db/switch", name, domain, choices={"old": {x: x for x in alike}})
 
 
 def of_project(name: str, lrps: Iterable[DesiredLrp]) -> Iterator[ActionRequest]:

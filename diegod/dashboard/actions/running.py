@@ -2,13 +2,15 @@
 
 import asyncio
 from collections.abc import Mapping
+from datetime import datetime, timedelta, timezone
 from typing import Any
 
 import structlog
 
 from diegod.client import Client
-from diegod.dashboard.actions.catalog import ACTIONS, NUMBERS, ActionCall
-from diegod.dashboard.actions.offers import ActionRequest
+from diegod.dashboard.actions.catalog import ACTIONS
+from diegod.dashboard.actions.declaration import ActionCall, ActionInput
+from diegod.dashboard.actions.requests import ActionRequest
 from diegod.dashboard.page_caller import PageCaller
 from diegod.deploy.errors import as_deploy_error
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
@@ -16,11 +18,14 @@ from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.errors import DomainError, Reason
 from diegod.world import Clock
 
-#: {command}, then any number of {text}, and finally {result, error, details}.
+#: {command}, then any number of {text}, and finally {result, error, details, opens}.
 Progress = asyncio.Queue[Mapping[str, Any]]
 
 _RUNNING_MAX = 20
 _DIGITS_MAX = 9
+_MINUTES_PER_DAY = 24 * 60
+#: The values of offers that are numbers.
+_GIVEN = {each: ActionInput(each, "number") for each in ("release", "version")}
 
 _log = structlog.get_logger("dashboard")
 
@@ -39,10 +44,34 @@ def parse_action(body: Mapping[str, Any]) -> ActionRequest:
         raise DomainError(Reason.INVALID_REQUEST, f"the actions are {', '.join(ACTIONS)}")
     if set(values) != (needed := {*action.inputs, *action.given}):
         raise DomainError(Reason.INVALID_REQUEST, f"{key} needs the values {sorted(needed)}")
-    for each in needed.intersection(NUMBERS):
-        if not (values[each].isdecimal() and len(values[each]) <= _DIGITS_MAX):
-            raise DomainError(Reason.INVALID_REQUEST, f"{each} must be a whole number, such as 2")
-    return ActionRequest(key, name, domain, values)
+    for each, value in values.items():
+        if (given := action.inputs.get(each, _GIVEN.get(each))) and (why := _problem(given, value)):
+            raise DomainError(Reason.INVALID_REQUEST, f"{each} {why}")
+    offset = body.get("utc_offset_minutes", 0)
+    if not isinstance(offset, int) or abs(offset) >= _MINUTES_PER_DAY:
+        raise DomainError(Reason.INVALID_REQUEST, "utc_offset_minutes must be less than a day")
+    return ActionRequest(key, name, domain, values, time_zone=timezone(timedelta(minutes=offset)))
+
+
+def _problem(field: ActionInput, value: str) -> str:
+    """Return why a value is invalid, without the value."""
+    if not value:
+        return "" if field.is_optional or field.kind == "lines" else "must not be empty"
+    if field.kind == "number" and not (value.isdecimal() and len(value) <= _DIGITS_MAX):
+        return "must be a whole number, such as 2"
+    if field.choices and value not in field.choices:
+        return f"must be one of {sorted(field.choices)}"
+    if field.kind == "moment" and not _is_moment(value):
+        return "must be a time with its zone, such as 2026-12-24T08:00:00+01:00"
+    return ""
+
+
+def _is_moment(text: str) -> bool:
+    try:
+        moment = datetime.fromisoformat(text)
+    except ValueError:
+        return False
+    return moment.tzinfo is not None and datetime.min.year < moment.year < datetime.max.year
 
 
 def _is_text(value: object) -> bool:
@@ -74,11 +103,14 @@ class RunningActions:
 
     async def _run(self, request: ActionRequest, progress: Progress) -> None:
         client = Client.over(self._client.connection, domain=FlaggedDomain(request.domain))
-        caller = PageCaller(client, self._clock, lambda text: progress.put_nowait({"text": text}))
+        caller = PageCaller(
+            client, self._clock, lambda text: progress.put_nowait({"text": text}), request.time_zone
+        )
         result: Mapping[str, Any] = {"result": "failed", "error": "the action was interrupted"}
         try:
             await request.action.effect(ActionCall(caller, client, request.name, request.values))
-            result = {"result": "done"}
+            opens = request.text(request.action.opens)
+            result = {"result": "done", **({"opens": opens} if opens else {})}
         except DomainError as error:
             failure = as_deploy_error(error)
             result = {"result": "failed", "error": failure.message, "details": failure.details}

@@ -1,14 +1,15 @@
 // The buttons that change the cluster, and the dialog that confirms an action and shows its progress.
 import { command, keep, make, say, set } from "./elements.js";
+import { domainField, field } from "./inputs.js";
 import { post, read } from "./server.js";
 
 const LOST = "The connection was lost. The action may have continued: check the page before you repeat it.";
 
-// `titleOf` shortens the title, for a button in a table.
+// `titleOf` shortens the title, for a button in a table. An offer's `prepare` returns it with further values.
 export function fillActions(parent, offers = [], titleOf = (offer) => offer.title) {
   const newButton = () => {
     const button = make("button", { type: "button", "aria-haspopup": "dialog" });
-    button.addEventListener("click", () => openDialog(button.offer));
+    button.addEventListener("click", async () => openDialog(await (button.offer.prepare?.() ?? button.offer)));
     return button;
   };
   keep(parent, offers, (offer) => `${offer.action} ${offer.name} ${offer.title}`, newButton, (button, offer) => {
@@ -18,24 +19,35 @@ export function fillActions(parent, offers = [], titleOf = (offer) => offer.titl
   });
 }
 
-export function actionBar() {
-  const element = make("div", { class: "actions", role: "group", "aria-label": "Actions" });
-  return { element, update: (row) => fillActions(element, row?.actions) };
+// `offersOf(row)` returns the offers.
+export function actionBar(offersOf = (row) => row?.actions, label = "Actions") {
+  const element = make("div", { class: "actions", role: "group", "aria-label": label });
+  return { element, update: (row) => fillActions(element, offersOf(row)) };
 }
 
-function openDialog(offer) {
+// The first word of a title is enough next to the name of its row.
+export const actionColumn = (titleOf = (offer) => offer.title.split(" ")[0]) => ({
+  title: "", number: true, optional: true, draw: (cell, row) => fillActions(cell, row.actions, titleOf),
+});
+
+// An offer without a name creates a record, so it also asks for the domain. `onDone` gets the values.
+export function openDialog(offer, onDone = null) {
   const title = offer.name ? `${offer.name}: ${offer.title}` : offer.title;
-  const inputs = offer.inputs.map((each) => inputOf(each, offer.values[each.name]));
-  const question = make("div", {}, ...inputs.map((each) => each.parentElement), make("p", {}, offer.warning));
+  const fields = offer.inputs.map((each) => field({ ...each, periods: offer.periods }, offer.values[each.name]));
+  const domain = offer.domain && !offer.name && !onDone ? domainField(offer.domain) : null;
+  const question = make("div", {}, ...[...fields, domain].map((each) => each?.element ?? ""), make("p", {}, offer.warning));
   const equivalent = make("p", { class: "equivalent" }, command(offer.command));
   const progress = make("pre", { class: "output", role: "log", "aria-label": "Progress", tabindex: "0", hidden: "" });
   const result = make("p", { class: "result", role: "status" });
   const confirm = make("button", { class: "primary" }, offer.title);
-  const close = make("button", { type: "button", autofocus: !inputs.length && "" }, "Back");
-  const form = make("form", {}, make("h2", {}, title), question, equivalent, progress, result, make("div", { class: "actions" }, confirm, close));
+  const next = make("a", { class: "button primary", hidden: "" });
+  const close = make("button", { type: "button", autofocus: !fields.length && "" }, "Back");
+  const form = make("form", {}, make("h2", {}, title), question, equivalent, progress, result, make("div", { class: "actions" }, confirm, next, close));
   const dialog = make("dialog", { "aria-label": title }, form);
   const reminder = reminderOf(dialog, title);
+  const opener = document.activeElement;
   let isRunning = false;
+  let values = {};
 
   function show(text, look) {
     say(result, text);
@@ -53,15 +65,28 @@ function openDialog(offer) {
     if (!event.result && !event.error) return;
     isRunning = false;
     show(event.error ? `Failed: ${event.error}` : "Done.", event.error ? "failed" : "good");
+    document.dispatchEvent(new Event("actiondone"));
+    if (event.error) question.hidden = confirm.hidden = !fields.length; // the user can correct the values
+    else finish(event.opens);
+  }
+
+  function finish(opens) {
+    question.remove(); // it can have a secret
+    if (onDone) return onDone(values);
+    if (!opens) return;
+    [next.hidden, next.href] = [false, `#/${opens}`];
+    say(next, `Open ${opens.split("/").at(-1)}`);
   }
 
   async function run() {
-    const values = { ...offer.values, ...Object.fromEntries(inputs.map((each) => [each.name, each.value])) };
-    [question.hidden, confirm.hidden, isRunning] = [true, true, true];
+    values = { ...offer.values, ...Object.fromEntries(fields.map((each) => [each.input.name, each.read()])) };
+    [question.hidden, confirm.hidden, progress.hidden, isRunning] = [true, true, true, true];
+    progress.replaceChildren();
     say(close, "Close");
     close.focus();
     show("In progress. It continues if you close this.", "odd");
-    await readEvents(post("action", { action: offer.action, name: offer.name, domain: offer.domain, values }), receive);
+    const offset = -new Date(values.moment || Date.now()).getTimezoneOffset();
+    await readEvents(post("action", { action: offer.action, name: offer.name, domain: domain?.read() ?? offer.domain, values, utc_offset_minutes: offset }), receive);
     if (isRunning) show(LOST, "odd");
     isRunning = false;
   }
@@ -70,21 +95,16 @@ function openDialog(offer) {
     event.preventDefault();
     if (!confirm.hidden) run();
   });
-  close.addEventListener("click", () => dialog.close());
-  dialog.addEventListener("close", () => (isRunning ? document.getElementById("activity").append(reminder.element) : dialog.remove()));
+  for (const each of [close, next]) each.addEventListener("click", () => dialog.close());
+  dialog.addEventListener("close", () => {
+    if (isRunning) document.getElementById("activity").append(reminder.element);
+    else dialog.remove();
+    // The action may have removed its own button.
+    if (!opener.isConnected || !opener.checkVisibility()) document.getElementById("main").focus({ preventScroll: true });
+  });
   document.body.append(dialog);
   dialog.showModal();
-  if (!offer.warning && !inputs.length) run();
-}
-
-// The value of a variable can be empty, or have line breaks, which an <input> replaces with spaces.
-function inputOf({ name, label, is_number: isNumber }, value = "") {
-  const common = { name, autocomplete: "off", spellcheck: "false", autocapitalize: "off" };
-  const input = name === "value"
-    ? make("textarea", { ...common, rows: 4 }, value)
-    : make("input", { ...common, value, required: "", ...(isNumber ? { type: "number", min: 0 } : { type: "text" }) });
-  make("label", {}, label, input);
-  return input;
+  if (!offer.warning && !fields.length) run();
 }
 
 // The line above the page for an action whose dialog was closed before it had finished.

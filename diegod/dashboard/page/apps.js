@@ -1,79 +1,87 @@
-// The list of apps, and the page of an app with its charts, logs, processes and releases.
-import { actionBar, fillActions } from "./actions.js";
-import { commitSpan, gitPart } from "./git.js";
-import { historyPart } from "./history.js";
-import { ago, detailPage, fieldList, linkTo, urlSpan } from "./layout.js";
-import { logPart } from "./logs.js";
-import { noteSpan, stateSpan, worstState } from "./lrp_spans.js";
-import { sparklineColumns } from "./metrics.js";
-import { CHARTS_MS, polled } from "./polling.js";
+// The list of apps, each with its previews, and the texts that an app's page shares with it.
+import { make } from "./elements.js";
+import { ago, fillFiltered, filterBox, heading, linkTo, page, urlSpan } from "./layout.js";
+import { failingFirst, stateSpan, worstState } from "./lrp_spans.js";
+import { polled } from "./polling.js";
+import { counted } from "./quantities.js";
+import { canOperate } from "./session.js";
 import { all } from "./store.js";
 import { liveTable } from "./table.js";
 
-const APP_MS = 2000;
-const cardOf = (process) => all("lrp").get(process.lrp);
-const RELEASE_LOOKS = { current: "good", pending: "odd", failed: "failed", superseded: "faint" };
+const PREVIEWS_SHOWN = 3;
+const LOOKS = { live: "good", deployed: "plain", running: "odd", waiting: "odd", held: "odd", removing: "odd", failed: "failed" };
 
-export const appState = (app) => worstState(app.processes.map((each) => cardOf(each)?.state)) ?? "not deployed";
-const stateSpans = (app) => [stateSpan(appState(app)), app.note !== appState(app) && app.release > 0 && app.note && { text: app.note, look: "tag odd" }];
-const deploymentSpans = ({ last }) => (last ? [ago(last.created), { text: `${last.description}, by ${last.by}`, look: "detail" }] : []);
+export const cardOf = (process) => all("lrp").get(process.lrp);
+export const deploymentState = (state) => ({ text: state === "running" ? "deploying" : state, look: `state dot ${LOOKS[state] ?? "faint"}` });
+export const commitSpan = ({ id, subject, author, url }) => id && { text: id.slice(0, 7), link: url, about: [id, subject, author].join("\n"), look: "commit" };
+export const newAppLink = () => (canOperate() ? make("a", { href: "#/new", class: "button primary" }, "New app") : "");
+const appState = (app) => worstState(app.processes.map((each) => cardOf(each)?.state)) ?? "not deployed";
+const isDeploying = (app) => app.last?.state === "running";
 
-export const appColumns = [
-  { title: "App", spans: (row) => [linkTo("app", row.key, row.name)] },
-  { title: "State", spans: stateSpans },
-  { title: "Running", spans: (row) => row.processes.map((each) => ({ text: `${each.name} ${cardOf(each)?.running ?? ""}`, look: "item" })) },
-  { title: "URL", optional: true, spans: (row) => row.urls.slice(0, 1).map(urlSpan) },
-  { title: "Release", number: true, text: (row) => String(row.release || "") },
-  { title: "Last deployment", spans: deploymentSpans },
-  { title: "Domain", text: (row) => row.domain },
-];
-
-function logSources(app) {
-  const version = `${app.last?.number} ${app.note}`;
-  const task = app.git?.deployments.find((each) => each.task)?.task;
-  return [
-    (!task || app.release > 0) && ["App", `app/${app.key}`],
-    task && ["Deployment", `task/${task}`],
-    app.has_build && ["Build", `build/${app.key}`, version],
-    app.has_release_command && ["Release command", `release/${app.key}`, version],
-  ].filter(Boolean);
+// Why the newest source or setting is not live, as [a few words, the cause, the tab that has more], or nothing.
+export function problemOf(app) {
+  const build = all("task").get(app.build);
+  if (isDeploying(app)) return null;
+  if (app.git?.needs_key) return ["needs its deploy key", "Add the deploy key to the repository", "settings"];
+  if (app.git?.fields.problem) return ["cannot deploy", app.git.fields.problem, "settings"];
+  if (app.git?.failure) return ["deployment failed", app.git.failure, "deployments"];
+  if (app.last?.failure) return ["deployment failed", app.last.failure, "deployments"];
+  return build?.failed && build.created > (app.last?.created ?? 0) ? ["build failed", build.result, "logs"] : null;
 }
 
-export function appPage(key) {
-  const [source, charts] = [polled(`view/apps/${key}`, APP_MS), polled("view/charts", CHARTS_MS)];
-  const causes = (app) => app.processes.filter((each) => cardOf(each)?.is_failing).map((each) => [`cause (${each.name})`, noteSpan(cardOf(each))]);
-  const summary = fieldList((app) => [
-    ["state", stateSpans(app)],
-    ...causes(app),
-    ["cause", app.last?.failure && { text: `release ${app.last.number}: ${app.last.failure}`, look: "state odd" }],
-    ["URL", app.urls.map(urlSpan)],
-    ["databases", app.databases.map((name) => linkTo("database", `${app.domain}/${name}`, name))],
-    ["release", app.release ? String(app.release) : ""],
-    ["last deployment", deploymentSpans(app)],
-  ]);
-  const processes = liveTable("Processes", [
-    { title: "Process", spans: (row) => [linkTo("lrp", row.lrp, row.name)] },
-    { title: "State", spans: (row) => [cardOf(row) && stateSpan(cardOf(row).state)] },
-    { title: "Running", number: true, spans: (row) => [cardOf(row)?.running] },
-    ...sparklineColumns(charts, (row) => row.lrp),
-  ]);
-  const releases = liveTable("Releases", [
-    { title: "Release", text: (row) => String(row.number) },
-    { title: "State", text: (row) => row.state, look: (row) => `state ${RELEASE_LOOKS[row.state]}` },
-    { title: "Created", spans: (row) => [ago(row.created)] },
-    { title: "By", text: (row) => row.by },
-    { title: "Commit", optional: true, spans: (row) => [commitSpan(row.commit)] },
-    { title: "Description", text: (row) => row.description },
-    { title: "", number: true, optional: true, draw: (cell, row) => fillActions(cell, row.actions, () => "Roll back") },
-  ]);
-  const details = fieldList((app) => [["variables", app.variables.join(" ")], ["domain", app.domain], ["expires", app.expiry]], "Details");
-  const logs = logPart(logSources);
-  summary.element.className = "summary";
-  return detailPage(
-    "app", key.split("/").at(-1), [source, charts], () => source.data.apps[0],
-    summary, actionBar(), gitPart(), historyPart("app", key, (app) => app.processes.map((each) => [each.name, each.lrp]), logs), logs,
-    { element: processes.element, update: (app) => processes.update(app.processes, (each) => each.name) },
-    { element: releases.element, update: (app) => releases.update(app.releases, (each) => each.number) },
-    details,
-  );
+export function stateSpans(app) {
+  const [state, problem] = [stateSpan(appState(app)), problemOf(app)];
+  const tag = (text, look, about) => ({ text, look: `tag ${look}`, about });
+  return [
+    problem && state.text === "running" ? { ...state, look: "state dot odd" } : state,
+    problem && tag(problem[0], "bad", problem[1]),
+    (isDeploying(app) || app.is_busy) && tag(isDeploying(app) ? "deploying" : "changing", "odd", app.note),
+    !app.is_busy && app.pending_restart.length > 0 && tag("restart pending", "odd", `Instances have an old value of ${app.pending_restart.join(", ")}`),
+    app.is_removing && tag("being removed", "odd"),
+  ];
+}
+
+export const deploymentSpans = (last) => (last ? [{ ...ago(last.created), look: "faint" }, { text: last.description, about: `${last.description}, by ${last.by}`, look: "clipped wide" }] : []);
+
+// A preview is an app in another domain, which the user may not be allowed to see.
+function previewSpans(parent, preview, app) {
+  const last = { state: preview.state.toLowerCase(), failure: preview.note };
+  return {
+    name: { ...linkTo("app", app?.key ?? `${parent.key}/deployments`, preview.branch), look: "clipped", about: `Preview of the branch ${preview.branch}` },
+    state: app?.release ? stateSpans({ ...app, last }) : [{ ...deploymentState(last.state), about: preview.note }],
+  };
+}
+
+const ofKind = (ofApp, ofPreview = () => []) => (row) => (row.is_nested ? ofPreview(row) : ofApp(row));
+export const appTable = (nothing) => liveTable("Apps", [
+  { title: "App", phone: "first", spans: ofKind((row) => [{ ...linkTo("app", row.key, row.name), look: "name" }], (row) => [row.spans.name]) },
+  { title: "State", phone: "state", spans: ofKind(stateSpans, (row) => row.spans.state) },
+  { title: "Running", spans: ofKind((row) => row.processes.map((each) => ({ text: `${each.name} ${cardOf(each)?.running ?? ""}`, look: "item" }))) },
+  { title: "URL", optional: true, spans: (row) => row.urls.filter(Boolean).slice(0, 1).map((url) => ({ ...urlSpan(url), look: "clipped" })) },
+  { title: "Last deployment", phone: "second", spans: ofKind((row) => deploymentSpans(row.last)) },
+  { title: "Domain", phone: "aside", spans: ofKind((row) => [{ text: row.domain, look: "faint" }]) },
+], nothing);
+
+// Each app, followed by its previews. A filter finds all of them.
+export function appRows(apps, filter) {
+  const byKey = new Map(apps.map((app) => [app.key, app]));
+  const previews = new Set(apps.flatMap((app) => app.git?.previews.map((each) => each.key) ?? []));
+  const own = failingFirst(apps.filter((app) => !previews.has(app.key)), (app) => (problemOf(app) ? "failing" : appState(app)));
+  return own.flatMap((app) => {
+    const texts = [app.name, app.domain, ...app.urls, ...app.databases, ...stateSpans(app).map((span) => span?.text)];
+    const nested = (app.git?.previews ?? []).map((each) => ({
+      key: `${app.key} ${each.branch}`, is_nested: true, urls: [each.url], texts: [app.name, app.domain, each.branch], spans: previewSpans(app, each, byKey.get(each.key)),
+    }));
+    const hidden = filter.isActive() ? [] : nested.splice(PREVIEWS_SHOWN);
+    const more = { key: `${app.key} `, is_nested: true, urls: [], texts, spans: { name: linkTo("app", `${app.key}/deployments`, counted(hidden.length, "more preview")), state: [] } };
+    return [{ ...app, texts: [...texts, ...nested.flatMap((each) => each.texts)] }, ...nested, ...(hidden.length ? [more] : [])];
+  });
+}
+
+export function appsPage() {
+  const [source, filter, table] = [polled("view/apps"), filterBox("Filter apps"), appTable("No apps yet.")];
+  return page([source], heading("Apps", [], filter.element, newAppLink()), {
+    element: table.element,
+    update: () => source.data && fillFiltered(filter, [[table, appRows(source.data.apps, filter)]], (row) => row.texts),
+  });
 }

@@ -1,33 +1,56 @@
-// The list of databases, and the page of a database with its alarms and what could be restored.
-import { commandList, detailPage, fieldList, linkTo } from "./layout.js";
-import { lrpSpan, stateSpan } from "./lrp_spans.js";
+// The list of databases, and the page of a database with its alarms, its actions and what could be restored.
+import { actionBar } from "./actions.js";
+import { make } from "./elements.js";
+import { periodText } from "./inputs.js";
+import { commandList, detailPage, fieldList, fillFiltered, filterBox, group, heading, linkTo, page } from "./layout.js";
+import { failingFirst, lrpSpan, stateSpan } from "./lrp_spans.js";
 import { polled } from "./polling.js";
 import { counted } from "./quantities.js";
+import { liveTable } from "./table.js";
 
-// For the order of the list.
-export const databaseState = (row) => (row.alarms.length ? "failing" : row.state);
-const appSpans = (row) => row.apps.map((name) => linkTo("app", `${row.domain}/${name}`, name));
+const appSpans = (row) => [...row.apps.map((name) => linkTo("app", `${row.domain}/${name}`, name)), ...row.workloads];
 const alarmTag = ({ alarms }) => alarms.length > 0 && { text: counted(alarms.length, "alarm", "alarms"), look: "tag odd" };
+const lossTag = ({ loss }) => loss && { text: loss, look: "tag odd", about: "If its machine is lost, its data may be lost too" };
 
-export const databaseColumns = [
-  { title: "Database", spans: (row) => [linkTo("database", row.key, row.name)] },
-  { title: "State", spans: (row) => [stateSpan(row.state), alarmTag(row)] },
-  { title: "Engine", text: (row) => row.engine },
+export const databaseTable = (caption, nothing) => liveTable(caption, [
+  { title: "Database", phone: "first", spans: (row) => [{ ...linkTo("database", row.key, row.name), look: "name" }] },
+  { title: "State", phone: "state", spans: (row) => [stateSpan(row.state), alarmTag(row), lossTag(row)] },
+  { title: "Engine", phone: "second", text: (row) => row.engine },
   { title: "Size", number: true, text: (row) => row.size },
   { title: "Restorable", text: (row) => row.restorable },
   { title: "Apps", optional: true, spans: appSpans },
-  { title: "Domain", text: (row) => row.domain },
-];
+  { title: "Domain", phone: "aside", text: (row) => row.domain, look: () => "faint" },
+], nothing);
+
+export const databaseRows = (source, isPreview) => failingFirst(
+  (source.data?.databases ?? []).filter((row) => row.is_preview === isPreview),
+  (row) => (row.alarms.length ? "failing" : row.state),
+).map((row) => ({ ...row, texts: [row.name, row.domain, row.engine, row.state, row.loss, ...row.apps] }));
+
+export function databasesPage() {
+  const [source, filter, actions] = [polled("view/databases"), filterBox("Filter databases"), actionBar()];
+  const [own, previews] = [databaseTable("Databases", "No databases yet."), databaseTable("Databases of previews")];
+  actions.element.classList.add("leading");
+  return page([source], heading("Databases", [], filter.element, actions.element), {
+    element: make("div", { class: "titled" }, own.element, previews.element),
+    update() {
+      if (!source.data) return;
+      actions.update(source.data);
+      fillFiltered(filter, [[own, databaseRows(source, false)], [previews, databaseRows(source, true)]], (row) => row.texts);
+    },
+  });
+}
 
 export function databasePage(key) {
   const source = polled(`view/databases/${key.split("/").map(encodeURIComponent).join("/")}`);
+  const actions = actionBar((row) => row.actions.map((offer) => ({ ...offer, periods: offer.name === row.name ? row.periods : [] })));
   const summary = fieldList((row) => [
-    ["state", [stateSpan(row.state), row.note && { text: row.note, look: "faint" }]],
+    ["state", [stateSpan(row.state), lossTag(row), row.note && { text: row.note, look: "faint" }]],
     ...row.alarms.map((each) => ["alarm", [{ text: each.what, look: "state failed" }, { text: each.fix, look: "line" }]]),
     ...row.members,
     ["engine", row.engine],
     ["plugin", row.plugin],
-    ["apps", row.apps.length ? appSpans(row) : "none"],
+    ["used by", appSpans(row).length ? appSpans(row) : "nothing"],
   ]);
   const server = fieldList((row) => [
     ...row.server,
@@ -36,6 +59,8 @@ export function databasePage(key) {
     ["volume", row.volume && linkTo("volume", row.volume)],
     ["domain", row.domain],
   ], "Server");
-  const recovery = fieldList((row) => row.recovery, "Recovery");
-  return detailPage("database", key.split("/").at(-1), [source], () => source.data.databases[0], summary, recovery, server, commandList());
+  const restorable = (row) => (row.periods.length ? row.periods.map((each) => ({ text: periodText(each), look: "line" })) : [row.restorable, row.restore_obstacle]);
+  const recovery = fieldList((row) => [["restorable", restorable(row)], ...row.recovery], "Recovery");
+  for (const each of [recovery, server]) each.element.className = "panel";
+  return detailPage("database", key.split("/").at(-1), [source], () => source.data.databases[0], summary, actions, group({ class: "columns" }, recovery, server), commandList());
 }

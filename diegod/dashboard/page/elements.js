@@ -47,6 +47,12 @@ export function keep(parent, items, keyOf, makeOne, fill) {
   }
 }
 
+export function button(text, onClick, attributes = {}) {
+  const element = make("button", { type: "button", ...attributes }, text);
+  element.addEventListener("click", onClick);
+  return element;
+}
+
 // A command to copy into a terminal.
 export function command(text) {
   const code = make("code", {}, text);

@@ -1,6 +1,6 @@
 // The charts of the last 14 days, with the restarts. Selecting a period shows its logs.
 import { lineChart } from "./chart.js";
-import { keep, make, say, set } from "./elements.js";
+import { button, keep, make, say, set } from "./elements.js";
 import { linkTo } from "./layout.js";
 import { polled } from "./polling.js";
 import { bytes, counted, milliseconds, moment, now, percent, rate } from "./quantities.js";
@@ -110,10 +110,4 @@ export function historyPart(kind, ref, servicesOf = () => [], logs = null) {
     },
     close: () => source?.close(),
   };
-}
-
-function button(title, onClick) {
-  const element = make("button", { type: "button" }, title);
-  element.addEventListener("click", onClick);
-  return element;
 }

@@ -2,6 +2,7 @@
 import { command, fillSpans, keep, make, say } from "./elements.js";
 import { moment, since } from "./quantities.js";
 import { redraw } from "./store.js";
+import { liveTable } from "./table.js";
 
 // `sources` come from `polled`. They are closed with the page, which also shows their errors.
 export function page(sources, ...parts) {
@@ -54,13 +55,40 @@ export function detailPage(kind, name, sources, find, ...parts) {
     update() {
       const row = sources[0].data && find();
       [body.hidden, absent.hidden] = [!row, Boolean(row)];
-      if (row) parts.forEach((part) => part.update(row));
+      if (row) parts.forEach((part) => part.update?.(row));
       else if (sources[0].data) say(absent, `This ${kind} does not exist, or is not in your domains.`);
     },
     close: () => parts.forEach((part) => part.close?.()),
   });
   whole.element.className = "sheet";
   return whole;
+}
+
+// A section with a title, its buttons and a table. `rowsOf(record)` returns rows with a `key` or a `name`.
+export function tableSection(title, columns, nothing, rowsOf, ...controls) {
+  const table = liveTable(title, columns, nothing);
+  const head = make("div", { class: "heading" }, make("h2", {}, title), make("div", { class: "actions" }, ...controls.map((each) => each.element)));
+  return {
+    element: make("div", { class: "panel" }, head, table.element),
+    update(record) {
+      table.update(rowsOf(record), (row) => row.key ?? row.name);
+      for (const each of controls) each.update?.(record);
+    },
+  };
+}
+
+// Several parts as one.
+export const group = (attributes, ...parts) => ({
+  element: make("div", attributes, ...parts.map((part) => part.element ?? part)),
+  update: (row) => parts.forEach((part) => part.update?.(row)),
+  close: () => parts.forEach((part) => part.close?.()),
+});
+
+// A page's tables with one filter. Each of `lists` is [table, rows]. `textsOf(row)` returns what the filter searches.
+export function fillFiltered(filter, lists, textsOf) {
+  const found = lists.map(([, rows]) => rows.filter((row) => filter.matches(...textsOf(row))));
+  const isUnmatched = filter.isActive() && found.every((rows) => !rows.length);
+  lists.forEach(([table], place) => table.update(found[place], (row) => row.key ?? row.name, filter.isActive(), isUnmatched && !place));
 }
 
 // `entriesOf(row)` returns [name, spans]; see `fillSpans`. Entries without text are omitted.
@@ -96,5 +124,5 @@ export function commandList() {
 // The address of a record's page. Slashes stay readable.
 export const address = (kind, name) => `#/${kind}/${name.split("/").map(encodeURIComponent).join("/")}`;
 export const linkTo = (kind, name, text = name) => ({ text, link: address(kind, name) });
-export const urlSpan = (url) => ({ text: url.replace(/^https?:\/\//, ""), link: url, look: "line" });
+export const urlSpan = (url) => ({ text: url.replace(/^https?:\/\//, ""), about: url, link: url, look: "line" });
 export const ago = (at) => ({ text: `${since(at)} ago`, about: moment(at) });

@@ -1,20 +1,18 @@
 // The columns of each kind of record, and the pages that list them.
 import { make } from "./elements.js";
-import { filterBox, heading, page } from "./layout.js";
-import { canarySpan, noteSpan } from "./lrp_spans.js";
-import { sparklineColumns, usageColumns } from "./metrics.js";
-import { CHARTS_MS, polled } from "./polling.js";
+import { fillFiltered, filterBox, heading, page } from "./layout.js";
+import { usageColumns } from "./metrics.js";
 import { amount, moment, since, until } from "./quantities.js";
-import { routeSource, routeSpans } from "./routes.js";
 import { all, cluster, isLarge } from "./store.js";
 import { liveTable } from "./table.js";
 
+const TASK_TABS = [["Tasks", "#/tasks"], ["Schedules", "#/schedules"]];
 const inOrder = new Intl.Collator("en", { numeric: true }).compare;
-const byName = (a, b) => inOrder(a.name, b.name);
+export const byName = (a, b) => inOrder(a.name, b.name);
 const latestFirst = (a, b) => b.created - a.created || byName(a, b);
 const stateLook = (look) => `state ${look}`;
 
-const age = (title, field) => ({
+export const age = (title, field) => ({
   title, number: true, ages: true, text: (row) => since(row[field]), about: (row) => moment(row[field]),
 });
 
@@ -40,28 +38,12 @@ const cellColumns = [
   { title: "Note", text: (row) => [row.note, row.why].filter(Boolean).join(": ") },
 ];
 
-const lrpColumns = (charts, routes) => [
-  { title: "LRP", text: (row) => row.label, link: (row) => `#/lrp/${row.name}`, look: (row) => `process c${row.color}` },
-  { title: "Running", spans: (row) => [{ text: row.running, look: row.is_failing && "state failed" }, canarySpan(row)] },
-  ...sparklineColumns(charts, (row) => row.name),
-  { title: "Address", spans: (row) => addressSpans(routes, row) },
-  { title: "Domain", text: (row) => row.domain },
-  { title: "Version", number: true, minor: true, text: (row) => String(row.version || "") },
-  { ...age("Age", "created"), minor: true },
-  { title: "Note", optional: true, spans: (row) => [noteSpan(row)] },
-];
-
-function addressSpans(routes, row) {
-  const spans = routeSpans(routes, [row.name]);
-  return spans.length ? spans : [row.address && { text: row.address, look: "clipped faint", about: `From containers: ${row.address}` }];
-}
-
 const taskColumns = [
-  { title: "Task", text: (row) => row.label, link: (row) => `#/task/${row.name}` },
-  { title: "State", text: (row) => taskState(row), look: (row) => stateLook(taskState(row)) },
+  { title: "Task", phone: "first", text: (row) => row.label, link: (row) => `#/task/${row.name}` },
+  { title: "State", phone: "state", text: (row) => taskState(row), look: (row) => stateLook(taskState(row)) },
   { title: "Cell", text: (row) => row.cell, link: (row) => row.cell && `#/cell/${row.cell}` },
-  age("Age", "created"),
-  { title: "Result", text: (row) => row.result },
+  { ...age("Age", "created"), phone: "aside" },
+  { title: "Result", phone: "second", text: (row) => row.result },
   { title: "Schedule", text: (row) => row.schedule, link: (row) => row.schedule && `#/schedule/${row.schedule}` },
 ];
 
@@ -80,7 +62,6 @@ const scheduleColumns = [
 const taskState = (row) => (row.failed ? "failed" : row.state.toLowerCase());
 
 const nothing = {
-  lrp: ["No LRPs. To start one, run:", "diegod lrp run web -- COMMAND"],
   task: ["No tasks. To start one, run:", "diegod task run echo hello"],
   schedule: ["No schedules. To create one, see:", "diegod task schedule -h"],
   instance: "No instances.",
@@ -103,19 +84,26 @@ export const cells = () => list("cell", "Cells", cellColumns, byName);
 export const tasks = (isMeant) => list("task", "Tasks", taskColumns, latestFirst, isMeant);
 
 // A schedule records only the runs of its cron expression. Those of "Run now" are known from their tasks.
-export function schedules() {
-  const table = liveTable("Schedules", scheduleColumns, nothing.schedule);
-  return {
-    element: table.element,
+export function scheduleRows() {
+  const rows = new Map(all("schedule"));
+  for (const task of all("task").values()) {
+    const row = task.is_dispatched && rows.get(task.schedule);
+    if (row && task.domain === row.domain && task.created >= row.last) rows.set(row.name, { ...row, ...lastRun(task) });
+  }
+  return rows;
+}
+
+export function schedulesPage() {
+  const filter = filterBox("Filter schedules");
+  const [own, helpers] = [liveTable("Schedules", scheduleColumns, nothing.schedule), liveTable("diegod's helpers", scheduleColumns)];
+  return page([], heading("Tasks", TASK_TABS, filter.element), {
+    element: make("div", { class: "titled" }, own.element, helpers.element),
     update() {
-      const rows = new Map(all("schedule"));
-      for (const task of all("task").values()) {
-        const row = task.is_dispatched && rows.get(task.schedule);
-        if (row && task.domain === row.domain && task.created >= row.last) rows.set(row.name, { ...row, ...lastRun(task) });
-      }
-      table.update([...rows.values()].sort(byName), (row) => row.name);
+      const rows = [...scheduleRows().values()].sort(byName);
+      const lists = [[own, rows.filter((row) => !row.is_helper)], [helpers, rows.filter((row) => row.is_helper)]];
+      fillFiltered(filter, lists, (row) => [row.name, row.domain, row.outcome]);
     },
-  };
+  });
 }
 
 function lastRun({ name, created, ended, failed, result }) {
@@ -141,19 +129,13 @@ export function instancesOfLrp(guid, charts) {
   return list("instance", "Instances", columns, byName, (row) => row.lrp === guid);
 }
 
-export function lrpsPage() {
-  const [charts, routes, filter] = [polled("view/charts", CHARTS_MS), routeSource(), filterBox("Filter LRPs")];
-  const matches = (row) => filter.matches(row.label, row.domain, row.state, row.note);
-  const table = list("lrp", "LRPs", lrpColumns(charts, routes), byName, matches, filter.isActive);
-  return page([charts, routes], heading("LRPs", [], filter.element), table);
-}
-
 // Of many tasks only the latest are here; how many there are is known all the same.
-export function taskPage() {
-  const table = tasks();
+export function tasksPage() {
+  const filter = filterBox("Filter tasks");
+  const table = list("task", "Tasks", taskColumns, latestFirst, (row) => filter.matches(row.label, row.domain, taskState(row), row.result, row.schedule), filter.isActive);
   const counts = make("p", { class: "counts" });
-  return {
-    element: make("div", {}, counts, table.element),
+  return page([], heading("Tasks", TASK_TABS, filter.element), counts, {
+    element: table.element,
     update() {
       const byState = Object.entries(cluster().tasks ?? {});
       const sum = byState.reduce((total, [, count]) => total + count, 0);
@@ -162,5 +144,5 @@ export function taskPage() {
       counts.textContent = sum > shown ? `${told}. Showing the latest ${shown}.` : told;
       table.update();
     },
-  };
+  });
 }

@@ -22,10 +22,12 @@ export function noteSpan(card) {
 }
 
 const LOOKS = { pending: "odd", starting: "odd", running: "good", completed: "faint", exited: "faint", stopped: "faint", removed: "faint", "not deployed": "faint" };
-export const stateSpan = (state) => ({ text: state, look: `state ${LOOKS[state] ?? "failed"}` });
+export const stateSpan = (state) => ({ text: state, look: `state dot ${LOOKS[state] ?? "failed"}` });
 // A failure is 0.
 export const stateOrder = (state) => Object.keys(LOOKS).indexOf(state) + 1;
 export const worstState = (states) => states.filter(Boolean).toSorted((a, b) => stateOrder(a) - stateOrder(b))[0];
+
+export const failingFirst = (rows, stateOf) => rows.toSorted((a, b) => Math.min(stateOrder(stateOf(a)), 1) - Math.min(stateOrder(stateOf(b)), 1) || a.name.localeCompare(b.name));
 
 export function deployedSpan(cards) {
   const at = Math.max(0, ...cards.map((card) => card?.deployed ?? 0));

@@ -1,15 +1,18 @@
 // Selects the page to show, and draws the alarms and the connection status above it.
-import { appPage } from "./apps.js";
-import { databasePage } from "./databases.js";
+import { appPage } from "./app_page.js";
+import { appsPage } from "./apps.js";
+import { databasePage, databasesPage } from "./databases.js";
 import { command, keep, make, say, set } from "./elements.js";
 import { heading, page as pageOf } from "./layout.js";
 import * as lists from "./lists.js";
+import { newAppPage } from "./new_app.js";
 import { overviewPage } from "./overview.js";
 import { picture } from "./picture.js";
 import { projectPage } from "./projects.js";
 import { counted } from "./quantities.js";
 import { certificatePage, certificatesPage, routePage, routersPage, routesPage } from "./routes.js";
 import { DISCONNECTED } from "./server.js";
+import { servicesPage } from "./services.js";
 import { openSession } from "./session.js";
 import { sheet } from "./sheet.js";
 import { cluster, focusOn, follow, redraw } from "./store.js";
@@ -30,27 +33,30 @@ const CLUSTER_TABS = [["Boxes", "#/cluster"], ["Table", "#/table"]];
 // By the first word of the address: [its link in the navigation, the function that creates the page].
 const listPages = new Map(Object.entries({
   "": ["", overviewPage],
+  apps: ["apps", appsPage],
+  new: ["apps", newAppPage],
+  databases: ["databases", databasesPage],
   cluster: ["cluster", () => pageOf([], heading("Cluster", CLUSTER_TABS), picture())],
   table: ["cluster", () => pageOf([], heading("Cluster", CLUSTER_TABS), lists.cells(), lists.allInstances())],
-  lrps: ["lrps", lists.lrpsPage],
+  lrps: ["lrps", servicesPage],
   routes: ["routes", routesPage],
   certificates: ["routes", certificatesPage],
   routers: ["routes", routersPage],
   volumes: ["volumes", volumesPage],
-  tasks: ["tasks", () => pageOf([], heading("Tasks"), lists.taskPage())],
-  schedules: ["schedules", () => pageOf([], heading("Schedules"), lists.schedules())],
+  tasks: ["tasks", lists.tasksPage],
+  schedules: ["tasks", lists.schedulesPage],
 }));
 const detailPages = new Map(Object.entries({
-  app: ["", appPage],
+  app: ["apps", appPage],
   cell: ["cluster", (ref) => sheet("cell", ref)],
-  database: ["", databasePage],
-  project: ["", projectPage],
+  database: ["databases", databasePage],
+  project: ["lrps", projectPage],
   lrp: ["lrps", (ref) => sheet("lrp", ref)],
   route: ["routes", routePage],
   certificate: ["routes", certificatePage],
   volume: ["volumes", volumePage],
   task: ["tasks", (ref) => sheet("task", ref)],
-  schedule: ["schedules", (ref) => sheet("schedule", ref)],
+  schedule: ["tasks", (ref) => sheet("schedule", ref)],
 }));
 
 function decoded(text) {
@@ -66,12 +72,13 @@ function open(isFirst) {
   if (location.hash.startsWith("#/sign-in/") && !isFirst) return location.reload();
   const [kind, ...rest] = location.hash.replace(/^#\/?/, "").split("?")[0].split("/").map(decoded);
   const [section, create] = (rest.length ? detailPages : listPages).get(kind) ?? listPages.get("");
+  if (page?.showTab?.(kind, rest)) return redraw();
   page?.close?.();
   focusOn(rest.length && ["lrp", "cell"].includes(kind) ? { [kind]: rest[0] } : {});
-  page = create(rest.join("/"));
+  page = create(rest.join("/"), isFirst);
   main.replaceChildren(page.element);
-  title = (main.querySelector(".choice [aria-current]:not([href='#/cluster'], [href='#/table'])") ?? main.querySelector("h1")).textContent;
-  for (const link of document.querySelectorAll("nav a")) {
+  title = (main.querySelector(".heading .choice [aria-current]:not([href='#/cluster'], [href='#/table'])") ?? main.querySelector("h1")).textContent;
+  for (const link of document.querySelectorAll(".top nav a")) {
     set(link, "aria-current", link.getAttribute("href") === `#/${section}` && "page");
   }
   alarmPart.open = create === overviewPage; // another page shows the problems of its own record

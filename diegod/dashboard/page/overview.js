@@ -1,46 +1,48 @@
 // The first page: the user's apps, databases, projects and other services, with those that fail first.
-import { appColumns, appState } from "./apps.js";
-import { databaseColumns, databaseState } from "./databases.js";
+import { appRows, appTable, newAppLink } from "./apps.js";
+import { databaseRows, databaseTable } from "./databases.js";
 import { command, make } from "./elements.js";
-import { heading, page } from "./layout.js";
-import { canarySpan, deployedSpan, lrpSpan, stateOrder, stateSpan } from "./lrp_spans.js";
+import { fillFiltered, filterBox, heading, page } from "./layout.js";
+import { canarySpan, deployedSpan, failingFirst, lrpSpan, stateSpan } from "./lrp_spans.js";
 import { polled } from "./polling.js";
-import { lrpsOf, projectColumns, projectSource, projectState } from "./projects.js";
+import { lrpsOf, projectColumns, projectRows, projectSource } from "./projects.js";
 import { routeSource, routeSpans } from "./routes.js";
-import { isOwn } from "./session.js";
-import { all } from "./store.js";
+import { canOperate, isOwn } from "./session.js";
+import { all, hasCards } from "./store.js";
 import { liveTable } from "./table.js";
 
-const failingFirst = (rows, stateOf) => rows.toSorted((a, b) => Math.min(stateOrder(stateOf(a)), 1) - Math.min(stateOrder(stateOf(b)), 1) || a.name.localeCompare(b.name));
-
-export function overviewPage() {
+// If it is the first page that is opened, an empty cluster starts with "New app" instead.
+export function overviewPage(_, isFirst) {
   const [apps, databases, projects, routes] = [polled("view/apps"), polled("view/databases"), projectSource(), routeSource()];
+  const filter = filterBox("Filter");
   const tables = [
-    liveTable("Apps", appColumns),
-    liveTable("Databases", databaseColumns),
+    appTable(),
+    databaseTable("Databases"),
     liveTable("Compose projects", projectColumns(routes)),
     liveTable("Services", [
-      { title: "Service", spans: (row) => [lrpSpan(row.name)] },
-      { title: "State", spans: (row) => [stateSpan(row.state), canarySpan(row)] },
-      { title: "Running", text: (row) => row.running },
+      { title: "Service", phone: "first", spans: (row) => [{ ...lrpSpan(row.name), look: "name" }] },
+      { title: "State", phone: "state", spans: (row) => [stateSpan(row.state), canarySpan(row)] },
+      { title: "Running", phone: "second", text: (row) => row.running },
       { title: "URL", optional: true, spans: (row) => routeSpans(routes, [row.name]) },
       { title: "Version", number: true, text: (row) => String(row.version || "") },
       { title: "Last deployment", spans: (row) => [deployedSpan([row])] },
-      { title: "Domain", text: (row) => row.domain },
+      { title: "Domain", phone: "aside", text: (row) => row.domain, look: () => "faint" },
     ]),
   ];
   const examples = ["diegod push", "diegod compose up -d", "diegod run -d IMAGE"].map(command);
-  const nothing = make("p", { class: "nothing", hidden: "" }, "Nothing is deployed yet. Start with one of these:", ...examples);
-  return page([apps, databases, projects, routes], heading("Overview"), nothing, {
+  const nothing = make("p", { class: "nothing", hidden: "" }, "Nothing is deployed yet. In a terminal, start with one of these:", ...examples);
+  let isStart = isFirst && canOperate();
+  return page([apps, databases, projects, routes], heading("Overview", [], filter.element, newAppLink()), nothing, {
     element: make("div", {}, ...tables.map((each) => each.element)),
     update() {
-      if (!apps.data || !projects.data || !(databases.data || databases.error)) return;
-      const stored = databases.data?.databases ?? [];
-      const listed = new Set([...projects.data.projects.flatMap(lrpsOf), ...stored.map((each) => each.lrp)]);
-      const services = [...all("lrp").values()].filter((card) => isOwn(card.domain) && !card.app && !listed.has(card.name));
-      const rows = [failingFirst(apps.data.apps, appState), failingFirst(stored, databaseState), failingFirst(projects.data.projects, projectState), failingFirst(services, (card) => card.state)];
-      tables.forEach((table, place) => table.update(rows[place], (row) => row.key ?? row.name));
+      if (!hasCards() || !apps.data || !projects.data || !(databases.data || databases.error)) return;
+      const listed = new Set(projects.data.projects.flatMap(lrpsOf));
+      const services = [...all("lrp").values()].filter((card) => isOwn(card.domain) && !card.owner && !listed.has(card.name));
+      const rows = [appRows(apps.data.apps, filter), databaseRows(databases, false), projectRows(projects), failingFirst(services, (card) => card.state)];
+      fillFiltered(filter, tables.map((table, place) => [table, rows[place]]), (row) => row.texts ?? [row.label, row.domain, row.state]);
       nothing.hidden = rows.some((each) => each.length);
+      if (isStart && !nothing.hidden) location.replace("#/new");
+      isStart = false;
     },
   });
 }

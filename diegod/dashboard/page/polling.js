@@ -3,6 +3,7 @@ import { request } from "./server.js";
 import { redraw } from "./store.js";
 
 const SLOWDOWN = 4; // a cluster that responds slowly is queried less often
+const EVENTS = ["visibilitychange", "actiondone"];
 
 // `data` is the last successful response, or null. `error` is set while requests fail.
 export function polled(path, intervalMs = 5000) {
@@ -15,7 +16,7 @@ export function polled(path, intervalMs = 5000) {
     close() {
       isClosed = true;
       clearTimeout(timer);
-      document.removeEventListener("visibilitychange", load);
+      for (const name of EVENTS) document.removeEventListener(name, load);
     },
   };
   async function load() {
@@ -31,7 +32,7 @@ export function polled(path, intervalMs = 5000) {
     timer = setTimeout(load, Math.max(intervalMs, SLOWDOWN * (performance.now() - startedAt)));
     redraw();
   }
-  document.addEventListener("visibilitychange", load);
+  for (const name of EVENTS) document.addEventListener(name, load);
   load();
   return source;
 }

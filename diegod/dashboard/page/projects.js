@@ -3,7 +3,7 @@ import { actionBar } from "./actions.js";
 import { historyPart } from "./history.js";
 import { commandList, detailPage, fieldList, linkTo } from "./layout.js";
 import { logPart } from "./logs.js";
-import { canarySpan, deployedSpan, noteSpan, stateOrder, stateSpan, worstState } from "./lrp_spans.js";
+import { canarySpan, deployedSpan, failingFirst, noteSpan, stateOrder, stateSpan, worstState } from "./lrp_spans.js";
 import { sparklineColumns } from "./metrics.js";
 import { CHARTS_MS, polled } from "./polling.js";
 import { routeSource, routeSpans, routeTable } from "./routes.js";
@@ -22,7 +22,8 @@ function stateOf(service) {
   return card.failed ? "failed" : ({ PENDING: "pending", RUNNING: "running" }[card.state] ?? "completed");
 }
 
-export const projectState = (project) => worstState(project.services.map(stateOf));
+export const projectRows = (source) => failingFirst(source.data?.projects ?? [], (project) => worstState(project.services.map(stateOf)))
+  .map((row) => ({ ...row, texts: [row.name, ...row.services.flatMap((each) => [each.name, stateOf(each)])] }));
 const lastDeployment = (project) => deployedSpan(project.services.map(cardOf));
 
 function summarySpans(project) {
@@ -32,9 +33,9 @@ function summarySpans(project) {
 }
 
 export const projectColumns = (routes) => [
-  { title: "Project", spans: (row) => [linkTo("project", row.name)] },
-  { title: "State", spans: summarySpans },
-  { title: "Services", spans: (row) => row.services.map((service) => ({ ...serviceSpan(service), look: "item" })) },
+  { title: "Project", phone: "first", spans: (row) => [{ ...linkTo("project", row.name), look: "name" }] },
+  { title: "State", phone: "state", spans: summarySpans },
+  { title: "Services", phone: "second", spans: (row) => row.services.map((service) => ({ ...serviceSpan(service), look: "item" })) },
   { title: "URL", optional: true, spans: (row) => routeSpans(routes, lrpsOf(row)) },
   { title: "Last deployment", spans: (row) => [lastDeployment(row)] },
 ];

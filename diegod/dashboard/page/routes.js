@@ -13,13 +13,13 @@ const HOSTS_MAX = 4;
 const looks = { valid: "good", pending: "odd", expiring: "odd" };
 
 export const routeSource = () => polled("view/routes");
-const siteSpan = (route) => ({ text: route.name, link: route.url, about: route.url ? `Open ${route.url}` : route.name });
+export const siteSpan = (route) => ({ text: route.name, link: route.url, about: route.url ? `Open ${route.url}` : route.name });
 const stateSpan = (certificate) => ({ text: certificate.state, look: `state ${looks[certificate.state] ?? "failed"}` });
 const expirySpan = ({ expires }) => expires && { text: expiry(expires), about: moment(expires) };
 const problemSpan = (text) => text && { text, look: "state failed line" };
 const maintenanceSpan = (route) => route.maintenance && { text: "maintenance", look: "tag odd" };
 
-function certificateOf({ data }, route) {
+export function certificateOf({ data }, route) {
   data.byKey ??= new Map(data.certificates.map((each) => [each.key, each]));
   return data.byKey.get(route.certificate);
 }
@@ -41,7 +41,7 @@ export function routeSpans(source, guids) {
   return [{ ...siteSpan(first), look: "clipped" }, others.length && { text: `+${others.length}`, about: "All routes", link: `#/routes?${query}` }];
 }
 
-function certificateSpans(certificate) {
+export function certificateSpans(certificate) {
   if (!certificate) return [];
   const isDated = ["valid", "expiring", "expired"].includes(certificate.state);
   const text = isDated ? expiry(certificate.expires) : certificate.state;
@@ -60,10 +60,10 @@ function routeColumns(source, hasLrp) {
   return [
     { title: "Route", spans: (row) => [siteSpan(row), maintenanceSpan(row)] },
     ...(hasLrp ? lrpColumns : []),
-    { title: "Port", text: (row) => String(row.port) },
+    { title: "Port", phone: "none", text: (row) => String(row.port) },
     { title: "Certificate", optional: true, spans: (row) => certificateSpans(certificateOf(source, row)) },
     { title: "Options", optional: true, spans: (row) => row.tags.map((text) => ({ text, look: "tag" })) },
-    { title: "Problem", optional: true, spans: (row) => row.problems.map(problemSpan) },
+    { title: "Problem", phone: "line", optional: true, spans: (row) => row.problems.map(problemSpan) },
     { title: "", number: true, spans: (row) => [{ ...linkTo("route", row.name, "Details"), about: `Details of ${row.name}` }] },
   ];
 }

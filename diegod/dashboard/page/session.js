@@ -1,16 +1,19 @@
 // Finds out who the user is, and shows the sign-in page if the cluster does not know.
-import { command, make, say } from "./elements.js";
+import { button, command, make, say } from "./elements.js";
 import { isHosted, post, read, request } from "./server.js";
 
 let user = {};
 
 export const isOwn = (domain) => !user.domains?.length || user.domains.includes(domain);
 
+export const canOperate = () => user.role !== "reader";
+export const ownDomains = () => user.domains ?? [];
+
 // Returns false if it has shown the sign-in page instead.
 export async function openSession(main) {
   const token = new URLSearchParams(location.search).get("token");
   const [, link, query] = (isHosted && location.hash.match(/^#\/sign-in(?:\/(\w+))?(?:\?(.*))?/)) || [];
-  history.replaceState(null, "", location.pathname + (link || query ? "" : location.hash)); // without the secrets
+  history.replaceState(history.state, "", location.pathname + (link || query ? "" : location.hash)); // without the secrets
   if (token && !isHosted) localStorage.setItem("token", token);
   const failure = query && (await finishSignIn(new URLSearchParams(query)));
   user = await request("session");
@@ -37,12 +40,6 @@ function showAccount() {
     if (error && !isSignedOut) say(problem, `You are still signed in: ${error}`);
     else location.reload();
   }), problem);
-}
-
-function button(text, onClick, attributes = {}) {
-  const element = make("button", { type: "button", ...attributes }, text);
-  element.addEventListener("click", onClick);
-  return element;
 }
 
 // A link needs a click, so that a mail scanner does not use it up.

@@ -9,10 +9,12 @@ let isDrawing = false;
 let draw = () => {};
 let onConnection = () => {};
 let source = null;
+let isFilled = false;
 let wantedPath = "board";
 let connectedPath = "";
 
 export const all = (kind) => cards[kind];
+export const hasCards = () => isFilled;
 export const cluster = () => cards.cluster.get("") ?? {};
 // In a large cluster, the server sends the totals of each cell, and only the instances in focus.
 export const isLarge = () => cards.load.size > 0;
@@ -40,6 +42,7 @@ function connect() {
 }
 
 function receive(message, isFirst) {
+  isFilled = true;
   setClock(message.now);
   if (isFirst) forgetAll();
   for (const [kind, rows] of Object.entries(message.cards)) {

@@ -8,12 +8,16 @@ const ROWS_MAX = 200; // at first: nobody reads more at a time, and browsers lay
 //   spans(row), for several texts or links in one cell (see `fillSpans`);
 //   draw(cell, row), for anything else.
 // Options: `number` aligns it right, `optional` hides it while it is empty, `minor` hides it on
-// laptop screens, and `ages` updates a `text` whose row has not changed.
+// laptop screens, and `ages` updates a `text` whose row has not changed. If some columns have a
+// `phone` place (first, state, second or aside), a phone shows only those, in two lines. If one has
+// the place `line`, it gets its own lines, and the others share one, except those with `none`.
+// A column without a title has buttons or links. A row with `is_nested` belongs to the one above it.
 // `nothing` is the text of the empty table, or [text, command]. Without it, an empty table is hidden.
 export function liveTable(caption, columns, nothing, rowsMax = ROWS_MAX) {
-  const head = make("tr", {}, ...columns.map((column) => make("th", { scope: "col", class: classOf(column) }, column.title)));
+  const head = make("tr", {}, ...columns.map((column) => make("th", { scope: "col", class: classOf(column) }, column.title || make("span", { class: "unseen" }, "Actions"))));
   const body = make("tbody");
-  const table = make("table", { hidden: "" }, make("caption", {}, caption), make("thead", {}, head), body);
+  const layout = columns.some((each) => each.phone === "line") ? "flowing" : columns.some((each) => each.phone) && "compact";
+  const table = make("table", { hidden: "", class: layout }, make("caption", {}, caption), make("thead", {}, head), body);
   const [text, example] = [nothing].flat();
   const empty = make("p", { class: "nothing", hidden: "" }, text ?? "", ...(example ? [command(example)] : []));
   const unmatched = make("p", { class: "nothing", hidden: "" }, "Nothing matches the filter.");
@@ -26,21 +30,21 @@ export function liveTable(caption, columns, nothing, rowsMax = ROWS_MAX) {
     update(...last);
     element.focus({ preventScroll: true }); // the button is hidden now
   });
-  function update(rows, keyOf, isFiltered = false) {
-    last = [rows, keyOf, isFiltered];
+  function update(rows, keyOf, isFiltered = false, reportsNoMatch = isFiltered) {
+    last = [rows, keyOf, isFiltered, reportsNoMatch];
     more.hidden = rows.length <= most;
     say(more, `Show all ${rows.length}`);
     keep(body, rows.slice(0, most), keyOf, () => newRow(columns), (line, row) => fill(line, columns, row));
     columns.forEach((column, place) => column.optional && hideIfEmpty(head, body, place));
     table.hidden = rows.length === 0;
     empty.hidden = rows.length > 0 || isFiltered;
-    unmatched.hidden = rows.length > 0 || !isFiltered;
-    element.hidden = rows.length === 0 && !nothing;
+    unmatched.hidden = rows.length > 0 || !reportsNoMatch;
+    element.hidden = rows.length === 0 && (isFiltered ? !reportsNoMatch : !nothing);
   }
   return { element, update };
 }
 
-const classOf = (column) => ["number", "minor"].filter((name) => column[name]).join(" ") || null;
+const classOf = (column) => [...["number", "minor"].filter((name) => column[name]), column.phone && `phone-${column.phone}`].filter(Boolean).join(" ") || null;
 
 function hideIfEmpty(head, body, place) {
   const cells = [...body.children].map((line) => line.children[place]);
@@ -61,6 +65,7 @@ function newRow(columns) {
 function fill(line, columns, row) {
   const isSame = line.row === row;
   line.row = row;
+  set(line, "class", row.is_nested && "nested");
   columns.forEach((column, place) => {
     const inner = line.children[place].firstChild;
     if (column.draw) column.draw(inner, row);

@@ -14,6 +14,7 @@ from diegod.dashboard import documents, logs, sheets
 from diegod.dashboard.actions.running import parse_action
 from diegod.dashboard.board import Focus
 from diegod.dashboard.log_lines import LineBuffer
+from diegod.dashboard.new_app import connect_command
 from diegod.dashboard.rights import read_user
 from diegod.dashboard.server.responses import as_json, begin_events, json_body, send
 from diegod.dashboard.viewer import Viewer
@@ -51,6 +52,11 @@ async def _action(viewer: Viewer, request: web.Request) -> web.StreamResponse:
             if "result" in event:
                 break
     return stream
+
+
+async def _new_app(viewer: Viewer, request: web.Request) -> web.StreamResponse:
+    """This changes nothing, but a mistaken form can contain a password, which a URL must not."""
+    return as_json(connect_command(await json_body(request), viewer.context))
 
 
 async def _logs(viewer: Viewer, request: web.Request) -> web.StreamResponse:
@@ -196,4 +202,5 @@ ROUTES: Sequence[tuple[str, str, ViewerHandler]] = (
     ("GET", "/v1/events", _events),
     ("GET", "/v1/{path:.*}", _documents),
     ("POST", "/action", _action),
+    ("POST", "/new-app", _new_app),
 )

@@ -186,7 +186,9 @@ async def test_a_burst_of_lines_is_trimmed_and_progress_is_replaced(tab: Tab, si
 
 
 async def test_an_empty_page_names_the_command_to_run(tab: Tab, site: Site) -> None:
-    await show(tab, "", "diegod push", "diegod compose up")
+    await show(tab, "", "Nothing is deployed", "diegod push", "diegod compose up")
+    await tab.tell("Page.reload")
+    await tab.shows("h1", "New app")
     await show(tab, "routes", "--route web.example.com")
     await show(tab, "certificates", "[router.acme]")
     await show(tab, "routers", "diegod --role=router")
@@ -194,29 +196,27 @@ async def test_an_empty_page_names_the_command_to_run(tab: Tab, site: Site) -> N
     await show(tab, "volume/%zz", "does not exist")
 
 
-async def test_every_page_is_readable_and_escapes_markup(tab: Tab, site: Site) -> None:
+@pytest.mark.ci
+async def test_every_page_is_accessible_and_escapes_markup(tab: Tab, site: Site) -> None:
     deploy(site, MARKUP, MARKUP)
     add_database(site, MARKUP)
-    pages = (
-        *(
-            "",
-            "app/default/shop",
-            "database/default/shop-db",
-            "project/default",
-            "lrps",
-            "lrp/web",
-            "routes",
-            "route/web.example.com",
+    tabs = (f"app/default/shop{each}" for each in ("", "/deployments", "/logs", "/settings"))
+    pages = dict.fromkeys(
+        (
+            *("", "apps", *tabs, "database/default/shop-db", "project/default", "lrps", "lrp/web"),
+            *("routes", "route/web.example.com", "certificates", "certificate/site", "routers"),
+            *("volumes", "volume/data", "tasks"),
         ),
-        *("certificates", "certificate/site", "routers", "volumes", "volume/data"),
-    )
+        MARKUP,
+    ) | {"databases": "shop-db", "new": "Continue", "cluster": "cell-1", "table": "cell-1"}
     await tab.resize(360, 700)
-    for page in pages:
-        await show(tab, page, MARKUP)
+    for page, text in pages.items():
+        await show(tab, page, text)
         assert await tab.value("document.querySelectorAll('img, main script').length") == 0
         assert "s3cr3t" not in await tab.value("document.body.textContent")
         assert await tab.value("document.documentElement.scrollWidth") <= 360, page
-        for scheme in ("light", "dark"):
+        assert await tab.violations() == [], page
+        for scheme in ("dark", "light"):
             await tab.color_scheme(scheme)
             assert await tab.value(LOW_CONTRAST) == [], (page, scheme)
     for page in ("", "app/default/shop"):
@@ -373,3 +373,42 @@ async def test_an_action_requires_confirmation_and_reports_its_failure(
     for scheme in ("light", "dark"):
         await tab.color_scheme(scheme)
         assert await tab.value(LOW_CONTRAST) == []
+    assert await tab.violations() == []
+
+
+async def test_an_app_has_two_lines_on_a_phone_and_its_previews_are_below_it(tab, site) -> None:
+    deploy(site, "a-long-text " * 20)
+    apps = site.cluster.calls["AppService/List"].apps
+    apps.add(name="cart-1a", domain="previews")
+    preview = site.cluster.calls["GitService/Get"].connection.preview_branches[0]
+    preview.name, preview.domain, preview.app = "feature/cart", "previews", "cart-1a"
+    for number in range(13):
+        apps.add(name=f"app-with-a-very-long-name-{number}", domain="default")
+    await tab.resize(360, 700, is_phone=True)
+    await show(tab, "apps", "feature/cart", "cannot deploy")
+    rows = "[...document.querySelectorAll('tbody tr')]"
+    assert len(heights := await tab.value(f"{rows}.map((each) => each.offsetHeight)")) == 15
+    assert max(heights) < 64
+    await tab.type(".filter", "CART")
+    await tab.until(f"{rows}.map((each) => each.cells[0].textContent) == 'shop,feature/cart'")
+
+
+@pytest.mark.parametrize(
+    ("local", "sent"),
+    [
+        ("2026-07-01T12:00", "2026-07-01T12:00:00+02:00"),
+        ("2026-10-25T02:30:05", "2026-10-25T02:30:05+01:00"),  # it occurs twice
+        ("2026-03-29T02:30", "does not exist"),
+        ("2025-01-01T00:00", "not in a restorable period"),
+    ],
+)
+async def test_a_restore_has_the_time_zone_of_the_browser(tab, site, local, sent) -> None:
+    await tab.tell("Emulation.setTimezoneOverride", timezoneId="Europe/Berlin")
+    assert sent in await tab.value(f"""import("./inputs.js").then(({{ field }}) => {{
+      const {{ element, input, read }} = field({{ kind: "moment", periods: [[1767e6, 1768e6]] }});
+      input.value = "{local}";
+      input.dispatchEvent(new Event("input"));
+      const which = element.querySelector("select");
+      which.selectedIndex = which.length - 1;
+      return input.validationMessage || read();
+    }})""")

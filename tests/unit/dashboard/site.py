@@ -24,7 +24,7 @@ from diegod.v1.app_pb2 import GetAppReply, ListAppsReply, ListReleasesReply, Rel
 from diegod.v1.brain_pb2 import ExplainReply
 from diegod.v1.cell_pb2 import ListCellsReply
 from diegod.v1.container_pb2 import GetUsageReply
-from diegod.v1.database_pb2 import DatabaseReport, ReplicationReport
+from diegod.v1.database_pb2 import DatabaseReport, ListDatabasesReply, ReplicationReport
 from diegod.v1.domain_pb2 import ListDomainsReply
 from diegod.v1.event_pb2 import StoryReply, WatchReply
 from diegod.v1.git_pb2 import GitReply
@@ -167,10 +167,10 @@ def add_app(site: Site, text: str = "push") -> None:
         Release(app="shop", domain="default", number=number, state=state, description=text)
         for number, state in states.items()
     ]
-    releases[0].failure_reason = text
+    releases[0].failure_reason, releases[1].image = text, "docker://shop"
     releases[1].config.environment_variables["TOKEN"] = "s3cr3t"
     site.cluster.calls["AppService/List"] = ListAppsReply(apps=[app])
-    site.cluster.calls["AppService/Get"] = GetAppReply(app=app)
+    site.cluster.calls["AppService/Get"] = GetAppReply(app=app, current_release=releases[1])
     site.cluster.calls["AppService/ListReleases"] = ListReleasesReply(releases=releases)
 
 
@@ -201,6 +201,9 @@ def add_database(site: Site, error: str) -> None:
     calls, now = site.cluster.calls, int(SystemClock().wall())
     server = DatabaseServer("shop-db", "default", "db_shop-db_default", "trial", 512, is_ready=True)
     secrets, binding = calls["SecretService/List"].secrets, binding_secret("shop-db", "shop")
+    calls["DatabaseService/List"] = ListDatabasesReply(
+        databases=[{"name": "shop-db", "domain": "default", "data_format": POSTGRES.data_format}]
+    )
     secrets.add(name="db_shop-db", domain="default", keys=[POSTGRES.data_format])
     secrets.add(name=binding, domain="default")
     release = calls["AppService/ListReleases"].releases[1]

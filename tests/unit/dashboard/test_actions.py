@@ -2,20 +2,23 @@
 
 import json
 import shlex
+from itertools import groupby
 
 import pytest
 
 from diegod.dashboard.actions.catalog import ACTIONS
-from diegod.dashboard.actions.offers import ActionRequest
+from diegod.dashboard.actions.requests import ActionRequest
 from diegod.v1.backup_pb2 import BackupProgress
 from diegod.v1.record_pb2 import Rollout, Task
+from diegod.v1.secret_pb2 import SetSecretReply
 from diegod.v1.task_pb2 import CancelTaskReply
 from diegod.v1.user_pb2 import User
 from tests.unit.cli import records
-from tests.unit.dashboard.site import a_site, add_app
+from tests.unit.dashboard.site import a_site, add_app, add_database
 from tests.unit.dashboard.test_commands import parse_command
 
 CANCEL = {"action": "task/cancel", "name": "nightly-report", "domain": "default"}
+RESTORE = {"database": "db-2", "moment": "", "use": ""}
 
 
 @pytest.fixture
@@ -81,6 +84,22 @@ async def test_the_token_alone_does_not_authorize_an_action(site):
         CANCEL | {"values": []},
         CANCEL | {"values": {"name": "other"}},
         {"action": "lrp/scale", "name": "web"},
+        *(CANCEL | {"utc_offset_minutes": each} for each in (1440, "60", 1.5, None)),
+        {
+            "action": "secret/set",
+            "name": "mail",
+            "values": {"variable": "A", "key": "key", "value": ""},
+        },
+        *(
+            {"action": "db/restore", "name": "db", "values": RESTORE | each}
+            for each in (
+                {"moment": "2026-12-24T08:00"},
+                {"moment": "0001-01-01T00:00+01:00"},
+                {"moment": "yesterday"},
+                {"use": "--repository"},
+                {"repository": "/etc"},
+            )
+        ),
         *(
             {"action": "lrp/scale", "name": "web", "values": {"instances": each}}
             for each in ("", "-1", "1.5", "²", "9" * 5000, 2)
@@ -96,11 +115,32 @@ async def test_a_malformed_action_is_rejected_with_its_cause(site, form):
 def test_the_equivalent_command_exists_and_quotes_its_values(key):
     typed = "it's {name}; $(reboot)"
     values = {"instances": "2", "release": "3", "version": "4", "process": "web"}
-    request = ActionRequest(key, "web", "shop", values | {"variable": "A", "value": typed})
+    names = dict.fromkeys(("variable", "key", "database", "app", "old", "host", "engine"), "A")
+    flags = {"memory": "", "replace": "--replace", "use": "", "moment": "2026-12-24T08:00:00Z"}
+    request = ActionRequest(key, "web", "shop", values | names | flags | {"value": typed})
     words = shlex.split(request.command("default", None))
-    parse_command(words[1:])
-    assert (f"A={typed}" in words) == key.endswith("/env")
-    assert ("shop" in words) == key.startswith(("app/", "lrp/", "task/"))
+    for is_joint, group in groupby(words, "&&".__eq__):
+        if not is_joint:
+            parse_command([*group][1:])
+    assert any(typed in each for each in words) == key.endswith(("/env", "/change"))
+    assert ("shop" in words) == key.startswith(("app/", "lrp/", "task/", "db/", "secret/"))
+
+
+async def test_no_event_has_the_value_of_a_secret(site):
+    outdated = [{"name": "shop", "app": "shop", "instances": 1}]
+    site.cluster.calls["SecretService/Set"] = SetSecretReply(outdated=outdated)
+    values = {"variable": "A", "key": "key", "value": " s3cr3t\n"}
+    _, text = await site.post({"action": "secret/set", "name": "mail", "values": values})
+    assert ("s3cr3t" in text, "diegod app restart shop" in text) == (False, True)
+    assert site.cluster.asked("SecretService/Set")[0].values == {"key": b" s3cr3t\n"}
+
+
+async def test_a_message_has_the_time_zone_of_the_browser(site):
+    add_app(site)
+    add_database(site, "")
+    values = RESTORE | {"moment": "2999-01-01T00:00:00Z"}
+    form = {"action": "db/restore", "name": "shop-db", "values": values, "utc_offset_minutes": 345}
+    assert "2999-01-01 05:45:00+05:45 is in the future" in (await site.post(form))[1]
 
 
 def test_an_action_that_can_interrupt_a_service_needs_confirmation():
@@ -124,7 +164,7 @@ async def test_the_available_actions_depend_on_the_state_and_the_user(site):
 async def test_an_app_can_be_rolled_back_only_to_a_release_that_has_served(site):
     add_app(site)
     [app] = (await site.view("apps/default/shop"))["apps"]
-    assert [len(each["actions"]) for each in app["releases"]] == [0, 0, 1]
+    assert [len(each["actions"]) for each in app["deployments"]] == [0, 0, 1]
     assert app["actions"][0]["command"] == "diegod --context prod app rollback shop --to 1"
-    assert (app["note"], app["variables"]) == ("release 3 failed", ["TOKEN"])
+    assert app["note"] == "release 3 failed"
     assert "s3cr3t" not in json.dumps(app)

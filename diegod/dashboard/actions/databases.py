@@ -1,0 +1,124 @@
+"""Declares the actions that create, bind and restore a database."""
+
+from datetime import datetime
+
+from diegod.dashboard.actions.declaration import ActionCall, ActionInput, DashboardAction
+from diegod.deploy.apps.database_bindings import BindOptions
+from diegod.deploy.bindings.moving import move_bindings
+from diegod.deploy.bindings.targets import bind_database, unbind_database
+from diegod.deploy.databases.creation import DatabaseOptions, create_database
+from diegod.deploy.databases.restores import moment_text, restore_database
+
+REPLACEMENT = "--replacement"
+
+
+async def _create(call: ActionCall) -> None:
+    name, memory = call.values.get("database", call.name), call.values.get("memory")
+    options = DatabaseOptions(engine=call.values.get("engine", ""), memory_mb=int(memory or 0))
+    await create_database(call.caller, call.client, name, options)
+    call.caller.note(f"database {name} is ready")
+
+
+async def _bind(call: ActionCall) -> None:
+    database, app = call.values.get("database", call.name), call.values.get("app", call.name)
+    options = BindOptions(variable=call.values["variable"], replace=bool(call.values["replace"]))
+    await bind_database(call.caller, call.client, database, app, options)
+
+
+async def _restore(call: ActionCall) -> None:
+    caller, new, text = call.caller, call.values["database"], call.values["moment"]
+    moment = datetime.fromisoformat(text) if text else None
+    is_replacement = bool(call.values["use"])
+    _, restored = await restore_database(
+        caller,
+        call.client,
+        call.name,
+        new,
+        moment,
+        DatabaseOptions(),
+        is_replacement=is_replacement,
+    )
+    caller.note(f"database {new} has the data of {call.name} as of {moment_text(caller, restored)}")
+    caller.note(f"The apps still use {call.name}. To switch them, open {new}")
+
+
+async def _switch(call: ActionCall) -> None:
+    old = call.values["old"]
+    moved = await move_bindings(call.caller, call.client, old, call.name, BindOptions())
+    call.caller.note(f"moved: {', '.join(moved)}" if moved else f"{old} has no bindings")
+
+
+_BIND = "The app gets its own role. Its release command runs, and its instances are replaced."
+_BIND_FLAGS = "--as={variable} {replace}"
+_BIND_INPUTS = {
+    "variable": ActionInput(
+        "Variable", hint="Default: DATABASE_URL, or REDIS_URL for Valkey.", is_optional=True
+    ),
+    "replace": ActionInput(
+        "If the variable is already set", "choice", is_optional=True,
+        choices={"": "Change nothing", "--replace": "Replace it"},
+    ),
+}  # fmt: skip
+_RESTORE = "db restore {name} --to={moment} --as {database} {use}"
+_RESTORE_INPUTS = {
+    "moment": ActionInput(
+        "Restore to", "moment", "Choose a time before the mistake. Empty: the newest state.",
+        is_optional=True,
+    ),
+    "database": ActionInput("Name of the new database"),
+    "use": ActionInput(
+        "Purpose", "choice", "A replacement gets the original's replicas and repository.", True,
+        choices={
+            REPLACEMENT: "Replace it, with the same protection",
+            "": "Inspect the data, on a single server",
+        },
+    ),
+}  # fmt: skip
+_PAGE = "database/{domain}/{database}"
+
+DATABASE_ACTIONS = {
+    "db/create": DashboardAction(
+        "New database", "db create {database} --engine {engine} --memory={memory}", _create,
+        "The first database of an engine takes a few minutes: the cluster builds its image.",
+        {
+            "database": ActionInput("Name", hint="Such as shop-db."),
+            "engine": ActionInput("Engine", "choice"),
+            "memory": ActionInput("Memory in MB", "number", "Empty: the engine's default.", True),
+        },
+        opens=_PAGE,
+    ),
+    "db/start": DashboardAction("Start it with its data", "db create {name}", _create),
+    "db/finish": DashboardAction(
+        "Finish the creation", "db create {name}", _create,
+        "Use this if the creation was interrupted.",
+    ),
+    "app/bind": DashboardAction(
+        "Bind a database", f"db bind {{database}} {{name}} {_BIND_FLAGS}", _bind, _BIND,
+        {"database": ActionInput("Database", "choice"), **_BIND_INPUTS},
+    ),
+    "db/bind": DashboardAction(
+        "Bind an app", f"db bind {{name}} {{app}} {_BIND_FLAGS}", _bind, _BIND,
+        {"app": ActionInput("App", "choice"), **_BIND_INPUTS},
+    ),
+    "app/unbind": DashboardAction(
+        "Unbind {database}", "db unbind {database} {name}",
+        lambda call: unbind_database(call.caller, call.client, call.values["database"], call.name),
+        "The app is restarted without the database's variables. The data remains.",
+        given=("database",),
+    ),
+    "db/restore": DashboardAction(
+        "Restore", _RESTORE, _restore,
+        "This creates a new database. {name} and its apps do not change.", _RESTORE_INPUTS,
+        opens=_PAGE,
+    ),
+    "db/resume": DashboardAction(
+        "Finish the restore", _RESTORE, _restore, "Use this if the restore was interrupted.",
+        _RESTORE_INPUTS,
+    ),
+    "db/switch": DashboardAction(
+        "Switch apps to it", "db bind {name} --from {old}", _switch,
+        "Everything that uses the other database is restarted with {name}. No data is copied or "
+        "deleted, so you can switch back.",
+        {"old": ActionInput("From", "choice")},
+    ),
+}  # fmt: skip

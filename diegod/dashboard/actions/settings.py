@@ -1,0 +1,89 @@
+"""Declares the actions that change an app's variables, secrets and host names."""
+
+from collections.abc import Sequence
+
+from diegod.dashboard.actions.declaration import ActionCall, ActionInput, DashboardAction
+from diegod.deploy.apps.changes import change_variables
+from diegod.deploy.apps.host_names import add_host_name, remove_host_name
+from diegod.deploy.errors import DeployError
+from diegod.deploy.lookup.apps import find_app
+from diegod.deploy.secret_values import set_secret
+from diegod.models.errors import Reason
+from diegod.models.validation.field_rules import environment_name
+from diegod.v1.app_pb2 import AppConfig
+
+
+async def _change(call: ActionCall, given: AppConfig, unset: Sequence[str] = ()) -> None:
+    await change_variables(
+        call.caller, call.client, call.name, given, unset, with_release_command=True
+    )
+
+
+async def _set_variable(call: ActionCall) -> None:
+    variables = {call.values["variable"]: call.values["value"]}
+    await _change(call, AppConfig(environment_variables=variables))
+
+
+async def _store_secret(call: ActionCall, secret: str, key: str) -> None:
+    values = {key: call.values["value"].encode()}
+    await set_secret(call.caller, call.client, secret, values, domain=call.client.domain)
+
+
+async def _add_secret(call: ActionCall) -> None:
+    variable, secret, given = call.values["variable"], f"app_{call.name}", AppConfig()
+    for problem in environment_name("the name", variable):
+        raise DeployError(Reason.INVALID_REQUEST, str(problem))
+    await find_app(call.client, call.name)
+    await _store_secret(call, secret, variable)
+    given.secrets.add(name=secret, key=variable, environment_variable=variable)
+    await _change(call, given)
+
+
+async def _add_host(call: ActionCall) -> None:
+    for url in await add_host_name(call.caller, call.client, call.name, call.values["host"]):
+        call.caller.note(url)
+
+
+_RELEASE = "This runs the release command, and replaces the instances."
+_NAME = ActionInput("Name")
+_VALUE = ActionInput("Value", "lines")
+_SECRET = ActionInput("Value", "secret", "No page or command shows it again.")
+VARIABLE_INPUTS = {"variable": _NAME, "value": _VALUE}
+
+SETTING_ACTIONS = {
+    "app/env": DashboardAction(
+        "Set a variable", "app env {name} {variable}={value}", _set_variable, _RELEASE,
+        VARIABLE_INPUTS,
+    ),
+    "app/change": DashboardAction(
+        "Change {variable}", "app env {name} {variable}={value}", _set_variable, _RELEASE,
+        {"value": _VALUE}, given=("variable",),
+    ),
+    "app/unset": DashboardAction(
+        "Remove {variable}", "app env {name} --unset {variable}",
+        lambda call: _change(call, AppConfig(), [call.values["variable"]]), _RELEASE,
+        given=("variable",),
+    ),
+    "app/secret": DashboardAction(
+        "Add a secret",
+        "secret set app_{name} {variable}=- && "
+        "app env {name} --secret app_{name}/{variable}={variable}",
+        _add_secret, _RELEASE, {"variable": _NAME, "value": _SECRET},
+    ),
+    "secret/set": DashboardAction(
+        "Change {variable}", "secret set {name} {key}=-",
+        lambda call: _store_secret(call, call.name, call.values["key"]),
+        "Everything that uses this secret gets the new value when it is restarted.",
+        {"value": _SECRET}, given=("variable", "key"),
+    ),
+    "app/route": DashboardAction(
+        "Add a host name", "app route {name} {host}", _add_host,
+        "It gets the allow-list and the password of the app's other routes. Nothing is restarted.",
+        {"host": ActionInput("Host name", hint="Point its DNS record at a router first.")},
+    ),
+    "app/unroute": DashboardAction(
+        "Remove {host}", "app route {name} {host} --rm",
+        lambda call: remove_host_name(call.caller, call.client, call.name, call.values["host"]),
+        "The app no longer receives requests for this host name.", given=("host",),
+    ),
+}  # fmt: skip
