@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _Row = dict[str, Any]
-_AT_ONCE = 8
+_CONCURRENT_READS_MAX = 8
 
 
 class AppViews:
@@ -34,7 +34,7 @@ class AppViews:
         self, client: "Client", board: Board, ingress: GetIngressReply, now: float
     ) -> None:
         self._client, self._board, self._ingress, self._now = client, board, ingress, now
-        self._slots = asyncio.Semaphore(_AT_ONCE)
+        self._slots = asyncio.Semaphore(_CONCURRENT_READS_MAX)
 
     async def rows(self, apps: Sequence[ShownApp]) -> list[_Row]:
         """Return the rows of the list. Each has only the last of its deployments."""

@@ -35,7 +35,7 @@ class SettingRows:
                 {"name": k, "variables": v, "actions": self._forms("app/unbind", database=k)}
                 for k, v in bindings.items()
             ],
-            "binding_actions": self.offered.forms([bind] if unbound and self._is_open else []),
+            "binding_actions": self.offered.forms([bind] if unbound and self._can_release else []),
             "web": web.process_guid if web else "",
             "hosts": {
                 each: self._forms("app/unroute", host=each)
@@ -55,14 +55,14 @@ class SettingRows:
         }
 
     @property
-    def _is_open(self) -> bool:
+    def _can_release(self) -> bool:
         """Whether the app has an image, of which a change can make a release."""
         return bool(usable_release(self.found).image) and not self.found.app.removing
 
     def _forms(self, *keys: str, **values: str) -> Sequence[object]:
         app = self.found.app
         wanted = (ActionRequest(key, app.name, app.domain, values) for key in keys)
-        return self.offered.forms(wanted if self._is_open else ())
+        return self.offered.forms(wanted if self._can_release else ())
 
     def _variables(self) -> Iterator[_Row]:
         """A build's own variables change only with a push, but its secrets' values at any time."""
@@ -76,9 +76,9 @@ class SettingRows:
                 name, source = secret_target(each), f"{each.name}/{each.key}".removesuffix("/")
                 values = {"variable": name, "key": each.key}
                 change = ActionRequest("secret/set", each.name, app.domain, values)
-                is_own = each.key and not each.name.startswith(PREFIX)  # not a database's
+                is_editable = each.key and not each.name.startswith(PREFIX)  # not a database's
                 unset = () if is_build else self._forms("app/unset", variable=name)
-                actions = [*self.offered.forms([change] if is_own else []), *unset]
+                actions = [*self.offered.forms([change] if is_editable else []), *unset]
                 rows.append({"name": name, "secret": source, "actions": actions})
             for row in sorted(rows, key=lambda row: str(row["name"])):
                 yield {**row, "is_build": is_build}

@@ -244,10 +244,8 @@ def loss_warning(row: DatabaseSummary) -> str:
     """Return a few words for a database of which no copy is known to survive its machine."""
     if row.members or row.state is DatabaseState.INCOMPLETE:
         return ""
-    has_archive = bool(row.repository and row.restorable)
-    if row.replica_cell_ids or (
-        row.key_survives is not False and (has_archive or row.volume_backup_at)
-    ):
+    is_readable = row.key_survives is not False
+    if row.replica_cell_ids or (is_readable and any(_surviving_copies(row, now=0))):
         return ""
     return "copy not checked" if row.key_survives else "no off-site copy"
 

@@ -84,6 +84,6 @@ SETTING_ACTIONS = {
     "app/unroute": DashboardAction(
         "Remove {host}", "app route {name} {host} --rm",
         lambda call: remove_host_name(call.caller, call.client, call.name, call.values["host"]),
-        "The app no longer receives requests for this host name.", given=("host",),
+        "The routers stop forwarding this host name to the app.", given=("host",),
     ),
 }  # fmt: skip

@@ -4,7 +4,7 @@ import { settingsTab } from "./app_settings.js";
 import { cardOf, commitSpan, deploymentState, problemOf, stateSpans } from "./apps.js";
 import { fillSpans, make, set } from "./elements.js";
 import { historyPart } from "./history.js";
-import { address, ago, detailPage, fieldList, group, linkTo, urlSpan } from "./layout.js";
+import { address, ago, detailPage, encodePath, fieldList, group, inlineUrlSpan, linkTo, urlSpan } from "./layout.js";
 import { logPart } from "./logs.js";
 import { noteSpan, stateSpan } from "./lrp_spans.js";
 import { sparklineColumns } from "./metrics.js";
@@ -95,37 +95,43 @@ function logsTab() {
   }));
 }
 
-// A line above the tabs, which is hidden while `spansOf(app)` is empty.
-function notice(look, spansOf, offersFor = () => []) {
+// A line above the tabs, which is hidden while `spansOf(app)` is empty. It can offer an action.
+function notice(look, spansOf, action = "") {
   const [text, buttons] = [make("span", { class: "spans" }), make("span", { class: "actions" })];
   const element = make("p", { class: `error-note notice ${look}`, role: "status", hidden: "" }, text, buttons);
   return {
     element,
     update(app) {
-      const spans = spansOf(app) || [];
+      const spans = spansOf(app);
       element.hidden = !spans.length;
       fillSpans(text, spans);
-      fillActions(buttons, spans.length ? offersFor(app) : []);
+      fillActions(buttons, spans.length ? offersOf(app, action) : []);
     },
   };
 }
 
-function notices() {
-  const failing = (app) => app.processes.filter((each) => cardOf(each)?.is_failing);
-  const problemSpans = (app, [what, why, tab] = problemOf(app) ?? []) => what && [{ text: `${what[0].toUpperCase()}${what.slice(1)}:`, look: "name" }, why, linkTo("app", `${app.key}/${tab}`, `See the ${tab}`)];
-  return [
-    notice("serious", (app) => failing(app).map((each) => ({ text: `${each.name}: ${noteSpan(cardOf(each)).text ?? cardOf(each).state}`, look: "line" })), (app) => offersOf(app, "app/rollback")),
-    notice("serious", (app) => problemSpans(app)),
-    notice("", (app) => !app.is_busy && app.pending_restart.length && [{ text: "Restart pending:", look: "name" }, `instances have an old value of ${app.pending_restart.join(", ")}.`], (app) => offersOf(app, "app/restart")),
-    notice("", (app) => (app.is_busy || (app.is_interrupted && !app.is_removing)) && [app.note]),
-  ];
+function crashSpans(app) {
+  const failing = app.processes.filter((each) => cardOf(each)?.is_failing);
+  return failing.map((each) => ({ text: `${each.name}: ${noteSpan(cardOf(each)).text ?? cardOf(each).state}`, look: "line" }));
+}
+
+function problemSpans(app) {
+  const [what, why, tab] = problemOf(app) ?? [];
+  if (!what) return [];
+  return [{ text: `${what[0].toUpperCase()}${what.slice(1)}:`, look: "name" }, why, linkTo("app", `${app.key}/${tab}`, `See the ${tab}`)];
+}
+
+function restartSpans({ is_busy: isBusy, pending_restart: names }) {
+  if (isBusy || !names.length) return [];
+  return [{ text: "Restart pending:", look: "name" }, `instances have an old value of ${names.join(", ")}.`];
 }
 
 export function appPage(ref) {
   const [domain, name = "", first = ""] = ref.split("/");
   const key = `${domain}/${name}`;
-  const source = polled(`view/apps/${[domain, name].map(encodeURIComponent).join("/")}`, APP_MS);
+  const source = polled(`view/apps/${encodePath(key)}`, APP_MS);
   const state = make("p", { class: "spans" });
+  const headline = { element: state, update: (app) => fillSpans(state, [stateSpans(app)[0], ...app.urls.map(inlineUrlSpan)]) };
   const links = [...TABS].map(([tab, [title]]) => make("a", { href: address("app", tab ? `${key}/${tab}` : key) }, title));
   const content = make("div");
   let shown = null;
@@ -141,8 +147,11 @@ export function appPage(ref) {
   select(first);
   const whole = detailPage(
     "app", name, [source], () => source.data.apps[0],
-    group({ class: "heading lead" }, { element: state, update: (app) => fillSpans(state, [stateSpans(app)[0], ...app.urls.map((url) => ({ ...urlSpan(url), look: null }))]) }, actionBar((app) => offersOf(app, ...IN_HEADER))),
-    ...notices(),
+    group({ class: "heading lead" }, headline, actionBar((app) => offersOf(app, ...IN_HEADER))),
+    notice("serious", crashSpans, "app/rollback"),
+    notice("serious", problemSpans),
+    notice("", restartSpans, "app/restart"),
+    notice("", (app) => (app.is_busy || (app.is_interrupted && !app.is_removing) ? [app.note] : [])),
     { element: make("nav", { class: "choice tabs", "aria-label": "Tabs of the app" }, ...links) },
     { element: content, update: (app) => shown.update(app), close: () => shown.close() },
   );

@@ -1,7 +1,7 @@
 // The settings of an app: its variables and secrets, databases, host names, schedules and repository.
 import { actionBar, actionColumn } from "./actions.js";
 import { button, make, say } from "./elements.js";
-import { ago, fieldList, group, linkTo, page, tableSection } from "./layout.js";
+import { ago, encodePath, fieldList, group, linkTo, page, tableSection } from "./layout.js";
 import { scheduleRows } from "./lists.js";
 import { polled } from "./polling.js";
 import { moment, until } from "./quantities.js";
@@ -78,13 +78,13 @@ function schedules(name, domain) {
     { title: "Schedule", spans: (row) => [linkTo("schedule", row.name, row.title), { text: row.command, look: "detail code" }] },
     { title: "When", spans: (row) => [row.when] },
     { title: "Next run", spans: (row) => [row.paused ? "paused" : { text: until(row.next), about: moment(row.next) }] },
-    { title: "Last run", spans: (row) => (row.last ? [ago(row.last), outcome(row), row.note && { text: row.note, look: "detail" }] : [faint("never")]) },
+    { title: "Last run", spans: (row) => (row.last ? [ago(row.last), outcome(row), row.note && { text: row.note, look: "detail" }] : [row.when && faint("never")]) },
     actionColumn((offer) => offer.title),
   ], ["No schedules. To add one:", `diegod app schedule -d ${domain} ${name} NAME --cron "30 2 * * *" -- COMMAND`], rowsOf);
 }
 
 export function settingsTab(key) {
-  const path = key.split("/").map(encodeURIComponent).join("/");
+  const path = encodePath(key);
   const [domain, name] = key.split("/");
   const [source, routes] = [polled(`view/settings/${path}`), routeSource()];
   const sections = group({ hidden: "" }, variables(path), bindings(domain), hostNames(routes), schedules(name, domain));

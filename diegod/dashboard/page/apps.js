@@ -41,7 +41,7 @@ export function stateSpans(app) {
   ];
 }
 
-export const deploymentSpans = (last) => (last ? [{ ...ago(last.created), look: "faint" }, { text: last.description, about: `${last.description}, by ${last.by}`, look: "clipped wide" }] : []);
+const deploymentSpans = (last) => (last ? [{ ...ago(last.created), look: "faint" }, { text: last.description, about: `${last.description}, by ${last.by}`, look: "clipped wide" }] : []);
 
 // A preview is an app in another domain, which the user may not be allowed to see.
 function previewSpans(parent, preview, app) {

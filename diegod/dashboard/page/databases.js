@@ -2,7 +2,7 @@
 import { actionBar } from "./actions.js";
 import { make } from "./elements.js";
 import { periodText } from "./inputs.js";
-import { commandList, detailPage, fieldList, fillFiltered, filterBox, group, heading, linkTo, page } from "./layout.js";
+import { commandList, detailPage, encodePath, fieldList, fillFiltered, filterBox, group, heading, linkTo, page } from "./layout.js";
 import { failingFirst, lrpSpan, stateSpan } from "./lrp_spans.js";
 import { polled } from "./polling.js";
 import { counted } from "./quantities.js";
@@ -42,7 +42,7 @@ export function databasesPage() {
 }
 
 export function databasePage(key) {
-  const source = polled(`view/databases/${key.split("/").map(encodeURIComponent).join("/")}`);
+  const source = polled(`view/databases/${encodePath(key)}`);
   const actions = actionBar((row) => row.actions.map((offer) => ({ ...offer, periods: offer.name === row.name ? row.periods : [] })));
   const summary = fieldList((row) => [
     ["state", [stateSpan(row.state), lossTag(row), row.note && { text: row.note, look: "faint" }]],

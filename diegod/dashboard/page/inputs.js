@@ -4,7 +4,7 @@ import { ownDomains } from "./session.js";
 
 const [MINUTE_MS, DAY_MS] = [60000, 86400000];
 const zoned = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "long" });
-export const timeZone = zoned.resolvedOptions().timeZone;
+const timeZone = zoned.resolvedOptions().timeZone;
 export const periodText = ([start, end]) => `${zoned.format(start * 1000)} to ${zoned.format(end * 1000)}`;
 let count = 0;
 

@@ -121,8 +121,10 @@ export function commandList() {
   };
 }
 
-// The address of a record's page. Slashes stay readable.
-export const address = (kind, name) => `#/${kind}/${name.split("/").map(encodeURIComponent).join("/")}`;
+// Slashes stay readable.
+export const encodePath = (name) => name.split("/").map(encodeURIComponent).join("/");
+export const address = (kind, name) => `#/${kind}/${encodePath(name)}`;
 export const linkTo = (kind, name, text = name) => ({ text, link: address(kind, name) });
 export const urlSpan = (url) => ({ text: url.replace(/^https?:\/\//, ""), about: url, link: url, look: "line" });
+export const inlineUrlSpan = (url) => ({ ...urlSpan(url), look: null });
 export const ago = (at) => ({ text: `${since(at)} ago`, about: moment(at) });

@@ -4,7 +4,7 @@ import { APP_MS } from "./app_page.js";
 import { deploymentState } from "./apps.js";
 import { button, command, fillSpans, make, say, set } from "./elements.js";
 import { domainField, field, setChoices } from "./inputs.js";
-import { heading, linkTo, page, urlSpan } from "./layout.js";
+import { encodePath, heading, inlineUrlSpan, linkTo, page } from "./layout.js";
 import { logPart } from "./logs.js";
 import { polled } from "./polling.js";
 import { post, read, request } from "./server.js";
@@ -13,7 +13,7 @@ import { redraw } from "./store.js";
 
 const step = (title, ...content) => make("li", { class: "panel" }, make("h2", {}, title), ...content);
 const hint = (...content) => make("p", { class: "hint" }, ...content);
-const pathOf = ({ domain, name }) => `view/apps/${[domain, name].map(encodeURIComponent).join("/")}`;
+const pathOf = ({ domain, name }) => `view/apps/${encodePath(`${domain}/${name}`)}`;
 
 // `onValid` gets the values and the command, or nothing while they are being changed.
 function appForm(databases, onValid) {
@@ -79,6 +79,28 @@ function appForm(databases, onValid) {
   };
 }
 
+const waiting = (text) => ({ text, look: "faint" });
+
+function accessSpans(git, error) {
+  const problem = error || git?.fields.problem;
+  const detail = problem && { text: problem, look: git?.needs_key ? "detail" : "detail state failed" };
+  if (git?.needs_key) return ["Add this key to the deploy keys in the repository's settings, without write access.", detail];
+  if (git?.task) return [{ text: "The cluster can read the repository.", look: "state good" }, detail];
+  return [waiting(git ? "Reading the repository…" : "Waiting for the command…"), detail];
+}
+
+function resultSpans(app) {
+  if (!app?.last) return [waiting("It starts automatically.")];
+  const { state, description, failure } = app.last;
+  return [
+    deploymentState(state),
+    description,
+    ...(app.release ? app.urls.map(inlineUrlSpan) : []),
+    linkTo("app", app.key, `Open ${app.name}`),
+    failure && { text: `${failure}. A new commit starts the next deployment.`, look: "detail state failed" },
+  ];
+}
+
 // The steps after the form.
 function progress(given, line) {
   const source = polled(pathOf(given), APP_MS);
@@ -94,19 +116,16 @@ function progress(given, line) {
     step(isHttps ? "Wait for the repository" : "Add the deploy key", key, access),
     step("Follow the deployment", result, logs.element),
   ];
-  const waiting = (text) => ({ text, look: "faint" });
   return {
     steps,
     update() {
       const app = source.data?.apps[0];
-      const { fields = {}, task, needs_key: needsKey } = app?.git ?? {};
-      const [deployKey, last] = [needsKey ? fields["deploy key"] : "", app?.last];
+      const task = app?.git?.task;
+      const deployKey = app?.git?.needs_key ? app.git.fields["deploy key"] : "";
       if ((key.querySelector("code")?.textContent ?? "") !== deployKey) key.replaceChildren(deployKey && command(deployKey));
       set(key, "class", deployKey && "boxed");
-      const problem = (source.error || fields.problem) && { text: source.error || fields.problem, look: `detail ${needsKey ? "" : "state failed"}` };
-      const state = needsKey ? "Add this key to the deploy keys in the repository's settings, without write access." : task ? { text: "The cluster can read the repository.", look: "state good" } : waiting(app?.git ? "Reading the repository…" : "Waiting for the command…");
-      fillSpans(access, [state, problem]);
-      fillSpans(result, last ? [deploymentState(last.state), last.description, ...app.urls.map((url) => app.release && { ...urlSpan(url), look: null }), linkTo("app", app.key, `Open ${app.name}`), last.failure && { text: `${last.failure}. A new commit starts the next deployment.`, look: "detail state failed" }] : [waiting("It starts automatically.")]);
+      fillSpans(access, accessSpans(app?.git, source.error));
+      fillSpans(result, resultSpans(app));
       logs.element.hidden = !task;
       if (task) logs.update(app);
     },

@@ -94,6 +94,6 @@ async def _store(app: LockedApp, web: DesiredLrp, before: AppConfig, after: AppC
     admitted(definition)
     stored = await store_lrp(app, definition)
     await warn_about_routes(app.caller, app.client, None, stored)
-    if stored.definition_revision != web.definition_revision:  # its port is no longer public
+    if stored.definition_revision != web.definition_revision:  # a route makes its port private
         await wait_for_lrps(app, [stored])
     return await served_urls(app, stored)

@@ -13,7 +13,7 @@ from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG
 from diegod.v1.container_pb2 import GetUsageReply
 from diegod.v1.event_pb2 import StoryReply, WatchReply
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
-from diegod.v1.record_pb2 import ActualLrp, Rollout, Transition
+from diegod.v1.record_pb2 import ActualLrp, Rollout, TaskSchedule, Transition
 from diegod.v1.stream_pb2 import ListLogsReply, LogChunk, ReadLogsReply
 from diegod.v1.volume_pb2 import ListVolumesReply
 from tests.cluster.browser import Tab
@@ -412,3 +412,22 @@ async def test_a_restore_has_the_time_zone_of_the_browser(tab, site, local, sent
       which.selectedIndex = which.length - 1;
       return input.validationMessage || read();
     }})""")
+
+
+async def test_the_settings_reveal_a_variable_on_request_and_run_a_schedule(tab, site) -> None:
+    add_app(site)
+    calls, schedule = site.cluster.calls, {"name": "shop-mail", "domain": "default"}
+    calls["AppService/Get"].schedules.add(**schedule, app_schedule={"name": "mail"})
+    last_run = {"fired": 1, "last_slot": records.ago(60), "last_outcome": "FAILED"}
+    site.board.set_schedules([TaskSchedule(**schedule, **last_run, last_task_guid="run-1")], 0)
+    calls["TaskScheduleService/Get"] = DomainError(Reason.RESOURCE_CONFLICT, "it is busy")
+    await show(tab, "app/default/shop/settings", "TOKEN")
+    await tab.shows("[aria-label=Schedules]", "mail", " ago", "failed")
+    assert "s3cr3t" not in await tab.value(TEXT)
+    await tab.click("Show values")
+    await tab.shows("[aria-label=Variables]", "s3cr3t")
+    await tab.click("Change TOKEN")
+    await tab.until("document.querySelector('dialog textarea')?.value == 's3cr3t'")
+    await tab.click("Back")
+    await tab.click("Run now")
+    await tab.shows("dialog", "task dispatch shop-mail", "Failed: it is busy")
