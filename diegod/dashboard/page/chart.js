@@ -59,7 +59,7 @@ export function lineChart({ title, lines, format, least, limit, limitOf, role = 
   const bottom = HEIGHT - MARGIN.bottom;
   const band = { y: MARGIN.top, height: bottom - MARGIN.top };
   const [content, cursor] = [draw("g"), draw("rect", { class: "cursor", ...band })];
-  const svg = draw("svg", { height: HEIGHT, role: "img", tabindex: "0" }, cursor, content);
+  const svg = draw("svg", { height: HEIGHT, role: "img", "aria-label": title, tabindex: "0" }, cursor, content);
   const values = lines.map(() => make("b"));
   const keys = make("ul", { class: "keys" }, ...lines.map((line, n) => make("li", { class: line.look, hidden: "" }, `${line.label} `, values[n])));
   const time = make("span", { class: "time" });

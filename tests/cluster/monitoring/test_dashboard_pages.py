@@ -299,6 +299,17 @@ async def test_a_chart_has_gaps_and_arrow_keys_select_its_values(tab: Tab, site:
     await tab.until("document.querySelector('.history [aria-pressed=true]') != null")
 
 
+async def test_a_chart_is_accessible_before_it_has_data(tab: Tab, site: Site) -> None:
+    deploy(site)
+    await tab.value("""{
+      const send = fetch;
+      window.fetch = (path) => (path.includes("history") ? new Promise(() => {}) : send(path));
+    }""")
+    await show(tab, "lrp/web", "Response time")
+    assert await tab.value("!!document.querySelector('.history[aria-busy]')")
+    assert await tab.violations() == []
+
+
 async def test_a_hidden_or_closed_page_stops_polling(tab: Tab, site: Site) -> None:
     """The test runs the page's timers itself, so it does not wait for them."""
     counts = await tab.value("""(async () => {
