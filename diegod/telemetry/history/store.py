@@ -192,6 +192,10 @@ class HistoryStore:
         self._db = sqlite3.connect(self.path, timeout=0, check_same_thread=False)
         columns = ", ".join(self._columns)
         self._db.executescript(_SCHEMA.format(pages=self._pages_max, columns=columns))
+        present = {name for _, name, *_ in self._db.execute("PRAGMA table_info(samples)")}
+        for name in self._columns:
+            if name not in present:  # an earlier release has created the file
+                self._db.execute(f"ALTER TABLE samples ADD COLUMN {name} DEFAULT 0")
         return self._db
 
     def _disconnect(self) -> None:

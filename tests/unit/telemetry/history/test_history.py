@@ -46,6 +46,19 @@ def column(history, name):
     return [value_of(each, name) for each in history.points]
 
 
+def test_a_file_of_an_earlier_release_gains_the_columns_of_new_metrics(tmp_path):
+    path, earlier = tmp_path / "history.sqlite", [x for x in ROUTER_COLUMNS if x != "errors"]
+    with closing(HistoryStore(path, earlier)) as store:
+        add(store, 0, 10, Counter(requests=5))
+    with closing(HistoryStore(path, ROUTER_COLUMNS)) as store:
+        add(store, 10, 20, Counter(requests=7, errors=2))
+        total = read(0, 20, routers=[store]).total
+    assert (total.requests, total.errors) == (12, 2)
+    with closing(HistoryStore(path, earlier)) as store:  # a downgrade
+        add(store, 20, 30, Counter(requests=1))
+        assert read(0, 30, routers=[store]).total.requests == 13
+
+
 def test_each_interval_has_its_own_response_time(new_store):
     store = new_store()
     add(store, 0, 10, traffic(1100, duration_ms=1))
