@@ -171,6 +171,7 @@ async def _diagnose_tunnel(
         Kind.NOTHING_LISTENS,
         f"no answer from port {tunnel.remote_port} of {tunnel.destination} (through SSH). Check "
         "`systemctl status diegod-control` there, and that its sshd has AllowTcpForwarding yes",
+        f"{tunnel.destination} (through SSH)",
     )
 
 

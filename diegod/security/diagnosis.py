@@ -46,6 +46,7 @@ class Kind(StrEnum):
 class Diagnosis:
     kind: Kind
     line: str  # WHAT (WHY). WHAT TO DO.
+    summary: str = ""  # ADDRESS (WHY), if the address does not answer
 
 
 # OpenSSL's codes (x509_vfy.h). Any other code means that the chain does not end at our CA.
@@ -169,11 +170,13 @@ class _Probe:
                 Kind.NOTHING_LISTENS,
                 f"no answer from {self.address} (connection refused). "
                 f"Check the address, or start it there: diegod --role={self.expected_role}",
+                f"{self.address} (connection refused)",
             )
         why = (error.strerror or str(error)).lower()
         return Diagnosis(
             Kind.UNREACHABLE,
             f"cannot reach {self.address} ({why}). Check the address and the network.",
+            f"{self.address} ({why})",
         )
 
     def timed_out(self, timeout_s: float) -> Diagnosis:
@@ -181,7 +184,8 @@ class _Probe:
             why, hint = f"connected, but no data for {timeout_s:g} s", "Check the port."
         else:
             why, hint = f"timed out after {timeout_s:g} s", "Check for a firewall that blocks it."
-        return Diagnosis(Kind.TIMED_OUT, f"no answer from {self.address} ({why}). {hint}")
+        summary = f"{self.address} ({why})"
+        return Diagnosis(Kind.TIMED_OUT, f"no answer from {summary}. {hint}", summary)
 
     def _not_tls(self) -> Diagnosis:
         return Diagnosis(
@@ -247,8 +251,8 @@ class _Probe:
 
     def _client_rejected(self) -> Diagnosis:
         if isinstance(self.identity, MemoryIdentity):
-            line = f"no answer from {self.address} (it closed the connection). Try again."
-            return Diagnosis(Kind.UNREACHABLE, line)
+            summary = f"{self.address} (it closed the connection)"
+            return Diagnosis(Kind.UNREACHABLE, f"no answer from {summary}. Try again.", summary)
         return Diagnosis(
             Kind.REFUSED,
             f"{self.address} rejected your certificate {self.identity.folder.certificate_file} "

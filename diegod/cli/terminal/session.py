@@ -240,12 +240,6 @@ async def _explained(
             return CliError(each.line, NO_ANSWER)
     if len(found) == 1:
         return CliError(found[0].line, NO_ANSWER)
-    tried = ", ".join(_reason(each.line) for each in found)
+    tried = ", ".join(each.summary or each.line for each in found)
     hint = "Check that the cluster is running, or run diegod doctor"
     return CliError(f"no answer from {tried}. {hint}", NO_ANSWER)
-
-
-def _reason(line: str) -> str:
-    """Extract `bbs-1:8889 (connection refused)` from a diagnosis."""
-    start, _, reason = line.partition("). ")[0].partition(" (")
-    return f"{start.rpartition(' ')[2]} ({reason})"

@@ -171,8 +171,16 @@ def test_a_missing_certificate_is_reported_before_anything_is_sent(
     assert "is missing" in result.err
 
 
-REFUSED = Diagnosis(Kind.NOTHING_LISTENS, "no answer from bbs-1:1 (connection refused). Start it.")
-SLOW = Diagnosis(Kind.TIMED_OUT, "no answer from bbs-2:1 (timed out after 2 s). Is a firewall …?")
+REFUSED = Diagnosis(
+    Kind.NOTHING_LISTENS,
+    "no answer from bbs-1:1 (connection refused). Start it.",
+    "bbs-1:1 (connection refused)",
+)
+SLOW = Diagnosis(
+    Kind.TIMED_OUT,
+    "no answer from bbs-2:1 (timed out after 2 s). Is a firewall …?",
+    "bbs-2:1 (timed out after 2 s)",
+)
 OTHER_CA = Diagnosis(Kind.OTHER_CA, "bbs-3:1 has a certificate of another CA. Is it yours?")
 GOOD = Diagnosis(Kind.WORKS, "bbs-1:1 accepts your certificate")
 
