@@ -87,7 +87,10 @@ async def remove_unused_poller(client: "Client", domain: str) -> None:
 
 
 def _version_order(version: str) -> tuple[list[int], bool, str]:
-    return [*map(int, re.findall(r"\d+", version)[:3])], not re.search("[a-z]", version), version
+    """Order by the three numbers. `0.6.0.dev0` precedes `0.6.0`, and "" precedes all."""
+    numbers = [int(each) for each in re.findall(r"\d+", version)[:3]]
+    is_final = not re.search("[a-z]", version)
+    return numbers, is_final, version
 
 
 async def _update_image(caller: Caller, client: "Client", poller: LrpDefinition) -> bool:
