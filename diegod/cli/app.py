@@ -70,7 +70,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("debug", "debug.app", "Collect diagnostic information for a bug report"),
     ],
     "MANAGE RESOURCES": [
-        ("db", "db.app", "Create, bind and restore PostgreSQL and Valkey databases"),
+        ("db", "db.app", "Create, bind and restore PostgreSQL, MariaDB and Valkey"),
         ("image", "image.app", "Build, import, pull and remove container images"),
         ("volume", "volume.app", "Manage, back up and restore persistent volumes"),
         ("domain", "domain.app", "Manage domains (namespaces), quotas and isolation"),

@@ -1485,7 +1485,7 @@ class TaskDefinition(_message.Message):
 
     @_builtins.property
     def metric_tags(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
-        """Labels that are stored with the record, for monitoring tools"""
+        """Labels for monitoring tools. Keys that start with `diegod.`, `compose.` or `app.` control diegod's behaviour"""
 
     @_builtins.property
     def callback_policy(self) -> Global___CallbackPolicy:
@@ -2964,7 +2964,7 @@ class LrpDefinition(_message.Message):
 
     @_builtins.property
     def metric_tags(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
-        """Labels that are stored with the record, for monitoring tools"""
+        """Labels for monitoring tools. Keys that start with `diegod.`, `compose.` or `app.` control diegod's behaviour"""
 
     @_builtins.property
     def update(self) -> Global___UpdatePolicy:

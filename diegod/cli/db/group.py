@@ -7,7 +7,7 @@ import typer
 from diegod.cli.terminal.verbs import command_group
 
 app = command_group(
-    """Create, bind and restore PostgreSQL and Valkey databases.
+    """Create, bind and restore PostgreSQL, MariaDB and Valkey.
 
     Only the containers of a database's domain can connect to it. A bound app gets its own role,
     and finds the address in DATABASE_URL or REDIS_URL.
