@@ -55,6 +55,14 @@ def without_reasons(text: str, instances: Iterable[ActualLrp]) -> str:
     return text
 
 
+def without_output(text: str, instances: Iterable[ActualLrp]) -> str:
+    """Replace each crash reason that the text quotes with its summary."""
+    for row in instances:
+        if row.crash_summary:
+            text = text.replace(row.crash_reason, row.crash_summary)
+    return text
+
+
 def with_crashes_folded(lines: Sequence[Line]) -> list[Line]:
     """Replace each series of equal crashes, and the restarts between them, with one line."""
     folded: list[Line] = []

@@ -11,6 +11,7 @@ from diegod.dashboard.alarms import DashboardAlarm, Shortfalls, alarms
 from diegod.dashboard.apps import AppReader, ShownApp
 from diegod.dashboard.board import Board
 from diegod.dashboard.commands import command_line
+from diegod.dashboard.crashes import without_output
 from diegod.dashboard.log_excerpts import LogExcerpts
 from diegod.dashboard.rights import has_domain, read_user
 from diegod.models.errors import DomainError
@@ -158,7 +159,8 @@ class ClusterFollower:
         if site and concern.about not in self.board.failing():
             lines = await self._excerpts.of_site(site)
         elif lines := await self._excerpts.of_lrp(concern.about):
-            concern = replace(concern, text=concern.text.partition("; last output: ")[0])
+            text = without_output(concern.text, self.board.instances_of(concern.about))
+            concern = replace(concern, text=text)
         page = f"app/{lrp.domain}/{lrp.app}" if lrp.app else alarm.page
         return replace(alarm, concern=concern, page=page, lines=lines)
 

@@ -244,6 +244,7 @@ def _report_instance(command: c.Command, key: InstanceKey, verdict: ContainerOut
             c.CrashInstance(
                 instance_guid=guid,
                 crash_reason=verdict.reason,
+                crash_summary=verdict.summary,
                 host_shut_down=verdict.host_shut_down,
                 succeeded=verdict.exit_status == 0,
             )

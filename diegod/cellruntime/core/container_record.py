@@ -65,6 +65,7 @@ class ContainerOutcome:
     no_room: bool = False  # rejected because the cell was full; the workload is not at fault
     host_shut_down: bool = False  # a host shutdown caused the crash, not the workload
     built_image: StoredOutputImage | None = None  # not recorded: a new agent requests it again
+    summary: str = ""  # not recorded: the reason without the output that it quotes, if any
 
 
 @value

@@ -371,11 +371,11 @@ def _give_up(s: CellState, container: Container, finding: HealthChange) -> None:
 
 
 def on_exited(s: CellState, container: Container, how: Exit, last_output: str = "") -> None:
-    said = f"; last output: {last_output}" if last_output else ""
-    reason = exit_reason(how, oom_advice(s, container)) + said
-    ending.close(
-        s, container, ContainerOutcome(OutcomeKind.CRASH, reason, exit_status=how.status), reason
-    )
+    reason, summary = exit_reason(how, oom_advice(s, container)), ""
+    if last_output:
+        reason, summary = f"{reason}; last output: {last_output}", reason
+    outcome = ContainerOutcome(OutcomeKind.CRASH, reason, exit_status=how.status, summary=summary)
+    ending.close(s, container, outcome, reason)
 
 
 def on_lost(s: CellState, container: Container, reason: str) -> None:

@@ -31,6 +31,7 @@ class ReleaseProgress(RolloutProgress):
     #: If set, an old instance that needs this long to stop counts as killed.
     stop_timeout_s: float = 0.0
     killed: list[ActualLrp] = field(default_factory=list)
+    _last_crash: ActualLrp | None = None
     _claimed_at: dict[str, float] = field(default_factory=dict)  # by guid, on the cluster's clock
     _stopping_at: dict[str, float] = field(default_factory=dict)
 
@@ -42,6 +43,8 @@ class ReleaseProgress(RolloutProgress):
                 self.started[row.instance_guid] = row
             if row.crash_count:
                 self.crashed_indexes.add(row.index)
+            if has_crashed(row):
+                self._last_crash = row
             self._observe_start(row)
         elif self.stop_timeout_s and row.stopping:
             since = self._stopping_at.setdefault(
@@ -88,6 +91,13 @@ class ReleaseProgress(RolloutProgress):
 
     def _crash_line(self, row: ActualLrp) -> str:
         return f"{name_of(self.desired)} did not start: {row.crash_reason}"
+
+    def crash_summary(self) -> str:
+        """Describe the last crash without the output that its reason quotes, or return ""."""
+        row = self._last_crash
+        if row is None or not row.crash_summary:
+            return ""
+        return f"{name_of(self.desired)} did not start: {instance_ref(row)} {row.crash_summary}"
 
     def failed_instances(self) -> list[ActualLrp]:
         """Return the instances that crashed or never became ready, oldest first."""

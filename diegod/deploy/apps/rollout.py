@@ -147,7 +147,7 @@ async def _wait(app: LockedApp, lrp: DesiredLrp, old: DesiredLrp, must_work: boo
         exception, log = await _crash_log(app, progress.failed_instances())
         cause = shortened(one_line(exception), _EXCEPTION_CHARS_MAX)
         # The last lines of output are often those of the server's shutdown.
-        summary = error.message.partition("; last output")[0]
+        summary = progress.crash_summary() or error.message
         message = f"{summary}. Its log has: {cause}" if cause else error.message
         if progress.timed_out is not None:
             message = f"{message.removesuffix('.')}. {_MUST_WORK_HINT}"

@@ -1589,11 +1589,14 @@ class CrashInstance(_message.Message):
     CRASH_REASON_FIELD_NUMBER: _builtins.int
     HOST_SHUT_DOWN_FIELD_NUMBER: _builtins.int
     SUCCEEDED_FIELD_NUMBER: _builtins.int
+    CRASH_SUMMARY_FIELD_NUMBER: _builtins.int
     instance_guid: _builtins.str
     crash_reason: _builtins.str
     host_shut_down: _builtins.bool
     succeeded: _builtins.bool
     """Its process exited with status 0"""
+    crash_summary: _builtins.str
+    """See ActualLrp"""
     def __init__(
         self,
         *,
@@ -1601,10 +1604,11 @@ class CrashInstance(_message.Message):
         crash_reason: _builtins.str = ...,
         host_shut_down: _builtins.bool = ...,
         succeeded: _builtins.bool = ...,
+        crash_summary: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["crash_reason", b"crash_reason", "host_shut_down", b"host_shut_down", "instance_guid", b"instance_guid", "succeeded", b"succeeded"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["crash_reason", b"crash_reason", "crash_summary", b"crash_summary", "host_shut_down", b"host_shut_down", "instance_guid", b"instance_guid", "succeeded", b"succeeded"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -70,8 +70,10 @@ def test_a_failing_release_command_fails_the_push(app):
 
 
 def test_a_crashing_web_process_rolls_back_all_process_types(app):
-    app.write("Procfile", "web: echo error in line $((6 * 7)); exit 1\nworker: sleep 1000")
-    assert_failed(app.push("-n", "2"), 1, "| error in line 42", "did not start", STILL_SERVING)
+    web = "echo KeyError: $((6 * 7)); echo shutting down; exit 1"
+    app.write("Procfile", f"web: {web}\nworker: sleep 1000")
+    cause = "exited with status 1. Its log has: KeyError: 42"
+    assert_failed(app.push("-n", "2"), 1, "| shutting down", "did not start", cause, STILL_SERVING)
     assert app.lrps()["site"]["instances"] == 1
 
 

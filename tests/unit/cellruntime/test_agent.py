@@ -288,6 +288,7 @@ def test_an_exit_while_the_agent_was_down_is_reported_as_a_crash() -> None:
         world.live()
         await world.until(lambda: instance(world, guid).state == ActualLrp.CRASHED)
         assert instance(world, guid).crash_reason == "exited with status 7; last output: boom"
+        assert instance(world, guid).crash_summary == "exited with status 7"
 
     play(scenario)
 

@@ -120,7 +120,7 @@ def retire_index(view: View, command: c.RetireIndex, context: CommandContext) ->
     if row is None:
         return not_found("instance", f"{command.process_guid}/{command.index}")
     if row.state in (ActualLrp.UNCLAIMED, ActualLrp.CRASHED):
-        row.crash_count, row.crash_reason = 0, ""
+        row.crash_count, row.crash_reason, row.crash_summary = 0, "", ""
         return recreate_unclaimed(view, row, context)
     if not is_on_present_cell(view, row):
         return _cell_missing(row)

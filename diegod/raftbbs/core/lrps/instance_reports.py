@@ -138,7 +138,8 @@ def crash(view: View, command: c.CrashInstance, context: CommandContext) -> Deci
     if command.host_shut_down and supports_health(view):
         return recreate_unclaimed(view, row, context)
     is_failure = on_success == CrashPolicy.CRASH
-    return _crashed(view, row, command.crash_reason, context, is_failure=is_failure)
+    summary = command.crash_summary if view.cluster_format() >= FORMAT_7 else ""
+    return _crashed(view, row, command.crash_reason, context, summary, is_failure=is_failure)
 
 
 def remove(view: View, command: c.RemoveInstance, context: CommandContext) -> Decision:
@@ -170,7 +171,7 @@ def reject(view: View, command: c.RejectInstance, context: CommandContext) -> De
         row.placement_obstacle = PlacementObstacle.NO_ROOM
         return recreate_unclaimed(view, row, context)
     row.crash_count += 1
-    row.crash_reason = shortened(command.rejection_reason)
+    row.crash_reason, row.crash_summary = shortened(command.rejection_reason), ""
     row.state = ActualLrp.CRASHED
     set_stamp(row.since, context.at_ns)
     return changed(row, left_cell_id=leave_cell(row))
@@ -197,14 +198,20 @@ def _finished(view: View, row: ActualLrp, reason: str, context: CommandContext) 
         cancelled = (RowChange(Change.REMOVED, other),)
     row.presence, row.makes_way_for, row.for_balance = ActualLrp.ORDINARY, "", False
     row.state, row.finished = ActualLrp.CRASHED, True
-    row.crash_count, row.crash_reason = 0, shortened(reason)
+    row.crash_count, row.crash_reason, row.crash_summary = 0, shortened(reason), ""
     del row.crashed_on_cell_ids[:]
     set_stamp(row.since, context.at_ns)
     return Changed((*cancelled, *changed(row, left_cell_id=leave_cell(row)).changes))
 
 
 def _crashed(
-    view: View, row: ActualLrp, reason: str, context: CommandContext, *, is_failure: bool = True
+    view: View,
+    row: ActualLrp,
+    reason: str,
+    context: CommandContext,
+    summary: str = "",
+    *,
+    is_failure: bool = True,
 ) -> Decision:
     was_running = row.state == ActualLrp.RUNNING
     forgiven = was_running and _ran_long_enough(view, row, context)
@@ -216,7 +223,7 @@ def _crashed(
     ):
         set_stamp(row.failed_at, context.at_ns)
     row.crash_count = 1 if forgiven else row.crash_count + 1
-    row.crash_reason = shortened(reason)
+    row.crash_reason, row.crash_summary = shortened(reason), shortened(summary)
     row.state = ActualLrp.CRASHED
     row.stopping = False
     set_stamp(row.since, context.at_ns)

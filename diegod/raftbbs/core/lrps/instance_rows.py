@@ -71,7 +71,7 @@ def recreate_unclaimed(view: View, old: ActualLrp, context: CommandContext) -> C
     cell_id = old.needs.cell_id if desired.mode == LrpDefinition.GLOBAL else ""
     new = unclaimed(desired, old.index, context, cell_id)
     new.crash_count = old.crash_count
-    new.crash_reason = old.crash_reason
+    new.crash_reason, new.crash_summary = old.crash_reason, old.crash_summary
     new.placement_error = old.placement_error
     new.placement_obstacle = old.placement_obstacle
     if old.crash_count and supports_health(view):

@@ -49,6 +49,7 @@ grants: []
 listening:
 may_finish_requests: false
 ready_revision: 0
+crash_summary: ""
 ---
 process_guid: web
 index: 1
@@ -94,6 +95,7 @@ grants: []
 listening:
 may_finish_requests: false
 ready_revision: 0
+crash_summary: ""
 ---
 process_guid: web
 index: 2
@@ -145,3 +147,4 @@ grants: []
 listening:
 may_finish_requests: false
 ready_revision: 0
+crash_summary: ""

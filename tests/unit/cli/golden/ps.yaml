@@ -51,6 +51,7 @@ grants: []
 listening:
 may_finish_requests: false
 ready_revision: 0
+crash_summary: ""
 ---
 kind: instance
 name: web/1
@@ -98,6 +99,7 @@ grants: []
 listening:
 may_finish_requests: false
 ready_revision: 0
+crash_summary: ""
 ---
 kind: instance
 name: web/2
@@ -151,6 +153,7 @@ grants: []
 listening:
 may_finish_requests: false
 ready_revision: 0
+crash_summary: ""
 ---
 kind: task
 name: failed-one

@@ -12,7 +12,11 @@ from tests.unit.raftbbs.core.replica_board import ReplicaBoard, an_lrp
 
 @pytest.fixture
 def board(tmp_path: Path) -> ReplicaBoard:
-    board = ReplicaBoard.open(tmp_path).with_brain().with_cell("c1").with_cell("c2")
+    return with_web(ReplicaBoard.open(tmp_path))
+
+
+def with_web(empty: ReplicaBoard) -> ReplicaBoard:
+    board = empty.with_brain().with_cell("c1").with_cell("c2")
     desire = c.DesireLrp(desired_lrp=an_lrp(instances=2), definition=b"v1")
     assert not board.say("user/ann", desire_lrp=desire).reason
     return board
@@ -106,6 +110,18 @@ def test_a_crash_is_counted_and_takes_the_instance_off_its_cell(board: ReplicaBo
     assert not crashed.routable
     again = repair(board, "unclaim_instance", crashed).actual_lrp
     assert (again.state, again.crash_count) == (ActualLrp.UNCLAIMED, 1)
+
+
+@pytest.mark.parametrize(("cluster_format", "stored"), [(6, ""), (7, "exited")])
+def test_a_crashs_summary_is_stored_from_format_7(tmp_path, cluster_format, stored):
+    board = with_web(ReplicaBoard.open(tmp_path, cluster_format=cluster_format))
+    row = running(board)
+    crash = c.CrashInstance(
+        instance_guid=row.instance_guid, crash_reason="exited; boom", crash_summary="exited"
+    )
+    crashed = board.say("cell/c1", crash_instance=crash).actual_lrp
+    again = repair(board, "unclaim_instance", crashed).actual_lrp
+    assert (crashed.crash_summary, again.crash_summary) == (stored, stored)
 
 
 def test_a_long_run_resets_the_crash_count(board: ReplicaBoard) -> None:
