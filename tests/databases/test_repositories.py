@@ -234,6 +234,7 @@ def test_a_lost_machine_loses_no_archived_write(db, tmp_path):
             assert restored_rows(db, "shop", "--to", first) == [1]
             assert restored_rows(db, "shop", "--to", last) == restored_rows(db, "shop") == [1, 2]
 
+            assert "--empty" in db.attempt("recover", "shop", "--yes").err  # it has no backup
             run("volume", "recover", volume_of(db, "shop"), "--empty", "--yes")
             until("the new server", lambda: db.attempt("shell", "shop").status == 0, 300)
             insert(db, "shop", 3)

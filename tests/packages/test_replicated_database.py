@@ -91,7 +91,7 @@ def test_a_conversion_retains_the_data_and_the_bindings(db):
     rejected(db, f"db update {NAME} --replicas 3", 2, "S3 or SFTP")
     rejected(db, f"db update {NAME} --replicas 2", 2, "1 or 3")
     rejected(db, "db create jobs --engine valkey --replicas 3", 2, "Valkey")
-    rejected(db, f"db recover {NAME}", 4, "volume recover")
+    rejected(db, f"db recover {NAME}", 4, "is not lost")
     db.run("cell cordon m3")
     rejected(db, f"db create other --replicas 3 {REPOSITORY}", 6, "needs 3 machines, but only 2")
     db.run("cell uncordon m3")

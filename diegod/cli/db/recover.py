@@ -1,4 +1,4 @@
-"""`diegod db recover`: replaces the member of a machine that is permanently lost."""
+"""`diegod db recover`: recovers a database whose machine is permanently lost."""
 
 from functools import partial
 
@@ -8,18 +8,26 @@ from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.cli.volume import recovery
 
 
 @verb(app, "recover", finds_names=True)
 async def recover(session: Session, name: NameArgument, yes: YesOption = False) -> int:
-    """Replace a replicated database's lost machine.
+    """Recover a database whose machine is lost.
 
-    Another machine copies the data from the primary, and replaces the lost member in etcd. Writes
-    continue meanwhile. A machine that will return needs no command. On a terminal, the command asks
-    for confirmation.
+    A single server's volume is restored on another machine, as by `diegod volume recover`, which
+    has more options. With --replicas 3, another machine copies the data from the primary, and
+    writes continue meanwhile.
+
+    A machine that will return needs no command. On a terminal, the command asks for confirmation.
     """
+    from diegod.deploy.databases.records import find_database
     from diegod.deploy.databases.replication import recover_database
 
+    async with session.client() as client:
+        database = await find_database(client, name)
+    if database.volume is not None and not database.volume.volume.replicated_by:
+        return await recovery.recover(session, database.volume_name, yes=yes)
     async with session.client() as client:
         if not await recover_database(session, client, name, partial(is_agreed, yes=yes)):
             session.say("nothing was changed")
