@@ -54,7 +54,7 @@ def parser_error(run: Run, command: str) -> str:
         ("pg:psql -a shop", "db shell NAME"),
         ("pg:backups:capture", "db export NAME FILE"),
         ("--context prod apps:destroy -a shop -d eu", "--context prod app rm shop -d eu"),
-        ("domains:add shop.test -a shop", "lrp update shop --route HOST"),
+        ("domains:add shop.test -a shop", "app route shop HOST"),
         ("rollout restart deployment/web", "lrp restart NAME"),
         ("get pods", "ps"),
         ("get nodes", "cell ls"),
