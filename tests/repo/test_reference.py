@@ -73,6 +73,10 @@ def test_a_default_that_admission_does_not_store_comes_from_the_comment() -> Non
     assert "default" not in description
 
 
+def test_a_fraction_is_not_listed_as_a_string() -> None:
+    assert row("reference/specs.md", "`requests_per_second`")[1] == "number"
+
+
 def test_settings_have_their_default_and_choices() -> None:
     assert row("reference/settings.md", "`log_format`")[1:3] == ['`"json"`', "`json`, `console`"]
     assert row("reference/settings.md", "`lease_ttl_s`")[1:3] == ["`10`", "1–600 s"]

@@ -1,4 +1,4 @@
-"""Generates the command reference: every command with its arguments, options and examples."""
+"""Generates the list of commands, and finds their options for the man page."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -8,7 +8,7 @@ from typing import Any
 from typer import Context
 from typer.main import get_command
 
-from diegod.cli.app import ALIASES, COMMANDS, aliases_of, app, help_text
+from diegod.cli.app import ALIASES, COMMANDS, aliases_of, app
 from diegod.cli.terminal.help import parse_help
 
 from .markdown import code, prose, table
@@ -18,26 +18,17 @@ Record = tuple[str, str]
 
 
 def commands() -> str:
-    """Format all commands under the headings of `diegod -h`, without the common options."""
+    """List all commands under the headings of `diegod -h`."""
     shown = []
     for heading, rows in COMMANDS.items():
-        shown.append(f"## {heading.capitalize()}\n")
-        shown += [_section(context) for name, _, _ in rows for context in _commands(name)]
+        found = [_row(context) for name, _, _ in rows for context in _commands(name)]
+        shown.append(f"## {heading.capitalize()}\n\n{table(('command', 'purpose'), found)}")
     return "\n".join(shown)
 
 
-def overview() -> str:
-    """Return `diegod --help`, with the options that start roles."""
-    return f"```text\n{help_text().rstrip()}\n```"
-
-
 def common_options() -> str:
-    return _table(common_records())
-
-
-def _table(records: Iterator[Record] | list[Record]) -> str:
-    rows = [(code(name), prose(about)) for name, about in records]
-    return table(("argument or option", "meaning"), rows) if rows else ""
+    rows = [(code(name), prose(about)) for name, about in common_records()]
+    return table(("option", "meaning"), rows)
 
 
 @cache
@@ -80,17 +71,8 @@ def _records(context: Context) -> list[Record]:
     return [record for record in found if record is not None]
 
 
-def _section(context: Context) -> str:
+def _row(context: Context) -> tuple[str, str]:
     command: Any = context.command
-    usage = " ".join([context.command_path, *command.collect_usage_pieces(context)])
-    text = parse_help(command.help)
-    aliases = aliases_of(context.command_path.removeprefix("diegod "))
-    parts = [
-        f"### {context.command_path}",
-        *map(prose, text.paragraphs),
-        *(f"Alias: `diegod {alias}`." for alias in aliases),
-        f"    {usage}",
-        _table(own_records(context)).strip(),
-        "\n".join(["Examples:", "", "```sh", *text.examples, "```"]) if text.examples else "",
-    ]
-    return "\n\n".join(part for part in parts if part) + "\n"
+    name = context.command_path.removeprefix("diegod ")
+    names = ", ".join(map(code, [name, *aliases_of(name)]))
+    return names, prose(parse_help(command.help).paragraphs[0])

@@ -37,7 +37,6 @@ TABLES: Mapping[str, Callable[[], str]] = {
     "exit statuses of roles": statuses.of_roles,
     "reasons": statuses.reasons,
     "commands": commands.commands,
-    "overview of commands": commands.overview,
     "common options": commands.common_options,
     "methods": api.methods,
     "metrics": metrics.metrics,

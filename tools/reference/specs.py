@@ -129,6 +129,8 @@ def _word(field: FieldDescriptor) -> str:
     if field.cpp_type in _KINDS_OF_NUMBERS:
         unit = _UNITS.get(field.name.rpartition("_")[2])
         return f"integer ({unit})" if unit else "integer"
+    if field.cpp_type in (FieldDescriptor.CPPTYPE_DOUBLE, FieldDescriptor.CPPTYPE_FLOAT):
+        return "number"
     return "boolean" if field.cpp_type == FieldDescriptor.CPPTYPE_BOOL else "string"
 
 
