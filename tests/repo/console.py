@@ -10,6 +10,8 @@ Every such block needs a directive in an HTML comment above it:
 
     <!-- run: installed -->    without the clone (tests/cluster/clients/test_wheels.py)
 
+A `python` block below `<!-- file: PATH -->` is written to that file when the page reaches it.
+
 `run: root background` combines both options. In expected output, `...` matches any text. Output is
 stdout and stderr as a terminal shows them. The exit status must be 0; to expect another, write `$
 diegod …; echo $?`. The blocks of a page share one working directory, which is also HOME and is
@@ -33,8 +35,9 @@ COMMAND_S = 120.0
 ENDING_S = 30.0
 
 _BLOCK = re.compile(
-    r"(?:^[ \t]*<!--[ \t]*(?P<order>(?:not )?run\b[^\n]*?)[ \t]*-->[ \t]*\n\s*)?"
-    r"^(?P<indent>[ \t]*)```console[ \t]*\n(?P<body>.*?)^(?P=indent)```",
+    r"(?:^[ \t]*<!--[ \t]*(?P<order>(?:(?:not )?run|file)\b[^\n]*?)[ \t]*-->[ \t]*\n\s*)?"
+    r"^(?P<indent>[ \t]*)```(?(order)(?:console|python)|console)"
+    r"[ \t]*\n(?P<body>.*?)^(?P=indent)```",
     re.MULTILINE | re.DOTALL,
 )
 
@@ -49,7 +52,13 @@ class Block:
 
     @property
     def is_run(self) -> bool:
-        return self.order is not None and self.order.split(":")[0].strip() == "run"
+        return self.order is not None and self.order.split(":")[0].strip() in ("run", "file")
+
+    @property
+    def file(self) -> str:
+        """The path to which the body is written, or "" if the body has commands."""
+        kind, _, path = (self.order or "").partition(":")
+        return path.strip() if kind == "file" else ""
 
     def has(self, word: str) -> bool:
         return self.is_run and word in (self.order or "").partition(":")[2].split()
@@ -106,6 +115,9 @@ def run_page(page: list[Block], path: str) -> None:
     """Run the blocks in order, and raise `PageError` at the first that differs from the page."""
     with page_folder(path) as environment, contextlib.ExitStack() as background:
         for block in page:
+            if block.file:
+                Path(environment["HOME"], block.file).write_text(block.body, encoding="utf-8")
+                continue
             for command, expected in block.commands():
                 if block.has("background"):
                     background.enter_context(_going_on(command, expected, environment, block.line))

@@ -106,6 +106,10 @@ def needs_root(path: Path) -> bool:
 @pytest.mark.cluster
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("path", pages_that_run())
-def test_the_commands_of_a_page_produce_the_output_shown(path: Path) -> None:
+def test_the_commands_of_a_page_produce_the_output_shown(path: Path, tmp_path, monkeypatch) -> None:
+    """A page's `pip install` neither changes this environment nor uses an index."""
+    pip = {"PIP_TARGET": tmp_path, "PIP_NO_INDEX": 1, "PIP_NO_BUILD_ISOLATION": 0}
+    for name, value in {**pip, "PIP_ROOT_USER_ACTION": "ignore", "PYTHONPATH": tmp_path}.items():
+        monkeypatch.setenv(name, str(value))
     scripts = tree.ROOT / ".venv" / "bin"
     console.run_page([block for block in blocks(path) if block.is_run], str(scripts))

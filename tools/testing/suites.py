@@ -94,7 +94,7 @@ ON_CGROUP_2 = (
     "tests/cluster/nodes/test_demo.py::test_the_demo_passes_",
     SMOKE_TEST,
     "tests/databases/test_servers.py::test_only_the_databases_domain_",
-    "tests/push/test_manual.py::test_the_manuals_first_push_example_works[README.md]",
+    "tests/push/test_manual.py::test_the_manuals_first_push_example_works",
     "tests/push/test_staging.py::test_a_build_that_exceeds_its_memory_",
 )
 #: The path prefixes of the tests that also have the marker `programs`.
