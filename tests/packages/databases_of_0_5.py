@@ -142,7 +142,7 @@ class DatabaseSite:
 
     def visit(self, host=APP_HOST):
         """Return the number of visits, which the app counts in its database."""
-        request = f"curl -fsm 20 -H 'Host: {host}' {self.site.hosts['m2'].address}/count"
+        request = f"curl -fsm 20 -H 'Host: {host}' {self.site.hosts['m2'].address}/"
         page = until(f"{host} responds", lambda: self.old.shell(request, check=False).stdout, 60)
         return int(page.split()[0])
 

@@ -20,7 +20,7 @@ ENLARGE = "diegod exec orders -- sh -c 'cd /data/postgres/base/1???? && truncate
 
 
 def visit(host):
-    command = f"curl -fsm 20 -H 'Host: visits.example.com' {host.address}/count"
+    command = f"curl -fsm 20 -H 'Host: visits.example.com' {host.address}/"
     return host.run(command, check=False).stdout.strip()
 
 

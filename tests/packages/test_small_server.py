@@ -33,7 +33,6 @@ def start_server(site, stack, directory):
     start_package_index(site, host)
     host.run("diegod db create db", timeout_s=900)
     write_files(host)
-    host.run("sed -i s,/count,/, visits/app.py")
     host.run("cat > visits/Procfile; mkdir hello; echo one > hello/index.html", input=PROCFILE)
     return host
 

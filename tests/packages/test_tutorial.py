@@ -69,10 +69,9 @@ def start_vault(site, cloud):
 
 
 def read(site, name):
-    """Create the files that a page shows, and run all its commands on the laptop."""
+    """Run all commands of a page on the laptop."""
     page = f"docs/tutorial/{name}.md"
     text = (tree.ROOT / page).read_text()
-    write_files(site.hosts["laptop"], page)
     for heading in re.findall(r"(?m)^## .*", text):
         if "```console" in section(page, heading):
             outputs = follow(site, page, heading, on="laptop")
@@ -95,6 +94,7 @@ def test_the_tutorial_sets_up_three_servers_with_a_database_and_backups(site, st
 
     start_package_index(site, laptop)
     laptop.run("diegod bbs transfer m2")
+    write_files(laptop)
     list(read(site, "database"))
     start_vault(site, cloud)
     laptop.run("diegod bbs transfer m3")

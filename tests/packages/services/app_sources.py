@@ -1,6 +1,5 @@
 """Local replacements for Docker Hub, PyPI and Debian's mirror, from which machines build."""
 
-import re
 import shutil
 from pathlib import Path
 
@@ -52,8 +51,8 @@ def start_debian_mirror(site, client):
     )
 
 
-def write_files(host, page="docs/tutorial/database.md"):
-    """Create the files that a page shows."""
-    text = (tree.ROOT / page).read_text()
-    for path, content in re.findall(r"(?ms)^\*\*(\S+)\*\*\n\n```\w+\n(.*?)^```", text):
-        host.run(f"mkdir -p $(dirname {path}); cat > {path}", input=content)
+def write_files(host):
+    """Copy the app of the README and the tutorial to the directory `visits`."""
+    for name in ("app.py", "requirements.txt"):
+        content = (tree.ROOT / "docs/examples/visits" / name).read_text()
+        host.run(f"mkdir -p visits; cat > visits/{name}", input=content)
