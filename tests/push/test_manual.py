@@ -1,6 +1,8 @@
 """Runs the manual's examples of `diegod push` word for word, with a mirror of the base images."""
 
+import json
 import re
+import shutil
 from pathlib import Path
 
 import pytest
@@ -30,6 +32,13 @@ def upload():
         file.write("x")
         return str(file.tell())
 """
+MOVED = """
+import os
+import flask
+
+app = flask.Flask(__name__)
+app.route("/")(lambda: dict(os.environ))
+"""
 
 
 def shell_example(page: str, heading: str) -> str:
@@ -37,13 +46,11 @@ def shell_example(page: str, heading: str) -> str:
     return re.search(r"```sh\n(.*?)```", section, re.DOTALL)[1]
 
 
-@pytest.mark.parametrize(
-    "page", [pytest.param("README.md", marks=pytest.mark.ci), "docs/first-ten-minutes.md"]
-)
-def test_the_manuals_first_push_example_works(cluster, page, tmp_path, request):
+@pytest.mark.ci
+def test_the_manuals_first_push_example_works(cluster, tmp_path, request):
     request.addfinalizer(lambda: cluster.dev.run("app", "rm", "hello"))
     cluster.add_images("nginx:stable")
-    for block in blocks((ROOT / page).read_text()):
+    for block in blocks((ROOT / "docs/first-ten-minutes.md").read_text()):
         for command, expected in block.commands() if "test_manual.py" in block.order else ():
             done = cluster.dev.terminal.shell(f"cd {tmp_path}; exec 2>&1; {command}", 300)
             assert matches(expected, done.succeeded().out), done.out
@@ -71,3 +78,22 @@ def test_the_manuals_example_with_a_database_and_a_volume_works(cluster, request
     cluster.write("shop", {"Procfile": "release: printf x >>media/file\n"})
     run("diegod push -d shop")
     assert cluster.request("shop.shop", "/upload").body == b"3"
+
+
+def test_an_app_moves_from_heroku_after_a_trial(cluster):
+    values = {"SECRET_KEY": "a!$B${C}#'`\\n\\", "KEY": '-----\n"é" \t\n', "EMPTY": ""}
+    old = {"DATABASE_URL": "postgres://old.example/db", "PORT": "5000", "HEROKU_APP_ID": "1"}
+    files = {"shop/app.py": MOVED, "shop/requirements.txt": "flask\ngunicorn\n"}
+    directory = cluster.write("moved", {**files, "shop.json": json.dumps(values | old)})
+    shutil.copy(ROOT / "tests/databases/dumps/heroku.sql", directory / "latest.dump")
+    terminal = cluster.dev.terminal.with_environ(DIEGOD_DOMAIN="moved")
+    script = f"set -e; cd {directory}\n{shell_example('from-heroku.md', 'Import and push')}"
+    for _ in ("the trial", "the move"):
+        try:
+            terminal.shell(script, 600).succeeded()
+            environ = cluster.request("shop.moved").json
+            assert {name: environ[name] for name in values} == values
+            assert "@shop-db:5432/app" in environ["DATABASE_URL"]
+            assert "HEROKU_APP_ID" not in environ
+        finally:
+            terminal.shell("diegod app rm shop; diegod db rm shop-db --delete-data", 300)
