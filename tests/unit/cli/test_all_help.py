@@ -112,16 +112,17 @@ def test_a_wrong_example_does_not_parse(line: str) -> None:
         parse(line.split())
 
 
-def test_the_reference_and_the_man_page_show_examples_as_code() -> None:
+def test_the_man_page_shows_examples_as_code() -> None:
     comment, line = EXAMPLES["diegod ca issue"]
-    assert f"Examples:\n\n```sh\n{comment}\n{line}\n```\n" in reference.commands()
     assert f"Examples:\n.RS\n.nf\n{comment}\n{line}\n.fi\n.RE\n" in manual.page()
 
 
 @pytest.mark.integration
 def test_the_reference_names_an_alias_instead_of_repeating_its_commands() -> None:
-    assert "Alias: `diegod service`." in reference.commands()
-    assert "### diegod service" not in reference.commands()
+    listed = reference.commands()
+    assert "| `lrp`, `service` |" in listed
+    assert "| `lrp run` |" in listed
+    assert "`service run`" not in listed
 
 
 def test_every_settings_file_option_reads_the_same_variable() -> None:
