@@ -262,7 +262,7 @@ class Ring(SimulatedSystem):
     async def _must_converge(self, healed_at: float) -> None:
         stable_since: float | None = None
         why: list[str] = []
-        while self.loop.time() < healed_at + CONVERGED_WITHIN_S:
+        while self.loop.time() < healed_at + (limit_s := self._limit_s(healed_at)):
             why = self._shortcomings()
             if why:
                 stable_since = None
@@ -271,7 +271,12 @@ class Ring(SimulatedSystem):
             elif self.loop.time() - stable_since >= STABLE_FOR_S:
                 return
             await asyncio.sleep(_LOOK_EVERY_S)
-        self.complain(f"not as desired after {CONVERGED_WITHIN_S:g} s: {'; '.join(why)}")
+        reasons = "; ".join(why) or f"it has been so for less than {STABLE_FOR_S:g} s"
+        self.complain(f"not as desired after {limit_s:g} s: {reasons}")
+
+    def _limit_s(self, healed_at: float) -> float:
+        """A rollout rightly waits for a slow request, so one full drain is added to the limit."""
+        return CONVERGED_WITHIN_S + self.sockets.delay_s(healed_at)
 
     def _shortcomings(self) -> list[str]:
         """List the differences from the desired state, according to the newest rows."""

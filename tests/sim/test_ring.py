@@ -53,6 +53,10 @@ def test_the_invariants_hold_with_the_behavior_of_a_large_cluster(seed):
     assert large_ring.simulate(seed).violations == [], f"make sim SIM=large SEEDS={seed}..{seed}"
 
 
+def test_a_rollout_waits_for_a_request_that_outlasts_the_drain_timeout():
+    assert simulate(60083).violations == [], "make sim SIM=ring SEEDS=60083..60083"
+
+
 def test_a_broken_version_restarts_while_the_next_one_waits():
     assert simulate(532134).violations == [], "make sim SIM=ring SEEDS=532134..532134"
 

@@ -4,6 +4,7 @@ An instance that listens is replaced only by one that listens, and an instance t
 requests is not stopped during one, unless the drain has timed out.
 """
 
+import math
 import random
 from typing import TYPE_CHECKING
 
@@ -28,6 +29,7 @@ class SimSockets:
         #: By instance guid, on the clock of the event loop.
         self._listens_at: dict[str, float] = {}
         self._stopping_since: dict[str, float] = {}
+        self._last_full_drain_at = -math.inf
 
     async def read(self, status: ContainerStatus, *, with_connections: bool) -> SocketTable | None:
         guid, now = status.handle.removeprefix("l-"), self._ring.loop.time()
@@ -43,7 +45,9 @@ class SimSockets:
         after = change.actual_lrp
         if not isinstance(before, ActualLrp) or before.stopping or not after.stopping:
             return
-        self._stopping_since.setdefault(after.instance_guid, self._ring.loop.time())
+        since = self._stopping_since.setdefault(after.instance_guid, self._ring.loop.time())
+        if after.may_finish_requests and self._request_s(after.instance_guid) > _DRAIN_TIMEOUT_S:
+            self._last_full_drain_at = since
         if command.HasField("retire_instance") and self._must_stay_until_replaced(before):
             self._ring.counts["listening instances replaced"] += 1
             for other in self._rows.instances_of(before.process_guid):
@@ -62,6 +66,10 @@ class SimSockets:
             if drained_s < _DRAIN_TIMEOUT_S - 1:  # the clocks of machines drift
                 self._ring.complain(f"{guid} was stopped in a request after {drained_s:.1f} s")
 
+    def delay_s(self, since: float) -> float:
+        """Return the drain timeout if a drain that began after `since` must use all of it."""
+        return _DRAIN_TIMEOUT_S if self._last_full_drain_at >= since else 0.0
+
     def _must_stay_until_replaced(self, row: ActualLrp) -> bool:
         lrp, cell = self._rows.lrps.get(row.process_guid), self._rows.cells.get(row.cell_id)
         if lrp is None or lrp.stopped or lrp.removing or row.index >= lrp.instances:
@@ -73,8 +81,10 @@ class SimSockets:
 
     def _is_busy(self, guid: str) -> bool:
         since = self._stopping_since.get(guid)
-        request_s = self._chance(guid).choices((0.0, 2.0, 6.0, 60.0), (10, 6, 3, 1))[0]
-        return since is not None and self._ring.loop.time() < since + request_s
+        return since is not None and self._ring.loop.time() < since + self._request_s(guid)
+
+    def _request_s(self, guid: str) -> float:
+        return self._chance(guid).choices((0.0, 2.0, 6.0, 60.0), (10, 6, 3, 1))[0]
 
     def _chance(self, guid: str) -> random.Random:
         return random.Random(f"{self._ring.seed} sockets {guid}")
