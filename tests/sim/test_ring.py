@@ -16,7 +16,7 @@ from tests.sim import large_ring
 from tests.sim.__main__ import main
 from tests.sim.ambush import BRAIN_HELD
 from tests.sim.nemesis import Weather
-from tests.sim.ring import simulate
+from tests.sim.ring import Ring, simulate
 from tests.sim.ring_faults import COMMON, KINDS
 
 pytestmark = pytest.mark.long
@@ -47,10 +47,23 @@ def test_the_cluster_invariants_hold_under_faults(seeds: Sequence[int]) -> None:
         pytest.param(531284, id="the start deadline of a task starts late"),
         pytest.param(532106, id="a drain meets an outdated finished instance"),
         pytest.param(532117, id="an array waits for memory"),
+        pytest.param(60087, id="two entries have the same time and revision"),
     ],
 )
 def test_the_invariants_hold_with_the_behavior_of_a_large_cluster(seed):
     assert large_ring.simulate(seed).violations == [], f"make sim SIM=large SEEDS={seed}..{seed}"
+
+
+def test_a_row_that_only_one_member_has_is_a_violation(monkeypatch):
+    def start_with_a_stray_row(ring):
+        start(ring)
+        member = ring.members[0]
+        with member.environment.begin_write() as transaction:
+            transaction.put(member.tables.routes, b"stray", b"row")
+
+    start = Ring.start
+    monkeypatch.setattr(Ring, "start", start_with_a_stray_row)
+    assert "differ at entry" in simulate(5).violations[0]
 
 
 def test_a_rollout_waits_for_a_request_that_outlasts_the_drain_timeout():

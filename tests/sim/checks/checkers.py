@@ -15,7 +15,9 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from diegod.internal.v1.command_pb2 import Command
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.feed import KINDS
+from diegod.raftbbs.raft.journal import HardState, read_hard_state
 from diegod.raftbbs.store.environment import Table
+from diegod.raftbbs.store.identity import META_TABLE
 from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.store.tables import KeyedRows, NumberedRows
 from diegod.rpc.client import ClusterClient
@@ -144,18 +146,17 @@ class Auditor:
 
 def compare_replicas(ring: "Ring | Bbs") -> None:
     """Check that members that have applied the same entries have identical tables."""
-    seen: dict[tuple[int, int], tuple[str, bytes]] = {}
+    seen: dict[int, tuple[str, bytes]] = {}
     for member in ring.members:
-        if not member.is_up or member.member is None:
+        if not member.is_up or member.member is None or member.environment is None:
             continue
+        meta = member.environment.table(META_TABLE)
         with member.state().transaction as transaction:
-            assert member.tables is not None
-            counters = StateView(member.tables, transaction).counters()
-            key = (counters.revision, counters.at_ns)
+            index = (read_hard_state(transaction, meta) or HardState()).applied_index
             state = _digest_of_tables(member, transaction)
-        other, its_state = seen.setdefault(key, (member.name, state))
+        other, its_state = seen.setdefault(index, (member.name, state))
         if state != its_state:
-            ring.complain(f"{member.name} and {other} differ at revision {counters.revision}")
+            ring.complain(f"{member.name} and {other} differ at entry {index}")
 
 
 def _digest_of_tables(member: SimMember, transaction: Any) -> bytes:
