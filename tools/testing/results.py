@@ -58,12 +58,12 @@ def unfinished(suites: Sequence[Suite], results: Mapping[str, Result]) -> list[S
 
 
 def table(suites: Sequence[Suite], results: Mapping[str, Result]) -> list[str]:
-    row = "{:<10}{:<9}{:<16}{:>7}{:>8}{:>9}{:>9}".format
+    row = "{:<13}{:<9}{:<16}{:>7}{:>8}{:>9}{:>9}".format
     lines = [row("suite", "result", "commit", "passed", "failed", "skipped", "minutes")]
     failures = []
     for suite in suites:
         if (result := results.get(suite.name)) is None:
-            lines.append(f"{suite.name:<10}not run")
+            lines.append(f"{suite.name:<13}not run")
             continue
         counts = result.passed, len(result.failures), result.skipped
         verdict = "passed" if result.is_passed else "FAILED"
