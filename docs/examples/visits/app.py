@@ -3,7 +3,7 @@
 import os
 
 import psycopg
-from flask import Flask
+from flask import Flask, request
 
 app = Flask(__name__)
 
@@ -12,6 +12,7 @@ app = Flask(__name__)
 def count() -> str:
     with psycopg.connect(os.environ["DATABASE_URL"], connect_timeout=3) as db:
         db.execute("create table if not exists visits (at timestamptz)")
-        db.execute("insert into visits values (now())")
+        if request.user_agent.string != "diegod-health-check":  # a push checks this page
+            db.execute("insert into visits values (now())")
         [(visits,)] = db.execute("select count(*) from visits")
     return f"{visits} visits\n"
