@@ -60,6 +60,7 @@ async def _soak(folder: Path, lasts_s: float) -> int:
         if not working.cancelled():
             problems.append(f"the workload stopped: {working.exception()!r}")
         problems += [f"{name} restarted {n} times" for name, n in running.restart_counts().items()]
+        problems += running.logged_errors()
     print("\n".join(f"{count:7} {name}" for name, count in sorted(work.done.items())))
     (folder / "problems").write_text("\n".join(problems))
     return _judged(file, problems)

@@ -54,6 +54,15 @@ class Site:
         children = {**self.dev.supervisor.children, **self.router.children}
         return {name: child.restarts for name, child in children.items() if child.restarts}
 
+    def logged_errors(self) -> list[str]:
+        """Return the errors in the roles' logs, which include failures of background work."""
+        return [
+            f"{log.parent.name} logged {line}"
+            for log in _role_logs(self.layout.directory)
+            for line in log.read_text(errors="replace").splitlines()
+            if line.startswith("{") and json.loads(line).get("level") in ("error", "critical")
+        ]
+
 
 @asynccontextmanager
 async def cluster(folder: Path) -> AsyncIterator[Site]:
@@ -92,11 +101,14 @@ async def cluster(folder: Path) -> AsyncIterator[Site]:
 
 def remove(folder: Path) -> None:
     """Delete a stopped cluster, except its logs."""
-    logs = [*folder.glob("cluster/parts/*/log"), *folder.glob("cluster/*/log")]
-    for log in [*logs, *folder.glob("cluster/*.log")]:
+    for log in [*_role_logs(folder / "cluster"), *folder.glob("cluster/*.log")]:
         name = log.parent.name if log.name == "log" else log.stem
         log.replace(folder / f"{name}.log")
     shutil.rmtree(folder / "cluster", ignore_errors=True)
+
+
+def _role_logs(directory: Path) -> list[Path]:
+    return [*directory.glob("parts/*/log"), *directory.glob("*/log")]
 
 
 def _router(layout: Layout, http_port: int) -> RoleProcess:

@@ -24,7 +24,7 @@ async def test_a_role_without_metrics_is_reported(tmp_path):
         try:
             activities = {"scrapes", "changes of the dashboard"}
             await wait_until(lambda: activities <= work.done.keys(), working)
-            assert work.problems == []
+            assert work.problems == running.logged_errors() == []
             running.dev.supervisor.children["cell-2"].health_socket.unlink()
             await wait_until(lambda: work.problems, working)
             assert "no metrics from cell-2" in work.problems[0]

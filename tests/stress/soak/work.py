@@ -230,9 +230,12 @@ class Work:
         assert size > 0
 
     async def _a_cli_command(self) -> None:
+        """Ask each member in turn, so that all keep the connections that `status` needs."""
+        addresses = self._site.layout.bbs_addresses
+        member = {"DIEGOD_ADDR": addresses[self._rounds % len(addresses)]}
         process = await asyncio.create_subprocess_exec(
             *(sys.executable, "-m", "diegod", "status"),
-            env={**os.environ, **cli_variables(self._site.layout)},
+            env={**os.environ, **cli_variables(self._site.layout), **member},
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.STDOUT,
         )
