@@ -523,16 +523,20 @@ class StateWriter(StateView):
         return self.now.numbers
 
     def _compact(self) -> None:
-        """Trim the change history to its limit, and record the last removed revision."""
+        """Trim the change history to its limit, and record the last removed revision.
+
+        Remove all changes of that revision. Otherwise release 0.5 rejects the store as damaged,
+        which would prevent a downgrade.
+        """
         excess = self.now.changes - self._history_changes
         if excess <= 0:
             return
         oldest = self.transaction.scan(self.tables.changes)
-        keys = [key for key, _ in islice(oldest, excess)]
-        for key in keys:
+        self.now.compacted = max(number_of(key) for key, _ in islice(oldest, excess))
+        end = number_key(self.now.compacted + 1)
+        for key, _ in list(self.transaction.scan(self.tables.changes, stop=end)):
             self.transaction.delete(self.tables.changes, key)
-        self.now.changes -= excess
-        self.now.compacted = number_of(keys[-1])
+            self.now.changes -= 1
 
 
 def write_counters(tables: Tables, transaction: WriteTransaction, counters: Counters) -> None:

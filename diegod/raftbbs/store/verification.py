@@ -354,7 +354,8 @@ class Verification:
         """Check the change history's length, and that it has no future or compacted revision."""
         changes, counters = self._tables.changes, self._counters
         first = self._transaction.first_key(changes)
-        is_kept = first is None or number_of(first) > counters.compacted
+        # Release 0.5 and earlier could remove only some changes of the compacted revision.
+        is_kept = first is None or number_of(first) >= counters.compacted
         _require(is_kept, changes, "has an entry that should have been compacted")
         key, count = b"", 0
         for key, stored in self._scan(changes):

@@ -184,7 +184,7 @@ def test_compaction_records_the_last_removed_revision(tmp_path: Path) -> None:
     assert [change.revision for change in store.view().changes_after(2)] == [3, 4, 5]
 
 
-def test_partly_compacted_revision_counts_as_compacted(tmp_path: Path) -> None:
+def test_compaction_removes_all_changes_of_a_revision(tmp_path: Path) -> None:
     store = Store(tmp_path, history_changes=2)
     pair = (
         RowChange(Change.CREATED, Task(task_guid="a")),
@@ -193,8 +193,8 @@ def test_partly_compacted_revision_counts_as_compacted(tmp_path: Path) -> None:
     store.record(Changed(pair))
     store.record(created(Task(task_guid="c")))
     counters = store.view().counters()
-    assert (counters.changes, counters.compacted) == (2, 1)
-    assert [change.revision for change in store.view().changes_after(1)] == [2]
+    assert (counters.changes, counters.compacted) == (1, 1)
+    assert [change.revision for change in store.view().changes_after(0)] == [2]
 
 
 def test_log_entry_with_more_changes_than_the_history_limit_retains_the_last_ones(

@@ -136,7 +136,7 @@ def _compacted_ahead(tables: Tables, transaction: WriteTransaction) -> None:
 
 def _change_that_was_compacted(tables: Tables, transaction: WriteTransaction) -> None:
     counters = StateView(tables, transaction).counters()
-    gone = number_of(_first(transaction, tables.changes)[0])
+    gone = number_of(_first(transaction, tables.changes)[0]) + 1
     transaction.put(tables.counters, b"counters", replace(counters, compacted=gone).packed())
 
 
@@ -278,6 +278,22 @@ def test_intact_store_is_opened(directory: Path) -> None:
     environment, loaded = open_verified(directory, member_id="m1")
     assert loaded.member_id == "m1"
     assert verification.verify(environment, tuple(entries)) == sum(entries.values())
+    environment.close()
+
+
+def _compact_as_release_0_5(tables, transaction):
+    """Leave only the second change of the oldest revision, which counts as compacted."""
+    key, change = _first(transaction, tables.changes)
+    transaction.delete(tables.changes, key)
+    transaction.put(tables.changes, number_key(number_of(key)) + b"\1", change)
+    counters = replace(StateView(tables, transaction).counters(), compacted=number_of(key))
+    transaction.put(tables.counters, b"counters", counters.packed())
+
+
+def test_store_with_a_partly_compacted_revision_is_opened(directory):
+    _damage(directory, _compact_as_release_0_5)
+    environment, _ = open_verified(directory)
+    assert check(environment).problems == []
     environment.close()
 
 
