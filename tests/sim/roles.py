@@ -32,6 +32,7 @@ from diegod.raftbbs.raft.snapshot import Background, inline
 from diegod.raftbbs.replica import HISTORY_CHANGES, AppliedEntry, Replica
 from diegod.raftbbs.services import ServiceOptions
 from diegod.raftbbs.store import identity as birth_record
+from diegod.raftbbs.store import verification
 from diegod.raftbbs.store.environment import Environment, StoreFailed, WriteTransaction
 from diegod.raftbbs.store.identity import StoreIdentity, Voter
 from diegod.raftbbs.store.state import StateView
@@ -216,6 +217,7 @@ class SimMember(SimRole):
         # The real host's free disk space must not affect the simulation.
         environment.free_disk_bytes = lambda: _FREE_DISK_BYTES  # type: ignore[method-assign]
         self.environment = environment
+        self.verify_store()
         build = self.build
         outside = Outside(
             self.machine,
@@ -238,6 +240,14 @@ class SimMember(SimRole):
         self.log, self.tables, self.member = assembled.log, assembled.tables, assembled.member
         self.member.refuse = self._refused(self.member.refuse)
         self.serve(process, assembled)
+
+    def verify_store(self) -> None:
+        """Run the checks with which a real member rejects a damaged store at its start."""
+        assert self.environment is not None
+        try:
+            verification.verify(self.environment)
+        except verification.RowsDamaged as error:
+            self.ring.complain(f"{self.name} would reject its store: {error}")
 
     def member_host(self) -> MemberHost:
         return MemberHost()

@@ -145,11 +145,12 @@ class Auditor:
 
 
 def compare_replicas(ring: "Ring | Bbs") -> None:
-    """Check that members that have applied the same entries have identical tables."""
+    """Check that members that have applied the same entries have identical, valid tables."""
     seen: dict[int, tuple[str, bytes]] = {}
     for member in ring.members:
         if not member.is_up or member.member is None or member.environment is None:
             continue
+        member.verify_store()
         meta = member.environment.table(META_TABLE)
         with member.state().transaction as transaction:
             index = (read_hard_state(transaction, meta) or HardState()).applied_index
