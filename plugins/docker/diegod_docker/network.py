@@ -5,6 +5,7 @@ Docker accepts a fixed address only in a network with an explicit subnet, so the
 sets the subnet that Docker would choose.
 """
 
+import logging
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network
@@ -22,6 +23,8 @@ from diegod_docker.names import DockerNames
 _RESERVED_ADDRESSES = 2  # the network address and the gateway
 _MTU_OPTION = "com.docker.network.driver.mtu"
 _DEFAULT_MTU = 1500
+
+_log = logging.getLogger(__name__)
 
 
 class DockerNetwork:
@@ -69,7 +72,7 @@ class DockerNetwork:
     async def _replace(self, subnet: IPv4Network) -> bool:
         previous = self._subnet
         try:
-            await self.sweep()
+            await self._delete()
         except DockerApiError:  # other software has attached a container
             return False
         try:
@@ -144,6 +147,27 @@ class DockerNetwork:
             await self._engine.post(f"/networks/{self._names.network}/disconnect", body=request)
 
     async def sweep(self) -> None:
+        """Remove the network, unless dockerd has lost count of its containers.
+
+        That can happen when several containers start or exit at once, and lasts until dockerd
+        restarts (moby issue 42119). The empty network is harmless, and `open` uses it again.
+        """
+        name = self._names.network
+        try:
+            await self._delete()
+        except DockerApiError as rejection:
+            if rejection.status != 403:
+                raise
+            if (await self._engine.get(f"/networks/{name}"))["Containers"]:
+                raise
+            _log.warning(
+                "Docker considers the empty network %s in use. To remove it, restart dockerd and"
+                " run `docker network rm %s`",
+                name,
+                name,
+            )
+
+    async def _delete(self) -> None:
         found = await self._engine.find(f"/networks/{self._names.network}")
         if found is not None and self._names.is_owned(found["Labels"]):
             await self._engine.delete(f"/networks/{found['Id']}")

@@ -64,6 +64,7 @@ def make_backend(engine: Dockerd, tmp_path: Path, busybox: Path) -> Iterator[Mak
         yield make
     finally:
         shutil.rmtree(run_dir)
+        engine.remove_miscounted_networks()
 
 
 @pytest.fixture

@@ -4,6 +4,7 @@ It is not installed on the host: `tools/binaries.sh` unpacks Debian's packages. 
 network namespace, so a test must enter that (`inside`) to reach a container's port.
 """
 
+import json
 import os
 import shutil
 import signal
@@ -12,6 +13,7 @@ import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, suppress
+from http.client import HTTPResponse
 from pathlib import Path
 
 from tests.namespaces import Namespace
@@ -43,6 +45,7 @@ class Dockerd:
         #: As on a real host, containerd is a separate service that keeps running without dockerd.
         self._containerd: subprocess.Popen[bytes] | None = None
         self._daemon: subprocess.Popen[bytes] | None = None
+        self._options: tuple[str, ...] = ()
         self.socket = directory / "docker.sock"
         #: A tmpfs in which the engine sees the test's mounts, as it sees a cell's on one host.
         self.memory = Path("/dev/shm")
@@ -53,6 +56,7 @@ class Dockerd:
         subprocess.run(["mount", "--make-shared", "-t", "tmpfs", "none", self.memory], check=True)
 
     def start(self, *options: str) -> None:
+        self._options = options
         if not self.pid:
             self._share_memory()
             command = [
@@ -142,11 +146,33 @@ class Dockerd:
         """Move this thread, and the threads that it starts, into the engine's network namespace."""
         return Namespace(self.pid).entered()
 
-    def _is_ready(self) -> bool:
-        with socket.socket(socket.AF_UNIX) as connection, suppress(OSError):
+    def remove_miscounted_networks(self) -> None:
+        """Free the subnet of an empty network that dockerd considers in use, for the next test.
+
+        Only a restart corrects its count. See `DockerNetwork.sweep`.
+        """
+        if not self._is_ready():
+            return
+        for network in json.loads(self._request("GET", "/networks")[1]):
+            path = f"/networks/{network['Id']}"
+            if not network["Labels"] or json.loads(self._request("GET", path)[1])["Containers"]:
+                continue
+            if self._request("DELETE", path)[0] == 403:
+                self.stop()
+                self.start(*self._options)
+                assert self._request("DELETE", path)[0] == 204
+
+    def _request(self, method: str, path: str) -> tuple[int, bytes]:
+        with socket.socket(socket.AF_UNIX) as connection:
             connection.connect(str(self.socket))
-            connection.sendall(b"GET /_ping HTTP/1.0\r\n\r\n")
-            return b" 200 " in connection.recv(64)
+            connection.sendall(f"{method} {path} HTTP/1.0\r\n\r\n".encode())
+            with HTTPResponse(connection) as response:
+                response.begin()
+                return response.status, response.read()
+
+    def _is_ready(self) -> bool:
+        with suppress(OSError):
+            return self._request("GET", "/_ping")[0] == 200
         return False
 
     def _leftover_pids(self) -> Iterator[int]:
