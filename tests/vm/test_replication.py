@@ -122,10 +122,12 @@ def _pause_during_transfer(volume: ReplicatedVolume, primary: str, replica: str)
     """Stop `btrfs receive` within a large file, and return that file.
 
     The pool is then flushed, so that the incomplete snapshot exists after the power cut.
+    `pgrep` runs once beforehand, because the transfer can finish while it loads from a slow disk.
     """
     source, target = volume.copy_on(primary), volume.copy_on(replica)
     script = f"""set -e
         renice -n -20 $$ >/dev/null
+        pgrep -f init >/dev/null || true
         yes | head -c {_LARGE_FILE_BYTES} >{source}/large
         sync {source}/large
         cp --reflink=always {source}/large {source}/live/data/large
