@@ -19,7 +19,7 @@ MEMORY, FILES, THREADS, STORE = "memory_mb", "files", "threads", "store_mb"
 CONTAINERS = "containers"  # their directories on a cell
 GRPC_WORKERS = "grpc_pool"  # the threads of gRPC's own pool, which THREADS excludes
 #: Established TCP connections, which FILES excludes. An election moves them from one member to
-#: another, so the members' connections are judged as a sum, under the part MEMBERS.
+#: another, so the connections that members open are judged as a sum, under the part MEMBERS.
 CONNECTIONS, MEMBERS = "connections", "members"
 _MEMBER_CONNECTIONS = "member_connections"
 #: Tables that retain their rows for a day or longer.
@@ -46,12 +46,20 @@ def sampled(site: Site, began: float) -> list[Sample]:
     samples = _with_links(list(_sample_processes(site, began)))
     members = [each for each in samples if _MEMBER_CONNECTIONS in each.figures]
     if len(members) == len(site.layout.bbs_addresses):
-        total = {CONNECTIONS: sum(each.figures[_MEMBER_CONNECTIONS] for each in members)}
-        cpu = sum(each.cpu_s for each in members)
-        sockets = [inode for each in members for inode in each.sockets]
-        links = [link for each in members for link in each.links]
-        samples.append(Sample(members[0].at_s, MEMBERS, 0, cpu, total, sockets, links))
+        samples.append(sum_of_members(members))
     return samples
+
+
+def sum_of_members(members: Sequence[Sample]) -> Sample:
+    """Return the connections that the members have opened. Those of other roles count there."""
+    opened = {
+        inode: link
+        for each in members
+        for inode, link in zip(each.sockets, each.links, strict=True)
+        if link.startswith(f"{each.part}>")
+    }
+    cpu, total = sum(each.cpu_s for each in members), {CONNECTIONS: len(opened)}
+    return Sample(members[0].at_s, MEMBERS, 0, cpu, total, [*opened], [*opened.values()])
 
 
 def _with_links(samples: Sequence[Sample]) -> list[Sample]:

@@ -22,6 +22,7 @@ from tests.stress.soak.samples import (
     count_threads,
     read_descriptors,
     read_links,
+    sum_of_members,
 )
 
 HOURS = 1.5
@@ -111,6 +112,13 @@ def test_both_ends_of_a_connection_have_the_same_link():
             outgoing, incoming = (os.fstat(each.fileno()).st_ino for each in (client, served))
             links = read_links({"cell-1": [outgoing], "bbs-1": [incoming]})
     assert links[outgoing] == links[incoming] == f"cell-1>{port}"
+
+
+def test_the_members_count_each_connection_at_its_client():
+    first = Sample(0, "bbs-1", 1, 0.0, {}, [1, 2, 3], ["bbs-1>2", "cell-1>1", ">1"])
+    second = Sample(0, "bbs-2", 2, 0.0, {}, [4, 5], ["bbs-1>2", "bbs-2>9"])
+    total = sum_of_members([first, second])
+    assert (total.figures, total.sockets) == ({CONNECTIONS: 2}, [1, 5])
 
 
 def test_one_leaked_connection_is_found_among_replaced_ones():
