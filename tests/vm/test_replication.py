@@ -121,13 +121,13 @@ def test_the_size_limit_of_a_replicated_volume_is_enforced(volume: ReplicatedVol
 def _pause_during_transfer(volume: ReplicatedVolume, primary: str, replica: str) -> str:
     """Stop `btrfs receive` within a large file, and return that file.
 
-    The pool is then flushed, so that the incomplete snapshot exists after the power cut.
-    `pgrep` runs once beforehand, because the transfer can finish while it loads from a slow disk.
+    The link is slowed, because the transfer could otherwise finish before `pgrep` does. The pool is
+    then flushed, so that the incomplete snapshot exists after the power cut.
     """
     source, target = volume.copy_on(primary), volume.copy_on(replica)
     script = f"""set -e
-        renice -n -20 $$ >/dev/null
-        pgrep -f init >/dev/null || true
+        tc qdisc add dev lo root tbf rate 40mbit burst 256kb latency 100ms
+        trap 'tc qdisc del dev lo root' EXIT
         yes | head -c {_LARGE_FILE_BYTES} >{source}/large
         sync {source}/large
         cp --reflink=always {source}/large {source}/live/data/large
