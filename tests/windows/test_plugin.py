@@ -20,7 +20,7 @@ def test_the_plugins_own_tests_pass_on_windows(
     capsys: pytest.CaptureFixture[str], tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     tests = python(
-        *("-m", "pytest", "-q", "-n", "2", "--timeout", "60", "-p", "no:cacheprovider"),
+        *("-m", "pytest", "-q", "-rs", "-n", "2", "--timeout", "60", "-p", "no:cacheprovider"),
         *("--rootdir", windows_path(ROOT), "--config-file", windows_path(ROOT / "pyproject.toml")),
         *("--basetemp", windows_path(tmp_path_factory.getbasetemp() / "windows")),
         windows_path(ROOT / "plugins" / "windows_hcs" / "tests"),

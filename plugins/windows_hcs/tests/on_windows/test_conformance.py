@@ -47,6 +47,8 @@ class TestHcs(PlainBackendSuite, IsolationSuite):
     test_no_line_is_lost_when_a_new_file_is_begun = None
     test_number_of_processes_is_limited = None
     test_too_much_memory_is_a_kill_that_says_so = None
+    # The backend has no `open_files`.
+    test_the_container_sees_what_the_cell_writes = None
     # The backend is not part of the cluster network.
     test_host_name_and_extra_hosts_are_in_etc_hosts = None
 
