@@ -290,6 +290,7 @@ class ImageCache:
         """Evict images whose names have newer images, long before the disk is full.
 
         Otherwise, old base images would use the space that a database needs for its backups.
+        The blobs of an interrupted pull remain, so that the next attempt does not start again.
         """
         async with self._trimming:
             needed_bytes = eviction_bytes(shutil.disk_usage(self._folder).total)
@@ -318,6 +319,9 @@ class ImageCache:
                 for each, size in blobs.items()
                 if each not in wanted and (not wanted or files[each].st_size > DOCUMENT_BYTES_MAX)
             }
+            if spares_newest:
+                for each in self._unreferenced(removable):
+                    del removable[each]
             doomed = [*self._evict(removable, excess, self._newest() if spares_newest else ())]
             await self._run_blocking(lambda: _remove(doomed))
 

@@ -213,3 +213,16 @@ async def test_superseded_images_are_evicted_before_the_disk_is_full(
     monkeypatch.setattr(cache_module, "free_bytes", lambda _: free_bytes)
     await cache.evict_superseded(())
     assert sorted(each.digest for each in cache.images()) == [*map(digest, left)]
+
+
+async def test_blobs_of_an_interrupted_pull_remain_until_their_space_is_needed(
+    shelf: Shelf, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cache = await shelf.opened()
+    await shelf.add("a", 1, shelf.blob("1", 1))
+    shelf.blob("2", 1)
+    monkeypatch.setattr(cache_module, "free_bytes", lambda _: 0)
+    await cache.evict_superseded(())
+    assert (cache.images(), shelf.blobs()) == ([], ["2"])
+    await cache.trim(MIB)
+    assert shelf.blobs() == []
