@@ -9,9 +9,9 @@ import sys
 
 import pytest
 
-pytest.register_assert_rewrite("diegod.testing")
-
 if sys.platform != "win32":
     collect_ignore_glob = ["test_*.py"]
-elif not hasattr(ctypes.WinDLL("computecore.dll"), "StandinOpenHandles"):
-    collect_ignore_glob = ["test_misbehaviour.py"]
+else:
+    pytest.register_assert_rewrite("diegod.testing")
+    if not hasattr(ctypes.WinDLL("computecore.dll"), "StandinOpenHandles"):
+        collect_ignore_glob = ["test_misbehaviour.py"]
