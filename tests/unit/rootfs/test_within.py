@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from diegod.rootfs.within import read_beginning
+from tests.unit.process.descriptors import open_in
 
 
 @pytest.fixture
@@ -20,9 +21,8 @@ def root(tmp_path: Path) -> Path:
 
 
 def found(root: Path, path: str) -> bytes | None:
-    before = os.listdir("/proc/self/fd")
     content = read_beginning(root, path, 100)
-    assert os.listdir("/proc/self/fd") == before  # no descriptor is leaked
+    assert open_in(root.parent) == []  # no descriptor is leaked
     return content
 
 

@@ -10,6 +10,7 @@ import pytest
 
 from diegod.raftbbs.store.environment import Environment, StoreFailed, StoreMissing, Table
 from tests.small_disk import tmpfs
+from tests.unit.process.descriptors import open_in
 
 
 @pytest.fixture
@@ -285,8 +286,7 @@ def test_child_processes_do_not_inherit_the_store_file(environment: Environment)
     seen = subprocess.run(
         ["ls", "-l", "/proc/self/fd"], close_fds=False, capture_output=True, text=True, check=True
     )
-    held = [path.resolve() for path in Path("/proc/self/fd").iterdir()]
-    assert environment.path / "data.mdb" in held
+    assert open_in(environment.path / "data.mdb")
     assert str(environment.path) not in seen.stdout
 
 
