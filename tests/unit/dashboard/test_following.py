@@ -153,6 +153,8 @@ async def test_a_denied_watch_fails_immediately() -> None:
 @pytest.mark.integration
 async def test_stopping_the_follower_early_logs_no_traceback(caplog):
     """This happens when the dashboard's port is already in use."""
+    gc.collect()  # the futures of earlier tests may log the same text
+    caplog.clear()
     cluster = a_cluster()
     cluster.watched = [rows("cell-1")]
     async with a_follower(cluster).following():

@@ -1,6 +1,5 @@
 """Ten times the input needs at most eleven times the function calls. Time is not measured."""
 
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -9,6 +8,7 @@ import pytest
 from diegod.deploy.documents.kinds import ordered
 from diegod.specs.env_files import read_environment
 from diegod.specs.files import parse_spec
+from tests.unit.call_count import calls
 from tests.unit.specs.compose.projects import definitions, load_project, written
 
 pytestmark = pytest.mark.integration
@@ -19,20 +19,6 @@ JSON = (
     ' {{"run": {{"path": "echo"}}}}, "depends_on": [{{"task": "t0"}}]}}\n'
 )
 FAULTS = "kind: task\nenvironment_variables:\n"
-
-
-def calls(work: Callable[[], object]) -> int:
-    counted = [0]
-
-    def count(*_: object) -> None:
-        counted[0] += 1
-
-    sys.setprofile(count)
-    try:
-        work()
-    finally:
-        sys.setprofile(None)
-    return counted[0]
 
 
 def apply_order(text: str) -> None:

@@ -1,7 +1,5 @@
 """The order and lookup cost of the queue when thousands of containers wait for capacity."""
 
-import sys
-
 import hypothesis.strategies as st
 from hypothesis import given, settings
 
@@ -10,6 +8,7 @@ from diegod.cellruntime.core.capacity_queue import CapacityQueue, Needs
 from diegod.cellruntime.core.container_record import Phase
 from diegod.contracts.backend import Exit
 from diegod.v1.record_pb2 import Task
+from tests.unit.call_count import calls
 from tests.unit.cellruntime.core.play import Play, T, task
 
 STEPS = st.lists(st.tuples(st.integers(0, 9), st.integers(1, 3), st.integers(0, 3)), max_size=40)
@@ -50,19 +49,12 @@ def _calls_of_an_event(waiting: int) -> int:
     for number in range(waiting):
         play.instructions(e.TaskChanged(_waiting_task(number), 100 + number))
     assert len(play.machine.state.queue) == waiting
-    calls = 0
 
-    def count(*_: object) -> None:
-        nonlocal calls
-        calls += 1
-
-    sys.setprofile(count)
-    try:
+    def handle_event() -> None:
         play.machine.handle(e.Recorded(T, Phase.ENDING), play.now)
         play.machine.next_deadline()
-    finally:
-        sys.setprofile(None)
-    return calls
+
+    return calls(handle_event)
 
 
 def test_the_cost_of_an_event_is_independent_of_the_queue_length() -> None:
