@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 
-def open_in(path: Path) -> list[Path]:
+def open_files_under(path: Path) -> list[Path]:
     """Return the target of each descriptor that refers to `path` or to something below it."""
     targets = []
     for descriptor in Path("/proc/self/fd").iterdir():

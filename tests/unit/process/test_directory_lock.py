@@ -11,7 +11,7 @@ import pytest
 from diegod.process import directory_lock
 from diegod.process.directory_lock import DirectoryInUse
 from diegod.process.statuses import FAILED, PERMANENT_FAILURE, StartError
-from tests.unit.process.descriptors import open_in
+from tests.unit.process.descriptors import open_files_under
 
 HOLDER = (
     "import sys; from diegod.process import directory_lock; directory_lock.hold({!r});"
@@ -87,12 +87,13 @@ def test_regular_file_is_rejected_as_a_data_directory(tmp_path: Path) -> None:
 
 def test_unwritable_lock_file_fails_without_leaking_a_descriptor(tmp_path: Path) -> None:
     (tmp_path / directory_lock.LOCK_FILE).symlink_to("/dev/full")
-    before = open_in(Path("/dev/full"))
+    before = open_files_under(Path("/dev/full"))
     with pytest.raises(
         StartError, match=r"cannot use data directory .+ \(.+\)\. .+, or choose another\."
     ):
         directory_lock.hold(tmp_path)
-    assert open_in(Path("/dev/full")) == before
+    assert open_files_under(Path("/dev/full")) == before
+    assert open_files_under(tmp_path) == []
 
 
 def test_directory_marked_as_clean_is_not_clean_after_it_is_locked_again(tmp_path: Path) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from diegod.rootfs.within import read_beginning
-from tests.unit.process.descriptors import open_in
+from tests.unit.process.descriptors import open_files_under
 
 
 @pytest.fixture
@@ -22,7 +22,7 @@ def root(tmp_path: Path) -> Path:
 
 def found(root: Path, path: str) -> bytes | None:
     content = read_beginning(root, path, 100)
-    assert open_in(root.parent) == []  # no descriptor is leaked
+    assert open_files_under(root.parent) == []  # no descriptor is leaked
     return content
 
 

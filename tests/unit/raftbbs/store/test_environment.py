@@ -10,7 +10,7 @@ import pytest
 
 from diegod.raftbbs.store.environment import Environment, StoreFailed, StoreMissing, Table
 from tests.small_disk import tmpfs
-from tests.unit.process.descriptors import open_in
+from tests.unit.process.descriptors import open_files_under
 
 
 @pytest.fixture
@@ -286,7 +286,7 @@ def test_child_processes_do_not_inherit_the_store_file(environment: Environment)
     seen = subprocess.run(
         ["ls", "-l", "/proc/self/fd"], close_fds=False, capture_output=True, text=True, check=True
     )
-    assert open_in(environment.path / "data.mdb")
+    assert open_files_under(environment.path / "data.mdb")
     assert str(environment.path) not in seen.stdout
 
 
