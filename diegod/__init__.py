@@ -3,4 +3,4 @@
 Cells run containers, the brain schedules and repairs them, and the BBS stores the cluster's state.
 """
 
-__version__ = "0.6.0.dev0"
+__version__ = "0.7.0.dev0"

@@ -67,7 +67,7 @@ async def run(
     Examples:
         # Upgrade the cluster to the version of this client
         diegod upgrade run
-        diegod upgrade run diegod_0.6.0_py3.13_amd64.deb --user admin --host r1=10.0.0.9
+        diegod upgrade run diegod_0.7.0_py3.13_amd64.deb --user admin --host r1=10.0.0.9
     """
     packages = packages or []
     ssh.named_machines()  # reports an invalid --host before anything else happens

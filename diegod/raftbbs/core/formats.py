@@ -67,6 +67,7 @@ FORMAT_4 = 4
 FORMAT_5 = 5
 FORMAT_6 = 6
 FORMAT_7 = 7
+FORMAT_8 = 8
 
 
 def supports_health(view: View) -> bool:

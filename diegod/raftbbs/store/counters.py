@@ -4,12 +4,12 @@ import struct
 from dataclasses import dataclass
 from typing import Self
 
-from diegod.raftbbs.core.formats import FORMAT_7
+from diegod.raftbbs.core.formats import FORMAT_8
 
 HASH_BYTES = 32
 #: The latest cluster format that this version supports. `core.formats` lists what each format adds.
 #: The format of the store's file (`identity`) is separate, and changes less often.
-CLUSTER_FORMAT = FORMAT_7
+CLUSTER_FORMAT = FORMAT_8
 _COUNTERS = struct.Struct(">QqQQQI32sQ")
 
 

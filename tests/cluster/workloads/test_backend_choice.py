@@ -13,7 +13,7 @@ from diegod import sdk
 from tests.cluster.pushed_app import DOMAIN, PushedApp, push_cluster
 from tests.cluster.terminal import use_in_process
 from tests.cluster.waiting import until
-from tests.packages.releases import PREVIOUS_RELEASE, unpack_source
+from tests.packages.releases import FORMAT_6_COMMIT, unpack_source
 
 pytestmark = [pytest.mark.root, pytest.mark.gvisor, pytest.mark.timeout(300)]
 
@@ -42,7 +42,7 @@ def dev(cluster):
 def earlier_client(cluster, tmp_path_factory):
     """The environment in which `diegod` is that of release 0.5."""
     source = tmp_path_factory.mktemp("release")
-    unpack_source(PREVIOUS_RELEASE, source)
+    unpack_source(FORMAT_6_COMMIT, source)
     plugins = cluster.operator.home / "plugins"
     return cluster.operator.with_environ(PYTHONPATH=f"{source}:{plugins}", no_proxy="*")
 
