@@ -9,11 +9,16 @@ from typing import NamedTuple
 
 
 class OmittedDatabases(NamedTuple):
-    """How to find and export the databases of a server that `db export` omits."""
+    """How to find and export the databases that `DatabaseEngine.export_command` omits.
+
+    An engine whose server can have several databases must set it. If there are any, `db export`
+    packs all dumps into an archive, which `EngineTools.import_databases` loads. The commands run in
+    the server's container, which can have older tools. If one fails, the export fails.
+    """
 
     list_command: tuple[str, ...]  # prints one name on each line
     ignored: tuple[str, ...]  # the exported one, and those of the engine or of diegod
-    export_command: tuple[str, ...]  # the name follows
+    export_command: tuple[str, ...]  # writes a dump to standard output. The name follows
 
 
 class SampleStatements(NamedTuple):

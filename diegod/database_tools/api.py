@@ -3,7 +3,7 @@
 That part can import only this module, the standard library, and its own package.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Protocol
 
 from diegod.database_tools.configuration import listed_settings
@@ -91,4 +91,18 @@ class EngineTools(Protocol):
         Return the number of tables, and of the skipped statements by topic. After any exception
         except NotEmptyError and PartialImportError, the database must be empty. The container is
         killed if its client exits, so the server must then remove the loaded part.
+        """
+
+    def import_databases(
+        self, host: str, password: str, names: Sequence[str], dumps: Iterator[Iterator[bytes]]
+    ) -> tuple[int, Mapping[str, int]]:
+        """Only with `omitted_databases`: load all databases of an archive of `db export`, or none.
+
+        `names` are distinct and untrusted. The first is "app", the database of `export_command`.
+        `dumps` has a decompressed dump for each name, in that order. Read each to its end before
+        you request the next one. A truncated archive raises DatabaseToolError while it is read.
+
+        Create the missing databases. Raise NotEmptyError if one of `names` has data. The result,
+        and the rules for failures, are those of `import_dump`, for all these databases together.
+        Without this function, users can import only one database at a time, with `--only`.
         """

@@ -16,6 +16,8 @@ HEAD_BYTES = 4096
 DIRECTORY_FIX = (
     "For pg_dump's directory format, run: pg_restore -f - DIRECTORY | diegod db import NAME -"
 )
+#: The first file in an archive of `db export`.
+EXPORT_MANIFEST = "diegod-export.json"
 _LAYERS_MAX = 5
 _PACKINGS = {
     "gzip": rb"\x1f\x8b",
@@ -24,6 +26,7 @@ _PACKINGS = {
     "zstd": rb"\x28\xb5\x2f\xfd|\x50\x2a\x4d\x18",
     "lz4": rb"\x04\x22\x4d\x18",
     "zip": rb"PK\x03\x04",
+    "export": EXPORT_MANIFEST.encode() + rb"\0",
     "tar": rb".{257}ustar(\0|  \0)",
     "utf-16": rb"\xff\xfe|\xfe\xff",
 }
@@ -74,7 +77,7 @@ def unpacked(
 def unpacked_text(chunks: Iterator[bytes]) -> Iterator[bytes]:
     """Yield the dump without a byte order mark. UTF-16 becomes UTF-8."""
     found, chunks = unpacked(chunks, detect_packing)
-    if found:
+    if found == "utf-16":
         chunks = checked(from_utf16(chunks, system.warn))
     yield next(chunks).removeprefix(codecs.BOM_UTF8)
     yield from chunks

@@ -1,28 +1,32 @@
 """The task of `db import`. It reads the frames of a dump from standard input.
 
-It loads a staging database, which then replaces the empty one in a single transaction. A failure
-at any point therefore changes nothing, even if the dump contains COMMIT.
+It loads a staging database for each dump. These then replace the empty ones in a single
+transaction. A failure at any point therefore changes nothing, even if a dump contains COMMIT.
 """
 
 import io
 import json
 import os
+import re
 import signal
 import sys
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from contextlib import closing
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from diegod.database_tools import system
 from diegod.database_tools.dump_extensions import INSTALLED_QUERY, InstalledExtension
-from diegod.database_tools.dump_formats import sql_of
+from diegod.database_tools.dump_formats import detect_format, sql_of
 from diegod.database_tools.dump_hints import DumpHints
 from diegod.database_tools.dump_repairs import PsqlErrors
 from diegod.database_tools.dump_rules import SKIPPED_MARK, DumpAdapter
+from diegod.database_tools.export_archive import Upload, read_upload
 from diegod.database_tools.layout import (
-    DATABASE,
     HAS_TABLES,
+    IMPORT_DATABASES,
     IMPORT_LOCK,
     IMPORT_REPLACED,
     IMPORT_RESULT_FILE,
@@ -34,10 +38,12 @@ from diegod.database_tools.pipes import (
     ChunkReader,
     ProcessFailedError,
     PsqlSession,
+    in_database,
     pipe_through,
     read_frames,
 )
 from diegod.database_tools.session_options import pg_options
+from diegod.database_tools.sql import identifier
 from diegod.database_tools.system import DatabaseToolError
 
 #: For the repairs: the command `db update NAME`, and the extensions that it accepts.
@@ -72,9 +78,20 @@ do $$ begin
         perform pg_sleep(0.01), pg_stat_clear_snapshot();
     end loop;
 end $$"""
-_DROP_LEFTOVERS = ";".join(
-    f"drop database if exists {x} with (force)" for x in (IMPORT_STAGING, IMPORT_REPLACED)
-)
+_DROP_LEFTOVERS = rf"""select format('drop database if exists %I with (force)', datname)
+    from pg_database where datname ~ '{IMPORT_DATABASES}' \gexec
+"""
+#: The owner cannot replace the server's own databases, so their tables get another one.
+_SERVER_DATABASES = {"postgres": "app_postgres"}
+_NAME_BYTES_MAX = 63
+
+
+class _Target(NamedTuple):
+    """A database to fill, and the temporary names of its new and its old version."""
+
+    name: str
+    staging: str
+    replaced: str
 
 
 def main(only: str = "") -> int:
@@ -83,24 +100,59 @@ def main(only: str = "") -> int:
     with closing(PsqlSession("postgres")) as control:
         _lock(control)
         control.query(_DROP_LEFTOVERS)
-        if int(_query(DATABASE, _TABLE_COUNT)):
-            return HAS_TABLES
         try:
-            hints = DumpHints(int(control.query("show server_version_num")) // 10_000)
             try:
-                _create_staging(control)
-                _fill_staging(only, hints)
+                upload = read_upload(read_frames(0), detect_format, only)
+                targets = [_target(*each) for each in enumerate(upload.names)]
+                if any(int(_query(x.name, _TABLE_COUNT)) for x in _existing(control, targets)):
+                    return HAS_TABLES
+                _stage(control, targets, upload)
             except DatabaseToolError as error:
                 system.log(str(error))
                 return LOAD_FAILED
             control.query("select")  # it fails if the lock was lost
-            return 0 if _swap_with_retries() else HAS_TABLES
+            return 0 if _swap_with_retries(targets) else HAS_TABLES
         finally:
             signal.signal(signal.SIGTERM, signal.SIG_IGN)
             try:
                 control.query(_DROP_LEFTOVERS)
             except DatabaseToolError as error:
                 system.warn(f"the server will remove a temporary database later: {error}")
+
+
+def _target(index: int, name: str) -> _Target:
+    is_valid = name.isprintable() and len(name.encode()) <= _NAME_BYTES_MAX
+    if not is_valid or re.match(IMPORT_DATABASES, name):
+        why = f"the archive's database {name[:80]!a} has an invalid name"
+        raise DatabaseToolError(f"{why}. Select one database with --only")
+    if name in _SERVER_DATABASES:
+        system.warn(f"the database {name} is imported as {_SERVER_DATABASES[name]}")
+    number = str(index or "")
+    name = _SERVER_DATABASES.get(name, name)
+    return _Target(name, IMPORT_STAGING + number, IMPORT_REPLACED + number)
+
+
+def _existing(session: PsqlSession, targets: Sequence[_Target]) -> list[_Target]:
+    names = json.loads(session.query("select json_agg(datname) from pg_database"))
+    return [each for each in targets if each.name in names]
+
+
+def _stage(control: PsqlSession, targets: Sequence[_Target], upload: Upload) -> None:
+    """Fill the staging databases, and write the result."""
+    major = int(control.query("show server_version_num")) // 10_000
+    existing, tables, skipped = _existing(control, targets), 0, Counter[str]()
+    for target, dump in zip(targets, upload.dumps, strict=True):
+        try:
+            control.query(f"create database {target.staging}")
+            if target in existing:
+                _copy_existing(control, target)
+            skipped += _fill(target.staging, dump, upload.only, DumpHints(major))
+        except DatabaseToolError as error:
+            place = f"\nThat is in the archive's database {target.name}" * (len(targets) > 1)
+            raise DatabaseToolError(f"{error}{place}") from None
+        tables += int(_query(target.staging, _TABLE_COUNT))
+    result = {"tables": tables, "skipped": dict(skipped.most_common(50))}
+    Path(IMPORT_RESULT_FILE).write_text(json.dumps(result), "utf-8")
 
 
 def _lock(control: PsqlSession) -> None:
@@ -118,35 +170,37 @@ def _query(database: str, script: str) -> str:
         return session.query(script)
 
 
-def _create_staging(control: PsqlSession) -> None:
+def _copy_existing(control: PsqlSession, target: _Target) -> None:
     """Copy the database. Without tables, it can still have extensions, functions and settings."""
-    control.query(f"create database {IMPORT_STAGING}")
+    name, staging = target.name, target.staging
     selection: tuple[str, ...] = ()
-    if {*_query(DATABASE, _SUPERUSER_EXTENSIONS).splitlines()} - {*_installed_extensions()}:
+    if {*_query(name, _SUPERUSER_EXTENSIONS).splitlines()} - {*_installed_extensions(staging)}:
         # The owner cannot create these. It can copy the database's files while that has no clients.
-        control.query(f"drop database {IMPORT_STAGING} with (force)")
-        with closing(PsqlSession(DATABASE)) as inspector:
+        control.query(f"drop database {staging} with (force)")
+        with closing(PsqlSession(name)) as inspector:
             inspector.query("select")
-            control.send(f"create database {IMPORT_STAGING} template {DATABASE}")
+            control.send(f"create database {staging} template {identifier(name)}")
             inspector.query(_DISCONNECT_CLIENTS)
         control.receive()
         selection = ("--schema-only", "--exclude-schema=*")  # the settings remain to be copied
-    existing = pipe_through(iter(()), "pg_dump", "--create", *selection, DATABASE)
-    adapter = DumpAdapter(IMPORT_STAGING, "", _installed_extensions())
-    if errors := _load(adapter.adapt(existing), has_line_numbers=False):
+    existing = pipe_through(iter(()), *in_database(name), "pg_dump", "--create", *selection)
+    adapter = DumpAdapter(staging, "", _installed_extensions(staging))
+    if errors := _load(staging, adapter.adapt(existing), has_line_numbers=False):
         raise DatabaseToolError("copying the existing objects: " + "\n".join(errors.lines))
 
 
-def _installed_extensions() -> dict[str, InstalledExtension]:
-    found = json.loads(_query(IMPORT_STAGING, INSTALLED_QUERY) or "{}")
+def _installed_extensions(database: str) -> dict[str, InstalledExtension]:
+    found = json.loads(_query(database, INSTALLED_QUERY) or "{}")
     return {name: InstalledExtension(*fields) for name, fields in found.items()}
 
 
-def _fill_staging(only: str, hints: DumpHints) -> None:
-    found, sql = sql_of(read_frames(0), system.warn)
-    adapter = DumpAdapter(IMPORT_STAGING, only, _installed_extensions(), is_utf8=found == "utf-16")
-    if errors := _load(adapter.adapt(hints.observe(sql)), has_line_numbers=found != "archive"):
-        repairs = _repairs(errors, {*adapter.extensions.requested})
+def _fill(staging: str, dump: Iterator[bytes], only: str, hints: DumpHints) -> Counter[str]:
+    """Load a dump. Return the number of skipped statements by topic."""
+    found, sql = sql_of(dump, system.warn)
+    adapter = DumpAdapter(staging, only, _installed_extensions(staging), is_utf8=found == "utf-16")
+    script = adapter.adapt(hints.observe(sql))
+    if errors := _load(staging, script, has_line_numbers=found != "archive"):
+        repairs = _repairs(staging, errors, {*adapter.extensions.requested})
         raise DatabaseToolError("\n".join((*errors.lines, *hints.lines(), *repairs)))
     for name, schema in adapter.extensions.moved().items():
         system.warn(
@@ -155,32 +209,29 @@ def _fill_staging(only: str, hints: DumpHints) -> None:
         )
     if not adapter.has_header:
         system.warn("the file lacks pg_dump's comments, so its completeness cannot be verified")
-    with closing(PsqlSession(IMPORT_STAGING)) as session:
-        tables = int(session.query(_TABLE_COUNT))
-        try:
-            session.query("analyze")
-        except DatabaseToolError as error:
-            system.warn(f"ANALYZE failed, so queries can be slow: {error}")
-    result = {"tables": tables, "skipped": dict(adapter.skipped.most_common(50))}
-    Path(IMPORT_RESULT_FILE).write_text(json.dumps(result), "utf-8")
-
-
-def _repairs(errors: PsqlErrors, requested: set[str]) -> list[str]:
     try:
-        missing = requested - {*_installed_extensions()}
-        locks = int(_query(IMPORT_STAGING, "show max_locks_per_transaction"))
+        _query(staging, "analyze")
+    except DatabaseToolError as error:
+        system.warn(f"ANALYZE failed, so queries can be slow: {error}")
+    return adapter.skipped
+
+
+def _repairs(staging: str, errors: PsqlErrors, requested: set[str]) -> list[str]:
+    try:
+        missing = requested - {*_installed_extensions(staging)}
+        locks = int(_query(staging, "show max_locks_per_transaction"))
     except DatabaseToolError:  # the server has failed, which the errors show
         return []
     accepted = sorted(missing.intersection(os.environ[ACCEPTED_VARIABLE].split()))
     return [*errors.repairs(os.environ[UPDATE_VARIABLE], accepted, locks)]
 
 
-def _load(sql: Iterator[bytes], *, has_line_numbers: bool) -> PsqlErrors | None:
+def _load(staging: str, sql: Iterator[bytes], *, has_line_numbers: bool) -> PsqlErrors | None:
     """Run a script. Return the errors if psql has failed, although the script was readable."""
     # The commit of the swap flushes all earlier commits. \restrict disables psql's commands.
     setup = ("-cset synchronous_commit = off", f"-c\\restrict {os.urandom(16).hex()}")
     psql = ("psql", "-Xqw", "-vON_ERROR_STOP=1", "-vVERBOSITY=verbose", "-o/dev/null", *setup)
-    chunks = pipe_through(sql, *psql, "-f-", IMPORT_STAGING, merges_errors=True)
+    chunks = pipe_through(sql, *psql, "-f-", staging, merges_errors=True)
     output = io.BufferedReader(ChunkReader(chunks))
     errors = PsqlErrors(has_line_numbers=has_line_numbers)
     try:
@@ -197,35 +248,38 @@ def _load(sql: Iterator[bytes], *, has_line_numbers: bool) -> PsqlErrors | None:
     return None
 
 
-def _swap_with_retries() -> bool:
+def _swap_with_retries(targets: Sequence[_Target]) -> bool:
     for _ in range(_SWAP_ATTEMPTS - 1):
         try:
-            return _swap()
+            return _swap(targets)
         except _RenameError:
             system.sleep(2)
-    return _swap()
+    return _swap(targets)
 
 
 class _RenameError(DatabaseToolError):
     """A client has not disconnected in time. Nothing was committed."""
 
 
-def _swap() -> bool:
-    """Replace the database, unless it has tables by now.
+def _swap(targets: Sequence[_Target]) -> bool:
+    """Replace the databases, unless one has tables by now.
 
     A rename blocks new connections until its commit, and waits 5 s for the existing ones to close.
     In that time, the inspector closes the others and counts the tables, so it cannot miss one.
     """
     with closing(PsqlSession("postgres")) as renamer:
         try:
-            with closing(PsqlSession(DATABASE)) as inspector:
-                if int(inspector.query(_TABLE_COUNT)):
-                    return False
-                renamer.send(f"begin; alter database {DATABASE} rename to {IMPORT_REPLACED}")
-                if int(inspector.query(f"{_DISCONNECT_CLIENTS}; {_TABLE_COUNT}")):
-                    return False
-            renamer.receive()
-            renamer.query(f"alter database {IMPORT_STAGING} rename to {DATABASE}")
+            renamer.query("begin isolation level read committed")
+            for name, _, replaced in _existing(renamer, targets):
+                with closing(PsqlSession(name)) as inspector:
+                    if int(inspector.query(_TABLE_COUNT)):
+                        return False
+                    renamer.send(f"alter database {identifier(name)} rename to {replaced}")
+                    if int(inspector.query(f"{_DISCONNECT_CLIENTS}; {_TABLE_COUNT}")):
+                        return False
+                renamer.receive()
+            for name, staging, _ in targets:
+                renamer.query(f"alter database {staging} rename to {identifier(name)}")
         except DatabaseToolError as error:
             raise _RenameError(f"cannot replace the empty database: {error}") from None
         signal.signal(signal.SIGTERM, signal.SIG_IGN)

@@ -69,6 +69,8 @@ HAS_TABLES, LOAD_FAILED = 3, 4
 IMPORT_RESULT_FILE = f"{RUNTIME}/import.json"
 #: An import loads the first database, and renames the empty `DATABASE` to the second.
 IMPORT_STAGING, IMPORT_REPLACED = "diegod_import", "diegod_import_replaced"
+#: Matches both, also with the numbers that they have for the further databases of an archive.
+IMPORT_DATABASES = f"^({IMPORT_STAGING}|{IMPORT_REPLACED})[0-9]*$"
 #: The advisory lock that an import holds, in the database `postgres`.
 IMPORT_LOCK = int.from_bytes(b"diegod")
 

@@ -113,11 +113,16 @@ def pipe_through(
     drain(chunks)
 
 
+def in_database(name: str) -> tuple[str, str]:
+    """Return the start of a client's command. As an argument, a name could be parsed as a URL."""
+    return "env", f"PGDATABASE={name}"
+
+
 class PsqlSession:
     """A connection that stays open between queries. An error closes it."""
 
     def __init__(self, database: str) -> None:
-        self._process = start_piped("psql", "-XqAtw", "-vON_ERROR_STOP=1", database)
+        self._process = start_piped(*in_database(database), "psql", "-XqAtw", "-vON_ERROR_STOP=1")
 
     def send(self, script: str) -> None:
         assert self._process.stdin

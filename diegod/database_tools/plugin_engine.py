@@ -10,7 +10,8 @@ from typing import Any
 
 from diegod.database_tools import layout, system
 from diegod.database_tools.api import EngineTools, NotEmptyError, PartialImportError
-from diegod.database_tools.dump_packing import unpacked_text
+from diegod.database_tools.dump_packing import detect_packing, unpacked_text
+from diegod.database_tools.export_archive import Upload, read_upload
 from diegod.database_tools.guests import remove_abandoned_guests
 from diegod.database_tools.pipes import read_frames
 
@@ -59,7 +60,7 @@ def main(only: str = "") -> int:
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     host, password = os.environ["DATABASE_HOST"], os.environ.pop("DATABASE_PASSWORD")
     try:
-        tables, skipped = _TOOLS.import_dump(host, password, unpacked_text(read_frames(0)), only)
+        tables, skipped = _load(host, password, read_upload(read_frames(0), detect_packing, only))
     except NotEmptyError:
         return layout.HAS_TABLES
     except system.DatabaseToolError as error:
@@ -68,6 +69,18 @@ def main(only: str = "") -> int:
     result = {"tables": tables, "skipped": dict(skipped)}
     system.write_file(layout.IMPORT_RESULT_FILE, json.dumps(result))
     return 0
+
+
+def _load(host: str, password: str, upload: Upload) -> tuple[int, Mapping[str, int]]:
+    dumps = map(unpacked_text, upload.dumps)
+    if len(upload.names) == 1:
+        return _TOOLS.import_dump(host, password, next(dumps), upload.only)
+    if not hasattr(_TOOLS, "import_databases"):
+        raise system.DatabaseToolError(
+            "the engine's plugin cannot import several databases at once. Upgrade it, or select "
+            f"one with --only: {', '.join(upload.names)}"
+        )
+    return _TOOLS.import_databases(host, password, upload.names, dumps)
 
 
 if __name__ == "__main__":

@@ -21,9 +21,8 @@ from diegod.database_tools.extensions import create_extensions
 from diegod.database_tools.guests import remove_abandoned_guests
 from diegod.database_tools.layout import (
     CONVERTING_FILE,
+    IMPORT_DATABASES,
     IMPORT_LOCK,
-    IMPORT_REPLACED,
-    IMPORT_STAGING,
     MEMBER_FILE,
     PGDATA,
     RUNTIME,
@@ -134,7 +133,7 @@ def _remove_abandoned_import() -> None:
     try:
         query(rf"""
             select format('drop database if exists %I with (force)', datname) from pg_database
-                where datname in ('{IMPORT_STAGING}', '{IMPORT_REPLACED}')
+                where datname ~ '{IMPORT_DATABASES}'
                 and (select pg_try_advisory_lock({IMPORT_LOCK})) \gexec
         """)
     except system.DatabaseToolError as error:

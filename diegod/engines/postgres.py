@@ -1,5 +1,7 @@
 """The engine PostgreSQL."""
 
+import shlex
+
 from diegod.contracts.database import OmittedDatabases, SampleStatements
 from diegod.database_tools import layout
 from diegod.database_tools.layout import CONSOLE_ROLE, DATABASE
@@ -35,13 +37,13 @@ _MEMORY_SETTINGS = """
     shared_buffers effective_cache_size work_mem maintenance_work_mem autovacuum_work_mem
     temp_buffers wal_buffers logical_decoding_work_mem
     """
-#: Only the superuser can read all rows of a table with forced row-level security.
-_PG_DUMP = ("pg_dump", "-Upostgres", "-Fc")
 #: After a full disk, the server is read-only until an operator has dropped a table.
 _CAN_WRITE = "PGOPTIONS=-cdefault_transaction_read_only=off"
-_OWN_DATABASES = ("postgres", DATABASE, layout.IMPORT_STAGING, layout.IMPORT_REPLACED)
-_PSQL = (*SUPERUSER_ENV, "psql", "-XAt", "-Upostgres")
-_LIST = (*_PSQL, "-cselect datname from pg_database where not datistemplate")
+#: It runs in the database `postgres`, in which only the superuser can create tables.
+_DATABASES = f"""
+select replace(datname, chr(10), '\\n') from pg_database
+where datname not in ('template0', 'template1') and datname !~ '{layout.IMPORT_DATABASES}'
+    and (datname <> 'postgres' or exists (select from pg_stat_user_tables))"""  # noqa: S608
 
 #: pg_dump locks all tables, and the server has max_locks_per_transaction locks for each connection.
 #: Together they need about 10 kB of memory for each table or index.
@@ -67,6 +69,16 @@ _SAMPLES = SampleStatements(
         "select pg_read_file('PG_VERSION');",
     ),
 )
+
+
+def _as_superuser(*command: str) -> tuple[str, ...]:
+    """Return a command that takes a database's name. A client could parse that as a URL."""
+    return (*SUPERUSER_ENV, "sh", "-c", f"PGDATABASE=$0 exec {shlex.join(command)} -Upostgres")
+
+
+#: Only the superuser can read all rows of a table with forced row-level security.
+_PG_DUMP = _as_superuser("pg_dump", "-Fc")
+_LIST = (*_as_superuser("psql", "-XAt", f"-c{_DATABASES}"), "postgres")
 
 POSTGRES = ManagedEngine(
     name="postgres",
@@ -95,9 +107,9 @@ POSTGRES = ManagedEngine(
     variable="DATABASE_URL",
     url="postgresql://{role}:{password}@{address}/" + DATABASE,
     console=("env", f"PGUSER={CONSOLE_ROLE}", f"PGDATABASE={DATABASE}", _CAN_WRITE, "psql"),
-    export_command=(*SUPERUSER_ENV, *_PG_DUMP, DATABASE),
-    export_diagnosis=(*_PSQL, f"-c{_EXPORT_NEEDS}", DATABASE),
-    omitted_databases=OmittedDatabases(_LIST, _OWN_DATABASES, _PG_DUMP),
+    export_command=(*_PG_DUMP, DATABASE),
+    export_diagnosis=_as_superuser("psql", "-XAt", f"-c{_EXPORT_NEEDS}"),
+    omitted_databases=OmittedDatabases(_LIST, (DATABASE,), _PG_DUMP),
     setting_objection=postgres_objection,
     memory_settings=tuple(_MEMORY_SETTINGS.split()),
     extensions=tuple(_EXTENSIONS.split()),

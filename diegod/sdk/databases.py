@@ -153,7 +153,7 @@ class DatabaseMethods:
         )
 
     async def db_export(self, name: str, dump: File | BinaryIO) -> None:
-        """Write a dump to a new file, or to a stream."""
+        """Write a dump to a new file, or to a stream. Several databases become a tar archive."""
         await export_dump(self._caller, self._caller.connected, name, _path_or_stream(dump))
 
     async def db_restore(

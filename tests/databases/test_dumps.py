@@ -79,9 +79,9 @@ def test_a_dump_from_heroku_is_imported_exported_and_imported_again(db, tmp_path
     assert db.sql("shop", CONTENT) == EXPECTED
 
     file = tmp_path / "shop.dump"
-    db.sql("shop", "create database app_queue")
-    assert "app_queue" in db.run("export", "shop", str(file)).err
+    db.run("export", "shop", str(file))
     exported = file.read_bytes()
+    assert exported.startswith(b"PGDMP")
     assert db.attempt("export", "shop", str(file)).status
     assert (file.read_bytes(), file.stat().st_mode & 0o777) == (exported, 0o600)
     assert [*tmp_path.iterdir()] == [file]
@@ -95,6 +95,42 @@ def test_a_dump_from_heroku_is_imported_exported_and_imported_again(db, tmp_path
     assert db.run("ls", "-o", "name").out.split() == ["shop"]
     db.run("import", "shop", str(file), "--as", "shop-2")
     assert db.sql("shop-2", CONTENT) == EXPECTED
+
+
+def test_all_databases_of_a_server_are_exported_and_imported_together(db):
+    def rows(server):
+        return db.sql(server, "".join(f"{each}\nselect count(*) from t;" for each in connects))
+
+    odd = "host=x ../Zoë"
+    connects = ("\\c app", "\\c app_queue", f"\\c \"dbname='{odd}'\"")
+    db.run("create", "shop", "-m", "128")
+    db.run("create", "copy", "-m", "128")
+    db.sql("shop", f'create database app_queue; create database "{odd}"')
+    for connect, count in zip(connects, (1, 600_000, 3), strict=True):
+        values = f"select md5(n::text) from generate_series(1, {count}) n"
+        db.sql("shop", f"{connect}\ncreate table t as {values}")
+    archive = db.run("export", "shop").stdout
+    extracted = subprocess.run(["tar", "-xO", "app_queue"], input=archive, capture_output=True)
+    assert extracted.stdout.startswith(b"PGDMP")
+    assert len(extracted.stdout) > 8 << 20
+
+    assert "truncated" in error_of(db, "import", "copy", "-", given=archive[:-2000])
+    assert db.sql("copy", f"{TABLES}; {DATABASES}") == "0\napp"
+    db.sql("copy", "create database app_queue;\n\\c app_queue\ncreate table mine ()")
+    assert "already has tables" in error_of(db, "import", "copy", "-", given=archive)
+    db.sql("copy", "\\c app_queue\ndrop table mine")
+    assert "3 tables" in db.run("import", "copy", "-", given=archive).err
+    assert rows("copy") == "1\n600000\n3"
+    assert db.sql("copy", DATABASES).splitlines() == ["app", "app_queue", odd]
+
+    replace_database(db, "copy")
+    db.run("import", "copy", "-", "--only", odd, given=archive)
+    assert db.sql("copy", "select count(*) from t") == "3"
+
+    db.cluster.run("exec", "copy", "--", "psql", "-c", "create table by_hand ()")
+    assert b"postgres/000000" in db.run("export", "copy").stdout
+    db.sql("shop", "alter database app_queue allow_connections false")
+    assert "app_queue" in error_of(db, "export", "shop")
 
 
 def test_the_formats_of_pg_dump_pg_dumpall_and_supabase_are_imported(db):

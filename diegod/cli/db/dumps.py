@@ -34,7 +34,8 @@ async def import_(
         typer.Option(
             "--only",
             metavar="DATABASE",
-            help="Database to import from a dump of several (default: the one with tables).",
+            help="Database to import from a dump of several (default: the one with tables, or "
+            "all of an archive from db export).",
         ),
     ] = "",
 ) -> None:
@@ -76,11 +77,12 @@ async def export(
 ) -> None:
     """Save a consistent dump of a database.
 
-    PostgreSQL is saved in pg_dump's custom format, MariaDB as SQL, and Valkey as an RDB file. The
-    file is private, appears only when it is complete, and never replaces another file.
+    PostgreSQL is saved in pg_dump's custom format, MariaDB as SQL, and Valkey as an RDB file. If
+    the server has several databases, the file is a tar archive of their dumps. It is private,
+    appears only when it is complete, and never replaces another file.
 
     Examples:
-        # Save a dump that db import and pg_restore can read
+        # Save a dump that db import can read
         diegod db export shop-db shop.dump
     """
     from diegod.deploy.databases.exporting import export_dump

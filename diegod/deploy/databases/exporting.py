@@ -1,13 +1,14 @@
-"""Exports a database, in the format of its engine."""
+"""Exports a database, in the format of its engine, or several as an archive of such dumps."""
 
 import asyncio
 import os
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
+from diegod.database_tools.export_archive import ARCHIVE_END, DumpPacker, manifest_member
 from diegod.database_tools.layout import DATABASE
 from diegod.deploy.caller import Caller
 from diegod.deploy.databases.programs import run_in_server, running_server
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
 
 #: pg_dump quotes a failed query, which can name thousands of tables.
 _LINE_LENGTH_MAX = 300
+_Write = Callable[[bytes], Awaitable[None]]
 
 
 async def export_dump(caller: Caller, client: "Client", name: str, target: Path | BinaryIO) -> None:
@@ -46,53 +48,89 @@ async def export_dump(caller: Caller, client: "Client", name: str, target: Path 
 async def _download(
     caller: Caller, client: "Client", database: StoredDatabase, file: BinaryIO
 ) -> None:
-    await _warn_of_other_databases(caller, client, database)
-    command = database.engine.export_command
-    size, errors = 0, bytearray()
+    commands, size = await _export_commands(client, database), 0
+
+    async def write(data: bytes) -> None:
+        nonlocal size
+        size += await asyncio.to_thread(file.write, data)
+        caller.report(UploadProgress(f"{amount(size)} received", size))
+
     try:
-        async with client.exec(await running_server(client, database), command) as program:
-            await program.end_input()
-            async for reply in program:
-                errors += reply.errors
-                size += await asyncio.to_thread(file.write, reply.output)
-                caller.report(UploadProgress(f"{amount(size)} received", size))
+        if len(commands) == 1:
+            await _run_export(client, database, DATABASE, commands[DATABASE], write)
+        else:
+            await _write_archive(client, database, commands, caller.clock.wall(), write)
     finally:
         caller.report(UploadProgress("", is_over=True))
+    await asyncio.to_thread(file.flush)
+    if len(commands) > 1:
+        caller.note(
+            f"the export is a tar archive with the databases {one_line(', '.join(commands))}. "
+            f"db import reads it. To extract one dump: tar -xOf FILE {DATABASE}"
+        )
+
+
+async def _export_commands(client: "Client", database: StoredDatabase) -> dict[str, Sequence[str]]:
+    """Return the command for each database in the server."""
+    commands: dict[str, Sequence[str]] = {DATABASE: database.engine.export_command}
+    if omitted := database.engine.omitted_databases:
+        names = await run_in_server(client, database, "list its databases", omitted.list_command)
+        for name in sorted({*names.split("\n")} - {"", *omitted.ignored}):
+            if name in commands:
+                why = f"the engine's plugin cannot export a second database named {name}"
+                raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. Rename that database")
+            commands[name] = (*omitted.export_command, name)
+    return commands
+
+
+async def _write_archive(
+    client: "Client",
+    database: StoredDatabase,
+    commands: Mapping[str, Sequence[str]],
+    now: float,
+    write: _Write,
+) -> None:
+    async def write_packed(data: bytes) -> None:
+        await write(packer.add(data))
+
+    await write(manifest_member([*commands], now))
+    for name, command in commands.items():
+        packer = DumpPacker(name, now)
+        await _run_export(client, database, name, command, write_packed)
+        await write(packer.flush())
+    await write(ARCHIVE_END)
+
+
+async def _run_export(
+    client: "Client", database: StoredDatabase, name: str, command: Sequence[str], write: _Write
+) -> None:
+    errors = bytearray()
+    async with client.exec(await running_server(client, database), command) as program:
+        await program.end_input()
+        async for reply in program:
+            errors += reply.errors
+            await write(reply.output)
     if program.end is None or program.end.exit_status:
         lines = last_lines(errors + (program.end.failure.encode() if program.end else b""))
         lines = [each[:_LINE_LENGTH_MAX] for each in lines]
-        if flags := await _needed_flags(client, database):
+        if flags := await _needed_flags(client, database, name):
             fix = database.command("db update", *flags)
             lines.append(f"An export of this many tables needs: {fix}")
-        raise DeployError(Reason.FAILED, f"the export of {database.name} failed", lines)
-    await asyncio.to_thread(file.flush)
+        place = f" in its database {one_line(name)}" * (name != DATABASE)
+        raise DeployError(Reason.FAILED, f"the export of {database.name} failed{place}", lines)
 
 
-async def _needed_flags(client: "Client", database: StoredDatabase) -> list[str]:
+async def _needed_flags(client: "Client", database: StoredDatabase, name: str) -> list[str]:
     flags = []
     if command := database.engine.export_diagnosis:
         with suppress(DomainError):  # the export's own error is reported
-            needs = await run_in_server(client, database, "count its tables", command)
+            needs = await run_in_server(client, database, "count its tables", (*command, name))
             memory_mb, _, setting = needs.strip().partition("|")
             if setting:
                 flags += ["--set", one_line(setting)]
             if int(memory_mb) > database.record.memory_mb:
                 flags += ["-m", memory_mb]
     return flags
-
-
-async def _warn_of_other_databases(
-    caller: Caller, client: "Client", database: StoredDatabase
-) -> None:
-    if (omitted := database.engine.omitted_databases) is None:
-        return
-    names = await run_in_server(client, database, "list its databases", omitted.list_command)
-    if others := sorted({*names.splitlines()} - {*omitted.ignored}):
-        caller.warn(
-            f"warning: the export contains only the database {DATABASE}, but the server also has "
-            f"{one_line(', '.join(others))}. To export one of them: "
-            f"{database.command('exec')} -- {' '.join(omitted.export_command)} DATABASE > FILE"
-        )
 
 
 @contextmanager

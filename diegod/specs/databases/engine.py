@@ -13,7 +13,7 @@ from diegod.specs.databases.binding_values import binding_values, url_key
 @dataclass(frozen=True, kw_only=True)
 class ManagedEngine(DatabaseEngine):
     tools: str = ""  # empty: they are part of `diegod.database_tools`
-    #: After a failed export, it prints what the export needs: MEGABYTES|[SETTING=VALUE]
+    #: Prints what the failed export of the named database needs: MEGABYTES|[SETTING=VALUE]
     export_diagnosis: tuple[str, ...] = ()
     memory_settings: tuple[str, ...] = ()  # a restore with less memory omits them
     extensions: tuple[str, ...] = ()  # those that `--extension` accepts

@@ -17,7 +17,7 @@ from diegod.models.definitions.repeated_fields import remove_where
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 
 #: Raise it with each change of the tools, or `db update` does not install that change.
-TOOLS_VERSION = 5
+TOOLS_VERSION = 6
 _PLUGIN_FILE, _PLUGIN_HEADER = f"{TOOLS}/{PLUGIN_MODULE}.py", "# engine tools, version "
 
 
